@@ -22,7 +22,7 @@
 namespace sluice::tools {
 namespace {
 
-struct settings {
+struct audit_arguments {
     std::vector<std::string> files;
     std::string listen;
     std::string forward;
@@ -54,7 +54,8 @@ std::string utc_now()
     return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(t));
 }
 
-audit_proxy_options proxy_options(settings const& s, address const& listen, address const& forward)
+audit_proxy_options proxy_options(audit_arguments const& s, address const& listen,
+                                  address const& forward)
 {
     audit_proxy_options o{.listen_host = listen.host,
                           .listen_port = listen.port,
@@ -77,7 +78,7 @@ audit_proxy_options proxy_options(settings const& s, address const& listen, addr
     return o;
 }
 
-int run_proxy(settings const& s)
+int run_proxy(audit_arguments const& s)
 {
     auto const listen = address_of("--listen", s.listen, std::nullopt);
     auto const forward = address_of("--forward", s.forward, s.forward_tls ? 5671 : 5672);
@@ -124,7 +125,7 @@ int run_proxy(settings const& s)
     return static_cast<int>(report.status());
 }
 
-int run_captures(settings const& s)
+int run_captures(audit_arguments const& s)
 {
     terminal out{stdout, stderr, terminal::when_full::wait};
     auto worst = audit_status::clean;
@@ -144,7 +145,7 @@ int print_rules()
     return 0;
 }
 
-int run_audit(settings const& s)
+int run_audit(audit_arguments const& s)
 {
     if (s.rules)
         return print_rules();
@@ -163,7 +164,7 @@ int run_audit(settings const& s)
     return run_proxy(s);
 }
 
-void add_tls(CLI::App& app, settings& s)
+void add_tls(CLI::App& app, audit_arguments& s)
 {
     auto const group = "TLS of the proxy";
     auto* const listen =
@@ -192,7 +193,7 @@ void add_tls(CLI::App& app, settings& s)
 
 void add_audit(CLI::App& program, action& chosen)
 {
-    auto s = std::make_shared<settings>();
+    auto s = std::make_shared<audit_arguments>();
     auto& app = *program.add_subcommand(
         "audit",
         "Hold AMQP 1.0 connections of any client and broker against the standard.\n"

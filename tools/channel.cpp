@@ -7,7 +7,7 @@
 namespace sluice::tools {
 namespace {
 
-struct settings : channel_settings {
+struct channel_arguments : channel_settings {
     std::optional<std::uint32_t> capacity;
     std::optional<double> seconds;
     bool at_most_once = false;
@@ -15,7 +15,7 @@ struct settings : channel_settings {
 
 using run_command = int (*)(channel_settings const&);
 
-CLI::App& add_one(CLI::App& channel, action& chosen, std::shared_ptr<settings> const& s,
+CLI::App& add_one(CLI::App& channel, action& chosen, std::shared_ptr<channel_arguments> const& s,
                   char const* name, char const* what, run_command run)
 {
     auto& one = *channel.add_subcommand(name, what);
@@ -42,7 +42,7 @@ CLI::App& add_one(CLI::App& channel, action& chosen, std::shared_ptr<settings> c
     return one;
 }
 
-void add_waiting(CLI::App& one, settings& s)
+void add_waiting(CLI::App& one, channel_arguments& s)
 {
     one.add_flag("--now", s.now, "do not wait: exit status 1 if it cannot be done at once");
     one.add_option("--timeout", s.seconds, "seconds to wait for each value; default: for ever");
@@ -55,7 +55,7 @@ void add_channel(CLI::App& program, action& chosen)
     auto& channel = *program.add_subcommand(
         "channel", "send to and receive from a channel of a node (docs/channels.md)");
     channel.require_subcommand(1);
-    auto const s = std::make_shared<settings>();
+    auto const s = std::make_shared<channel_arguments>();
     auto& send = add_one(channel, chosen, s, "send", "send the lines of standard input, or --body",
                          run_channel_send);
     send.add_option("--body", s->body, "send this one value");

@@ -28,7 +28,7 @@ namespace {
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
 
-struct settings {
+struct node_arguments {
     std::vector<std::string> listen{"127.0.0.1:5672"};
     std::vector<std::string> queues;
     std::string metrics;
@@ -55,7 +55,7 @@ node::milliseconds from_seconds(double s)
     return node::milliseconds{static_cast<std::int64_t>(s * 1000)};
 }
 
-node::node_options options_of(settings const& s)
+node::node_options options_of(node_arguments const& s)
 {
     auto o = s.node;
     o.auto_create = !s.no_auto_create;
@@ -85,7 +85,7 @@ std::string shown(std::string const& host, std::uint16_t port)
 
 class node_run {
 public:
-    explicit node_run(settings const& s) : s_{s}, node_{telling_options()} {}
+    explicit node_run(node_arguments const& s) : s_{s}, node_{telling_options()} {}
 
     int execute()
     {
@@ -232,7 +232,7 @@ private:
                               grouped(s.accepted), grouped(s.messages)));
     }
 
-    settings const& s_;
+    node_arguments const& s_;
     interrupt stop_;
     terminal out_{stdout, stderr, terminal::when_full::drop};
     node::node node_;
@@ -240,7 +240,7 @@ private:
     hangup reload_{[this] { reload(); }};
 };
 
-int run_node(settings const& s)
+int run_node(node_arguments const& s)
 {
     if (s.trace)
         // NOLINTNEXTLINE(concurrency-mt-unsafe): the program has no other thread that looks yet
@@ -248,7 +248,7 @@ int run_node(settings const& s)
     return node_run{s}.execute();
 }
 
-void add_tls(CLI::App& app, settings& s)
+void add_tls(CLI::App& app, node_arguments& s)
 {
     auto const group = "TLS and WebSocket";
     auto* const certificate =
@@ -277,7 +277,7 @@ void add_tls(CLI::App& app, settings& s)
         ->group(group);
 }
 
-void add_limits(CLI::App& app, settings& s)
+void add_limits(CLI::App& app, node_arguments& s)
 {
     auto const group = "Limits";
     auto& n = s.node;
@@ -309,7 +309,7 @@ void add_limits(CLI::App& app, settings& s)
 
 void add_node(CLI::App& program, action& chosen)
 {
-    auto s = std::make_shared<settings>();
+    auto s = std::make_shared<node_arguments>();
     auto& app = *program.add_subcommand(
         "node",
         "Run a message node: queues in memory that any AMQP 1.0 client can use.\n"

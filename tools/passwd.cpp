@@ -15,7 +15,7 @@
 namespace sluice::tools {
 namespace {
 
-struct settings {
+struct passwd_arguments {
     std::string file;
     std::string user;
     std::vector<std::string> read;
@@ -28,7 +28,7 @@ struct settings {
     bool erase = false;
 };
 
-std::string ask(settings const& s)
+std::string ask(passwd_arguments const& s)
 {
     std::string line;
     if (s.from_stdin) {
@@ -66,7 +66,7 @@ std::string grants_of(net::sasl_user const& u)
     return line.size() > 2 ? line.substr(2) : "nothing";
 }
 
-int list(settings const& s)
+int list(passwd_arguments const& s)
 {
     user_file const file{s.file, false};
     for (auto const& [name, u] : file.users())
@@ -74,7 +74,7 @@ int list(settings const& s)
     return 0;
 }
 
-int erase(settings const& s)
+int erase(passwd_arguments const& s)
 {
     user_file file{s.file, false};
     auto const left = without_user(file.text(), s.user);
@@ -86,7 +86,7 @@ int erase(settings const& s)
 }
 
 /// Those of the command line for each kind that it names, else those that there are.
-void set_grants(settings const& s, net::sasl_user& u, bool is_new)
+void set_grants(passwd_arguments const& s, net::sasl_user& u, bool is_new)
 {
     using net::access;
     auto const replace = [&](access what, std::vector<std::string> const& patterns) {
@@ -104,7 +104,7 @@ void set_grants(settings const& s, net::sasl_user& u, bool is_new)
     replace(access::manage, s.manage);
 }
 
-int set(settings const& s)
+int set(passwd_arguments const& s)
 {
     // Asked before the file is locked: people take their time.
     auto password = s.no_password ? std::string{} : ask(s);
@@ -133,7 +133,7 @@ int set(settings const& s)
     return 0;
 }
 
-int run_passwd(settings const& s)
+int run_passwd(passwd_arguments const& s)
 {
     if (s.list)
         return list(s);
@@ -153,7 +153,7 @@ int run_passwd(settings const& s)
 
 void add_passwd(CLI::App& program, action& chosen)
 {
-    auto s = std::make_shared<settings>();
+    auto s = std::make_shared<passwd_arguments>();
     auto& app = *program.add_subcommand(
         "passwd",
         "Add a user to the file of `sluice node --users`, or change what is there. The password is "

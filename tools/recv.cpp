@@ -12,12 +12,12 @@
 namespace sluice::tools {
 namespace {
 
-struct settings : recv_settings {
+struct recv_arguments : recv_settings {
     std::string output;
     std::string answer_name = "accept";
 };
 
-void choose_output(settings& s)
+void choose_output(recv_arguments& s)
 {
     using format = message_output::format;
     static std::map<std::string_view, format> const formats{{"text", format::text},
@@ -50,7 +50,7 @@ void choose_output(settings& s)
 
 void add_recv(CLI::App& program, action& chosen)
 {
-    auto s = std::make_shared<settings>();
+    auto s = std::make_shared<recv_arguments>();
     auto& app = *program.add_subcommand(
         "recv",
         "Receive messages: their bodies as text, all of them as JSON lines, or octets as they "

@@ -12,7 +12,7 @@
 namespace sluice::tools {
 namespace {
 
-struct settings : send_settings {
+struct send_arguments : send_settings {
     std::string dash;
     std::optional<std::string> body;
     std::string size_text;
@@ -29,7 +29,7 @@ struct settings : send_settings {
     bool durable = false;
 };
 
-void choose_body(settings& s)
+void choose_body(send_arguments& s)
 {
     auto const choices = (s.dash.empty() ? 0 : 1) + (s.body ? 1 : 0) + (s.size_text.empty() ? 0 : 1)
                          + (s.file.empty() ? 0 : 1);
@@ -62,7 +62,7 @@ void choose_body(settings& s)
         throw std::invalid_argument{"send: --size is 1GiB at most; stream more from a file"};
 }
 
-void fill_sections(settings const& s, outgoing_sections& to)
+void fill_sections(send_arguments const& s, outgoing_sections& to)
 {
     auto const set = [](auto& field, std::string const& text) {
         if (!text.empty())
@@ -96,7 +96,7 @@ void fill_sections(settings const& s, outgoing_sections& to)
 
 void add_send(CLI::App& program, action& chosen)
 {
-    auto s = std::make_shared<settings>();
+    auto s = std::make_shared<send_arguments>();
     auto& app = *program.add_subcommand(
         "send",
         "Send messages: a text, octets, the lines of standard input (-), or a file as one streamed "

@@ -5,12 +5,6 @@
 #include <sluice/net/tls.hpp>
 
 namespace sluice::client::detail {
-namespace {
-
-constexpr std::chrono::milliseconds linger{
-    1'000};  // for the peer to read our close before the socket goes
-
-}  // namespace
 
 void connection_core::on_ready(net::readiness which, error_code ec)
 {

@@ -32,7 +32,7 @@ bool trace_wanted() noexcept
     return value && std::strcmp(value, "frames") == 0;
 }
 
-void print(std::exception_ptr what)
+void print_exception(std::exception_ptr what)
 {
     try {
         std::rethrow_exception(what);
@@ -86,7 +86,7 @@ container_core::container_core(container_options options)
       options_{std::move(options)},
       tracing_{trace_wanted()},
       sink_{std::make_shared<std::function<void(std::exception_ptr)>>(
-          options_.on_exception ? options_.on_exception : print)},
+          options_.on_exception ? options_.on_exception : print_exception)},
       own_pool_{handler_pool::make(own_threads_max, sink_)},
       unique_prefix_{random_name()}
 {

@@ -18,6 +18,9 @@ inline clock_time read_clock() noexcept
         std::chrono::steady_clock::now().time_since_epoch());
 }
 
+/// For the peer to read our close before the socket goes.
+inline constexpr clock_time linger{1'000};
+
 class deadline_queue;
 
 /// Something that happens at a time unless it is disarmed before.

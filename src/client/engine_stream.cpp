@@ -6,11 +6,10 @@
 namespace sluice::client::detail {
 namespace {
 
-constexpr int rounds_max = 32;  // of events and output in a turn, before others have theirs
+constexpr int stream_rounds_max = 32;  // of events and output a turn, before others have theirs
 /// Answers that may wait while the peer does not read; then it is not read from either. Generous:
 /// many clients write all they have before they read.
 constexpr std::size_t answers_max = 4'096;
-constexpr clock_time linger{1'000};  // for the peer to read our close before the socket goes
 
 }  // namespace
 
@@ -45,7 +44,7 @@ void engine_stream::run()
     if (stream_)
         std::ignore = engine_->tick(now_);  // first, for what is due is written now
     auto more = true;
-    for (int round = 0; more && round < rounds_max; ++round) {
+    for (int round = 0; more && round < stream_rounds_max; ++round) {
         more = poll_events();
         more |= write_some();
         more |= take_unread();

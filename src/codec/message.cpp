@@ -1,4 +1,5 @@
 // The owning message: decoding, encoding, its body as text or octets.
+#include "detail/section_code.hpp"
 #include "detail/value_access.hpp"
 
 #include <sluice/codec/message.hpp>
@@ -7,16 +8,6 @@ namespace sluice {
 namespace {
 
 using namespace detail;
-
-enum section_code : std::uint8_t {
-    delivery_annotations_code = 0x71,
-    message_annotations_code = 0x72,
-    application_properties_code = 0x74,
-    data_code = 0x75,
-    sequence_code = 0x76,
-    value_code = 0x77,
-    footer_code = 0x78
-};
 
 constexpr std::size_t descriptor_size = 3;
 
@@ -230,19 +221,19 @@ std::byte* write_body(std::byte* p, message const& m) noexcept
 {
     if (auto const* const data = std::get_if<data_body>(&m.body)) {
         for (auto const& section : data->sections)
-            p = encode(section, write_descriptor(p, data_code));
+            p = encode(section, write_descriptor(p, section_data));
         if (!data->sections.empty())
             return p;
-        return encode(bytes_view{}, write_descriptor(p, data_code));
+        return encode(bytes_view{}, write_descriptor(p, section_data));
     }
     if (auto const* const sequence = std::get_if<sequence_body>(&m.body)) {
         for (auto const& section : sequence->sections)
-            p = encode(section, write_descriptor(p, sequence_code));
+            p = encode(section, write_descriptor(p, section_sequence));
         if (!sequence->sections.empty())
             return p;
-        return put(write_descriptor(p, sequence_code), code::list0);
+        return put(write_descriptor(p, section_sequence), code::list0);
     }
-    p = write_descriptor(p, value_code);
+    p = write_descriptor(p, section_value);
     auto const* const v = m.body_value();
     return v ? encode(*v, p) : put(p, code::null);
 }
@@ -282,17 +273,17 @@ std::byte* encode(message const& m, std::byte* out) noexcept
     auto* p = out;
     if (is_set(m.header))
         p = encode(m.header, p);
-    p = write_annotations(p, delivery_annotations_code, m.delivery_annotations);
-    p = write_annotations(p, message_annotations_code, m.message_annotations);
+    p = write_annotations(p, section_delivery_annotations, m.delivery_annotations);
+    p = write_annotations(p, section_message_annotations, m.message_annotations);
     // The scratch lies behind the room that the list can take.
     auto* const scratch = p + bound_of(m.properties) - properties_view::scratch_size(m.properties);
     properties_view const fields{m.properties, scratch};
     if (is_set(fields.view))
         p = encode(fields.view, p);
     if (!m.application_properties.empty())
-        p = encode(m.application_properties, write_descriptor(p, application_properties_code));
+        p = encode(m.application_properties, write_descriptor(p, section_application_properties));
     p = write_body(p, m);
-    return write_annotations(p, footer_code, m.footer);
+    return write_annotations(p, section_footer, m.footer);
 }
 
 std::optional<bytes> message::body_bytes() const

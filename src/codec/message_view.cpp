@@ -1,5 +1,6 @@
 // Sections of a message, found and checked in place. [3.2]
 #include "detail/composite.hpp"
+#include "detail/section_code.hpp"
 
 #include <sluice/codec/message_view.hpp>
 
@@ -7,19 +8,6 @@ namespace sluice {
 namespace {
 
 using namespace detail;
-
-/// The low octet of the sections' descriptors, which grows in the order of the sections.
-enum section_code : std::uint8_t {
-    section_header = 0x70,
-    section_delivery_annotations = 0x71,
-    section_message_annotations = 0x72,
-    section_properties = 0x73,
-    section_application_properties = 0x74,
-    section_data = 0x75,
-    section_sequence = 0x76,
-    section_value = 0x77,
-    section_footer = 0x78
-};
 
 constexpr std::array<std::string_view, 9> section_names{
     "header", "delivery-annotations", "message-annotations", "properties", "application-properties",

@@ -5,6 +5,9 @@
 
 namespace sluice::net {
 
+/// Into what a core keeps for reading and for writing.
+inline std::size_t index(readiness r) noexcept { return static_cast<std::size_t>(r); }
+
 /// Ends the core when it goes. `Core` has the same functions, and inner(), the stream underneath.
 template <class Core>
 class core_stream final : public byte_stream {

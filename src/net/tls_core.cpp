@@ -1,6 +1,8 @@
 // OpenSSL over a byte stream.
 #include "net/tls_core.hpp"
 
+#include "net/core_stream.hpp"
+
 #include <boost/asio/ip/address.hpp>
 #include <boost/asio/post.hpp>
 
@@ -12,8 +14,6 @@ namespace {
 namespace asio = boost::asio;
 
 constexpr std::size_t first_octets_max = 8;
-
-std::size_t index(readiness r) noexcept { return static_cast<std::size_t>(r); }
 
 bool would_block(error_code ec) noexcept
 {

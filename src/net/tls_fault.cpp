@@ -166,7 +166,7 @@ std::string foreign_text(handshake_fault const& f)
                        : "; use amqp:// (or ws://), or the port on which it speaks TLS");
 }
 
-class category final : public boost::system::error_category {
+class tls_errors final : public boost::system::error_category {
 public:
     char const* name() const noexcept override { return "tls"; }
 
@@ -279,7 +279,7 @@ error_code tls_dropped_at_once() noexcept { return {value_dropped_at_once, tls_c
 
 boost::system::error_category const& tls_category() noexcept
 {
-    static category const instance;
+    static tls_errors const instance;
     return instance;
 }
 

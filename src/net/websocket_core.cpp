@@ -1,6 +1,8 @@
 // A WebSocket's octets, in and out.
 #include "net/websocket_core.hpp"
 
+#include "net/core_stream.hpp"
+
 #include <boost/beast/core/error.hpp>
 #include <boost/beast/websocket/error.hpp>
 
@@ -18,7 +20,7 @@ constexpr std::size_t message_max = std::size_t{64} * 1024;  // of what we send
 
 enum class fault { truncated = 1, text = 2 };
 
-class category final : public boost::system::error_category {
+class websocket_errors final : public boost::system::error_category {
 public:
     char const* name() const noexcept override { return "websocket"; }
     std::string message(int value) const override
@@ -32,11 +34,9 @@ public:
 
 error_code make(fault f) noexcept
 {
-    static category const instance;
+    static websocket_errors const instance;
     return {static_cast<int>(f), instance};
 }
-
-std::size_t index(readiness r) noexcept { return static_cast<std::size_t>(r); }
 
 }  // namespace
 

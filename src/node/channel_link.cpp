@@ -11,11 +11,11 @@
 namespace sluice::node::detail {
 namespace {
 
-constexpr std::size_t replies_max = 200'000;         // not taken yet, of one connection's ports
-constexpr std::size_t reply_bytes_max = 64u << 20;   // of them, unless it is one alone
-constexpr std::size_t spare_max = 64;                // buffers that are used again
-constexpr std::size_t spare_octets_max = 16u << 10;  // of one
-constexpr std::size_t together_max = 8u << 10;       // octets after which a message is full
+constexpr std::size_t port_replies_max = 200'000;        // not taken yet, of one connection's ports
+constexpr std::size_t port_reply_bytes_max = 64u << 20;  // of them, unless it is one alone
+constexpr std::size_t spare_max = 64;                    // buffers that are used again
+constexpr std::size_t spare_octets_max = 16u << 10;      // of one
+constexpr std::size_t together_max = 8u << 10;           // octets after which a message is full
 
 bool takes_several(engine::link const& l)
 {
@@ -261,10 +261,10 @@ bool channel_replies::overflows()
     auto const& p = owner();
     if (p.replies == 0)
         return false;
-    if (pending_.size() >= replies_max || pending_bytes_ > reply_bytes_max)
+    if (pending_.size() >= port_replies_max || pending_bytes_ > port_reply_bytes_max)
         detach(condition::resource_limit_exceeded,
                text(pending_.size(), pending_bytes_, "this link"), true);
-    else if (p.replies >= replies_max || p.reply_octets > reply_bytes_max)
+    else if (p.replies >= port_replies_max || p.reply_octets > port_reply_bytes_max)
         owner().close(condition::resource_limit_exceeded,
                       text(p.replies, p.reply_octets, "the links of this connection"));
     else

@@ -26,7 +26,7 @@ std::string described(audit::identity const& who)
     return text;
 }
 
-void append_json(std::string& to, std::string_view key, std::string_view value)
+void append_member(std::string& to, std::string_view key, std::string_view value)
 {
     to += fmt::format("\"{}\":\"", key);
     for (char const c : value)
@@ -72,8 +72,8 @@ void audit_report::print(audited_connection& c, audit::finding const& f, std::ui
     ++shown;
     if (options_.json) {
         auto line = fmt::format("{{\"connection\":{},", c.number());
-        append_json(line, "client", c.client_);
-        append_json(line, "server", c.server_);
+        append_member(line, "client", c.client_);
+        append_member(line, "server", c.server_);
         if (packet != 0)
             line += fmt::format("\"packet\":{},", packet);
         line += f.json().substr(1);

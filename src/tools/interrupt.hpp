@@ -5,11 +5,15 @@
 #include <boost/asio/signal_set.hpp>
 
 #include <atomic>
+#include <chrono>
 #include <functional>
 #include <mutex>
 #include <thread>
 
 namespace sluice::tools {
+
+/// How often somebody who waits looks around.
+inline constexpr std::chrono::milliseconds glance{100};
 
 /// Watches SIGINT and SIGTERM on a thread of its own. The first one is taken note of; from then on
 /// they do what they do without this, so that a second Ctrl-C ends the program at once.

@@ -17,7 +17,7 @@
 namespace sluice::tools {
 namespace {
 
-[[noreturn]] void fail(std::string const& name)
+[[noreturn]] void fail_to_write(std::string const& name)
 {
     throw std::system_error{errno, std::generic_category(), "cannot write " + name};
 }
@@ -43,7 +43,7 @@ received_file::received_file(std::string name) : name_{std::move(name)}
     auto const flags = O_WRONLY | O_CLOEXEC | (in_place ? 0 : O_CREAT | O_TRUNC);
     descriptor_ = ::open(in_place ? name_.c_str() : part_.c_str(), flags, 0666);
     if (descriptor_ < 0)
-        fail(in_place ? name_ : part_);
+        fail_to_write(in_place ? name_ : part_);
 }
 
 received_file::~received_file()
@@ -66,7 +66,7 @@ void received_file::keep()
         return;
     if (::close(std::exchange(descriptor_, -1)) != 0
         || (!part_.empty() && std::rename(part_.c_str(), name_.c_str()) != 0))
-        fail(name_);
+        fail_to_write(name_);
 }
 
 std::uint64_t copy_body(client::delivery const& from, received_file& to,

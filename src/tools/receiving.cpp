@@ -39,8 +39,6 @@ bytes selector_filter(std::string const& text)
     return out;
 }
 
-constexpr auto glance = 100ms;  // how often somebody who waits looks around
-
 struct recv_totals {
     std::uint64_t received = 0;
     std::uint64_t answered = 0;    // as asked for, those that came settled included

@@ -22,8 +22,7 @@ namespace {
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
 
-constexpr auto glance = 100ms;  // how often somebody who waits looks around
-constexpr auto grace = 2s;      // after Ctrl-C, for the outcomes that are missing
+constexpr auto grace = 2s;  // after Ctrl-C, for the outcomes that are missing
 
 std::string text_of(client::failure_ptr const& why, std::string const& otherwise)
 {
