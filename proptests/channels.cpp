@@ -7,7 +7,7 @@
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::channels_test {
 namespace {
 
 using steps = std::vector<std::pair<std::uint8_t, std::uint8_t>>;
@@ -73,4 +73,4 @@ RC_GTEST_PROP(Channels, AnyInterleavingIsOneOfGos,
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::channels_test

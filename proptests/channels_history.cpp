@@ -7,7 +7,7 @@
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::channels_history_test {
 namespace {
 
 using steps = std::vector<std::pair<std::uint8_t, std::uint8_t>>;
@@ -347,4 +347,4 @@ TEST_F(ChannelsModel, RefusesAnAcknowledgementAfterTheTimeout)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::channels_history_test

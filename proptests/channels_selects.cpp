@@ -11,7 +11,7 @@
 #include <random>
 #include <set>
 
-namespace sluice::test {
+namespace sluice::test::channels_selects_test {
 namespace {
 
 /// SLUICE_SELECT_ROUNDS, or what takes a moment.
@@ -215,4 +215,4 @@ TEST(ChannelsSelects, HaveOneOutcomeEachAndLoseNothing)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::channels_selects_test

@@ -8,7 +8,7 @@
 #include <proton/message.h>
 #include <rapidcheck/gtest.h>
 
-namespace sluice::prop {
+namespace sluice::prop::codec_against_proton_test {
 namespace {
 
 /// Proton-C 0.37 loses whatever follows a described value whose content is described itself: in
@@ -147,6 +147,6 @@ RC_GTEST_PROP(CodecAgainstProton, PassesOurMessageOnUnchanged, ())
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::codec_against_proton_test
 
 #endif

@@ -10,7 +10,7 @@
 
 #include <cstdio>
 
-namespace sluice::prop {
+namespace sluice::prop::codec_garbage_test {
 namespace {
 
 enum class verdict { same, ours_refuses, theirs_refuses, other_value };
@@ -109,6 +109,6 @@ TEST(CodecGarbage, IsRefusedByBothOrTheDifferenceIsListed)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::codec_garbage_test
 
 #endif

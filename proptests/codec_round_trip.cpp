@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
-namespace sluice::prop {
+namespace sluice::prop::codec_round_trip_test {
 namespace {
 
 // Owned by the test, and of its exact size, so that a sanitizer sees any reading beyond.
@@ -211,4 +211,4 @@ RC_GTEST_PROP(CodecValue, AnyBytesGiveAnErrorOrAValue, (std::vector<std::uint8_t
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::codec_round_trip_test

@@ -2,7 +2,7 @@
 // ends, and what has ended can begin again.
 #include "support_steps.hpp"
 
-namespace sluice::prop {
+namespace sluice::prop::crossing_test {
 namespace {
 
 TEST(Crossing, OfDetachesEndsAndClosesLeavesNothingBehind)
@@ -37,4 +37,4 @@ TEST(Crossing, OfDetachesEndsAndClosesLeavesNothingBehind)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::crossing_test

@@ -2,7 +2,7 @@
 // what an auditor finds.
 #include "support_steps.hpp"
 
-namespace sluice::prop {
+namespace sluice::prop::cutting_test {
 namespace {
 
 struct outcome_of_a_run {
@@ -51,4 +51,4 @@ TEST(Cutting, ChangesNeitherEventsNorOutput)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::cutting_test

@@ -2,7 +2,7 @@
 // rest of a delivery, other links, other sessions.
 #include "support_steps.hpp"
 
-namespace sluice::prop {
+namespace sluice::prop::deferral_test {
 namespace {
 
 TEST(Deferral, AFlowBetweenTwoEnginesWaitsForOneTransferFrameAtMost)
@@ -31,4 +31,4 @@ TEST(Deferral, AFlowBetweenTwoEnginesWaitsForOneTransferFrameAtMost)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::deferral_test

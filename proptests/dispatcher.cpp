@@ -6,7 +6,7 @@
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::dispatcher_test {
 namespace {
 
 using steps = std::vector<std::pair<std::uint8_t, std::uint8_t>>;
@@ -129,4 +129,4 @@ RC_GTEST_PROP(DispatcherModel, OneConsumerGetsItsQueueInOrderAfterEachRollback, 
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::dispatcher_test

@@ -2,7 +2,7 @@
 // other.
 #include "support_steps.hpp"
 
-namespace sluice::prop {
+namespace sluice::prop::fairness_test {
 namespace {
 
 /// Who could send a frame when a write began, and how many frames of others it has waited for.
@@ -168,4 +168,4 @@ TEST(Fairness, NoSessionWaitsForMoreThanAFrameOfTheOther)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::fairness_test

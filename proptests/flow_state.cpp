@@ -3,7 +3,7 @@
 // pieces. The judges are an auditor at either end and the books of what was sent.
 #include "support_steps.hpp"
 
-namespace sluice::prop {
+namespace sluice::prop::flow_state_test {
 namespace {
 
 TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
@@ -35,4 +35,4 @@ TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::flow_state_test

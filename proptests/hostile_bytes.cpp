@@ -4,7 +4,7 @@
 
 #include <malloc.h>
 
-namespace sluice::prop {
+namespace sluice::prop::hostile_bytes_test {
 namespace {
 
 /// Octets that the program holds, as its allocator counts them; a sanitizer's counts nothing.
@@ -282,4 +282,4 @@ TEST(HostileBytes, ThatAreMadeUpGiveAnErrorAndNeverAHangOrRunawayMemory)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::hostile_bytes_test

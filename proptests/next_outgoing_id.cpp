@@ -13,10 +13,9 @@
 
 #include <deque>
 
+namespace sluice::prop::next_outgoing_id_test {
 namespace {
 
-using namespace sluice;
-using namespace sluice::prop;
 namespace e = sluice::engine;
 
 enum class act {
@@ -501,3 +500,4 @@ TEST(NextOutgoingId, AFlowWaitsForOneTransferFrameAtMost)
 }
 
 }  // namespace
+}  // namespace sluice::prop::next_outgoing_id_test

@@ -2,7 +2,7 @@
 // round trips that its frames and the windows set, and without any help of time.
 #include "support_steps.hpp"
 
-namespace sluice::prop {
+namespace sluice::prop::no_stall_test {
 namespace {
 
 TEST(NoStall, EverythingSentArrivesInBoundedRounds)
@@ -39,4 +39,4 @@ TEST(NoStall, EverythingSentArrivesInBoundedRounds)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::no_stall_test

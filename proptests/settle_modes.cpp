@@ -8,7 +8,7 @@
 
 #include <deque>
 
-namespace sluice::prop {
+namespace sluice::prop::settle_modes_test {
 namespace {
 
 namespace e = sluice::engine;
@@ -234,4 +234,4 @@ TEST(SettleModes, AreWhatTheModelSays)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::settle_modes_test

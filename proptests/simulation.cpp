@@ -8,7 +8,7 @@
 
 #include <cstdlib>
 
-namespace sluice::prop {
+namespace sluice::prop::simulation_test {
 namespace {
 
 enum class fault { none, reset, silence, slow_reader };
@@ -216,4 +216,4 @@ TEST(Simulation, EveryDeliveryEndsOnceAndEveryConnectionEndsWhateverTheNetworkDo
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::simulation_test

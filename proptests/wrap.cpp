@@ -2,7 +2,7 @@
 // at both ends, and nothing changes. [2.8.10, RFC 1982]
 #include "support_steps.hpp"
 
-namespace sluice::prop {
+namespace sluice::prop::wrap_test {
 namespace {
 
 TEST(Wrap, OfEverySerialNumberChangesNothing)
@@ -61,4 +61,4 @@ TEST(Wrap, AnyFirstNumberGivesTheSameEvents)
 }
 
 }  // namespace
-}  // namespace sluice::prop
+}  // namespace sluice::prop::wrap_test

@@ -27,7 +27,7 @@ void operator delete[](void* p) noexcept { std::free(p); }
 void operator delete(void* p, std::size_t) noexcept { std::free(p); }
 void operator delete[](void* p, std::size_t) noexcept { std::free(p); }
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::allocation_test {
 namespace {
 
 TEST(Allocation, TakesNoMemoryForFramesOnceItRuns)
@@ -67,4 +67,4 @@ TEST(Allocation, TakesNoMemoryForFramesOnceItRuns)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::allocation_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::checker_test {
 namespace {
 
 /// Everything that a decent connection does, on both sides of the wrap at 2^32.
@@ -163,4 +163,4 @@ TEST(Checker, KnowsWhoTheEndsAreInPrintableAscii)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::checker_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::connection_audit_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -299,4 +299,4 @@ TEST(ConnectionAudit, ExpectsNothingAfterClose)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::connection_audit_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::delivery_audit_test {
 namespace {
 
 constexpr auto c = scene::of_client;
@@ -421,4 +421,4 @@ TEST(DispositionAudit, LeavesOutWhatIsSettledInARange)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::delivery_audit_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::flow_audit_test {
 namespace {
 
 flow on_link(flow f, std::uint32_t h, std::uint32_t count, std::uint32_t credit)
@@ -434,4 +434,4 @@ TEST(FlowAudit, ReportsADeliveryCountThatPassesTheCreditInADrain)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::flow_audit_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::limits_audit_test {
 namespace {
 
 TEST(LimitsAudit, ReportsTransfersBeyondTheSessionsWindowOnce)
@@ -255,4 +255,4 @@ TEST(LimitsAudit, TakesAMaxMessageSizeOfZeroForNone)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::limits_audit_test

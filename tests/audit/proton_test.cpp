@@ -17,7 +17,7 @@
 #include <random>
 #include <vector>
 
-namespace sluice::audit {
+namespace sluice::audit::proton_test {
 namespace {
 
 /// Two ends, the bytes between them, and a stream of random decisions.
@@ -358,6 +358,6 @@ TEST(ProtonAudit, FindsNothingInRandomConversations)
 }
 
 }  // namespace
-}  // namespace sluice::audit
+}  // namespace sluice::audit::proton_test
 
 #endif

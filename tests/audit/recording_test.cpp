@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::recording_test {
 namespace {
 
 constexpr auto c = scene::of_client;
@@ -236,4 +236,4 @@ TEST(Recording, ReadsNoMoreOfAFrameThanItIsAllowedTo)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::recording_test

@@ -8,7 +8,7 @@
 #include <sstream>
 #include <string>
 
-namespace sluice::audit {
+namespace sluice::audit::rule_test {
 namespace {
 
 TEST(Rule, HasANameOfItsOwn)
@@ -37,4 +37,4 @@ TEST(Rule, StandsInTheDocumentation)
 }
 
 }  // namespace
-}  // namespace sluice::audit
+}  // namespace sluice::audit::rule_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::sasl_audit_test {
 namespace {
 
 class SaslAudit : public ::testing::Test {
@@ -169,4 +169,4 @@ TEST_F(SaslAudit, KeepsCredentialsOutOfItsFindings)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::sasl_audit_test

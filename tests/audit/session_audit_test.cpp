@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::audit::testing {
+namespace sluice::audit::testing::session_audit_test {
 namespace {
 
 constexpr auto c = scene::of_client;
@@ -386,4 +386,4 @@ TEST(LinkAudit, AllowsADetachInTheMiddleOfADeliveryWithAnErrorOrInAnswer)
 }
 
 }  // namespace
-}  // namespace sluice::audit::testing
+}  // namespace sluice::audit::testing::session_audit_test

@@ -5,7 +5,7 @@
 
 #include <set>
 
-namespace sluice::channels {
+namespace sluice::channels::error_test {
 namespace {
 
 TEST(ChannelErrors, EachHasATextOfItsOwn)
@@ -27,4 +27,4 @@ TEST(ChannelErrors, CompareEqualInBoostsType)
 }
 
 }  // namespace
-}  // namespace sluice::channels
+}  // namespace sluice::channels::error_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::channels::detail {
+namespace sluice::channels::detail::link_retries_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -47,4 +47,4 @@ TEST_F(LinkRetries, LinksThatDoNotComeWaitLongerEachTime)
 }
 
 }  // namespace
-}  // namespace sluice::channels::detail
+}  // namespace sluice::channels::detail::link_retries_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::channels::detail {
+namespace sluice::channels::detail::port_core_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -402,4 +402,4 @@ TEST_F(PortCore, AMalformedReplyEndsEverythingWithAReason)
 }
 
 }  // namespace
-}  // namespace sluice::channels::detail
+}  // namespace sluice::channels::detail::port_core_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::channels::detail {
+namespace sluice::channels::detail::port_recovery_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -223,4 +223,4 @@ TEST_F(PortRecovery, LosingItTwiceInARowRepeatsOnce)
 }
 
 }  // namespace
-}  // namespace sluice::channels::detail
+}  // namespace sluice::channels::detail::port_recovery_test

@@ -8,7 +8,7 @@
 #include <atomic>
 #include <condition_variable>
 
-namespace sluice::channels {
+namespace sluice::channels::port_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -267,4 +267,4 @@ TEST_F(Port, ACallThatIsCancelledBeforeTheNodeAnswersAsksIt)
 }
 
 }  // namespace
-}  // namespace sluice::channels
+}  // namespace sluice::channels::port_test

@@ -16,7 +16,7 @@
 
 #include <random>
 
-namespace sluice::channels {
+namespace sluice::channels::processes_test {
 namespace {
 
 std::string url_of(std::uint32_t port) { return "amqp://127.0.0.1:" + std::to_string(port); }
@@ -299,6 +299,6 @@ TEST(Kills, AtMostOnceDoublesNothing)
 }
 
 }  // namespace
-}  // namespace sluice::channels
+}  // namespace sluice::channels::processes_test
 
 #endif

@@ -12,7 +12,7 @@
 #include <array>
 #include <atomic>
 
-namespace sluice::channels {
+namespace sluice::channels::recovery_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -195,4 +195,4 @@ TEST(ChannelRestart, ARestartedNodeHasTheChannelsAnew)
 }
 
 }  // namespace
-}  // namespace sluice::channels
+}  // namespace sluice::channels::recovery_test

@@ -7,7 +7,7 @@
 #include <limits>
 #include <map>
 
-namespace sluice::channels {
+namespace sluice::channels::scorecard_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -410,4 +410,4 @@ TEST_F(Scorecard, EverythingEndsWithTheConnectionsReason)
 }
 
 }  // namespace
-}  // namespace sluice::channels
+}  // namespace sluice::channels::scorecard_test

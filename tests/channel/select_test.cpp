@@ -6,7 +6,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::channels {
+namespace sluice::channels::select_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -219,4 +219,4 @@ TEST_F(Select, ExactlyOneCaseOfManyThatRace)
 }
 
 }  // namespace
-}  // namespace sluice::channels
+}  // namespace sluice::channels::select_test

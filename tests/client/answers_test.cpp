@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::answers_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -148,4 +148,4 @@ TEST(Answers, WithoutAShortFormReleaseTheDelivery)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::answers_test

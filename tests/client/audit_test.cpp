@@ -6,7 +6,7 @@
 #include <condition_variable>
 #include <mutex>
 
-namespace sluice::test {
+namespace sluice::test::audit_test {
 namespace {
 
 using client::audit_mode;
@@ -129,4 +129,4 @@ TEST(Audit, IsOnInABuildWithAssertionsUnlessSomebodySaysOtherwise)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::audit_test

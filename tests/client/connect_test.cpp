@@ -5,7 +5,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::connect_test {
 namespace {
 
 using client::connection_options;
@@ -261,4 +261,4 @@ TEST(Connect, TheContainersEndCompletesIt)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::connect_test

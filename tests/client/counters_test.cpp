@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::counters_test {
 namespace {
 
 using client::encoded_message;
@@ -181,4 +181,4 @@ TEST(Counters, WhatALinkHasCountedOutlivesItInItsSessionAndConnection)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::counters_test

@@ -14,7 +14,7 @@
 #include <condition_variable>
 #include <mutex>
 
-namespace sluice::test {
+namespace sluice::test::crossings_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -285,4 +285,4 @@ TEST(Crossing, AChildThatDestroysTheContainerOfItsParentDisturbsNobody)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::crossings_test

@@ -11,7 +11,7 @@
 #include <chrono>
 #include <deque>
 
-namespace sluice::test {
+namespace sluice::test::endurance_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -367,4 +367,4 @@ TEST(Endurance, TwoHundredClientsOfADyingServerComeBackWithoutAStorm)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::endurance_test

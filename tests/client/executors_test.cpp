@@ -7,7 +7,7 @@
 #include <boost/asio/thread_pool.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::executors_test {
 namespace {
 
 /// A container with some options, connected to a peer, and as many sessions as wanted.
@@ -153,4 +153,4 @@ TEST(Executors, AnswersOfOneSessionComeInOrder)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::executors_test

@@ -5,7 +5,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::give_up_test {
 namespace {
 
 using client::outcome;
@@ -241,4 +241,4 @@ TEST(GiveUp, AMillisecondDeadlineOftenLeavesNothingBehind)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::give_up_test

@@ -8,7 +8,7 @@
 #include <chrono>
 #include <mutex>
 
-namespace sluice::test {
+namespace sluice::test::inbox_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -353,4 +353,4 @@ TEST(Inbox, APeerThatAsksForEverAndReadsNothingIsGivenUp)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::inbox_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::lifetime_test {
 namespace {
 
 using client::delivery;
@@ -317,4 +317,4 @@ TEST(Lifetime, ALinkKeepsItsConnectionOpen)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::lifetime_test

@@ -3,7 +3,7 @@
 #include "support/client_rig.hpp"
 #include "support/flood.hpp"
 
-namespace sluice::test {
+namespace sluice::test::listener_flood_test {
 namespace {
 
 /// A server that accepts each message of the links to "honest", and lets go of all others.
@@ -71,4 +71,4 @@ TEST_F(ListenerFlood, OfAttachesAndDetachesKeepsNothingAndServesOthers)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::listener_flood_test

@@ -11,7 +11,7 @@
 #include <deque>
 #include <future>
 
-namespace sluice::test {
+namespace sluice::test::listener_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -553,4 +553,4 @@ TEST_F(Listener, BoundsTheOctetsOfUnfinishedMessagesOfAllConnections)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::listener_test

@@ -5,7 +5,7 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::notifications_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -159,4 +159,4 @@ TEST(Notifications, ACancelledWaitTakesNoFactOut)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::notifications_test

@@ -6,7 +6,7 @@
 #include <condition_variable>
 #include <mutex>
 
-namespace sluice::test {
+namespace sluice::test::observer_test {
 namespace {
 
 constexpr std::chrono::seconds patience{10};
@@ -197,4 +197,4 @@ TEST(Observer, OfAContainerMayThrowAndIsToldTheNextFactAllTheSame)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::observer_test

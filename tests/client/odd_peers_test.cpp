@@ -6,7 +6,7 @@
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::odd_peers_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -453,4 +453,4 @@ TEST(OddPeers, CreditAskedForAsTheConnectionEndsIsNoMatterOfAReceiverThatIsDropp
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::odd_peers_test

@@ -4,7 +4,7 @@
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::receive_test {
 namespace {
 
 using client::delivery;
@@ -500,4 +500,4 @@ TEST(Receive, ADeliveryHeldKeepsAnAbandonedReceiverAttached)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::receive_test

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::recovery_at_once_test {
 namespace {
 
 void append_to(bytes& all, bytes_view more) { all.insert(all.end(), more.begin(), more.end()); }
@@ -242,4 +242,4 @@ TEST(UnsettledMap, OfAReceiverSaysAllThatItStillHolds)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::recovery_at_once_test

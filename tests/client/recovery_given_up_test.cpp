@@ -8,7 +8,7 @@
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::recovery_given_up_test {
 namespace {
 
 using client::connection_state;
@@ -219,4 +219,4 @@ TEST(RecoveryGivenUp, ASessionLeavesNoErrorAtAConnectionThatComesBack)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::recovery_given_up_test

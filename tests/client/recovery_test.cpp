@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::recovery_test {
 namespace {
 
 using client::connection_state;
@@ -680,4 +680,4 @@ TEST(Recovery, AResumedDeliveryThatIsUnknownHereIsIgnored)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::recovery_test

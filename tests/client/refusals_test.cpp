@@ -6,7 +6,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::refusals_test {
 namespace {
 
 using ::testing::AllOf;
@@ -307,4 +307,4 @@ TEST(Refused, ForATokenThatHasRunOutComesBackWithTheNext)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::refusals_test

@@ -5,7 +5,7 @@
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::send_test {
 namespace {
 
 using client::outcome;
@@ -236,4 +236,4 @@ TEST(Send, EachTokenWorks)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::send_test

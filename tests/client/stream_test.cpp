@@ -7,7 +7,7 @@
 #include <barrier>
 #include <thread>
 
-namespace sluice::test {
+namespace sluice::test::stream_test {
 namespace {
 
 using client::outcome;
@@ -180,4 +180,4 @@ TEST(Stream, AnAbortedDeliveryEndsItsReader)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::stream_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::subscriptions_test {
 namespace {
 
 TEST(Subscriptions, GoOnWhenTheLastHandleGoes)
@@ -37,4 +37,4 @@ TEST(Subscriptions, OtherReceiversCloseTheirLinkWithTheLastHandle)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::subscriptions_test

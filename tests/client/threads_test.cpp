@@ -13,7 +13,7 @@
 #include <map>
 #include <set>
 
-namespace sluice::test {
+namespace sluice::test::threads_test {
 namespace {
 
 using client::delivery;
@@ -355,4 +355,4 @@ TEST(Threads, CoroutinesRunOnTheirOwnOrOnTheSessionsExecutor)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::threads_test

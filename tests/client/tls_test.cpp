@@ -9,7 +9,7 @@
 #include <atomic>
 #include <future>
 
-namespace sluice::test {
+namespace sluice::test::tls_test {
 namespace {
 
 using testing::HasSubstr;
@@ -151,4 +151,4 @@ TEST(ClientTls, AConnectionComesBackOverTls)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::tls_test

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::trace_context_test {
 namespace {
 
 using client::source_filters;
@@ -113,4 +113,4 @@ TEST(Subscription, IsNamedAsBrokersExpect)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::trace_context_test

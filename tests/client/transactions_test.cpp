@@ -7,7 +7,7 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::transactions_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -219,4 +219,4 @@ TEST(Transactions, AnswersThatCannotBeSentAreRefusedByNameAndLeaveTheDelivery)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::transactions_test

@@ -8,7 +8,7 @@
 #include <atomic>
 #include <stdexcept>
 
-namespace sluice::test {
+namespace sluice::test::user_values_test {
 namespace {
 
 using client::connection_options;
@@ -339,4 +339,4 @@ TEST(UserValues, ARecoveryOutlivesConnectorsThatFail)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::user_values_test

@@ -5,7 +5,7 @@
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::waiters_test {
 namespace {
 
 using client::delivery;
@@ -352,4 +352,4 @@ TEST(Waiters, CallsThatStartInTheSameInstantWakeToo)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::waiters_test

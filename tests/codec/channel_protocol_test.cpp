@@ -7,7 +7,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::channel_protocol_test {
 namespace {
 
 namespace cp = channel_protocol;
@@ -339,4 +339,4 @@ TEST(ChannelProtocol, NoTruncatedMessageIsTakenForAWholeOne)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::channel_protocol_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::delivery_state_test {
 namespace {
 
 std::error_code read(std::string_view hex, delivery_state& out)
@@ -97,4 +97,4 @@ TEST(DeliveryState, EveryStateIsWritten)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::delivery_state_test

@@ -6,7 +6,7 @@
 
 #include <set>
 
-namespace sluice {
+namespace sluice::error_test {
 namespace {
 
 constexpr int last_error = static_cast<int>(error::websocket_failed);
@@ -57,4 +57,4 @@ TEST(Result, HoldsAValueOrAnError)
 }
 
 }  // namespace
-}  // namespace sluice
+}  // namespace sluice::error_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::frame_test {
 namespace {
 
 TEST(FrameHeader, IsReadAsItIsWritten)
@@ -43,4 +43,4 @@ TEST(Serial, WrapsAndPrecedesAroundTheCircle)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::frame_test

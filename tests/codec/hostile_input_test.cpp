@@ -23,7 +23,7 @@ std::size_t octets_allocated = 0;
 [[gnu::noinline]] void operator delete(void* p) noexcept { std::free(p); }
 [[gnu::noinline]] void operator delete(void* p, std::size_t) noexcept { std::free(p); }
 
-namespace sluice::test {
+namespace sluice::test::hostile_input_test {
 namespace {
 
 struct claim {
@@ -272,4 +272,4 @@ TEST(HostileInput, EveryTruncationOfAValidMessageIsAnErrorOrAShorterMessage)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::hostile_input_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::message_test {
 namespace {
 
 message decode_hex(std::string_view hex)
@@ -418,4 +418,4 @@ TEST(MessageWriter, WritesSeveralBodySections)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::message_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::multiple_values_test {
 namespace {
 
 /// Reads `field_hex` where `select` says, after `before` nulls or mandatory fields.
@@ -158,4 +158,4 @@ TEST(MultipleValues, OnesThatAreToBeSentCanBeAskedToo)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::multiple_values_test

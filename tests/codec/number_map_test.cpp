@@ -5,7 +5,7 @@
 
 #include <array>
 
-namespace sluice::test {
+namespace sluice::test::number_map_test {
 namespace {
 
 TEST(NumberMap, HoldsTheHighestNumberWithoutRoomForAllBelowIt)
@@ -30,4 +30,4 @@ TEST(NumberMap, ForgetsLowAndHighNumbersAlike)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::number_map_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::performatives_test {
 namespace {
 
 template <class T>
@@ -332,4 +332,4 @@ TEST(Performatives, ADispositionRoundTrips)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::performatives_test

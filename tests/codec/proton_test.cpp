@@ -9,7 +9,7 @@
 #include <gtest/gtest.h>
 #include <proton/message.h>
 
-namespace sluice::test {
+namespace sluice::test::proton_test {
 namespace {
 
 std::vector<value> samples()
@@ -189,6 +189,6 @@ TEST(Proton, WritesAMessageThatWeRead)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::proton_test
 
 #endif

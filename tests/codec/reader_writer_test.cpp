@@ -7,7 +7,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::reader_writer_test {
 namespace {
 
 TEST(MapWriter, WritesWhatAValueWouldWrite)
@@ -179,4 +179,4 @@ TEST(Readers, TakeADescribedValueApartOnlyIfItIsOne)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::reader_writer_test

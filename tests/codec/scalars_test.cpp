@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::scalars_test {
 namespace {
 
 template <scalar T>
@@ -195,4 +195,4 @@ TEST(Scalars, BinariesOfEverySizeRoundTrip)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::scalars_test

@@ -9,7 +9,7 @@
 
 #include <set>
 
-namespace sluice::test {
+namespace sluice::test::specification_test {
 namespace {
 
 struct described_field {
@@ -269,4 +269,4 @@ TEST_F(Specification, EveryFormatCodeIsKnownAndNoOther)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::specification_test

@@ -7,7 +7,7 @@
 
 #include <limits>
 
-namespace sluice::test {
+namespace sluice::test::value_test {
 namespace {
 
 value decode_hex(std::string_view hex)
@@ -304,4 +304,4 @@ TEST(ValueText, IsReadableAndOneLine)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::value_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::interleavings_test {
 namespace {
 
 struct step {
@@ -139,4 +139,4 @@ TEST(DispatcherStates, ThatAreFinalHaveNoWayOutAndTheOthersHave)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::interleavings_test

@@ -12,7 +12,7 @@
 #include <future>
 #include <thread>
 
-namespace sluice::test {
+namespace sluice::test::node_test {
 namespace {
 
 using client::milliseconds;
@@ -781,4 +781,4 @@ TEST(TransactedSession, RecoverIsForOthers)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::node_test

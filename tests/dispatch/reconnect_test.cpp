@@ -11,7 +11,7 @@
 
 #include <future>
 
-namespace sluice::test {
+namespace sluice::test::reconnect_test {
 namespace {
 
 using client::connection_state;
@@ -198,4 +198,4 @@ TEST(DispatcherReconnect, NothingIsPostedInATransactionThatWasLost)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::reconnect_test

@@ -7,7 +7,7 @@
 
 #include <condition_variable>
 
-namespace sluice::test {
+namespace sluice::test::rollback_wire_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -339,4 +339,4 @@ TEST(RollbackOnTheWire, ADischargeThatCommitsSaysSo)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::rollback_wire_test

@@ -8,7 +8,7 @@
 #include <atomic>
 #include <thread>
 
-namespace sluice::test {
+namespace sluice::test::threads_test {
 namespace {
 
 using client::milliseconds;
@@ -159,4 +159,4 @@ TEST(DispatcherThreads, CommitsAndRollbacksFromTwoThreadsCountEachMessageOnce)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::threads_test

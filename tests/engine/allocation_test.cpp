@@ -62,7 +62,7 @@ void operator delete[](void* p, std::align_val_t) noexcept { given_back(p); }
 void operator delete(void* p, std::size_t, std::align_val_t) noexcept { given_back(p); }
 void operator delete[](void* p, std::size_t, std::align_val_t) noexcept { given_back(p); }
 
-namespace sluice::test {
+namespace sluice::test::allocation_test {
 namespace {
 
 /// Two engines and a link between them; 32 messages at a time go from one to the other.
@@ -192,4 +192,4 @@ TEST(Heap, OfAnIdleConnectionWithASessionAndTwoLinksIsEightKibibytesAtMost)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::allocation_test

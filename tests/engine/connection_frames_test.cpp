@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::connection_frames_test {
 namespace {
 
 /// What a peer says to a listener: header, open, an empty frame, begin, attach, and flows that
@@ -228,4 +228,4 @@ TEST(Frames, FillTheBufferThatTheyAreWrittenToAndAreNeverSplit)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::connection_frames_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::connection_idle_test {
 namespace {
 
 using ms = e::time_point;
@@ -164,4 +164,4 @@ TEST(HandshakeTimeout, IsOverWithThePeersOpen)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::connection_idle_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::connection_sasl_test {
 namespace {
 
 e::connection_options client() { return {.sasl = e::sasl_mode::required}; }
@@ -286,4 +286,4 @@ TEST(SaslListener, RefusesASaslHeaderIfItHasNoSaslLayer)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::connection_sasl_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::connection_test {
 namespace {
 
 e::connection_options listening() { return {.listener = true}; }
@@ -361,4 +361,4 @@ TEST(Connection, EndsInEveryStateWhenTheTransportGoes)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::connection_test

@@ -8,7 +8,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::credit_edges_test {
 namespace {
 
 struct CreditGivenBack : testing::Test {
@@ -116,4 +116,4 @@ TEST(StateOfATransfer, MayHaveTwoHundredAndFiftySixOctets)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::credit_edges_test

@@ -8,7 +8,7 @@
 #include <array>
 #include <random>
 
-namespace sluice::test {
+namespace sluice::test::delivery_inbox_test {
 namespace {
 
 /// A session that buffers 10 octets before first frames wait, and links A and B with plenty of
@@ -585,4 +585,4 @@ TEST_F(InboundStream, ThatIsConsumedInSmallPartsCostsItsLengthOnly)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::delivery_inbox_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::forgotten_test {
 namespace {
 
 int sessions_of(e::connection& c)
@@ -133,4 +133,4 @@ TEST(Forgotten, AFinalEventThatIsNotToldGivesItsDeliveryBack)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::forgotten_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::frame_sizes_test {
 namespace {
 
 e::connection_options opening(std::string id, bool listener = false)
@@ -227,4 +227,4 @@ TEST(FramesAskedForBeforeThePeersOpen, EndUnsentIfThePeerDoesNotTakeThem)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::frame_sizes_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::frame_trace_test {
 namespace {
 
 std::string traced_octets(bytes_view octets)
@@ -195,4 +195,4 @@ TEST(FrameTrace, CountsThePayloadOfAFrameThatIsLargerThanWhatItKeeps)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::frame_trace_test

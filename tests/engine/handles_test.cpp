@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::handles_test {
 namespace {
 
 begin with_handle_max(std::uint32_t max)
@@ -180,4 +180,4 @@ TEST(Handles, OfASenderWithoutInitialDeliveryCountEndTheSession)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::handles_test

@@ -11,7 +11,7 @@
 #include <map>
 #include <random>
 
-namespace sluice::test {
+namespace sluice::test::inbox_edges_test {
 namespace {
 
 struct InboxAtItsBorders : testing::Test {
@@ -267,4 +267,4 @@ TEST_F(InboxAtItsBorders, GivesEachDeliveryWholeInTheOrderOfItsLink)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::inbox_edges_test

@@ -7,7 +7,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::large_bodies_test {
 namespace {
 
 constexpr std::size_t mebibyte = 1u << 20;
@@ -149,4 +149,4 @@ TEST(LargeBodies, OfManyLinksShareOneWindow)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::large_bodies_test

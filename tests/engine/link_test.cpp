@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::link_test {
 namespace {
 
 amqp_error not_found()
@@ -377,4 +377,4 @@ TEST(Link, CutsAnErrorTextThatDoesNotFitThePeersFrames)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::link_test

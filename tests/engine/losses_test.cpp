@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::losses_test {
 namespace {
 
 using engine::outgoing_state;
@@ -269,4 +269,4 @@ TEST(Crossings, OfAttachesWithOneNameMakeOneLink)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::losses_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::odd_peers_test {
 namespace {
 
 // The name is free again once the first link's detach is out: an attach before it would take that
@@ -229,4 +229,4 @@ TEST(OddPeers, ASessionThatWasNeverBegunHasNoEnd)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::odd_peers_test

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::peer_rules_test {
 namespace {
 
 /// A listening engine with a strict session and a receiver of the peer's sender "s".
@@ -171,4 +171,4 @@ TEST(PeerRules, AnotherHeaderThanThatOfAmqpAfterTheOutcomeIsAnsweredWithIt)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::peer_rules_test

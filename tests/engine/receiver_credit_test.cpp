@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::receiver_credit_test {
 namespace {
 
 struct ReceiverCredit : testing::Test {
@@ -392,4 +392,4 @@ TEST_F(ReceiverCredit, ComesBackFromDeliveriesThatAreAborted)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::receiver_credit_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::receiver_deliveries_test {
 namespace {
 
 struct Deliveries : testing::Test {
@@ -354,4 +354,4 @@ TEST_F(Deliveries, MayComeInThousandsOfFrames)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::receiver_deliveries_test

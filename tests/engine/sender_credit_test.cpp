@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::sender_credit_test {
 namespace {
 
 struct SenderCredit : testing::Test {
@@ -313,4 +313,4 @@ TEST_F(SenderCredit, OfADeliveryThatIsSentWholeCannotBeCancelledAnyMore)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::sender_credit_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::sender_stream_test {
 namespace {
 
 using engine::pull_status;
@@ -204,4 +204,4 @@ TEST_F(StreamedBody, OfOneLinkIsInterleavedWithThoseOfOthers)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::sender_stream_test

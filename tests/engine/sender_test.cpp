@@ -7,7 +7,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::sender_test {
 namespace {
 
 /// A session with one sender that has no credit yet.
@@ -393,4 +393,4 @@ TEST_F(Sender, RefusesAMessageBeyondThePeersMaxMessageSizeAndGoesOn)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::sender_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::session_test {
 namespace {
 
 begin answering(std::uint16_t channel)
@@ -391,4 +391,4 @@ TEST(Session, TakesItsEventsAlongWhenItIsForgotten)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::session_test

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::session_windows_test {
 namespace {
 
 struct OutgoingWindow : testing::Test {
@@ -279,4 +279,4 @@ TEST_F(IncomingWindow, OfATolerantSessionTakesThePeersValueReportsItAndKeepsItsP
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::session_windows_test

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::settle_modes_test {
 namespace {
 
 struct SettleModes : testing::Test {
@@ -155,4 +155,4 @@ TEST_F(SettleModes, AnOutcomeBeforeTheLastFrameIsKeptForAnOwnerThatSettlesItself
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::settle_modes_test

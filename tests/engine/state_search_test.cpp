@@ -15,7 +15,7 @@
 #include <unordered_map>
 #include <vector>
 
-namespace sluice::engine {
+namespace sluice::engine::state_search_test {
 namespace {
 
 /// The graph of all states that can be reached, breadth first.
@@ -712,4 +712,4 @@ TEST(StateSearch, ADeliveryAlwaysEndsAtBothEnds) { expect_deliveries_to_end(fals
 TEST(StateSearch, ADeliveryAlwaysEndsAtBothEndsWithItsLinkToo) { expect_deliveries_to_end(true); }
 
 }  // namespace
-}  // namespace sluice::engine
+}  // namespace sluice::engine::state_search_test

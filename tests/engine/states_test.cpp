@@ -6,7 +6,7 @@
 
 #include <set>
 
-namespace sluice::engine {
+namespace sluice::engine::states_test {
 namespace {
 
 template <class State, class Event, std::size_t N>
@@ -128,4 +128,4 @@ TEST(StateTables, RefuseWhatTheyDoNotName)
 }
 
 }  // namespace
-}  // namespace sluice::engine
+}  // namespace sluice::engine::states_test

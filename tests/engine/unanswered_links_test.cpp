@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::unanswered_links_test {
 namespace {
 
 e::connection_options listening()
@@ -169,4 +169,4 @@ TEST(UnansweredLink, BeyondThePeersHandlesCannotBeDetachedAndHoldsUpNoEnd)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::unanswered_links_test

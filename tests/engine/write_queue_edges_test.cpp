@@ -7,7 +7,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::write_queue_edges_test {
 namespace {
 
 using engine::pull_status;
@@ -326,4 +326,4 @@ TEST(DeliveryTag, OfAnyLengthGoesOutWhole)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::write_queue_edges_test

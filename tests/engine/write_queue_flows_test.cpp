@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::write_queue_flows_test {
 namespace {
 
 using engine::pull_status;
@@ -247,4 +247,4 @@ TEST(FlowsBeforeTheirTime, OfALinkThatIsAskedForWaitForItsAcceptance)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::write_queue_flows_test

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::test {
+namespace sluice::test::write_queue_order_test {
 namespace {
 
 using engine::pull_status;
@@ -378,4 +378,4 @@ TEST_F(Order, FramesAreAsLargeAsThePeerAndWeAllow)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::write_queue_order_test

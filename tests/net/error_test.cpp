@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::net {
+namespace sluice::net::error_test {
 namespace {
 
 std::string said(error e, std::string const& text)
@@ -30,4 +30,4 @@ TEST(ThrowError, GivesItsAdviceOnce)
 }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::error_test

@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace sluice::net {
+namespace sluice::net::sasl_scram_test {
 namespace {
 
 using testing::HasSubstr;
@@ -386,4 +386,4 @@ TEST(SaslServer, ExternalIsWhomTheCertificateNamesAndIsListed)
 }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::sasl_scram_test

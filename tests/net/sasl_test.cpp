@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace sluice::net {
+namespace sluice::net::sasl_test {
 namespace {
 
 using testing::ElementsAre;
@@ -208,4 +208,4 @@ TEST(SaslChoice, EveryMechanismThatIsKnownCanBeWanted)
 }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::sasl_test

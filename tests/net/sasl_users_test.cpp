@@ -6,7 +6,7 @@
 
 #include <cstdio>
 
-namespace sluice::net {
+namespace sluice::net::sasl_users_test {
 namespace {
 
 using testing::HasSubstr;
@@ -120,4 +120,4 @@ TEST(SaslUsers, KeysOfWhoIsNotThereFollowTheOthersCounts)
 }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::sasl_users_test

@@ -11,7 +11,7 @@
 
 #include <vector>
 
-namespace sluice::net {
+namespace sluice::net::tcp_test {
 namespace {
 
 using tcp = boost::asio::ip::tcp;
@@ -219,4 +219,4 @@ TEST(Tcp, CloseEndsAWait)
 }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::tcp_test

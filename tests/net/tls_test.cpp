@@ -1,7 +1,7 @@
 // TLS as a byte stream: octets, records, room, and the two ways in which it ends.
 #include "support/tls_rig.hpp"
 
-namespace sluice::net {
+namespace sluice::net::tls_test {
 namespace {
 
 using namespace test;
@@ -293,4 +293,4 @@ TEST(Tls, OurServerSendsNothingAfterItsHandshakeByItself)
 }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::tls_test

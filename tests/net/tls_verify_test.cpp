@@ -3,7 +3,7 @@
 
 #include <gmock/gmock.h>
 
-namespace sluice::net {
+namespace sluice::net::tls_verify_test {
 namespace {
 
 using namespace test;
@@ -398,4 +398,4 @@ TEST(TlsVerify, AnEncryptedKeyNeedsItsPasswordAndAsksNobody)
 }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::tls_verify_test

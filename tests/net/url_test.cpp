@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::net {
+namespace sluice::net::url_test {
 namespace {
 
 url read(std::string_view text)
@@ -156,4 +156,4 @@ TEST(Url, FaultsNeverRepeatAPassword)
 TEST(Url, TextHasNoCredentials) { EXPECT_EQ(read("amqp://u:p@h/q").to_string(), "amqp://h:5672"); }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::url_test

@@ -6,7 +6,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace sluice::net {
+namespace sluice::net::websocket_test {
 namespace {
 
 using namespace test;
@@ -295,4 +295,4 @@ TEST(WebSocket, ACancelledHandshakeTellsOnce)
 }
 
 }  // namespace
-}  // namespace sluice::net
+}  // namespace sluice::net::websocket_test

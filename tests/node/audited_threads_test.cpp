@@ -16,7 +16,7 @@
 #include <future>
 #include <iostream>
 
-namespace sluice::test {
+namespace sluice::test::audited_threads_test {
 namespace {
 
 using client::outcome;
@@ -272,4 +272,4 @@ TEST_F(AuditedThreads, CancelersAndClosersDisturbNobody)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::audited_threads_test

@@ -5,7 +5,7 @@
 
 #include <set>
 
-namespace sluice::test {
+namespace sluice::test::channel_hub_test {
 namespace {
 
 using protocol::ending;
@@ -791,4 +791,4 @@ TEST_F(ChannelHub, AChannelThatHoldsSomethingOutlivesItsHandles)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::channel_hub_test

@@ -2,7 +2,7 @@
 #include "support/channel_rig.hpp"
 #include "support/node_rig.hpp"
 
-namespace sluice::test {
+namespace sluice::test::channel_port_test {
 namespace {
 
 bytes opening()
@@ -225,4 +225,4 @@ TEST(NodeChannels, HaveADeadLetterAlsoWhereTheNodeIsFull)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::channel_port_test

@@ -5,7 +5,7 @@
 
 #include <gmock/gmock.h>
 
-namespace sluice::test {
+namespace sluice::test::channel_replies_test {
 namespace {
 
 using testing::HasSubstr;
@@ -123,4 +123,4 @@ TEST_F(ChannelReplies, WhoDoesNotTakeThemLeavesTheHubAtOnce)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::channel_replies_test

@@ -10,7 +10,7 @@
 #include <map>
 #include <set>
 
-namespace sluice::test {
+namespace sluice::test::client_test {
 namespace {
 
 constexpr client::milliseconds patience{60'000};
@@ -286,4 +286,4 @@ TEST(NodeAndClient, DrainReleaseRejectAndModify)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::client_test

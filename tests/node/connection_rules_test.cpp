@@ -1,7 +1,7 @@
 // What a connection's peer may not do, and what the node says to it. [2.2-2.4, 2.7.1, 2.7.9]
 #include "support/node_rig.hpp"
 
-namespace sluice::test {
+namespace sluice::test::connection_rules_test {
 namespace {
 
 /// The node answers with its own header and ends the stream.
@@ -520,4 +520,4 @@ TEST(NodeIdle, IsContentWithHeartbeats)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::connection_rules_test

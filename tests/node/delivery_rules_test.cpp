@@ -2,7 +2,7 @@
 // 2.6.12-14, 2.7.5, 2.7.6]
 #include "support/node_rig.hpp"
 
-namespace sluice::test {
+namespace sluice::test::delivery_rules_test {
 namespace {
 
 /// Senders "s" and "t" and a receiver "r" on channel 0. "t" breaks no rule.
@@ -590,4 +590,4 @@ TEST(NodeCredit, MayBeTakenBack)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::delivery_rules_test

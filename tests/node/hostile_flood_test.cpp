@@ -7,7 +7,7 @@
 
 #include <gmock/gmock.h>
 
-namespace sluice::test {
+namespace sluice::test::hostile_flood_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -221,4 +221,4 @@ TEST(NodeHostile, DeepNestingInAPerformativeIsRefused)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::hostile_flood_test

@@ -10,7 +10,7 @@
 #include <cstdio>
 #include <future>
 
-namespace sluice::test {
+namespace sluice::test::hostile_test {
 namespace {
 
 #if defined(__has_feature)
@@ -590,4 +590,4 @@ TEST(NodeMemory, OfAnIdleConnectionWithASessionAndTwoLinksIsSmall)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::hostile_test

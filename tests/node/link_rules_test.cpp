@@ -3,7 +3,7 @@
 
 #include <sluice/codec/writer.hpp>
 
-namespace sluice::test {
+namespace sluice::test::link_rules_test {
 namespace {
 
 constexpr std::array<std::byte, 1> null_value{std::byte{0x40}};
@@ -768,4 +768,4 @@ TEST(NodeAnonymousTerminus, DetachesForWhatIsSettledAndNamesNoQueue)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::link_rules_test

@@ -1,7 +1,7 @@
 // Requests to $management and their replies.
 #include "support/node_rig.hpp"
 
-namespace sluice::test {
+namespace sluice::test::management_test {
 namespace {
 
 /// A client with a link for requests and one for replies.
@@ -215,4 +215,4 @@ TEST(NodeManagement, DoesNothingWhoseReplyHasNowhereToGo)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::management_test

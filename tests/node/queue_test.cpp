@@ -8,7 +8,7 @@
 
 #include <future>
 
-namespace sluice::test {
+namespace sluice::test::queue_test {
 namespace {
 
 /// One sender "s" and a receiver "r" of "q", each on a connection of its own.
@@ -761,4 +761,4 @@ TEST(NodeStop, EndsAlsoWhenTheClockIsDueInTheSameMoment)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::queue_test

@@ -14,7 +14,7 @@
 #include <map>
 #include <set>
 
-namespace sluice::test {
+namespace sluice::test::recovery_test {
 namespace {
 
 using client::milliseconds;
@@ -475,4 +475,4 @@ TEST(NodeRecovery, BeyondTheLinksThatMayBeAwayTheOldestIsForgotten)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::recovery_test

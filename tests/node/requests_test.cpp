@@ -12,7 +12,7 @@
 #include <atomic>
 #include <thread>
 
-namespace sluice::test {
+namespace sluice::test::requests_test {
 namespace {
 
 using client::requester;
@@ -204,4 +204,4 @@ TEST(Requests, MayBlockInAHandlerOfTheSameSession)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::requests_test

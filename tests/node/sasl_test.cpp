@@ -1,7 +1,7 @@
 // The SASL layer of the node, and connections without one on the same port. [5.3]
 #include "support/node_rig.hpp"
 
-namespace sluice::test {
+namespace sluice::test::sasl_test {
 namespace {
 
 struct sasl_init init_of(std::string_view mechanism, std::optional<bytes_view> response = {})
@@ -227,4 +227,4 @@ TEST(NodeSasl, IsFollowedByTheAmqpHeaderOnly)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::sasl_test

@@ -1,7 +1,7 @@
 // Windows, flows, handles: what ends a session, and that session only. [2.5, 2.6.2, 2.7.4]
 #include "support/node_rig.hpp"
 
-namespace sluice::test {
+namespace sluice::test::session_rules_test {
 namespace {
 
 /// A client with a sender "s" and a receiver "r" of queue "q" on channel 0, no credit for "r" yet.
@@ -431,4 +431,4 @@ TEST(NodeSession, GivesBackWhatItHadNotSettledInOrder)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::session_rules_test

@@ -14,7 +14,7 @@
 #include <future>
 #include <mutex>
 
-namespace sluice::test {
+namespace sluice::test::tls_test {
 namespace {
 
 using testing::AllOf;
@@ -259,4 +259,4 @@ TEST(NodeTls, ListeningWithTlsNeedsACertificate)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::tls_test

@@ -5,7 +5,7 @@
 
 #include <gmock/gmock.h>
 
-namespace sluice::test {
+namespace sluice::test::transactions_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -322,4 +322,4 @@ TEST_F(ShortTransactions, ThatAreOverTakeNoPosts)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::transactions_test

@@ -11,7 +11,7 @@
 #include <filesystem>
 #include <fstream>
 
-namespace sluice::test {
+namespace sluice::test::users_test {
 namespace {
 
 using testing::AllOf;
@@ -492,4 +492,4 @@ TEST(NodeUsers, WithoutTheirFileThereIsNoNode)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::users_test

@@ -7,7 +7,7 @@
 
 #include <gmock/gmock.h>
 
-namespace sluice::test {
+namespace sluice::test::values_test {
 namespace {
 
 using testing::HasSubstr;
@@ -522,4 +522,4 @@ TEST(NodeTransaction, LeavesNoQueueThatWasMadeForAMessageThatItCannotHave)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::values_test

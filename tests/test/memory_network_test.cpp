@@ -8,7 +8,7 @@
 
 #include <future>
 
-namespace sluice::test {
+namespace sluice::test::memory_network_test {
 namespace {
 
 using std::chrono::seconds;
@@ -241,4 +241,4 @@ TEST(FakePeer, GivesUpWithASentence)
 }
 
 }  // namespace
-}  // namespace sluice::test
+}  // namespace sluice::test::memory_network_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::tools {
+namespace sluice::tools::address_test {
 namespace {
 
 std::string parsed(std::string_view text, std::optional<std::uint16_t> port_default = {})
@@ -39,4 +39,4 @@ TEST(Address, SaysWhatIsWrongWithIt)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::address_test

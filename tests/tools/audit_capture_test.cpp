@@ -10,7 +10,7 @@
 #include <algorithm>
 #include <tuple>
 
-namespace sluice::tools {
+namespace sluice::tools::audit_capture_test {
 namespace {
 
 using audit::testing::conversation;
@@ -377,4 +377,4 @@ TEST(AuditCapture, SaysWhyAFileCannotBeRead)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::audit_capture_test

@@ -14,7 +14,7 @@
 #include <random>
 #include <thread>
 
-namespace sluice::tools {
+namespace sluice::tools::audit_proxy_test {
 namespace {
 
 namespace asio = boost::asio;
@@ -256,4 +256,4 @@ TEST_F(AuditProxy, NoticesWhatDoesNotCome)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::audit_proxy_test

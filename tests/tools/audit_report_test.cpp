@@ -6,7 +6,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-namespace sluice::tools {
+namespace sluice::tools::audit_report_test {
 namespace {
 
 using audit::testing::conversation;
@@ -120,4 +120,4 @@ TEST(AuditReport, IsCleanOnlyIfSomethingWasChecked)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::audit_report_test

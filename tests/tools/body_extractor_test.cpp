@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::tools {
+namespace sluice::tools::body_extractor_test {
 namespace {
 
 bytes octets(std::string_view text)
@@ -138,4 +138,4 @@ TEST(OutgoingMessage, NumbersItsIds)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::body_extractor_test

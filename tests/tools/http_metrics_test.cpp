@@ -10,7 +10,7 @@
 
 #include <ctime>
 
-namespace sluice::tools {
+namespace sluice::tools::http_metrics_test {
 namespace {
 
 namespace asio = boost::asio;
@@ -75,4 +75,4 @@ TEST(HttpMetrics, WaitsForDescriptorsWithoutTakingTheWholeProcessor)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::http_metrics_test

@@ -5,7 +5,7 @@
 
 #include <limits>
 
-namespace sluice::tools {
+namespace sluice::tools::json_text_test {
 namespace {
 
 std::string json(std::string_view text)
@@ -84,4 +84,4 @@ TEST(JsonText, ObjectsKeepTheOrderOfTheirMembers)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::json_text_test

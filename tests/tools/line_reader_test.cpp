@@ -8,7 +8,7 @@
 #include <thread>
 #include <vector>
 
-namespace sluice::tools {
+namespace sluice::tools::line_reader_test {
 namespace {
 
 struct test_pipe {
@@ -92,4 +92,4 @@ TEST(Interrupt, IsSeenByWhoWaitsAndByWhoAsksLater)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::line_reader_test

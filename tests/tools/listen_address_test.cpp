@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::tools {
+namespace sluice::tools::listen_address_test {
 namespace {
 
 TEST(ListenAddress, TheSchemeSaysWhatLiesUnderAmqp)
@@ -40,4 +40,4 @@ TEST(ListenAddress, AFaultSaysWhatIsExpected)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::listen_address_test

@@ -5,7 +5,7 @@
 
 #include <limits>
 
-namespace sluice::tools {
+namespace sluice::tools::message_json_test {
 namespace {
 
 std::string json(value const& v)
@@ -102,4 +102,4 @@ TEST(MessageJson, BodiesSayOfWhatKindTheyAre)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::message_json_test

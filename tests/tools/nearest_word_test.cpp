@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace sluice::tools {
+namespace sluice::tools::nearest_word_test {
 namespace {
 
 std::vector<std::string> const words{"node", "send", "recv", "channel", "bench", "audit", "passwd"};
@@ -27,4 +27,4 @@ TEST(NearestWord, SuggestsNothingThatIsFar)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::nearest_word_test

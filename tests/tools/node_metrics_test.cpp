@@ -7,7 +7,7 @@
 
 #include <stdexcept>
 
-namespace sluice::tools {
+namespace sluice::tools::node_metrics_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -108,4 +108,4 @@ TEST(Progress, DurationsAreShort)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::node_metrics_test

@@ -5,7 +5,7 @@
 
 #include <stdexcept>
 
-namespace sluice::tools {
+namespace sluice::tools::option_text_test {
 namespace {
 
 value typed(std::string const& text) { return parse_property("k=" + text).second; }
@@ -132,4 +132,4 @@ TEST(OptionText, TextsThatAMessageCannotHaveAreRefusedByName)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::option_text_test

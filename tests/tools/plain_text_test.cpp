@@ -7,7 +7,7 @@
 #include <stdexcept>
 #include <system_error>
 
-namespace sluice::tools {
+namespace sluice::tools::plain_text_test {
 namespace {
 
 TEST(PlainText, CodesAreLeftOut)
@@ -35,4 +35,4 @@ TEST(PlainText, TheLimitOfOpenFilesIsNamed)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::plain_text_test

@@ -5,7 +5,7 @@
 
 #include <random>
 
-namespace sluice::tools {
+namespace sluice::tools::tcp_reassembly_test {
 namespace {
 
 using audit::direction;
@@ -279,4 +279,4 @@ TEST_F(Reassembly, GivesTheSameForAnyOrderAndRepetitionWithinItsPatience)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::tcp_reassembly_test

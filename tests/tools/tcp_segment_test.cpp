@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 #include <pcap/dlt.h>
 
-namespace sluice::tools {
+namespace sluice::tools::tcp_segment_test {
 namespace {
 
 using test::framed;
@@ -108,4 +108,4 @@ TEST(TcpSegment, IsNotMadeOfFragmentsNorOfOtherProtocols)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::tcp_segment_test

@@ -6,7 +6,7 @@
 
 #include <memory>
 
-namespace sluice::tools {
+namespace sluice::tools::terminal_test {
 namespace {
 
 struct closer {
@@ -69,4 +69,4 @@ TEST(Terminal, DropsWhatAPipeThatNobodyReadsCannotTakeAndCountsIt)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::terminal_test

@@ -9,7 +9,7 @@
 #include <fstream>
 #include <iterator>
 
-namespace sluice::tools {
+namespace sluice::tools::user_file_test {
 namespace {
 
 using testing::HasSubstr;
@@ -156,4 +156,4 @@ TEST(UserFile, ALinkToAFileThatIsNotThereYetStaysOne)
 }
 
 }  // namespace
-}  // namespace sluice::tools
+}  // namespace sluice::tools::user_file_test

@@ -7,7 +7,7 @@
 #include <random>
 #include <vector>
 
-namespace sluice::engine::detail {
+namespace sluice::engine::detail::delivery_index_test {
 namespace {
 
 struct item {
@@ -165,4 +165,4 @@ TEST(DeliveryIndex, BehavesLikeAMap)
 }
 
 }  // namespace
-}  // namespace sluice::engine::detail
+}  // namespace sluice::engine::detail::delivery_index_test

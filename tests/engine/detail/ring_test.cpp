@@ -11,7 +11,7 @@
 #include <set>
 #include <vector>
 
-namespace sluice::engine::detail {
+namespace sluice::engine::detail::ring_test {
 namespace {
 
 TEST(Ring, BehavesLikeADeque)
@@ -119,4 +119,4 @@ TEST(Pool, GivesOutWhatCameBackAndNothingTwice)
 }
 
 }  // namespace
-}  // namespace sluice::engine::detail
+}  // namespace sluice::engine::detail::ring_test
