@@ -21,6 +21,7 @@ if(BUILD_SHARED_LIBS AND NOT SLUICE_SHARED)
 endif()
 option(SLUICE_INSTALL "Install the library, its headers and packages" ${PROJECT_IS_TOP_LEVEL})
 
+option(SLUICE_UNITY "Compile the files of a layer together: much quicker, but for a change of one file" ON)
 option(SLUICE_WERROR "Treat warnings as errors" OFF)
 if(PROJECT_IS_TOP_LEVEL)
     # Off: a plain configure needs what the library needs. The presets turn on what developers want;

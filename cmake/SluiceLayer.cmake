@@ -44,6 +44,14 @@ function(sluice_set_warnings target)
     endif()
 endfunction()
 
+# Most of a file's compile time is that of Asio and GoogleTest, so files are compiled together, `files_max` at a time
+# (0: all). Local names therefore differ between the files of a folder. The preset `dev` compiles each file alone.
+function(sluice_unite target files_max)
+    set_target_properties(${target} PROPERTIES UNITY_BUILD ${SLUICE_UNITY} UNITY_BUILD_BATCH_SIZE ${files_max})
+    # A unit names its files by their whole paths. Without those in __FILE__, ccache serves a clone in another folder.
+    target_compile_options(${target} PRIVATE -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
+endfunction()
+
 function(sluice_add_layer name)
     cmake_parse_arguments(PARSE_ARGV 1 layer "" "" "DEPENDS;PACKAGES;LIBRARIES")
 
@@ -85,14 +93,12 @@ function(sluice_add_layer name)
         VISIBILITY_INLINES_HIDDEN ON)
     # Nobody puts functions of their own in the place of ours: calls within a file stay calls or are inlined.
     target_compile_options(${target} PRIVATE -fno-semantic-interposition)
-    # The hot path: inlining is worth its size here. The engine's runs through several of its files: as one unit the
-    # compiler sees it whole.
+    # The hot path: inlining is worth its size here.
     if(name MATCHES "^(codec|engine)$" AND CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo)$")
         target_compile_options(${target} PRIVATE -O3)
-        if(name STREQUAL "engine")
-            set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
-        endif()
     endif()
+    # Hot paths run through several files: in one unit the compiler sees them whole.
+    sluice_unite(${target} 0)
     sluice_set_warnings(${target})
     if(SLUICE_FUZZ)
         target_compile_options(${target} PRIVATE -fsanitize=fuzzer-no-link)

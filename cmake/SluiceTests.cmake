@@ -20,6 +20,11 @@ function(sluice_add_program target)
     sluice_set_warnings(${target})
 endfunction()
 
+# For code that runs once: optimising it takes longer than running it. The library under it is as its preset says.
+function(sluice_compile_quickly target)
+    target_compile_options(${target} PRIVATE -O0)
+endfunction()
+
 # Links Proton when it is there and says so by SLUICE_HAVE_PROTON.
 function(sluice_link_proton target)
     if(TARGET Proton::core)
@@ -67,6 +72,8 @@ foreach(layer IN LISTS tested_layers)
         target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)  # the hub of channels
     endif()
     sluice_link_proton(${target})
+    sluice_unite(${target} 16)
+    sluice_compile_quickly(${target})
     set(labels unit)
     if(layer IN_LIST threaded_layers)
         set(labels unit-threaded)
@@ -96,6 +103,10 @@ if(SLUICE_PROPTESTS AND layers)
         target_include_directories(sluice_proptests PRIVATE
             ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR}/proptests ${PROJECT_SOURCE_DIR}/src)
         sluice_link_proton(sluice_proptests)
+        sluice_unite(sluice_proptests 12)
+        if(CMAKE_BUILD_TYPE STREQUAL "Debug")  # the long runs are those of an optimised build
+            sluice_compile_quickly(sluice_proptests)
+        endif()
         set(SLUICE_RC_PARAMS "max_success=100" CACHE STRING
             "RC_PARAMS of the property tests when ctest runs them")
         gtest_discover_tests(sluice_proptests
@@ -138,6 +149,7 @@ if(SLUICE_EXAMPLES AND layers)
         cmake_path(GET source STEM name)
         sluice_add_program(example_${name} NAME ${name} FOLDER examples SOURCES ${source}
             LIBRARIES sluice_sluice)
+        sluice_compile_quickly(example_${name})
     endforeach()
     include(${PROJECT_SOURCE_DIR}/examples/tests.cmake OPTIONAL)
 endif()
@@ -204,6 +216,9 @@ if(SLUICE_INTEROP AND layers)
         sluice_add_program(interop_${name} NAME ${name} FOLDER interop SOURCES ${source}
             LIBRARIES sluice_sluice fmt::fmt CLI11::CLI11)
         sluice_link_proton(interop_${name})
+        if(NOT name MATCHES "^(reproducer|chaos)$")  # these have to be fast to show anything
+            sluice_compile_quickly(interop_${name})
+        endif()
     endforeach()
     include(${PROJECT_SOURCE_DIR}/interop/tests.cmake OPTIONAL)
 endif()

@@ -14,6 +14,7 @@ target_link_libraries(sluice_tools PUBLIC
     sluice_client sluice_node sluice_channel Boost::headers Threads::Threads fmt::fmt CLI11::CLI11 Pcap::pcap)
 target_compile_features(sluice_tools PUBLIC cxx_std_20)
 set_target_properties(sluice_tools PROPERTIES CXX_EXTENSIONS OFF)
+sluice_unite(sluice_tools 0)
 sluice_set_warnings(sluice_tools)
 
 file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tools/*.cpp)
@@ -24,6 +25,7 @@ set_target_properties(sluice_command PROPERTIES
     CXX_EXTENSIONS OFF
     OUTPUT_NAME sluice
     RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tools)
+sluice_unite(sluice_command 0)
 sluice_set_warnings(sluice_command)
 
 install(TARGETS sluice_command COMPONENT tools RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
