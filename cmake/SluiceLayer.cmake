@@ -50,6 +50,8 @@ function(sluice_unite target files_max)
     set_target_properties(${target} PROPERTIES UNITY_BUILD ${SLUICE_UNITY} UNITY_BUILD_BATCH_SIZE ${files_max})
     # A unit names its files by their whole paths. Without those in __FILE__, ccache serves a clone in another folder.
     target_compile_options(${target} PRIVATE -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
+    # g++ takes each file of a unit for a header, in which a member of a local type would be a mistake.
+    target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endfunction()
 
 function(sluice_add_layer name)

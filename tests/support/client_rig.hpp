@@ -6,6 +6,7 @@
 
 #include <sluice/client/client.hpp>
 
+#include <functional>
 #include <future>
 #include <memory>
 #include <thread>
@@ -22,16 +23,14 @@ struct ended {
     std::string what;
 };
 
-/// A blocking call on a thread of its own.
-template <class F>
-auto in_background(F f)
+template <class Result>
+auto call_in_background(std::function<Result()> f)
 {
-    using result = decltype(f());
-    using T = std::conditional_t<std::is_void_v<result>, bool, result>;
-    return std::async(std::launch::async, [f = std::move(f)]() mutable {
+    using T = std::conditional_t<std::is_void_v<Result>, bool, Result>;
+    return std::async(std::launch::async, [f = std::move(f)] {
         ended<T> out;
         try {
-            if constexpr (std::is_void_v<result>) {
+            if constexpr (std::is_void_v<Result>) {
                 f();
                 out.value = true;
             } else {
@@ -43,6 +42,14 @@ auto in_background(F f)
         }
         return out;
     });
+}
+
+/// A blocking call on a thread of its own. Its type is erased first: std::async for each of many
+/// hundred lambdas took most of the tests' compile time.
+template <class F>
+auto in_background(F f)
+{
+    return call_in_background<decltype(f())>(std::move(f));
 }
 
 /// The result, unless it takes more than ten seconds: then the whole test program ends, for nothing
