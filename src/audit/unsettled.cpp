@@ -59,7 +59,7 @@ void unsettled_list::forget_all()
         forgotten_to_ = at(size_ - 1).id;
     }
     budget_->left += ring_.size();
-    ring_ = {};
+    ring_ = std::vector<entry>{};
     head_ = size_ = live_ = 0;
 }
 

@@ -87,7 +87,7 @@ std::size_t websocket_core::write_some(asio::const_buffer from, error_code& ec)
 void websocket_core::on_written(error_code ec)
 {
     writing_ = false;
-    output_ = {};
+    output_ = std::vector<char>{};  // an idle connection holds no buffer
     if (ec && !write_end_)
         write_end_ = ec;
     if (ending_ && !closed_ && !ec)

@@ -123,7 +123,7 @@ void captured_connection::decide(bool now)
         return;
     if (is_ == kind::amqp)
         follow();
-    early_ = {};
+    early_ = std::vector<early>{};
 }
 
 /// It is AMQP: what was kept until now is checked, and everything from now on.
@@ -159,7 +159,7 @@ void captured_connection::end(std::string how)
     }
     checker_.reset();
     tcp_.reset();
-    early_ = {};
+    early_ = std::vector<early>{};
 }
 
 void captured_connection::remark_losses(std::uint64_t number)

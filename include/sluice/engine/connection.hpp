@@ -346,7 +346,7 @@ inline void session::release(incoming_delivery& d) noexcept
     constexpr auto kept_max = std::size_t{64} * 1024;
     d.context = nullptr;
     if (d.body_.capacity() > kept_max) [[unlikely]]
-        d.body_ = {};
+        d.body_ = bytes{};
     d.body_.clear();
     d.consumed_ = 0;
     d.received_ = 0;
