@@ -1,12 +1,14 @@
-// What any thread hands to a connection's strand: a queue of many producers and one consumer,
-// without a lock.
+// What any thread hands to a connection's strand: a queue of many producers and one consumer.
 #pragma once
+
+#include "client/handover_list.hpp"
 
 #include <sluice/client/detail/recycle.hpp>
 
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <mutex>
 
 namespace sluice::client::detail {
 
@@ -15,7 +17,7 @@ class connection_core;
 /// Something to be done on the strand. Made and owned by the caller until pushed.
 class command {
 public:
-    command* next_command = nullptr;
+    static constexpr std::size_t handed_size = 4 * cache_line;  // of a send or a delivery
 
     /// On the strand, in the order of the pushes of one thread.
     virtual void execute(connection_core& on) = 0;
@@ -29,58 +31,51 @@ protected:
     virtual ~command() = default;
 };
 
+/// The lock is held for the move of a pointer.
 class command_queue {
 public:
     /// Any thread. @returns false if the queue is closed; then nothing has changed.
     bool push(command& c) noexcept
     {
-        auto* head = head_.load(std::memory_order_relaxed);
-        do {
-            if (head == closed())
-                return false;
-            c.next_command = head;
-        } while (!head_.compare_exchange_weak(head, &c, std::memory_order_seq_cst,
-                                              std::memory_order_relaxed));
+        std::lock_guard const lock{mutex_};
+        if (is_closed())
+            return false;
+        if (commands_.empty())
+            state_.store(state::filled, std::memory_order_seq_cst);
+        commands_.push(c);
         return true;
     }
 
-    /// Strand. What is there, oldest first.
-    command* take_all() noexcept
+    /// Strand. What is there.
+    handover_list<command> take_all() noexcept
     {
-        if (empty() || head_.load(std::memory_order_relaxed) == closed())
-            return nullptr;
-        return reversed(head_.exchange(nullptr, std::memory_order_seq_cst));
+        return has_commands() ? take(state::empty) : handover_list<command>{};
     }
+    /// Strand. Nothing can be pushed any more. @returns what was left
+    handover_list<command> close() noexcept { return take(state::closed); }
 
-    /// Strand. Nothing can be pushed any more. @returns what was left, oldest first.
-    command* close() noexcept
+    bool has_commands() const noexcept
     {
-        auto* const left = head_.exchange(closed(), std::memory_order_seq_cst);
-        return left == closed() ? nullptr : reversed(left);
+        return state_.load(std::memory_order_seq_cst) == state::filled;
     }
-
-    bool empty() const noexcept { return head_.load(std::memory_order_seq_cst) == nullptr; }
-    bool is_closed() const noexcept { return head_.load(std::memory_order_acquire) == closed(); }
+    bool is_closed() const noexcept
+    {
+        return state_.load(std::memory_order_acquire) == state::closed;
+    }
 
 private:
-    static command* closed() noexcept
+    enum class state : std::uint8_t { empty, filled, closed };
+
+    handover_list<command> take(state then) noexcept
     {
-        static char mark;
-        return reinterpret_cast<command*>(&mark);  // compared, never used
-    }
-    static command* reversed(command* newest) noexcept
-    {
-        command* oldest = nullptr;
-        while (newest) {
-            auto* const older = newest->next_command;
-            newest->next_command = oldest;
-            oldest = newest;
-            newest = older;
-        }
-        return oldest;
+        std::lock_guard const lock{mutex_};
+        state_.store(then, std::memory_order_seq_cst);
+        return std::move(commands_);
     }
 
-    std::atomic<command*> head_{nullptr};
+    std::mutex mutex_;
+    handover_list<command> commands_;
+    std::atomic<state> state_{state::empty};  // changed under the lock
 };
 
 /// A request for credit or a flow, kept inside the object that it is for: merged while it waits, so

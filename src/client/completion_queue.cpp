@@ -18,45 +18,38 @@ constexpr std::chrono::microseconds stay_max{200};
 
 completion_queue::~completion_queue()
 {
-    for (auto* r : {deferred_first_, first_})
-        while (r) {
-            auto* const next = r->next_reply;
-            r->discard();
-            r = next;
-        }
+    deferred_.splice(gathered_);
+    while (auto* const r = deferred_.pop()) r->discard();
 }
 
 void completion_queue::push(reply_base& r)
 {
-    r.next_reply = nullptr;
-    append(r, r);
+    std::unique_lock lock{mutex_};
+    gathered_.push(r);
+    schedule(std::move(lock));
 }
 
-bool completion_queue::defer(reply_base& r) noexcept
+bool completion_queue::defer(reply_base& r)
 {
-    auto const is_first = deferred_first_ == nullptr;
-    r.next_reply = nullptr;
-    (is_first ? deferred_first_ : deferred_last_->next_reply) = &r;
-    deferred_last_ = &r;
+    auto const is_first = deferred_.empty();
+    deferred_.push(r);
     return is_first;
 }
 
 void completion_queue::flush()
 {
-    auto* const first = std::exchange(deferred_first_, nullptr);
-    if (first)
-        append(*first, *deferred_last_);
+    if (deferred_.empty())
+        return;
+    std::unique_lock lock{mutex_};
+    gathered_.splice(deferred_);
+    schedule(std::move(lock));
 }
 
-void completion_queue::append(reply_base& first, reply_base& last)
+void completion_queue::schedule(std::unique_lock<std::mutex> lock)
 {
-    {
-        std::lock_guard const lock{mutex_};
-        (first_ ? last_->next_reply : first_) = &first;
-        last_ = &last;
-        if (std::exchange(scheduled_, true))
-            return;
-    }
+    if (std::exchange(scheduled_, true))
+        return;
+    lock.unlock();
     boost::asio::post(executor_, [self = shared_from_this()] { self->run(); });
 }
 
@@ -67,7 +60,7 @@ void completion_queue::run()
         run_gathered();
         {
             std::lock_guard const lock{mutex_};
-            if (!first_) {
+            if (gathered_.empty()) {
                 scheduled_ = false;
                 return;
             }
@@ -84,16 +77,15 @@ void completion_queue::run()
 
 void completion_queue::run_gathered()
 {
-    reply_base* r = nullptr;
+    handover_list<reply_base> taken;
     {
         std::lock_guard const lock{mutex_};
-        r = std::exchange(first_, nullptr);
+        taken.splice(gathered_);
     }
-    while (r) {
-        auto* const next =
-            r->next_reply;  // read first: running frees it, or puts it into a queue again
+    while (auto* const r = taken.pop()) {
+        if (auto const* const soon = taken.soon())  // the heap gives it to the next message
+            prefetch(soon->spent);
         run_one(*r);
-        r = next;
     }
 }
 

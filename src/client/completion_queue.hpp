@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/handler_pool.hpp"
+#include "client/handover_list.hpp"
 
 #include <sluice/client/detail/reply.hpp>
 
@@ -28,7 +29,7 @@ public:
     void push(reply_base& r);
 
     /// Strand: keeps it until flush(). @returns true if it is the first since.
-    bool defer(reply_base& r) noexcept;
+    bool defer(reply_base& r);
     void flush();
 
     /// Hands an answer over from any thread but the strand.
@@ -41,19 +42,17 @@ public:
     }
 
 private:
-    void append(reply_base& first, reply_base& last);
+    void schedule(std::unique_lock<std::mutex> lock);
     void run();
     void run_gathered();
     void run_one(reply_base& r);
 
     executor executor_;
     exception_sink sink_;
-    reply_base* deferred_first_ = nullptr;
-    reply_base* deferred_last_ = nullptr;
+    handover_list<reply_base> deferred_;
 
     std::mutex mutex_;  // of what follows
-    reply_base* first_ = nullptr;
-    reply_base* last_ = nullptr;
+    handover_list<reply_base> gathered_;
     bool scheduled_ = false;
 };
 

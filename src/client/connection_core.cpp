@@ -29,8 +29,8 @@ connection_core::connection_core(std::shared_ptr<container_core> container,
       io_{container_->next_io_thread()},
       completions_{container_->make_completions()},
       options_{std::move(options)},
-      urls_{std::move(where)},
       feed_{make_feed()},
+      urls_{std::move(where)},
       timer_{io_->context()}
 {
     user_ = options_.user;
@@ -63,11 +63,8 @@ connection_core::connection_core(std::shared_ptr<container_core> container,
 
 connection_core::~connection_core()
 {
-    for (auto* c = queue_.close(); c;) {  // none, unless it was never started
-        auto* const next = c->next_command;
-        c->refuse();
-        c = next;
-    }
+    auto left = queue_.close();  // none, unless it was never started
+    while (auto* const c = left.pop()) c->refuse();
     if (io_->stopped())
         return;
     watch_.reset();  // it has a copy of on_finding
@@ -110,7 +107,7 @@ connection_core::handling_scope::handling_scope(connection_core& whose) noexcept
 connection_core::handling_scope::~handling_scope()
 {
     handling = before_;
-    if (!whose_.queue_.empty() && !whose_.queue_.is_closed())
+    if (whose_.queue_.has_commands())
         whose_.wake();
 }
 
@@ -130,7 +127,8 @@ void connection_core::release_later(std::shared_ptr<void> held) noexcept
 
 void connection_core::wake() noexcept
 {
-    if (!scheduled_.exchange(true, std::memory_order_seq_cst))
+    if (!scheduled_.load(std::memory_order_seq_cst)
+        && !scheduled_.exchange(true, std::memory_order_seq_cst))
         boost::asio::post(io_->context(), [self = shared_from_this()] { self->run_turn(); });
 }
 
@@ -195,7 +193,7 @@ void connection_core::turn()
         if (progress)
             continue;
         scheduled_.store(false, std::memory_order_seq_cst);
-        auto const nothing = (queue_.empty() || queue_.is_closed()) && flows_.empty();
+        auto const nothing = !queue_.has_commands() && flows_.empty();
         if (nothing || scheduled_.exchange(true, std::memory_order_seq_cst)) {
             end_turn();
             return;
@@ -225,15 +223,11 @@ bool connection_core::run_commands()
 {
     auto any = false;
     for (int pass = 0; pass < passes_max; ++pass) {
-        auto* c = queue_.take_all();
+        auto taken = queue_.take_all();
         flows_.apply_all();
-        any = any || c;
-        while (c) {
-            auto* const next = c->next_command;
-            c->execute(*this);
-            c = next;
-        }
-        if (queue_.empty() || queue_.is_closed())
+        any = any || !taken.empty();
+        while (auto* const c = taken.pop()) c->execute(*this);
+        if (!queue_.has_commands())
             break;
     }
     return any;

@@ -141,7 +141,7 @@ public:
     /// In the middle of writing: those that no command before them waits for.
     void apply_flows()
     {
-        flows_.apply_if([this] { return queue_.empty(); });
+        flows_.apply_if([this] { return !queue_.has_commands() && !queue_.is_closed(); });
     }
     /// Why the connection ends, as far as it is known by now; the same from the first call on.
     failure_ptr why_closed(std::error_code code);
@@ -286,10 +286,12 @@ private:
     std::shared_ptr<io_thread> io_;
     std::shared_ptr<completion_queue> completions_;
     connection_options options_;
+    std::shared_ptr<observer_feed> feed_;     // as it was made, until the end
     std::vector<net::url> urls_{net::url{}};  // at least one; of a server, an empty one
     std::atomic<std::size_t> url_at_{0};
 
     // any thread
+    [[maybe_unused]] cache_gap before_queue_;
     command_queue queue_;
     flow_stack flows_;
     std::atomic<bool> scheduled_{false};
@@ -301,7 +303,6 @@ private:
     std::atomic<std::uint64_t> published_[4]{};
     std::atomic<std::uint64_t> of_sessions_[session_counter_count]{};
     tally tally_;
-    std::shared_ptr<observer_feed> feed_;  // as it was made, until the end
     std::atomic<std::uint64_t> reconnects_{0};
     std::optional<std::string> user_;  // guarded by default_session_mutex_, as is the password
     std::optional<std::string> password_;

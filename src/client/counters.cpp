@@ -2,6 +2,7 @@
 #include "client/connection_core.hpp"
 #include "client/receiver_core.hpp"
 #include "client/sender_core.hpp"
+#include "client/stream_core.hpp"
 
 #include <cstring>
 
@@ -150,7 +151,9 @@ void sender_core::count(send_request const& s, std::error_code code, outcome con
         tally_.add_anywhere(tally::sent_failed);
     } else {
         tally_.add(sent_as(o.kind()));
-        tally_.add(tally::sent_octets, s.stream ? s.streamed_octets : s.octets.size());
+        tally_.add(tally::sent_octets,
+                   s.stream ? s.stream->pulled()
+                            : s.octets.size() + (s.reply ? s.reply->spent.size() : 0));
     }
     if (auto* const told = core().observed())
         told->tell(observed_send{

@@ -166,27 +166,13 @@ private:
 
 delivery_core::delivery_core(std::shared_ptr<receiver_core> l) : link{std::move(l)} {}
 
-delivery_core::~delivery_core()
-{
-    if (small_)
-        recycle_free(small_, small_size_);
-}
-
-void delivery_core::copy_octets(bytes_view body)
-{
-    if (body.empty())
-        return;
-    small_ = static_cast<std::byte*>(recycle_allocate(body.size()));
-    small_size_ = body.size();
-    std::memcpy(small_, body.data(), body.size());
-}
-
 /// The last handle is gone: without an answer the delivery goes back to the peer.
 void delivery_core::unref() noexcept
 {
     if (count_.fetch_sub(1, std::memory_order_acq_rel) != 1)
         return;
-    if (!settled && !answered.exchange(true, std::memory_order_acq_rel)) {
+    if (!settled && !answered.load(std::memory_order_acquire)) {
+        answered.store(true, std::memory_order_release);
         answer_kind = outcome_kind::released;
         count_.store(1, std::memory_order_relaxed);
         auto const keep = link;
@@ -206,6 +192,10 @@ void delivery_core::drop_part() noexcept
 
 void delivery_core::execute(connection_core&)
 {
+    constexpr std::size_t recycled_max = 4'096;  // octets: each unit of credit may keep as many
+    auto const no_handle = count_.load(std::memory_order_acquire) == 1;
+    if (no_handle && incoming && link->engine() && body.capacity() <= recycled_max)
+        link->engine()->recycle_body(*incoming, std::move(body));
     link->settle(*this);
     unref();
 }

@@ -17,7 +17,7 @@ bytes without_details(raw_value state);
 class delivery_core final : public command {
 public:
     explicit delivery_core(std::shared_ptr<receiver_core> link);
-    ~delivery_core() override;
+    ~delivery_core() override = default;
 
     void ref() noexcept { count_.fetch_add(1, std::memory_order_relaxed); }
     void unref() noexcept;
@@ -57,10 +57,9 @@ public:
     std::shared_ptr<receiver_core> link;
     engine::incoming_delivery* incoming = nullptr;  // strand
     /// The encoded message; empty for a streamed one.
-    bytes_view octets() const noexcept { return small_ ? bytes_view{small_, small_size_} : large_; }
-    /// Takes a copy, or the memory itself of a large one.
-    void copy_octets(bytes_view body);
-    void take_octets(bytes body) noexcept { large_ = std::move(body); }
+    bytes_view octets() const noexcept { return body; }
+    /// The engine's own buffer, so that nothing is copied; it gets it back with the answer.
+    bytes body;
 
     engine::delivery_tag tag;
     delivery_number id;
@@ -73,7 +72,6 @@ public:
     bool counted = false;  // strand: the answer
     outcome_kind answer_kind = outcome_kind::none;
     bytes answer_state;
-    delivery_core* next_in_inbox = nullptr;
     delivery_core* next_record = nullptr;
     delivery_core* previous_record = nullptr;
 
@@ -85,9 +83,6 @@ private:
     class read_request;
     void drop_part() noexcept;
 
-    bytes large_;
-    std::byte* small_ = nullptr;  // from the recycled blocks: most messages need no heap
-    std::size_t small_size_ = 0;
     std::atomic<std::uint32_t> count_{1};  // handles, and commands on their way
     /// Kept by those and by the link's list: the strand may come across it after its last handle.
     std::atomic<std::uint8_t> parts_{2};

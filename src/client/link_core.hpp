@@ -113,6 +113,7 @@ protected:
 
     engine::link* engine_link_ = nullptr;
     tally tally_;
+    cache_gap after_tally_;  // what follows is read by all who send or answer
 
 private:
     /// A detach without an error may be the first half of an end or close with one: Broker-J 10.1

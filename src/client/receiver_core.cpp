@@ -7,7 +7,6 @@ namespace sluice::client::detail {
 namespace {
 
 constexpr auto const& encoded_released = delivery_core::released_state;
-constexpr std::size_t copied_max = 4096;  // copying fewer octets is cheaper than giving them away
 
 }  // namespace
 
@@ -26,8 +25,7 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
 
 receiver_core::~receiver_core()
 {
-    while (auto* const d = first_) {
-        first_ = d->next_in_inbox;
+    while (auto* const d = inbox_.pop()) {
         d->answered.store(true, std::memory_order_relaxed);
         d->unref();
     }
@@ -242,19 +240,10 @@ delivery_core* receiver_core::make_record(engine::incoming_delivery& d)
     record->id = d.id();
     record->message_format = d.message_format();
     record->settled = d.settled();
-    auto const tag = d.tag();
-    record->tag.size = static_cast<std::uint8_t>(tag.size());
-    std::copy(tag.begin(), tag.end(), record->tag.octets.begin());
+    record->tag.assign(d.tag());
     d.context = record;
-    if (!streamed()) {
-        auto const body = d.body();
-        if (body.size() <= copied_max) {
-            record->copy_octets(body);
-            engine()->consume(d, body.size());
-        } else {
-            record->take_octets(engine()->take_body(d));
-        }
-    }
+    if (!streamed())
+        record->body = engine()->take_body(d);
     record->next_record = records_;
     if (records_)
         records_->previous_record = record;
@@ -285,8 +274,7 @@ void receiver_core::move_to_inbox(bool all)
         room = options_.inbox_max - std::min<std::size_t>(inbox_size_, options_.inbox_max);
         octets = inbox_bytes_;
     }
-    delivery_core* first = nullptr;
-    delivery_core* last = nullptr;
+    handover_list<delivery_core> moved;
     auto count = std::size_t{0};
     auto added = std::size_t{0};
     while ((all || count < room) && !backlog_.empty()) {
@@ -295,19 +283,15 @@ void receiver_core::move_to_inbox(bool all)
             break;
         auto* const record = make_record(*backlog_.front());
         backlog_.pop_front();
-        (first ? last->next_in_inbox : first) = record;
-        last = record;
+        moved.push(*record);
         ++count;
         added += record->octets().size();
     }
     {
         std::lock_guard const lock{mutex_};
-        if (first) {
-            (first_ ? last_->next_in_inbox : first_) = first;
-            last_ = last;
-            inbox_size_ += count;
-            inbox_bytes_ += added;
-        }
+        inbox_.splice(moved);
+        inbox_size_ += count;
+        inbox_bytes_ += added;
         full_ = !backlog_.empty();
     }
     serve();
@@ -319,21 +303,24 @@ void receiver_core::serve()
         receive_request* waiting = nullptr;
         delivery_core* found = nullptr;
         auto wants_room = false;
+        auto several = false;
         {
             std::lock_guard const lock{mutex_};
-            if (!first_)
+            if (inbox_.empty())
                 return;
             if (receivers_.empty()) {
                 if (!handler_ || std::exchange(pump_queued_, true))
                     return;
                 pump_->keep(self());
+                several = inbox_size_ > 1;
             } else {
                 waiting = static_cast<receive_request*>(receivers_.pop_front());
                 found = pop(wants_room);
             }
         }
         if (!waiting) {
-            core().look_soon();
+            if (several)
+                core().look_soon();
             return core().answer(*completions(), *pump_);
         }
         hand_out(*found, wants_room);

@@ -95,6 +95,7 @@ private:
     void move_to_inbox(bool all = false);
     void serve();
     void close_when_idle();
+    handover_list<delivery_core> give_up_inbox();
     delivery_core* pop(bool& wants_room) noexcept;
     void hand_out(delivery_core& d, bool wants_room);
     void dispose_later(std::shared_ptr<void> handler);
@@ -104,9 +105,9 @@ private:
     std::atomic<std::uint64_t> held_{0};    // all records
     std::atomic<std::uint32_t> drains_{0};  // under way: credit waits its turn behind them
 
+    [[maybe_unused]] cache_gap before_inbox_;
     std::mutex mutex_;  // of what follows
-    delivery_core* first_ = nullptr;
-    delivery_core* last_ = nullptr;
+    handover_list<delivery_core> inbox_;
     std::size_t inbox_size_ = 0;
     std::size_t inbox_bytes_ = 0;
     bool full_ = false;  // more waits in the engine
@@ -117,6 +118,7 @@ private:
     bool pump_queued_ = false;
 
     // strand
+    [[maybe_unused]] cache_gap after_inbox_;
     std::unique_ptr<room_command> room_;
     std::deque<engine::incoming_delivery*> backlog_;
     delivery_core* records_ = nullptr;  // all that refer to the engine

@@ -13,7 +13,7 @@ void receiver_core::on_detached(failure_ptr const& why)
         std::lock_guard const lock{mutex_};
         detached_ = true;
         std::swap(left, receivers_);
-        if (!first_)
+        if (inbox_.empty())
             handler.swap(handler_);  // it may hold handles on this
     }
     while (auto* const r = static_cast<receive_request*>(left.pop_front()))
@@ -35,51 +35,44 @@ void receiver_core::on_released()
     while (auto* const d = records_) keep_or_stale(*d, true);
 }
 
-/// Nobody can receive any more, and nobody is there to be told: without this what was not taken and
-/// the link would keep each other.
-void receiver_core::on_orphaned()
+/// Nobody can receive any more. @returns what was not taken
+handover_list<delivery_core> receiver_core::give_up_inbox()
 {
-    delivery_core* first = nullptr;
+    handover_list<delivery_core> left;
     std::shared_ptr<std::function<void(client::delivery)>> handler;
     {
         std::lock_guard const lock{mutex_};
-        first = std::exchange(first_, nullptr);
-        last_ = nullptr;
+        left.splice(inbox_);
         inbox_size_ = inbox_bytes_ = 0;
         handler.swap(handler_);
     }
-    while (auto* const d = first) {
-        first = d->next_in_inbox;
+    if (handler)  // not here: what it holds may call us when it goes, and wait
+        dispose_later(std::move(handler));
+    return left;
+}
+
+/// Nobody is there to be told: without this what was not taken and the link would keep each other.
+void receiver_core::on_orphaned()
+{
+    auto left = give_up_inbox();
+    while (auto* const d = left.pop()) {
         d->answered.store(true, std::memory_order_relaxed);
         d->unref();
     }
-    if (handler)
-        dispose_later(std::move(handler));
 }
 
 /// Nobody can receive any more: what was not taken goes back, and the link goes when the rest is
 /// answered.
 void receiver_core::on_abandoned()
 {
-    delivery_core* first = nullptr;
-    std::shared_ptr<std::function<void(client::delivery)>> handler;
-    {
-        std::lock_guard const lock{mutex_};
-        first = std::exchange(first_, nullptr);
-        last_ = nullptr;
-        inbox_size_ = inbox_bytes_ = 0;
-        handler.swap(handler_);
-    }
-    if (handler)  // not here: what it holds may call us when it goes, and wait
-        dispose_later(std::move(handler));
+    auto left = give_up_inbox();
     if (engine() && !ended()) {
         engine()->set_credit(0);
         for (auto* const d : backlog_)
             std::ignore = engine()->settle(*d, {delivery_core::released_state});
         backlog_.clear();
     }
-    while (auto* const d = first) {
-        first = d->next_in_inbox;
+    while (auto* const d = left.pop()) {
         d->answered.store(true, std::memory_order_relaxed);
         d->answer_kind = outcome_kind::released;
         settle(*d);

@@ -28,34 +28,22 @@ void receiver_core::keep_or_stale(delivery_core& d, bool stale)
 std::uint32_t receiver_core::drop_untaken()
 {
     std::uint32_t dropped = 0;
-    delivery_core* left = nullptr;
+    handover_list<delivery_core> left;
     {
         std::lock_guard const lock{mutex_};
-        delivery_core* kept_first = nullptr;
-        delivery_core* kept_last = nullptr;
-        inbox_size_ = inbox_bytes_ = 0;
-        for (auto* d = first_; d;) {
-            auto* const next = d->next_in_inbox;
-            if (d->settled) {
-                (kept_first ? kept_last->next_in_inbox : kept_first) = d;
-                kept_last = d;
-                d->next_in_inbox = nullptr;
-                ++inbox_size_;
-                inbox_bytes_ += d->octets().size();
-            } else {
-                d->next_in_inbox = left;
-                left = d;
+        handover_list<delivery_core> all;
+        all.splice(inbox_);
+        while (auto* const d = all.pop()) {
+            (d->settled ? inbox_ : left).push(*d);
+            if (!d->settled) {
+                --inbox_size_;
+                inbox_bytes_ -= d->octets().size();
                 ++dropped;
             }
-            d = next;
         }
-        first_ = kept_first;
-        last_ = kept_last;
         full_ = false;
     }
-    while (auto* const d = left) {
-        left = d->next_in_inbox;
-        d->next_in_inbox = nullptr;
+    while (auto* const d = left.pop()) {
         d->answered.store(true, std::memory_order_relaxed);
         keep_or_stale(*d, true);
         d->unref();

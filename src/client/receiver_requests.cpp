@@ -45,7 +45,7 @@ void receiver_core::receive_request::execute(connection_core& on)
     auto detached = false;
     {
         std::lock_guard const lock{l->mutex_};
-        detached = l->detached_ && !l->first_;
+        detached = l->detached_ && l->inbox_.empty();
         if (!detached)
             l->receivers_.push_back(*this);
     }
@@ -92,9 +92,7 @@ void receiver_core::receive_request::finish(std::error_code code, failure_ptr wh
 /// @pre locked, not empty
 delivery_core* receiver_core::pop(bool& wants_room) noexcept
 {
-    auto* const d = first_;
-    first_ = d->next_in_inbox;
-    d->next_in_inbox = nullptr;
+    auto* const d = inbox_.pop();
     --inbox_size_;
     inbox_bytes_ -= d->octets().size();
     wants_room = full_ && inbox_size_ <= options_.inbox_max / 2;
@@ -125,9 +123,9 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
         std::unique_lock lock{mutex_};
         if (handler_) {
             code = make_error_code(sluice::error::invalid_state);
-        } else if (first_ && receivers_.empty()) {
+        } else if (!inbox_.empty() && receivers_.empty()) {
             found = pop(wants_room);
-        } else if (detached_ && !first_) {
+        } else if (detached_ && inbox_.empty()) {
             why = failure();
             code = why ? why->code : make_error_code(sluice::error::link_not_attached);
         } else {
@@ -153,7 +151,7 @@ client::delivery receiver_core::try_receive()
     auto wants_room = false;
     {
         std::lock_guard const lock{mutex_};
-        if (handler_ || !first_ || !receivers_.empty())
+        if (handler_ || inbox_.empty() || !receivers_.empty())
             return {};
         found = pop(wants_room);
     }
@@ -188,10 +186,11 @@ void receiver_core::set_handler(std::function<void(client::delivery)> handler)
     auto starts = false;
     {
         std::lock_guard const lock{mutex_};
-        if (made && detached_ && !first_)
+        if (made && detached_ && inbox_.empty())
             return;  // nothing comes any more: what it holds goes with it
         handler_.swap(made);
-        starts = handler_ && first_ && receivers_.empty() && !std::exchange(pump_queued_, true);
+        starts =
+            handler_ && !inbox_.empty() && receivers_.empty() && !std::exchange(pump_queued_, true);
         if (starts)
             pump_->keep(self());
     }
@@ -203,14 +202,16 @@ void receiver_core::message_pump::run()
 {
     auto const keep = std::move(keep_);
     connection_core::handling_scope const scope{*link_.connection()};
+    std::shared_ptr<std::function<void(client::delivery)>> handler;
     for (int i = 0;; ++i) {
         delivery_core* found = nullptr;
         auto wants_room = false;
-        std::shared_ptr<std::function<void(client::delivery)>> handler;
+        decltype(handler) replaced;  // destroyed without the lock
         {
             std::lock_guard const lock{link_.mutex_};
-            handler = link_.handler_;
-            if (!handler || !link_.first_) {
+            if (handler != link_.handler_)
+                replaced = std::exchange(handler, link_.handler_);
+            if (!handler || link_.inbox_.empty()) {
                 link_.pump_queued_ = false;
                 if (link_.detached_)
                     link_.handler_.reset();  // `handler` is destroyed below, without the lock

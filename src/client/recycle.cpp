@@ -1,138 +1,109 @@
-// Per-thread caches of small blocks over a depot that all threads share.
+// Per-thread caches of small blocks over a depot that all threads share. Both keep addresses and
+// never look into a block, which may lie in another processor's cache.
+#include "client/prefetch.hpp"
+
 #include <sluice/client/detail/recycle.hpp>
 
+#include <algorithm>
 #include <array>
-#include <bit>
+#include <memory>
 #include <mutex>
 #include <new>
-#include <utility>
+#include <span>
+
+#if __has_include(<sanitizer/asan_interface.h>)
+#include <sanitizer/asan_interface.h>  // does nothing without the address sanitizer
+#else
+#define ASAN_POISON_MEMORY_REGION(from, size)
+#define ASAN_UNPOISON_MEMORY_REGION(from, size)
+#endif
 
 namespace sluice::client::detail {
 namespace {
 
-constexpr std::size_t class_count = 5;  // 64, 128, 256, 512, 1024 octets
-constexpr std::size_t batch = 32;       // blocks that move between a thread and the depot at once
-constexpr std::size_t depot_max = 128;  // batches of one class that the depot keeps
+// Blocks are whole cache lines: two threads never write to the same one.
+constexpr std::size_t class_count = 8;    // 64, 128, ... 512 octets
+constexpr std::size_t batch = 32;         // blocks that move between a thread and the depot at once
+constexpr std::size_t depot_max = 4'096;  // blocks of one class that the depot keeps
+constexpr std::size_t blocks_ahead = 3;   // that are prefetched
 
-constexpr std::size_t class_of(std::size_t size) noexcept
+constexpr std::size_t class_of(std::size_t size) noexcept { return (size - 1) / cache_line; }
+constexpr std::size_t size_of(std::size_t index) noexcept { return (index + 1) * cache_line; }
+
+void* new_block(std::size_t index)
 {
-    return size <= 64 ? 0 : static_cast<std::size_t>(std::bit_width(size - 1)) - 6;
+    return ::operator new(size_of(index), std::align_val_t{cache_line});
 }
-constexpr std::size_t size_of(std::size_t index) noexcept { return std::size_t{64} << index; }
-static_assert(class_of(64) == 0 && class_of(65) == 1 && class_of(128) == 1 && class_of(129) == 2);
+void delete_block(void* block) noexcept { ::operator delete(block, std::align_val_t{cache_line}); }
 
-struct block {
-    block* next;
-    block* next_batch;  // of the first block of a batch, in the depot
-};
-
-struct stack {
-    block* top = nullptr;
+/// Blocks of one class; the last that came is the first to go.
+template <std::size_t Capacity>
+struct shelf {
     std::size_t size = 0;
+    std::array<void*, Capacity> blocks;
 };
 
-/// Whole batches only: they come and go without a look at their blocks, which lie in another
-/// processor's cache.
 class depot {
 public:
-    block* take(std::size_t index) noexcept
+    /// @returns how many there were
+    std::size_t take(std::size_t index, std::span<void*> into) noexcept
     {
         std::lock_guard const lock{mutex_};
-        auto& from = stacks_[index];
-        auto* const b = from.top;
-        if (b) {
-            from.top = b->next_batch;
-            --from.size;
-        }
-        return b;
+        auto& from = shelves_[index];
+        auto const count = std::min(into.size(), from.size);
+        from.size -= count;
+        std::copy_n(from.blocks.data() + from.size, count, into.data());
+        return count;
     }
-    /// @returns false if it has enough
-    bool give(std::size_t index, block* first) noexcept
+    /// Frees those that it has no room for.
+    void give(std::size_t index, std::span<void*> blocks) noexcept
     {
-        std::lock_guard const lock{mutex_};
-        auto& to = stacks_[index];
-        if (to.size == depot_max)
-            return false;
-        first->next_batch = to.top;
-        to.top = first;
-        ++to.size;
-        return true;
+        std::unique_lock lock{mutex_};
+        auto& to = shelves_[index];
+        auto const count = std::min(blocks.size(), depot_max - to.size);
+        std::copy_n(blocks.data(), count, to.blocks.data() + to.size);
+        to.size += count;
+        lock.unlock();
+        std::ranges::for_each(blocks.subspan(count), delete_block);
     }
 
 private:
     std::mutex mutex_;
-    std::array<stack, class_count> stacks_;
+    std::array<shelf<depot_max>, class_count> shelves_;
 };
 
-depot& shared() noexcept
+depot& the_depot() noexcept
 {
-    static auto* const the =
-        new depot;  // never destroyed: threads may give blocks back until the very end
+    static auto* const the = new depot;  // never destroyed: blocks come back until the very end
     return *the;
 }
 
-void free_all(block* b) noexcept
-{
-    while (b) ::operator delete(std::exchange(b, b->next));
-}
-
-/// Of one thread and one class. Two stacks, so that a thread that takes and gives by turns at the
-/// edge of a batch does not ask the depot each time.
-struct shelf {
-    stack hot;
-    stack spare;  // none, or a whole batch
-};
+/// Two batches, so that a thread that takes and gives by turns does not ask the depot each time.
+using thread_cache = std::array<shelf<2 * batch>, class_count>;
 
 // Without constructors and destructors: reached without a check at each use.
-constinit thread_local std::array<shelf, class_count> shelves{};
-constinit thread_local std::size_t hot_max = 0;  // batch, while this thread has a cache
+constinit thread_local thread_cache* cache = nullptr;
 constinit thread_local bool cache_gone = false;
 
-struct cache_end {
-    void begin() noexcept { hot_max = batch; }
-    ~cache_end()
+struct cache_owner {
+    std::unique_ptr<thread_cache> owned{new (std::nothrow) thread_cache};
+    ~cache_owner()
     {
+        cache = nullptr;
         cache_gone = true;
-        hot_max = 0;
-        for (std::size_t i = 0; i < class_count; ++i) {
-            auto& mine = shelves[i];
-            free_all(std::exchange(mine.hot, {}).top);
-            if (mine.spare.top && !shared().give(i, mine.spare.top))
-                free_all(mine.spare.top);
-            mine.spare = {};
-        }
+        for (std::size_t i = 0; owned && i < class_count; ++i)
+            the_depot().give(i, std::span{(*owned)[i].blocks}.first((*owned)[i].size));
     }
 };
-thread_local cache_end at_thread_end;
 
-/// The hot stack is empty.
-void* allocate_slowly(std::size_t index)
+/// @returns false for a thread that is ending
+[[gnu::cold]] bool make_cache() noexcept
 {
-    auto& mine = shelves[index];
-    if (mine.spare.top)
-        std::swap(mine.hot, mine.spare);
-    else if (hot_max > 0)
-        mine.hot.top = shared().take(index), mine.hot.size = mine.hot.top ? batch : 0;
-    if (!mine.hot.top)
-        return ::operator new(size_of(index));
-    --mine.hot.size;
-    return std::exchange(mine.hot.top, mine.hot.top->next);
-}
-
-/// The hot stack is full, or there is none. @returns false if there is to be none
-bool make_room(std::size_t index) noexcept
-{
-    if (hot_max == 0) {
-        if (cache_gone)
-            return false;
-        at_thread_end.begin();
-        return true;
-    }
-    auto& mine = shelves[index];
-    if (mine.spare.top && !shared().give(index, mine.spare.top))
-        free_all(mine.spare.top);
-    mine.spare = std::exchange(mine.hot, {});
-    return true;
+    if (cache_gone)
+        return false;
+    thread_local cache_owner const owner;
+    cache = owner.owned.get();
+    return cache != nullptr;
 }
 
 }  // namespace
@@ -142,23 +113,39 @@ void* recycle_allocate(std::size_t size)
     auto const index = class_of(size);
     if (index >= class_count)
         return ::operator new(size);
-    auto& hot = shelves[index].hot;
-    if (!hot.top)
-        return allocate_slowly(index);
-    --hot.size;
-    return std::exchange(hot.top, hot.top->next);
+    if (!cache && !make_cache())
+        return new_block(index);
+    auto& mine = (*cache)[index];
+    if (mine.size == blocks_ahead || mine.size == 0) {
+        // New ones go below those that are prefetched already.
+        auto* const first = mine.blocks.data();
+        auto const added = the_depot().take(index, {first + mine.size, batch});
+        std::rotate(first, first + mine.size, first + mine.size + added);
+        mine.size += added;
+        if (mine.size == 0)
+            return new_block(index);
+    }
+    auto* const block = mine.blocks[--mine.size];
+    if (mine.size >= blocks_ahead)
+        prefetch(mine.blocks[mine.size - blocks_ahead], size);
+    ASAN_UNPOISON_MEMORY_REGION(block, size);
+    return block;
 }
 
 void recycle_free(void* memory, std::size_t size) noexcept
 {
     auto const index = class_of(size);
-    auto* const here = index < class_count ? &shelves[index].hot : nullptr;
-    if (!here || (here->size >= hot_max && !make_room(index))) {
-        ::operator delete(memory);
-        return;
+    if (index >= class_count)
+        return ::operator delete(memory);
+    if (!cache && !make_cache())
+        return delete_block(memory);
+    ASAN_POISON_MEMORY_REGION(memory, size_of(index));
+    auto& mine = (*cache)[index];
+    if (mine.size == mine.blocks.size()) {
+        mine.size -= batch;
+        the_depot().give(index, std::span{mine.blocks}.last(batch));
     }
-    here->top = ::new (memory) block{here->top, nullptr};
-    ++here->size;
+    mine.blocks[mine.size++] = memory;
 }
 
 }  // namespace sluice::client::detail

@@ -15,12 +15,21 @@ void send_request::refuse() noexcept
 
 void send_request::give_up(std::error_code why) { link->cancel(*this, why); }
 
+bool send_request::whole() const noexcept
+{
+    using at = engine::outgoing_state;
+    auto const now = delivery ? delivery->state() : at::queued;
+    return was_whole || now == at::unsettled || now == at::answered || now == at::settled;
+}
+
 void send_request::take(send_options const& options, milliseconds otherwise)
 {
     settled = options.settled;
     message_format = options.message_format;
-    tag = options.tag;
-    state = options.state;
+    if (!options.tag.empty())
+        tag = options.tag;
+    if (!options.state.empty())
+        state = options.state;
     posts = options.posts;
     timeout = options.timeout.count() == 0 ? otherwise : options.timeout;
 }

@@ -7,6 +7,11 @@
 #include <sluice/codec/reader.hpp>
 
 namespace sluice::client::detail {
+namespace {
+
+constexpr std::size_t spent_max = 4'096;  // octets that wait with an answer: see reply_base::spent
+
+}  // namespace
 
 // ---- opening
 
@@ -111,13 +116,26 @@ void sender_core::start_command(encoded_message m, reply_ptr<outcome> r,
     start(*s);
 }
 
+/// @returns false if it is one too many
+bool sender_core::count_start() noexcept
+{
+    auto const concluded = concluded_before_.load(std::memory_order_acquire);
+    auto const before = started_.fetch_add(1, std::memory_order_relaxed);
+    if (before - concluded < options_.outstanding_max)
+        return true;
+    auto const by_now = concluded_.load(std::memory_order_acquire);
+    concluded_before_.store(by_now, std::memory_order_release);
+    // With a sign: sends that other threads have started since may be concluded already.
+    return std::cmp_less(static_cast<std::ptrdiff_t>(before - by_now), options_.outstanding_max);
+}
+
 void sender_core::start(send_request& s)
 {
     if (s.posts)
         s.posts->begin();
     if (core().observed())
         s.started = std::chrono::steady_clock::now();
-    if (outstanding_.fetch_add(1, std::memory_order_relaxed) >= options_.outstanding_max) {
+    if (!count_start()) {
         auto const why =
             make_failure(make_error_code(sluice::error::queue_full),
                          refers_to() + ": " + std::to_string(options_.outstanding_max)
@@ -145,6 +163,8 @@ body_stream sender_core::start_stream(send_options const& options, std::size_t b
 
 void sender_core::queue(send_request& s)
 {
+    prefetch(s.reply.get(), reply_base::handed_size);
+    prefetch(s.octets);
     if (ended() || (!engine() && !away())) {
         auto const why = failure();
         answer_send(s, why ? why->code : make_error_code(sluice::error::link_not_attached), why);
@@ -251,9 +271,7 @@ void sender_core::cancel(send_request& s, std::error_code why)
     if (!s.delivery || reason_is_late()) {
         if (s.held)
             return forget_held(s);
-        using state = engine::outgoing_state;
-        auto const at = s.delivery ? s.delivery->state() : state::queued;
-        if (s.was_whole || at == state::unsettled || at == state::answered || at == state::settled)
+        if (s.whole())
             why = make_error_code(sluice::error::outcome_unknown);
         answer_send(s, why, make_failure(why, text));
         if (!s.delivery)
@@ -278,12 +296,15 @@ void sender_core::answer_send(send_request& s, std::error_code code, failure_ptr
     count(s, code, o);
     if (results_.wanted())
         results_.publish({.code = code, .outcome = o});
-    auto const left = outstanding_.fetch_sub(1, std::memory_order_relaxed) - 1;
+    if (code)  // on any thread
+        started_.fetch_sub(1, std::memory_order_relaxed);
+    else
+        concluded_.store(concluded_.load(std::memory_order_relaxed) + 1, std::memory_order_release);
     if (s.stream)
         s.stream->on_done(code, std::move(why), std::move(o));
     else
         core().answer(*completions(), std::move(s.reply), code, std::move(why), std::move(o));
-    if (left == 0 && abandoned())
+    if (abandoned() && outstanding() == 0)
         core().stir(shared_from_this());  // closed later: whoever calls this still has the send
 }
 
@@ -333,8 +354,10 @@ void sender_core::on_event(engine::event const& e)
 void sender_core::on_outcome(engine::event const& e, send_request& s)
 {
     auto const kind = e.outgoing->outcome();
-    if (s.stream)
-        s.streamed_octets = e.outgoing->sent_bytes();
+    if (auto const* const next = static_cast<send_request*>(s.next_waiting)) {  // answered next
+        prefetch(next->reply.get(), reply_base::handed_size);
+        prefetch(next->next_waiting, sizeof(send_request));
+    }
     // What is not known here may be no outcome: its settlement tells.
     auto const provisional = kind == outcome_kind::received || kind == outcome_kind::unknown;
     if (!e.final && (e.kind == engine::event_kind::sent || provisional))
@@ -348,6 +371,8 @@ void sender_core::on_outcome(engine::event const& e, send_request& s)
         answer_send(s, {}, nullptr, std::move(o));
         return forget(s);
     }
+    if (e.final && s.reply && s.octets.capacity() <= spent_max)
+        s.reply->spent = std::move(s.octets);
     if (kind == outcome_kind::accepted)
         answer_send(s, {}, nullptr, outcome{kind, e.final});
     else

@@ -33,7 +33,8 @@ public:
     sender_counters counters() const noexcept;
     std::size_t outstanding() const noexcept
     {
-        return outstanding_.load(std::memory_order_relaxed);
+        auto const concluded = concluded_.load(std::memory_order_acquire);
+        return started_.load(std::memory_order_relaxed) - concluded;
     }
 
     // ---- strand
@@ -79,6 +80,7 @@ private:
     void on_released() override;
 
     void start(send_request& s);
+    bool count_start() noexcept;
     bool hold(send_request& s);
     void release_held();
     void forget_held(send_request& s);
@@ -95,10 +97,14 @@ private:
     void close_when_idle();
 
     sender_options options_;
+    // Those who send count on one cache line and the strand on another.
+    std::atomic<std::size_t> started_{0};           // sends, less those that failed
+    std::atomic<std::size_t> concluded_before_{0};  // what concluded_ has been
+    [[maybe_unused]] cache_gap gap_;
+    std::atomic<std::size_t> concluded_{0};  // sends with an outcome
     std::atomic<std::uint32_t> credit_{0};
-    std::atomic<std::size_t> outstanding_{0};  // taken by start_send, given back with the answer
-    request_list sends_;                       // until the engine is done with them
-    request_list held_;                        // commits that wait for what they commit
+    request_list sends_;  // until the engine is done with them
+    request_list held_;   // commits that wait for what they commit
     send_request* without_credit_ =
         nullptr;  // the first of sends_ that has none, with all after it
     std::size_t without_credit_count_ = 0;
@@ -120,6 +126,8 @@ public:
     void refuse() noexcept override;
     void give_up(std::error_code why) override;
     void take(send_options const& options, milliseconds otherwise);
+    /// The peer may have all of it.
+    bool whole() const noexcept;
     using request::unbind;
 
     sender_core* link;  // which stays as long as there are sends
@@ -132,7 +140,6 @@ public:
     std::shared_ptr<transaction_posts> waits_for;  // before it may go
     milliseconds timeout{0};
     std::chrono::steady_clock::time_point started{};  // of the call, where somebody observes
-    std::uint64_t streamed_octets = 0;
     engine::outgoing_delivery* delivery = nullptr;
     std::uint32_t message_format = 0;
     bool settled = false;

@@ -1,9 +1,6 @@
 // Senders: the end of the link, and of the last handle on it.
 #include "client/sender_core.hpp"
 #include "client/stream_core.hpp"
-#include "client/transaction_posts.hpp"
-
-#include <sluice/codec/reader.hpp>
 
 namespace sluice::client::detail {
 
@@ -15,10 +12,7 @@ void sender_core::on_detached(failure_ptr const& why)
     for (auto* r = sends_.front(); r;) {
         auto& s = static_cast<send_request&>(*r);
         r = r->next_waiting;
-        using state = engine::outgoing_state;
-        auto const at = s.delivery ? s.delivery->state() : state::queued;
-        auto const whole =
-            s.was_whole || at == state::unsettled || at == state::answered || at == state::settled;
+        auto const whole = s.whole();
         if (whole && !unknown)
             unknown = std::make_shared<client::failure const>(
                 client::failure{.code = make_error_code(sluice::error::outcome_unknown),

@@ -308,6 +308,7 @@ engine::pull_result stream_core::pull(std::span<std::byte> into) noexcept
         std::memcpy(into.data() + first, buffer_.get(), n - first);
         head_ = (head_ + n) % capacity_;
         size_ -= n;
+        pulled_ += n;
     }
     serve_writers();
     std::lock_guard const lock{mutex_};

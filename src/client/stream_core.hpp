@@ -29,6 +29,7 @@ public:
     /// The delivery has its outcome, or failed.
     void on_done(std::error_code code, failure_ptr why, outcome o);
     void set_send(send_request* s) noexcept { send_ = s; }
+    std::uint64_t pulled() const noexcept { return pulled_; }  ///< octets
 
 private:
     class write_request;
@@ -58,6 +59,7 @@ private:
 
     // strand
     send_request* send_ = nullptr;
+    std::uint64_t pulled_ = 0;
     request_list waiting_;
     request* finishing_ = nullptr;
 };

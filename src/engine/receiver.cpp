@@ -265,6 +265,13 @@ bytes receiver::take_body(incoming_delivery& d)
     return out;
 }
 
+void receiver::recycle_body(incoming_delivery& d, bytes spent) noexcept
+{
+    spent.clear();
+    if (d.body_.capacity() == 0)
+        d.body_ = std::move(spent);
+}
+
 void receiver::consume(incoming_delivery& d, std::size_t count)
 {
     count = std::min(count, d.body_.size() - d.consumed_);

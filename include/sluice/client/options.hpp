@@ -215,7 +215,7 @@ struct receiver_options : link_options {
     /// credit by hand, with receiver::add_credit().
     std::uint32_t credit_window = 100;
     /// Deliveries that are made ready ahead of receive(), not 0. Others wait in the session.
-    std::uint32_t inbox_max = 256;
+    std::uint32_t inbox_max = 1024;
     std::size_t inbox_bytes_max = 1u << 20;  ///< octets of those; a single one may have more
     bool streamed = false;  ///< deliveries come at their first frame and are read in parts
     /// Octets of a streamed delivery that wait to be read. Beyond, its frames wait in the session.

@@ -9,8 +9,8 @@
 
 namespace sluice::client::detail {
 
-/// Blocks of up to 1 KiB come from a cache of this thread, refilled by the batch from what other
-/// threads gave back.
+/// Blocks of up to 512 octets come from a cache of this thread, refilled by the batch from what
+/// other threads gave back.
 SLUICE_EXPORT void* recycle_allocate(std::size_t size);
 SLUICE_EXPORT void recycle_free(void* memory, std::size_t size) noexcept;
 

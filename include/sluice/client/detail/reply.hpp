@@ -50,7 +50,10 @@ public:
 /// discard().
 class SLUICE_EXPORT reply_base {
 public:
-    reply_base* next_reply = nullptr;  // in a completion queue
+    static constexpr std::size_t handed_size = 128;  // octets of a usual one
+    /// The octets of a send go back with its answer: freed where the next message is made, they
+    /// come from that thread's own cache of the heap.
+    bytes spent;
 
     /// True: run() belongs on the call's default executor, so that answers may be gathered into one
     /// wake-up.
@@ -96,7 +99,8 @@ struct reply_deleter {
 template <class... Results>
 using reply_ptr = std::unique_ptr<reply<Results...>, reply_deleter>;
 
-/// A handler that only fulfils a std::promise: library code, safe to call anywhere.
+/// A handler that is library code and never waits, so that it may be called anywhere: one that
+/// fulfils a std::promise, say.
 template <class Handler>
 inline constexpr bool is_promise = false;
 template <class Signature, class Allocator>
@@ -108,6 +112,11 @@ class handler_reply final : public reply<Results...> {
     static constexpr bool has_own = !std::is_same_v<own_executor, executor>;
     using tracked_executor = std::decay_t<decltype(boost::asio::prefer(
         std::declval<own_executor>(), boost::asio::execution::outstanding_work.tracked))>;
+    /// It takes whichever executor it is offered, as a plain lambda does.
+    static constexpr bool has_none =
+        !has_own
+        && std::is_same_v<boost::asio::associated_executor_t<Handler, boost::asio::any_io_executor>,
+                          boost::asio::any_io_executor>;
     using base_allocator = boost::asio::associated_allocator_t<Handler, recycling_allocator<void>>;
     using allocator =
         typename std::allocator_traits<base_allocator>::template rebind_alloc<handler_reply>;
@@ -130,7 +139,7 @@ public:
     {
         if constexpr (is_promise<Handler>) {
             run();
-        } else {
+        } else if constexpr (!has_none) {
             auto ex = std::move(*executor_);
             boost::asio::post(ex, release());
         }
@@ -174,12 +183,13 @@ private:
     };
 
     handler_reply(Handler&& handler, executor const& fallback)
-        : reply<Results...>{runs_on(handler, fallback)}, handler_{std::move(handler)}
+        : reply<Results...>{has_none || runs_on(handler, fallback)}, handler_{std::move(handler)}
     {
-        if (!this->batched())
-            executor_.emplace(
-                boost::asio::prefer(boost::asio::get_associated_executor(handler_, fallback),
-                                    boost::asio::execution::outstanding_work.tracked));
+        if constexpr (!has_none)
+            if (!this->batched())
+                executor_.emplace(
+                    boost::asio::prefer(boost::asio::get_associated_executor(handler_, fallback),
+                                        boost::asio::execution::outstanding_work.tracked));
     }
     ~handler_reply() = default;
 
@@ -210,7 +220,9 @@ private:
     }
 
     Handler handler_;
-    std::optional<tracked_executor> executor_;
+    [[no_unique_address]] std::conditional_t<has_none, std::tuple<>,
+                                             std::optional<tracked_executor>>
+        executor_;
 };
 
 /// For the blocking forms: lives on the waiting thread's stack.

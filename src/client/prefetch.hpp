@@ -1,0 +1,38 @@
+// What one thread hands to another lies in another processor's cache. Waiting for it there, object
+// by object, costs more than all else that a message needs; so it is asked for ahead of its turn.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+
+namespace sluice::client::detail {
+
+inline constexpr std::size_t cache_line = 64;  // octets
+
+/// Stands between members that different threads write for each message.
+struct cache_gap {
+    std::byte unused[cache_line];
+};
+
+/// A hint that these octets will be written soon. Any address will do: nothing is accessed.
+inline void prefetch(void const* from, std::size_t size) noexcept
+{
+    for (std::size_t at = 0; at < size; at += cache_line) {
+        auto const line = reinterpret_cast<std::uintptr_t>(from) + at;
+#if defined(__x86_64__)
+        asm volatile("prefetchw (%0)" : : "r"(line));  // the builtin needs -mprfchw for this
+#else
+        __builtin_prefetch(reinterpret_cast<void const*>(line), 1);
+#endif
+    }
+}
+
+/// Of a long message the beginning: from there on the processor sees what comes.
+inline void prefetch(std::span<std::byte const> message) noexcept
+{
+    prefetch(message.data(), std::min(message.size(), 20 * cache_line));
+}
+
+}  // namespace sluice::client::detail
