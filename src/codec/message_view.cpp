@@ -89,6 +89,8 @@ private:
         if (in_.at == in_.end)
             return error::truncated;
         auto const c = octet(in_.at++);
+        if (c == code::null)  // as if the section were not there
+            return error::none;
         return field_codec<raw_value>::read_map(in_, c, section);
     }
 
@@ -98,7 +100,9 @@ private:
             return error::truncated;
         auto const c = octet(in_.at++);
         auto e = error::none;
-        if (code_ == section_data) {
+        if (c == code::null) {
+            // An empty section of any kind: Azure's clients send a message without a body so.
+        } else if (code_ == section_data) {
             bytes_view octets;
             e = scalar_codec<bytes_view>::read(in_, c, octets);
             if (out_.body_sections == 0)

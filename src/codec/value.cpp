@@ -283,7 +283,10 @@ error detail::decode_checked(raw_value raw, value_map& out)
 
 error detail::decode_checked(raw_value raw, value_list& out)
 {
-    return value_decoder{raw.encoded}.read(out);
+    if (!is_null(raw))
+        return value_decoder{raw.encoded}.read(out);
+    out.clear();
+    return error::none;
 }
 
 std::error_code decode(bytes_view& in, value& out)

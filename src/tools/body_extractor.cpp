@@ -101,7 +101,8 @@ bool body_extractor::start_section()
     is_body_ = section == data_code || section == value_code;
     seen_body_ = seen_body_ || is_body_;
     auto const octets = constructor >> 4 == 0xa || constructor >> 4 == 0xb;  // binary and texts
-    if (is_body_ && !octets)
+    auto const null_data = section == data_code && constructor == 0x40;
+    if (is_body_ && !octets && !null_data)
         return fail("the body is a value that is neither text nor octets; use --output json");
     left_ = width ? big_endian(header_, constructor_at + 1, *width) : fixed_width(constructor);
     header_.clear();

@@ -217,6 +217,14 @@ TEST(MessageSections, HaveTheirOwnTypes)
         EXPECT_EQ(error_of(hex), error::truncated) << hex;
 }
 
+TEST(MessageSections, ThatHoldNullAreEmpty)
+{
+    EXPECT_EQ(decode_hex("00537540"), decode_hex("005375a000"));
+    EXPECT_EQ(decode_hex("00537540 005375a00161 00537540").body_text(), "a");
+    EXPECT_EQ(decode_hex("00537640"), decode_hex("00537645"));
+    EXPECT_EQ(decode_hex("00537140 00537240 00537440 00537741 00537840"), decode_hex("00537741"));
+}
+
 TEST(MessageSections, MayHaveSymbolicDescriptors)
 {
     auto const m = decode_hex("00a310616d71703a6865616465723a6c697374c0020141"

@@ -59,6 +59,11 @@ TEST(BodyExtractor, TakesTextsAndBinariesAsValues)
     expect_body(message{value{octets("bin")}}, "bin");
 }
 
+TEST(BodyExtractor, TakesADataSectionOfNullAsEmpty)
+{
+    EXPECT_EQ(body_of(octets({"\x00\x53\x75\x40", 4}), 1), "");
+}
+
 TEST(BodyExtractor, TakesDescriptorsOfEightOctets)
 {
     bytes const wide{std::byte{0x00},
