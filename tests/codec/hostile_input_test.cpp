@@ -53,8 +53,8 @@ constexpr claim claims[] = {
      "43",
      error::invalid_value},  // half an entry
     {"e001"
-     "00",
-     error::size_mismatch},  // an array without a constructor
+     "01",
+     error::size_mismatch},  // an element without a constructor
     {"e0020139", error::unknown_constructor},
     {"00", error::truncated},
     {"0043", error::truncated},

@@ -117,6 +117,14 @@ TEST(MessageBody, AValueOfAnyTypeIsOneBody)
     EXPECT_EQ(to_string(view.value()), "[1]");
 }
 
+TEST(MessageBody, AnEmptyArrayNeedNotNameItsType)
+{
+    EXPECT_EQ(decode_hex("005377 e00100"), decode_hex("005377 e0020040"));
+    EXPECT_EQ(decode_hex("005377 f00000000400000000"), decode_hex("005377 e0020040"));
+    EXPECT_EQ(decode_hex("005377 c00802 e00100 00530141"),
+              decode_hex("005377 c00902 e0020040 00530141"));
+}
+
 TEST(MessageBody, AMixOfKindsIsAnError)
 {
     EXPECT_EQ(error_of("005375a00161"

@@ -46,6 +46,8 @@ void expect_all_forms(char const* descriptor_and_before, unsigned count, symbols
              form{"e00b01b3000000057175657565", {"queue"}},
              form{"e00602a301610162", {"a", "b"}},
              form{"40", {}},
+             form{"e00100", {}},
+             form{"e0020040", {}},
              form{"e00200a3", {}},
              form{"f00000000500000000b3", {}},
          }) {

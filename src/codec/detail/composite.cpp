@@ -121,7 +121,8 @@ error field_codec<symbols>::read(cursor& in, std::uint8_t c, symbols& v) noexcep
         array_header array;
         if (auto const e = read_array_header(in, c, array, 0); e != error::none)
             return e == error::nested_too_deep ? error::wrong_type : e;
-        if (array.element != code::sym8 && array.element != code::sym32)
+        auto const untyped = array.count == 0 && array.element == code::null;
+        if (!untyped && array.element != code::sym8 && array.element != code::sym32)
             return error::wrong_type;
         cursor elements{in.at, array.end};
         if (array.count > elements.left())

@@ -145,6 +145,12 @@ error read_array_header(cursor& in, std::uint8_t format_code, array_header& out,
         return e;
     out.count = c.count;
     out.end = c.end;
+    if (c.count == 0 && in.at == c.end) {  // fe2o3-amqp names no type where there is no element
+        static constexpr std::byte of_nulls[]{std::byte{code::null}};
+        out.constructor = of_nulls;
+        out.element = code::null;
+        return error::none;
+    }
     cursor at{in.at, c.end};
     for (;; --depth) {  // the constructor may be described, and that one too
         out.constructor = {at.at, static_cast<std::size_t>(c.end - at.at)};
