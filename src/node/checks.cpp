@@ -57,8 +57,11 @@ bool are_annotations(raw_value map) noexcept
     });
 }
 
+/// "Excluding map, list, and array types" [3.2.5], with or without a descriptor.
 bool is_simple(raw_value v) noexcept
 {
+    if (auto const described = as_described(v))
+        v = described->content;
     auto const type = type_of(v);
     return type != value_type::list && type != value_type::map && type != value_type::array
            && type != value_type::described;

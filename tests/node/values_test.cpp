@@ -330,6 +330,19 @@ TEST(NodeMessage, WithAValueThatItsSectionMustNotHoldIsRejected)
     }
 }
 
+// [3.2.5] Azure's clients send time spans and URIs as described longs and strings.
+TEST(NodeMessage, MayHaveADescribedSimpleValueAsAnApplicationProperty)
+{
+    node_rig n;
+    auto c = n.client();
+    c->sender("s");
+    std::ignore = c->wire();
+    c->deliver("s", octets_of_hex("00 53 74 c1 0a 02 a1 01 6b 00 a3 01 74 55 07 00 53 77 43"));
+    EXPECT_THAT(c->wire_without_flows(), testing::EndsWith("settled accepted)"));
+    c->deliver("s", octets_of_hex("00 53 74 c1 09 02 a1 01 6b 00 a3 01 74 45 00 53 77 43"));
+    EXPECT_THAT(c->wire_without_flows(), testing::EndsWith("rejected:amqp:decode-error)"));
+}
+
 // [3.4.5] What receivers add to a message takes room in its queue.
 TEST(NodeMessage, IsNotMadeLargerThanItsQueueByWhoModifiesIt)
 {
