@@ -85,7 +85,9 @@ void session::on_attach(bytes_view body)
     // Azure IoT Hub refuses an attach with one of the same role, which would be a link of nothing.
     if (!l && a.source.empty() && a.target.empty())
         l = find_half_attached(a.name, a.role);
-    if (a.role == role::sender && !a.initial_delivery_count)
+    // Microsoft.Azure.Amqp leaves the count out and means 0. Who refuses has nothing to count.
+    auto const needs_count = options_.policy == flow_policy::strict && !(l && a.source.empty());
+    if (a.role == role::sender && !a.initial_delivery_count && needs_count)
         return fail(error::missing_mandatory_field, condition::invalid_field,
                     "attach of sender '" + std::string{a.name}
                         + "' without initial-delivery-count [2.7.3]");

@@ -173,7 +173,7 @@ TEST(Handles, AreFreeForThePeerAfterItsDetach)
 TEST(Handles, OfASenderWithoutInitialDeliveryCountEndTheSession)
 {
     engine_peer peer;
-    peer.open_session();
+    peer.open_session({.policy = e::flow_policy::strict});
     peer.send(attach{.name = "L", .role = role::sender});
     EXPECT_EQ(peer.wire(), "end(amqp:invalid-field)");
     EXPECT_NE(peer.session->error().description.find("initial-delivery-count"), std::string::npos);

@@ -56,6 +56,30 @@ TEST(OddPeers, APeerThatAttachesAgainAtOnceGetsTheAnswerToItsDetachFirst)
     EXPECT_TRUE(wire.starts_with("detach(h0) attach(")) << wire;
 }
 
+TEST(OddPeers, ASenderWithoutInitialDeliveryCountCountsFromZeroInATolerantSession)
+{
+    engine_peer peer;
+    auto& r = **peer.open_session().attach_receiver(link_named("R", 10));
+    peer.forget_so_far();
+    peer.answer(r);
+    peer.send(engine_peer::first_frame(0), "x");
+    EXPECT_EQ(peer.events(), "delivery(R 0 'x')");
+    EXPECT_EQ(r.delivery_count(), sequence_number{1});
+}
+
+TEST(OddPeers, ARefusalWithoutInitialDeliveryCountEndsOnlyItsLinkAndTellsWhy)
+{
+    for (auto const policy : {e::flow_policy::tolerant, e::flow_policy::strict}) {
+        engine_peer peer;
+        ASSERT_TRUE(peer.open_session({.policy = policy}).attach_receiver(link_named("R")));
+        peer.forget_so_far();
+        peer.send(attach{.name = "R", .role = role::sender});
+        peer.send(detach{.closed = true, .error = error_view{.condition = "amqp:not-found"}});
+        EXPECT_EQ(peer.events(), "link_detached(R refused amqp:not-found)");
+        EXPECT_EQ(peer.wire(), "detach(h0 closed)");
+    }
+}
+
 // A disposition that neither settles nor has a state says nothing. [2.7.6]
 TEST(OddPeers, ADispositionThatSaysNothingIsNoOutcome)
 {
