@@ -3,6 +3,8 @@
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/detail/fault_of.hpp>
 
+#include <algorithm>
+
 namespace sluice::engine {
 
 template <class Frame>
@@ -39,11 +41,18 @@ void connection::on_sasl_frame(bytes_view body)
         sasl_ = sasl_step::choose;
         return emit({.kind = event_kind::sasl_mechanisms});
     }
-    if (descriptor == 0x41 && sasl_ == sasl_step::wait_init) {
+    // PLAIN without an initial response is asked for it by an empty challenge [RFC 4422, 5]. That
+    // is done here, for the owner cannot tell none from an empty one: it hears of both frames as
+    // one.
+    auto const asked = sasl_ == sasl_step::wait_init && !sasl_mechanism_.empty();
+    if (descriptor == 0x41 && sasl_ == sasl_step::wait_init && !asked) {
         sluice::sasl_init i;
         if (!decode_sasl(body, i))
             return;
         sasl_mechanism_ = std::string{i.mechanism.text};
+        if (!i.initial_response && sasl_mechanism_ == "PLAIN"
+            && std::ranges::count(sasl_offer_, sasl_mechanism_) != 0)
+            return queue_sasl(sluice::sasl_challenge{});
         auto const response = i.initial_response.value_or(bytes_view{});
         sasl_bytes_.assign(response.begin(), response.end());
         sasl_ = sasl_step::decide;
@@ -57,13 +66,13 @@ void connection::on_sasl_frame(bytes_view body)
         sasl_ = sasl_step::respond;
         return emit({.kind = event_kind::sasl_challenge});
     }
-    if (descriptor == 0x43 && sasl_ == sasl_step::wait_response) {
+    if (descriptor == 0x43 && (sasl_ == sasl_step::wait_response || asked)) {
         sluice::sasl_response r;
         if (!decode_sasl(body, r))
             return;
         sasl_bytes_.assign(r.response.begin(), r.response.end());
         sasl_ = sasl_step::decide;
-        return emit({.kind = event_kind::sasl_response});
+        return emit({.kind = asked ? event_kind::sasl_init : event_kind::sasl_response});
     }
     if (descriptor == 0x44 && (sasl_ == sasl_step::wait_challenge || sasl_ == sasl_step::choose)) {
         struct sasl_outcome o;

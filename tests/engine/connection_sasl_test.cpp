@@ -221,6 +221,39 @@ TEST(SaslListener, OffersItsMechanismsAndAcceptsAClient)
     EXPECT_EQ(peer.wire(), "AMQP");
 }
 
+TEST(SaslListener, AsksForTheInitialResponseThatPlainLeavesOut)
+{
+    engine_peer peer{server()};
+    peer.engine.sasl_offer({"PLAIN"});
+    peer.send_header(protocol_id::sasl);
+    peer.forget_so_far();
+    peer.send_sasl(sasl_init{.mechanism = "PLAIN"});
+    EXPECT_EQ(peer.wire() + peer.events(), "challenge('')");
+    peer.send_sasl(sasl_response{.response = octets_of("secret")});
+    EXPECT_EQ(peer.events(), "sasl_init()");
+    EXPECT_EQ(peer.engine.sasl_mechanism(), "PLAIN");
+    EXPECT_TRUE(same_bytes(peer.engine.sasl_bytes(), octets_of("secret")));
+}
+
+TEST(SaslListener, TakesNoSecondInitInPlaceOfTheResponse)
+{
+    engine_peer peer{server()};
+    peer.engine.sasl_offer({"PLAIN"});
+    peer.send_header(protocol_id::sasl);
+    peer.send_sasl(sasl_init{.mechanism = "PLAIN"});
+    peer.send_sasl(sasl_init{.mechanism = "PLAIN"});
+    EXPECT_EQ(peer.events(), "connection_closed(out_of_state amqp:illegal-state)");
+}
+
+TEST(SaslListener, AsksForNoPasswordWherePlainIsNotOffered)
+{
+    engine_peer peer{server()};
+    peer.send_header(protocol_id::sasl);
+    peer.forget_so_far();
+    peer.send_sasl(sasl_init{.mechanism = "PLAIN"});
+    EXPECT_EQ(peer.wire() + peer.events(), "sasl_init()");
+}
+
 TEST(SaslListener, TakesAClientThatPipelinesUpToItsOpen)
 {
     engine_peer peer{server()};

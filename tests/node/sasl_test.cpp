@@ -138,7 +138,19 @@ TEST(NodeSasl, RefusesPlainThatIsMalformed)
           octets_of(std::string{"\0\xff\xfe\0lovelace", 12})})
         EXPECT_EQ(answer_to(n, init_of("PLAIN", bytes_view{response})),
                   "SASL mechanisms(PLAIN) outcome(1) EOF");
-    EXPECT_EQ(answer_to(n, init_of("PLAIN")), "SASL mechanisms(PLAIN) outcome(1) EOF");
+}
+
+// [RFC 4422, 5]
+TEST(NodeSasl, LetsInWhoSendsThePasswordOnlyWhenAsked)
+{
+    node_rig n{with_passwords()};
+    raw_client c{n.port};
+    c.send_header(protocol_id::sasl);
+    c.send_sasl(init_of("PLAIN"));
+    std::ignore = c.until("challenge");
+    auto const good = plain("ada", "lovelace");
+    c.send_sasl(sasl_response{.response = good});
+    EXPECT_EQ(c.next(), "outcome(0)");
 }
 
 TEST(NodeSasl, RefusesAnonymousWherePasswordsAreChecked)
