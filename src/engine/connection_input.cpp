@@ -279,9 +279,14 @@ void connection::on_amqp_frame(std::uint16_t channel, bytes_view body)
         return fail(error::frame_out_of_state, condition::illegal_state,
                     "performative with descriptor " + std::to_string(descriptor)
                         + " before open [2.4.1]");
+    auto* const s = find_remote(channel);
+    if (!s && channel > options_.channel_max)
+        return fail(error::channel_max_exceeded, condition::framing_error,
+                    (descriptor == 0x11 ? "begin on channel " : "frame on channel ")
+                        + std::to_string(channel) + "; channel-max is "
+                        + std::to_string(options_.channel_max) + " [2.7.1]");
     if (descriptor == 0x11)
         return on_begin(channel, body);
-    auto* const s = find_remote(channel);
     if (!s)
         return fail(error::frame_out_of_state, condition::illegal_state,
                     "performative with descriptor " + std::to_string(descriptor) + " on channel "
@@ -327,10 +332,6 @@ void connection::on_begin(std::uint16_t channel, bytes_view body)
     sluice::begin b;
     if (auto text = detail::fault_of(body, b); !text.empty())
         return fail(error::invalid_value, condition::decode_error, std::move(text));
-    if (channel > options_.channel_max)
-        return fail(error::channel_max_exceeded, condition::framing_error,
-                    "begin on channel " + std::to_string(channel) + "; channel-max is "
-                        + std::to_string(options_.channel_max) + " [2.7.1]");
     if (find_remote(channel))
         return fail(error::frame_out_of_state, condition::illegal_state,
                     "begin on channel " + std::to_string(channel)

@@ -275,6 +275,14 @@ TEST(Session, OnAChannelBeyondOurChannelMaxClosesTheConnection)
     EXPECT_EQ(peer.engine.error().description, "begin on channel 4; channel-max is 3 [2.7.1]");
 }
 
+TEST(Session, FrameBeyondOurChannelMaxIsAFramingErrorThoughItIsNoBegin)
+{
+    engine_peer peer{{.channel_max = 3}};
+    peer.open();
+    peer.send(flow{}, {}, 4);
+    EXPECT_EQ(peer.wire(), "close(amqp:connection:framing-error)");
+}
+
 TEST(Session, OnAChannelInUseClosesTheConnection)
 {
     engine_peer peer;
