@@ -117,6 +117,14 @@ TEST(MessageBody, AValueOfAnyTypeIsOneBody)
     EXPECT_EQ(to_string(view.value()), "[1]");
 }
 
+TEST(MessageBody, AnEmptyArrayNeedNotNameItsType)
+{
+    EXPECT_EQ(decode_hex("005377 e00100"), decode_hex("005377 e0020040"));
+    EXPECT_EQ(decode_hex("005377 f00000000400000000"), decode_hex("005377 e0020040"));
+    EXPECT_EQ(decode_hex("005377 c00802 e00100 00530141"),
+              decode_hex("005377 c00902 e0020040 00530141"));
+}
+
 TEST(MessageBody, AMixOfKindsIsAnError)
 {
     EXPECT_EQ(error_of("005375a00161"
@@ -215,6 +223,14 @@ TEST(MessageSections, HaveTheirOwnTypes)
     EXPECT_EQ(error_of("45"), error::wrong_type);
     for (auto const* const hex : {"00", "0053", "005375", "005374", "005370", "005377", "005376"})
         EXPECT_EQ(error_of(hex), error::truncated) << hex;
+}
+
+TEST(MessageSections, ThatHoldNullAreEmpty)
+{
+    EXPECT_EQ(decode_hex("00537540"), decode_hex("005375a000"));
+    EXPECT_EQ(decode_hex("00537540 005375a00161 00537540").body_text(), "a");
+    EXPECT_EQ(decode_hex("00537640"), decode_hex("00537645"));
+    EXPECT_EQ(decode_hex("00537140 00537240 00537440 00537741 00537840"), decode_hex("00537741"));
 }
 
 TEST(MessageSections, MayHaveSymbolicDescriptors)
