@@ -19,6 +19,7 @@ namespace sluice::tools {
 namespace {
 
 constexpr std::uint16_t amqp_port = 5672;
+constexpr std::chrono::minutes segment_lifetime{2};  // none comes later [RFC 9293]
 
 struct closer {
     void operator()(pcap_t* p) const noexcept { ::pcap_close(p); }
@@ -39,6 +40,7 @@ private:
     using key = std::pair<tcp_end, tcp_end>;  // the smaller end first
 
     void segment(tcp_segment const& s, stamp at);
+    void forget_old();
     captured_connection::settings settings_of(tcp_segment const& s) const;
     bool is_server_port(std::uint16_t port) const;
 
@@ -51,6 +53,7 @@ private:
     std::uint64_t other_connections_ = 0;
     std::optional<audit::time_point> first_;
     audit::time_point last_{};
+    audit::time_point forgot_at_{};
 };
 
 void capture_audit::packet(int link_type, pcap_pkthdr const& header, u_char const* data)
@@ -60,6 +63,8 @@ void capture_audit::packet(int link_type, pcap_pkthdr const& header, u_char cons
     if (!first_)
         first_ = time;
     last_ = std::max(last_, time - *first_);
+    if (last_ - forgot_at_ > segment_lifetime)
+        forget_old();
     tcp_segment s;
     bytes_view const octets{reinterpret_cast<std::byte const*>(data), header.caplen};
     switch (read_packet(link_type, octets, header.len, s)) {
@@ -117,6 +122,22 @@ void capture_audit::segment(tcp_segment const& s, stamp at)
         found = connections_.try_emplace(k, settings_of(s), report_).first;
     }
     found->second.take(s, at);
+}
+
+/// So that memory goes by the connections of some minutes, and not by the length of the capture.
+void capture_audit::forget_old()
+{
+    forgot_at_ = last_;
+    for (auto at = connections_.begin(); at != connections_.end();) {
+        auto& c = at->second;
+        if (c.matters() || last_ - c.seen_at() <= segment_lifetime) {
+            ++at;
+            continue;
+        }
+        c.finish("silent");
+        other_connections_ += c.is_other();
+        at = connections_.erase(at);
+    }
 }
 
 void capture_audit::finish()

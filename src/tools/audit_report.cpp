@@ -129,7 +129,7 @@ void audit_report::keep(row r)
 
 void audit_report::unchecked(std::unique_ptr<audited_connection> c, std::string why)
 {
-    remark(fmt::format("#{} {} -> {}: {}", c->number(), c->client_, c->server_, why));
+    failure(fmt::format("#{} {} -> {}: {}", c->number(), c->client_, c->server_, why));
 }
 
 void audit_report::remark(std::string text)

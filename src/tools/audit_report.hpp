@@ -51,7 +51,7 @@ public:
     void collect(audited_connection& c, audit::checker& from, std::uint64_t packet = 0);
     /// The connection is over; `how` is said in the table.
     void end(std::unique_ptr<audited_connection> c, audit::checker& from, std::string how);
-    /// A connection that was seen and could not be checked, with the reason.
+    /// A connection that was seen and could not be checked, with the reason: a failure().
     void unchecked(std::unique_ptr<audited_connection> c, std::string why);
     /// Something else that should be known, at the end.
     void remark(std::string text);

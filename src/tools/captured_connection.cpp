@@ -13,6 +13,7 @@ namespace {
 using audit::direction;
 
 constexpr std::size_t early_max = std::size_t{64} * 1024;
+constexpr std::uint16_t amqps_port = 5671;
 
 enum class beginning : std::uint8_t { too_short, amqp_1, amqp_older, tls, other };
 
@@ -43,6 +44,7 @@ captured_connection::captured_connection(settings s, audit_report& report)
 
 void captured_connection::take(tcp_segment const& s, stamp at)
 {
+    seen_at_ = at.time;
     if (over_)
         return;
     tcp_->take(s.from == settings_.client ? direction::from_client : direction::from_server, s, at);
@@ -106,7 +108,10 @@ void captured_connection::decide(bool now)
         auto const begins = gap ? beginning::other : beginning_of(first);
         if (begins == beginning::too_short)
             continue;
-        if (begins == beginning::tls || begins == beginning::amqp_older) {
+        // TLS on other ports is anybody's: a browser's, say.
+        auto const secured = begins == beginning::tls
+                             && (settings_.amqp_port || settings_.server.port == amqps_port);
+        if (secured || begins == beginning::amqp_older) {
             is_ = kind::other;
             report_.unchecked(report_.begin(settings_.client.text(), settings_.server.text()),
                               begins == beginning::tls

@@ -25,7 +25,9 @@ public:
 
     tcp_end const& client() const noexcept { return settings_.client; }
     std::optional<std::uint32_t> syn() const noexcept { return settings_.syn; }
-    bool over() const noexcept { return over_; }
+    /// It is not over, and is AMQP or would be taken for it if it were met again in its middle.
+    bool matters() const noexcept { return !over_ && (is_ == kind::amqp || settings_.amqp_port); }
+    audit::time_point seen_at() const noexcept { return seen_at_; }  ///< its last segment
     /// Not AMQP, as far as one can tell.
     bool is_other() const noexcept { return is_ == kind::other; }
 
@@ -57,6 +59,7 @@ private:
     std::vector<early> early_;
     std::size_t early_octets_ = 0;
     audit::time_point now_{};
+    audit::time_point seen_at_{};
     kind is_ = kind::undecided;
     bool over_ = false;
 };

@@ -295,6 +295,37 @@ TEST(AuditCapture, SaysWhatItCannotRead)
     EXPECT_THAT(o.summary, HasSubstr("4 other TCP connections were not looked at"));
 }
 
+TEST(AuditCapture, IsNotCleanIfOneConnectionOfTwoCannotBeRead)
+{
+    capture_file file;
+    tcp_talk plain{file};
+    plain.handshake();
+    play(plain, conversation(1));
+    plain.finish();
+    tcp_talk secured{file, {1, 40001}};
+    secured.handshake();
+    secured.say(client, bytes{std::byte{0x16}, std::byte{3}, std::byte{1}});
+    auto const o = audited(file);
+    EXPECT_EQ(o.findings, "");
+    EXPECT_EQ(o.status, audit_status::could_not_run);
+}
+
+TEST(AuditCapture, KeepsAnAmqpConnectionThatIsSilentWhileOthersAreForgotten)
+{
+    capture_file file;
+    tcp_talk other{file, {1, 40001}};
+    other.handshake();
+    other.finish();
+    tcp_talk t{file};
+    t.handshake();
+    file.now_us += 600'000'000;
+    play(t, conversation(1));
+    t.finish();
+    auto const o = audited(file);
+    EXPECT_EQ(o.status, audit_status::clean);
+    EXPECT_THAT(o.summary, HasSubstr("1 other TCP connections were not looked at"));
+}
+
 TEST(AuditCapture, HoldsNothingAgainstAConnectionThatIsCutOff)
 {
     for (bool const reset : {true, false}) {
