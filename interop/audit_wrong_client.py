@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
 """A client that states a wrong next-outgoing-id, through `sluice audit`, to a broker that ends its session for it.
 
-    audit_wrong_client.py --sluice PROGRAM --port P
+    audit_wrong_client.py --sluice PROGRAM --mutant PROGRAM --port P
 
+The clients are a scripted one, whose numbers are known, and the reproducer on an engine with the fault in it.
 The auditor names the flow, its frame and its numbers, at or before the broker's end: with --until-violation it stops
 before the client can hear of that end. A capture of the same run gives the same findings.
 """
 import argparse
 import os
+import re
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), 'judges'))
@@ -57,12 +60,30 @@ def names_the_flow(findings, offset):
                              str(EXACT + offset))
 
 
+def names_the_mutants_flow(o):
+    """The auditor's first finding is the flow that the broker objects to, by the numbers of both."""
+    proxy = audit_support.Proxy(o.sluice, o.port)
+    said = subprocess.run([o.mutant, '--url', 'amqp://guest:guest@127.0.0.1:%d' % proxy.port, '--runs', '1',
+                           '--seconds', '60', '--body', 'streamed', '--grant-by-hand', '--extra-flows', '2000'],
+                          text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
+    proxy.stop()
+    broker = re.search(r"Next outgoing id '(-?\d+)' is less than next incoming id '(-?\d+)'", said)
+    if not broker or not proxy.findings:
+        print(said, proxy.summary())
+        return False
+    f = proxy.findings[0]
+    print('    %s\n    %s' % (f['text'], broker[0]))
+    return [f['rule'], f['actual'], f['expected']] == ['next-outgoing-id'] + [
+        str(int(number) & 0xFFFFFFFF) for number in broker.groups()]
+
+
 def main():
     a = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     a.add_argument('--sluice', required=True)
+    a.add_argument('--mutant', required=True)
     a.add_argument('--port', type=int, required=True)
     o = a.parse_args()
-    good = True
+    good = check('the mutant: named', names_the_mutants_flow(o))
 
     for name, offset in (('exact', 0), ('one too low', -1), ('one too high', 1)):
         capture = audit_support.Capture(o.port)
