@@ -24,7 +24,7 @@ def fail(text):
 
 
 def read(path):
-    """[(case, {who: ratio})] in the order of the run; rows without a ratio (latency) are not for this figure."""
+    """[(case, {who: ratio})] in the order of the run; of the table of rates, with one link."""
     groups = {}
     try:
         lines = pathlib.Path(path).read_text().splitlines()
@@ -35,7 +35,7 @@ def read(path):
             row = json.loads(line)
         except ValueError as e:
             fail(f'{path}:{number}: no JSON ({e}); give it what socket_bench --json has written')
-        if 'ratio' not in row or row.get('links', 1) != 1 or row['who'] == OTHER:
+        if row.get('links') != 1 or row['who'] == OTHER:
             continue
         size = row['size']
         name = f"{row['case']}, {size // 1024} KiB" if size % 1024 == 0 else f"{row['case']}, {size} B"

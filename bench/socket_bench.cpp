@@ -41,6 +41,12 @@ struct settings {
     std::string table;
     std::FILE* json = nullptr;
 
+    settings for_table(std::string_view name) const
+    {
+        auto out = *this;
+        out.table = name;
+        return out;
+    }
     /// So many messages of the size that was asked for, or of this one.
     socket_work with_size(std::size_t size) const
     {
@@ -83,6 +89,18 @@ std::string cpu_cell(rounds const& r, contender const& c, rounds::part what)
     return median.data() + (" (" + to_string(r.ratio(c, what), 2) + ")");
 }
 
+/// A line of --json.
+void record(settings const& s, std::string const& name, contender const& c,
+            std::initializer_list<std::pair<char const*, double>> figures)
+{
+    if (!s.json)
+        return;
+    std::fprintf(s.json, R"({"table":"%s","case":"%s","size":%zu,"who":"%s")", s.table.c_str(),
+                 name.c_str(), c.work.size, c.name.c_str());
+    for (auto const& [key, value] : figures) std::fprintf(s.json, R"(,"%s":%g)", key, value);
+    std::fputs("}\n", s.json);
+}
+
 // ---- messages a second --------------------------------------------------------------------------
 
 void throughput(settings const& s, socket_work const& w)
@@ -104,13 +122,13 @@ void throughput(settings const& s, socket_work const& w)
             "| %s, %zu B, %u link%s | %s | %.0f | %s | %.0f (%.2f) | %.0f (%.2f) | %.2f |\n", mode,
             w.size, w.links, w.links == 1 ? "" : "s", c.name.c_str(), rate,
             to_string(faster, 2).c_str(), sends, sends_ratio, receives, receives_ratio, floor);
-        if (s.json)
-            std::fprintf(s.json,
-                         "{\"case\":\"%s\",\"size\":%zu,\"links\":%u,\"who\":\"%s\",\"rate\":%.0f,"
-                         "\"ratio\":%.3f,\"sender_cpu_ratio\":%.3f,\"receiver_cpu_ratio\":%.3f,"
-                         "\"of_bare\":%.3f}\n",
-                         mode, w.size, w.links, c.name.c_str(), rate, faster.median, sends_ratio,
-                         receives_ratio, floor);
+        record(s, mode, c,
+               {{"links", w.links},
+                {"rate", rate},
+                {"ratio", faster.median},
+                {"sender_cpu_ratio", sends_ratio},
+                {"receiver_cpu_ratio", receives_ratio},
+                {"of_bare", floor}});
     }
     std::fflush(stdout);
 }
@@ -147,15 +165,14 @@ void print_rates(settings const& s, std::string const& name, std::vector<contend
     rounds const r{s.rounds, all};
     for (auto const& c : all) {
         auto const faster = r.ratio(c, rate_of);
-        std::printf("| %s | %s | %.0f | %s | %s | %s |\n", name.c_str(), c.name.c_str(),
-                    r.over(c, rate_of).median, to_string(faster, 2).c_str(),
+        std::printf("| %s, %zu B | %s | %.0f | %s | %s | %s |\n", name.c_str(), c.work.size,
+                    c.name.c_str(), r.over(c, rate_of).median, to_string(faster, 2).c_str(),
                     cpu_cell(r, c, sender_cpu).c_str(), cpu_cell(r, c, receiver_cpu).c_str());
-        if (s.json)
-            std::fprintf(s.json,
-                         "{\"case\":\"%s\",\"size\":%zu,\"who\":\"%s\",\"rate\":%.0f,"
-                         "\"sender_cpu_ratio\":%.3f,\"receiver_cpu_ratio\":%.3f}\n",
-                         name.c_str(), c.work.size, c.name.c_str(), r.over(c, rate_of).median,
-                         r.ratio(c, sender_cpu).median, r.ratio(c, receiver_cpu).median);
+        record(s, name, c,
+               {{"rate", r.over(c, rate_of).median},
+                {"ratio", faster.median},
+                {"sender_cpu_ratio", r.ratio(c, sender_cpu).median},
+                {"receiver_cpu_ratio", r.ratio(c, receiver_cpu).median}});
     }
     std::fflush(stdout);
 }
@@ -178,8 +195,7 @@ void through(settings const& s)
     for (auto const size : sizes) {
         auto w = s.with_size(size);
         w.links = s.work.links;
-        print_rates(s, "settled, " + std::to_string(size) + " B",
-                    contenders(and_proton_cpp({"sluice", "proton"}), w));
+        print_rates(s, "settled", contenders(and_proton_cpp({"sluice", "proton"}), w));
     }
 }
 
@@ -189,9 +205,7 @@ void connections(settings const& s)
     for (auto const n : {1u, 16u, 256u}) {
         auto w = s.with_size(100);
         w.connections = n;
-        print_rates(s,
-                    "settled, " + std::to_string(w.size) + " B, " + std::to_string(n)
-                        + (n == 1 ? " connection" : " connections"),
+        print_rates(s, "settled, " + std::to_string(n) + (n == 1 ? " connection" : " connections"),
                     contenders({"sluice", "proton"}, w));
     }
 }
@@ -209,10 +223,14 @@ void through_node(settings const& s)
                                      {"client: a process each", "sluice", w, proton, true},
                                      {proton, "proton", w, proton, true}};
     rounds const r{s.rounds, all};
-    for (auto const& c : all)
+    for (auto const& c : all) {
+        record(
+            s, "through the node", c,
+            {{"ratio", r.ratio(c, rate_of).median}, {"cpu_ratio", r.ratio(c, cpu_of_all).median}});
         std::printf("| %zu B, %s | %.0f | %s | %s |\n", w.size, c.name.c_str(),
                     r.over(c, rate_of).median, to_string(r.ratio(c, rate_of), 2).c_str(),
                     cpu_cell(r, c, cpu_of_all).c_str());
+    }
     std::fflush(stdout);
 }
 
@@ -242,12 +260,8 @@ void print_trips(settings const& s, std::string const& how, std::vector<contende
                     how.c_str(), c.work.size, to_string(p50, 1).c_str(), to_string(p99, 1).c_str(),
                     to_string(p999, 1).c_str(), to_string(r.ratio(c, p50_of), 2).c_str(),
                     last(r, c).c_str());
-        if (s.json)
-            std::fprintf(s.json,
-                         "{\"case\":\"%s\",\"size\":%zu,\"who\":\"%s\",\"p50_us\":%.1f,"
-                         "\"p99_us\":%.1f,\"p999_us\":%.1f}\n",
-                         how.c_str(), c.work.size, c.name.c_str(), p50.median, p99.median,
-                         p999.median);
+        record(s, how, c,
+               {{"p50_us", p50.median}, {"p99_us", p99.median}, {"p999_us", p999.median}});
     }
     std::fflush(stdout);
 }
@@ -316,7 +330,7 @@ void play(std::string const& side, socket_work const& w)
 int run_tables(settings const& s)
 {
     if (!s.work.through.empty()) {
-        through(s);
+        through(s.for_table("through"));
         return 0;
     }
     std::vector<std::pair<std::string_view, void (*)(settings const&)>> const tables = {
@@ -328,7 +342,7 @@ int run_tables(settings const& s)
     auto found = false;
     for (auto const& [name, print] : tables)
         if (s.table.empty() || s.table == name) {
-            print(s);
+            print(s.for_table(name));
             found = true;
         }
     if (!found)
