@@ -68,8 +68,8 @@ foreach(layer IN LISTS tested_layers)
         target_link_libraries(${target} PRIVATE sluice_node)  # the peer
     endif()
     target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/tests)
-    if(layer STREQUAL "node")
-        target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)  # the hub of channels
+    if(layer MATCHES "^(client|node)$")
+        target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)  # some of their inside is tested
     endif()
     sluice_link_proton(${target})
     sluice_unite(${target} 16)

@@ -169,7 +169,9 @@ bool session::check_flow(flow const& f)
     inbox_.take_next_incoming_id(f.next_outgoing_id);
     if (queue_.on_peer_window(f.next_incoming_id, f.incoming_window)) {
         fail(error::unsent_transfer_acknowledged, condition::window_violation,
-             "flow with next-incoming-id " + std::to_string(f.next_incoming_id->value())
+             "flow with next-incoming-id "
+                 + (f.next_incoming_id ? std::to_string(f.next_incoming_id->value())
+                                       : "absent, and so our first id,")
                  + " ahead of " + std::to_string(next_outgoing_id().value())
                  + ", the id of the next transfer to be sent [2.5.6]");
         return false;

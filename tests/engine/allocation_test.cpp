@@ -93,6 +93,8 @@ struct Allocations : testing::Test {
         for (e::event v; c.poll_event(v);) {
             if (v.kind == e::event_kind::delivery) {
                 ++received;
+                if (auto& from = v.incoming->link(); takes_bodies)
+                    from.recycle_body(*v.incoming, from.take_body(*v.incoming));
                 std::ignore = v.incoming->link().settle(*v.incoming);
             }
             if (v.kind == e::event_kind::outcome || v.kind == e::event_kind::sent)
@@ -123,6 +125,7 @@ struct Allocations : testing::Test {
     std::vector<std::byte> buffer = std::vector<std::byte>(128 * 1024);
     std::size_t received = 0;
     std::size_t answered = 0;
+    bool takes_bodies = false;
 };
 
 TEST_F(Allocations, AreCountedAtAll)
@@ -167,6 +170,23 @@ TEST_F(Allocations, AreNoneForMessagesOfManyFrames)
     // by frame.
     EXPECT_LE(allocations - before, 10u * 32 * 4);
     EXPECT_EQ(received, 30u * 32);
+}
+
+TEST_F(Allocations, OfLargeMessagesAreGivenBack)
+{
+    body.assign(1'000'000, std::byte{'x'});
+    connect();
+    auto const before = held;
+    round(true);
+    EXPECT_EQ(received, 32u);
+    EXPECT_LT(held, before + body.size() / 2);
+}
+
+TEST_F(Allocations, AreNoneForBodiesThatAreTakenAndRecycled)
+{
+    takes_bodies = true;
+    connect();
+    EXPECT_EQ(steady(false), 0u);
 }
 
 /// The heap that goes with an engine, itself included.
