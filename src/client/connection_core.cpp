@@ -260,10 +260,11 @@ void connection_core::publish() noexcept
 void connection_core::arm_timer()
 {
     auto at = deadlines_.next();
-    if (engine_)
+    if (engine_ && stream_) {  // without a stream, what it has left to say is never said
         at = std::min(at, engine_->tick(now_));
-    if (engine_ && engine_->wants_write() && !waits_to_write_)
-        at = now_;
+        if (engine_->wants_write() && !waits_to_write_)
+            at = now_;
+    }
     if (server_ && now_ < server_->brake.rests_until())
         at = std::min(at, server_->brake.rests_until());
     if (at >= timer_at_ || at == clock_time::max())

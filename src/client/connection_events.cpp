@@ -171,6 +171,8 @@ void connection_core::finish(failure_ptr why)
     auto const self = shared_from_this();
     set_ended(why);
     stop_recovery();
+    if (stream_)
+        deadlines_.arm(lingering_, last_words_max, now_);
     if (auto* const request = std::exchange(connect_, nullptr))
         request->finish(why->code, why);
     for (auto const& s : std::vector{sessions_}) s->on_ended(why);

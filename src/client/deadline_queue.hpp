@@ -20,6 +20,8 @@ inline clock_time read_clock() noexcept
 
 /// For the peer to read our close before the socket goes.
 inline constexpr clock_time linger{1'000};
+/// For the socket to take what a connection that has ended has left to say.
+inline constexpr clock_time last_words_max{5'000};
 
 class deadline_queue;
 

@@ -3,6 +3,13 @@
 
 namespace sluice::client::detail {
 
+failure_ptr as_unknown(failure_ptr const& cause)
+{
+    auto unknown = cause ? *cause : failure{};
+    unknown.code = make_error_code(sluice::error::outcome_unknown);
+    return std::make_shared<failure const>(std::move(unknown));
+}
+
 void send_request::execute(connection_core&) { link->queue(*this); }
 
 void send_request::refuse() noexcept

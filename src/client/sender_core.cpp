@@ -290,6 +290,10 @@ void sender_core::answer_send(send_request& s, std::error_code code, failure_ptr
     if (s.armed())
         core().deadlines().disarm(s);
     s.unbind();
+    if (code && (s.was_whole || s.possible_duplicate)) {  // whatever became of this try
+        why = as_unknown(why);
+        code = why->code;
+    }
     o.set_possible_duplicate(s.possible_duplicate);
     if (s.posts)
         s.posts->end(code, why, o);

@@ -117,6 +117,9 @@ public:
     std::shared_ptr<notice_channel<send_result>> results();
 };
 
+/// error::outcome_unknown, for this cause, which may be null.
+failure_ptr as_unknown(failure_ptr const& cause);
+
 /// One send. Holds the octets until the engine has them sent.
 class send_request final : public request {
 public:

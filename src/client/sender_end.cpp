@@ -14,10 +14,7 @@ void sender_core::on_detached(failure_ptr const& why)
         r = r->next_waiting;
         auto const whole = s.whole();
         if (whole && !unknown)
-            unknown = std::make_shared<client::failure const>(
-                client::failure{.code = make_error_code(sluice::error::outcome_unknown),
-                                .error = why ? why->error : amqp_error{},
-                                .text = why ? why->text : std::string{}});
+            unknown = as_unknown(why);
         auto const& cause = whole ? unknown : why;
         answer_send(s, cause ? cause->code : make_error_code(sluice::error::link_not_attached),
                     cause);

@@ -168,7 +168,7 @@ void sender_core::on_attached()
                 if (s.own_tag)
                     s.tag.clear();  // a new delivery
             }
-            s.was_whole = false;
+            s.was_whole = resume;  // the peer has it still if the link is lost once more
         }
         if (!resume)
             renew_reply_address(s);

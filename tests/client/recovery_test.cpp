@@ -76,6 +76,41 @@ void attach_knowing(scripted_peer& peer, got<attach> const& theirs, bytes const&
     peer.send(ours, theirs.from.header.channel);
 }
 
+TEST(Recovery, ASendThatFailsWhileItWaitsToBeSentAgainHasAnUnknownOutcome)
+{
+    recovery_rig rig;
+    auto const sender = rig.sender(10);
+    auto sent = in_background([&] { return sender.send("1"); });
+    rig.peer.skip_to<transfer>();
+    rig.peer.reset();
+    rig.come_back();
+    rig.attach_forgetful();
+    auto const other = rig.receiver();  // by now it has seen the attach
+    rig.peer.send(detach{.handle = handle{0}, .closed = true});
+    EXPECT_EQ(get(sent).code, net::to_boost(error::outcome_unknown));
+}
+
+TEST(Recovery, ASendThatWaitsToBeResumedIsStillResumedAfterASecondLoss)
+{
+    recovery_rig rig;
+    auto const sender = rig.sender(10);
+    bytes const tag{std::byte{7}};
+    auto sent = in_background([&] { return sender.send("1", {.tag = tag}); });
+    rig.peer.skip_to<transfer>();
+    for (int loss = 0; loss < 2; ++loss) {
+        rig.peer.reset();
+        rig.come_back();
+        attach_knowing(rig.peer, rig.peer.skip_to<attach>(), tag, bytes{std::byte{0x40}});
+        rig.peer.send(
+            flow{.next_incoming_id = transfer_id{0}, .incoming_window = 100, .echo = true});
+        rig.peer.skip_to<flow>();  // it has seen the attach
+    }
+    rig.peer.grant(10, 0);
+    EXPECT_TRUE(rig.peer.skip_to<transfer>()->resume);
+    rig.peer.settle(0, 0);
+    EXPECT_TRUE(get(sent).value->accepted());
+}
+
 TEST(Recovery, AnOutcomeInThePeersUnsettledMapIsTheSendsOutcome)
 {
     recovery_rig rig;
