@@ -2,8 +2,7 @@
 // read slowly, in virtual time. One seed decides everything: SLUICE_SEED=n replays a run, and
 // SLUICE_TRACE shows its frames.
 //
-// This is the depth of the engine, users above it included: the client's streams and timers are
-// Asio's, whose clock is the machine's.
+// This is the depth of the engine; client_simulation.cpp does the same to whole clients.
 #include "support_steps.hpp"
 
 #include <cstdlib>

@@ -1,0 +1,320 @@
+// A whole client and a whole listener, messages both ways, over a network with faults, in virtual
+// time. The container's I/O thread is held, and the test's thread does its work, the handlers' and
+// the network's. So one seed decides everything: SLUICE_SEED=n replays a run, and
+// SLUICE_TRACE=frames shows it.
+#include "support_network.hpp"
+#include "support_shares.hpp"
+#include "support_virtual_time.hpp"
+
+#include <sluice/client/client.hpp>
+
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/io_context.hpp>
+#include <rapidcheck/gtest.h>
+
+#include <future>
+#include <set>
+
+namespace sluice::prop::client_simulation_test {
+namespace {
+
+namespace asio = boost::asio;
+using namespace std::chrono_literals;
+using client::error_code;
+
+constexpr std::size_t message_count = 24;  // each way
+
+/// Its number, and then enough for one frame or several.
+std::string body_of(std::size_t number)
+{
+    return std::to_string(number) + std::string(number % 3 == 0 ? 1'300 : number, '.');
+}
+
+/// What the client and the server know of one send of the client's.
+struct send_record {
+    asio::cancellation_signal cancel;
+    bool cancelled = false;
+    int completions = 0;
+    error_code code;
+    client::outcome outcome;
+    int arrivals = 0;
+};
+
+class simulation {
+public:
+    explicit simulation(unsigned seed)
+        : seed_{seed}, random_{seed}, network_{std::make_shared<simulated_network>(below(~0u))}
+    {
+        {
+            client::container container{client::container_options{
+                .id = "both", .handler_executor = handlers_.get_executor()}};
+            auto const listener = listen(container);
+            std::promise<void> held;
+            std::promise<void> over;  // when it goes
+            auto const is_held = held.get_future();
+            asio::post(*io_, [held = std::move(held), is_over = over.get_future()]() mutable {
+                held.set_value();
+                is_over.wait();
+            });
+            is_held.wait();
+            play(container);
+        }
+        handlers_.restart();
+        handlers_.poll();
+    }
+
+    /// What is wrong, a line each.
+    std::string faults() const { return faults_ + network_->violations(); }
+    std::size_t digest() const { return digest_; }
+    void classify(shares& to) const
+    {
+        auto const some = [&](auto is) { return std::ranges::any_of(sends_, is); };
+        to.one_case();
+        to.met("reset", inflicted_.contains(network_fault::reset));
+        to.met("one-way silence", inflicted_.contains(network_fault::silence));
+        to.met("slow reader", inflicted_.contains(network_fault::slow_reader));
+        to.met("came back", reconnects_ > 0);
+        to.met("a send was repeated", some([](auto& s) { return s.outcome.possible_duplicate(); }));
+        to.met("a send was cancelled", some([](auto& s) { return s.cancelled && s.code; }));
+    }
+
+private:
+    unsigned below(unsigned limit) { return static_cast<unsigned>(random_() % limit); }
+    void expect(bool holds, std::string const& what)
+    {
+        faults_ += holds ? "" : "not so: " + what + '\n';
+    }
+
+    static client::connection_options connection_options()
+    {
+        return {.sasl = client::sasl_choice::none,
+                .timeout = 2s,
+                .max_frame_size = 512,
+                .idle_timeout = 600ms,
+                .output_buffer_size = 2'048,
+                .input_buffer_size = 2'048,
+                .audit = client::audit_mode::off};
+    }
+    client::session_options session_options()
+    {
+        return {.next_outgoing_id = transfer_id{0xffff'ffffu - below(20)},
+                .next_delivery_id = delivery_number{0xffff'ffffu - below(10)},
+                .incoming_window = 2 + below(30),
+                .policy = engine::flow_policy::strict,
+                .timeout = 30s};
+    }
+
+    // ---- the server
+
+    client::listener listen(client::container& container)
+    {
+        client::listener_options o{.connection = connection_options(),
+                                   .session = session_options()};
+        o.acceptor = [this](asio::any_io_executor const& on, auto&&...) {
+            io_ = &static_cast<asio::io_context&>(asio::query(on, asio::execution::context));
+            return std::shared_ptr<net::tcp_listener>{network_};
+        };
+        return container.listen("simulated", 1, o, {.on_link = [this](auto r) { serve(r); }});
+    }
+    void serve(client::link_request const& r)
+    {
+        if (r.peer_sends()) {
+            auto o = r.receiver_defaults();
+            o.credit_window = 1 + below(8);
+            o.target.timeout = 0;  // it remembers no link
+            receivers_.push_back(r.accept_receiver(o));
+            receivers_.back().on_message([this, next = std::size_t{0}](auto d) mutable {
+                auto const number = take(d);
+                expect(std::exchange(next, number + 1) <= number, "a link keeps the order");
+                ++sends_.at(number).arrivals;
+            });
+            return;
+        }
+        auto const& to = senders_.emplace_back(r.accept_sender());
+        for (std::size_t i = 0; i < message_count; ++i)
+            if (!served_.contains(i))
+                to.async_send(body_of(i), [this, i](error_code ec, client::outcome const& o) {
+                    if (!ec && o.accepted())
+                        served_.insert(i);
+                });
+    }
+
+    // ---- both
+
+    /// It is answered some time later. @returns its number
+    std::size_t take(client::delivery const& d)
+    {
+        std::string const text{d.message().body_text().value_or("")};
+        auto const number = std::stoul(text);
+        expect(text == body_of(number), "a message arrives as it was sent");
+        held_.push_back(d);
+        return number;
+    }
+    void step()
+    {
+        for (; !held_.empty() && below(2) == 0; held_.pop_front()) {
+            try {
+                held_.front().accept();
+            } catch (boost::system::system_error const& e) {
+                expect(e.code() == net::to_boost(error::stale_delivery), e.what());
+            }
+        }
+        time_->advance(5ms);
+        network_->advance_to(time_->elapsed());
+        int turns = 0;
+        for (auto more = true; more;) {
+            handlers_.restart();
+            if (++turns > 10'000) {  // and nothing that waits for it could be ended
+                std::fprintf(stderr, "SLUICE_SEED=%u: a connection spins\n", seed_);
+                std::abort();
+            }
+            more = false;
+            for (auto n = 1 + below(8); n > 0 && io_->poll_one() > 0; --n) more = true;
+            more = handlers_.poll() > 0 || more;
+        }
+    }
+    template <class Done>
+    void step_until(Done done, char const* what)
+    {
+        for (auto const limit = time_->elapsed() + 20s; !done() && time_->elapsed() < limit;)
+            step();
+        expect(done(), what);
+    }
+
+    // ---- the client
+
+    template <class Result>
+    Result await(std::future<Result> call)
+    {
+        // Each call has a deadline, and the clock moves.
+        while (call.wait_for(0s) != std::future_status::ready) step();
+        return call.get();
+    }
+    void play(client::container& container)
+    {
+        virtual_time time;
+        time_ = &time;
+        auto o = connection_options();
+        o.connector = network_->connector();
+        if (below(4) != 0)
+            o.reconnect = client::reconnect_options{.initial_delay = 10ms, .jitter = 0};
+        auto const connection =
+            await(container.async_connect("amqp://simulated:1", o, asio::use_future));
+        auto const session = await(connection.async_begin(session_options(), asio::use_future));
+        client::sender_options out;
+        client::receiver_options in;
+        out.name = "out";
+        in.name = "in";
+        out.rcv_settle_mode = static_cast<receiver_settle_mode>(below(2));
+        in.rcv_settle_mode = static_cast<receiver_settle_mode>(below(2));
+        in.credit_window = 1 + below(8);
+        auto const sender = await(session.async_open_sender("q", out, asio::use_future));
+        auto const receiver = await(session.async_open_receiver("q", in, asio::use_future));
+        receiver.on_message([this](client::delivery d) { received_.insert(take(d)); });
+
+        send_among_faults(sender);
+        auto const survives =
+            o.reconnect || inflicted_.size() == inflicted_.count(network_fault::slow_reader);
+        step_until([&] { return sender.outstanding() == 0; }, "each send ends");
+        step_until(
+            [&] { return served_.size() == message_count || (!survives && connection.error()); },
+            "the client gets all that the server has");
+        reconnects_ = connection.reconnects();
+        connection.async_close([this](error_code) { closed_ = true; });
+        step_until([&] { return closed_; }, "the close ends");
+        step_until([&] { return network_->all_closed(); }, "no socket is left");
+        judge(survives);
+        digest_ = network_->digest();
+    }
+    void send_among_faults(client::sender const& sender)
+    {
+        std::size_t sent = 0;
+        for (int i = 0; i < 150 || sent < message_count; ++i, step()) {
+            if (sent < message_count && below(3) == 0)
+                send(sender, sent++);
+            if (sent > 0 && below(20) == 0) {
+                auto& s = sends_[below(static_cast<unsigned>(sent))];
+                s.cancelled = true;
+                s.cancel.emit(asio::cancellation_type::terminal);
+            }
+            if (below(60) == 0)
+                network_->inflict(*inflicted_.insert(static_cast<network_fault>(below(3))).first);
+        }
+    }
+    void send(client::sender const& sender, std::size_t number)
+    {
+        auto& s = sends_[number];
+        auto const done = [&s](error_code ec, client::outcome const& o) {
+            ++s.completions;
+            s.code = ec;
+            s.outcome = o;
+        };
+        sender.async_send(body_of(number), asio::bind_cancellation_slot(s.cancel.slot(), done));
+    }
+
+    /// By what sender.hpp and docs/recovery.md promise.
+    void judge(bool survives)
+    {
+        expect(std::ranges::includes(received_, served_), "what the client accepted, it has seen");
+        for (auto const& s : sends_) {
+            auto const it =
+                "send " + std::to_string(&s - sends_.data()) + " (" + s.code.message() + ") ";
+            expect(s.completions == 1, it + "completes once");
+            expect(!survives || s.cancelled || s.outcome.accepted(), it + "is accepted");
+            if (!s.code)
+                expect(s.arrivals == 1 || (s.arrivals > 1 && s.outcome.possible_duplicate()),
+                       it + "arrives once, or says that it may not");
+            else if (s.code != net::to_boost(error::outcome_unknown))
+                expect(s.arrivals == 0, it + "does not arrive");
+        }
+    }
+
+    unsigned const seed_;
+    std::mt19937 random_;
+    std::shared_ptr<simulated_network> network_;
+    asio::io_context handlers_;
+    asio::io_context* io_ = nullptr;
+    virtual_time* time_ = nullptr;
+    std::array<send_record, message_count> sends_;
+    std::vector<client::sender> senders_;  // the server's
+    std::vector<client::receiver> receivers_;
+    std::deque<client::delivery> held_;
+    std::set<std::size_t> served_;    // by the server, and accepted
+    std::set<std::size_t> received_;  // by the client
+    std::set<network_fault> inflicted_;
+    std::uint64_t reconnects_ = 0;
+    bool closed_ = false;
+    std::size_t digest_ = 0;
+    std::string faults_;
+};
+
+TEST(ClientSimulation, KeepsItsPromisesWhateverTheNetworkDoes)
+{
+    if (auto const* const seed = std::getenv("SLUICE_SEED")) {
+        EXPECT_EQ(simulation{static_cast<unsigned>(std::stoul(seed))}.faults(), "");
+        return;
+    }
+    shares met;
+    ASSERT_TRUE(rc::check([&] {
+        auto const seed = *rc::gen::noShrink(rc::gen::resize(100, rc::gen::arbitrary<unsigned>()));
+        RC_LOG() << "SLUICE_SEED=" << seed << " replays it";
+        simulation const run{seed};
+        RC_ASSERT(run.faults() == "");
+        run.classify(met);
+    }));
+    met.expect_each(10);
+}
+
+TEST(ClientSimulation, WritesTheSameOctetsAtTheSameTimesForTheSameSeed)
+{
+    std::set<std::size_t> digests;
+    for (unsigned seed = 0; seed < 20; ++seed) {
+        auto const digest = simulation{seed}.digest();
+        EXPECT_EQ(simulation{seed}.digest(), digest) << "seed " << seed;
+        digests.insert(digest);
+    }
+    EXPECT_EQ(digests.size(), 20u);
+}
+
+}  // namespace
+}  // namespace sluice::prop::client_simulation_test
