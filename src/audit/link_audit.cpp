@@ -15,8 +15,9 @@ constexpr std::uint64_t learned_hash = 0;  // of links whose name is not known
 /// FNV-1a over the name and the direction of the link's transfers. [2.6.1]
 std::uint64_t hash_of(std::string_view name, direction transfers) noexcept
 {
-    std::uint64_t h = 0xcbf29ce484222325u ^ (index(transfers) + 1);
-    for (char const c : name) h = (h ^ static_cast<unsigned char>(c)) * 0x100000001b3u;
+    constexpr std::uint64_t prime = 0x100000001b3u;
+    std::uint64_t h = (0xcbf29ce484222325u ^ index(transfers)) * prime;
+    for (char const c : name) h = (h ^ static_cast<unsigned char>(c)) * prime;
     return h == learned_hash ? 1 : h;
 }
 

@@ -263,6 +263,16 @@ TEST(LinkAudit, KeepsOppositeDirectionsOfOneNameApart)
     EXPECT_EQ(s.findings(), "");
 }
 
+TEST(LinkAudit, KeepsOppositeDirectionsOfSimilarNamesApart)
+{
+    for (char first = 'a'; first <= 'z'; ++first) {
+        scene s;
+        s.ready();
+        s.send(client, c, attach{.name = {&first, 1}, .handle = {8}, .role = role::receiver});
+        EXPECT_EQ(s.findings(), "") << first;
+    }
+}
+
 TEST(LinkAudit, ReportsANameThatIsAttachedTwiceInASession)
 {
     scene s;
