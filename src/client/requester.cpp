@@ -174,7 +174,7 @@ void requester_core::add(message m, milliseconds timeout, reply_ptr<message> r,
         rearming_ = true;
         wake_->emit(asio::cancellation_type::terminal);
     }
-    send(key, std::move(m));
+    send(made, m);
 }
 
 std::error_code requester_core::refusal(std::string const& key) const
@@ -186,13 +186,27 @@ std::error_code requester_core::refusal(std::string const& key) const
     return {};
 }
 
-void requester_core::send(std::string const& key, message m)
+void requester_core::send(calls::iterator which, message const& m)
 {
-    to_.async_send(m, asio::bind_executor(own_, [weak = weak_from_this(), key, number = sent_](
-                                                    error_code code, outcome const& o) {
-                       if (auto const self = weak.lock())
-                           self->on_sent(key, number, code, o);
-                   }));
+    auto& c = which->second;
+    c.sending = std::make_shared<asio::cancellation_signal>();
+    auto sent = [weak = weak_from_this(), key = which->first, number = c.number,
+                 kept = c.sending](error_code code, outcome const& o) {
+        if (auto const self = weak.lock())
+            self->on_sent(key, number, code, o);
+    };
+    to_.async_send(m, asio::bind_executor(
+                          own_, asio::bind_cancellation_slot(c.sending->slot(), std::move(sent))));
+}
+
+/// A request that nobody waits for any more must not go out when credit comes. Any thread.
+void requester_core::withdraw(call const& c) const
+{
+    auto const cancel = [sending = c.sending] { sending->emit(asio::cancellation_type::terminal); };
+    if (own_.running_in_this_thread())
+        cancel();
+    else
+        asio::post(own_, cancel);
 }
 
 /// The reply may be here before the outcome; then there is nothing left to say.
@@ -268,12 +282,11 @@ void requester_core::expire()
 {
     auto const now = clock::now();
     while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
-        auto reply = remove(calls_.find(*deadlines_.begin()->second));
         auto const code = make_error_code(error::timed_out);
-        answer(std::move(reply), code,
-               make_failure(code, "no reply from '" + to_.address()
-                                      + "' in time; does a responder serve it? A late reply is "
-                                        "dropped"));
+        give_up(*deadlines_.begin()->second, code,
+                make_failure(code, "no reply from '" + to_.address()
+                                       + "' in time; does a responder serve it? A late reply is "
+                                         "dropped"));
     }
 }
 
@@ -304,6 +317,7 @@ void requester_core::give_up(std::string const& key, std::error_code why, failur
     auto const found = calls_.find(key);
     if (found == calls_.end())
         return;
+    withdraw(found->second);
     auto reply = remove(found);
     answer(std::move(reply), why, std::move(text));
 }
@@ -313,7 +327,10 @@ void requester_core::fail_all(std::error_code why, failure_ptr const& text)
     auto left = std::exchange(calls_, {});
     deadlines_.clear();
     waiting_.store(0, std::memory_order_relaxed);
-    for (auto& [key, c] : left) answer(std::move(c.reply), why, text);
+    for (auto& [key, c] : left) {
+        withdraw(c);
+        answer(std::move(c.reply), why, text);
+    }
 }
 
 void requester_core::answer(reply_ptr<message> r, std::error_code code, failure_ptr why,

@@ -39,13 +39,15 @@ private:
         clock::time_point deadline;
         reply_ptr<message> reply;
         std::uint64_t number = 0;  // an earlier one may have had the same message-id
+        std::shared_ptr<boost::asio::cancellation_signal> sending{};  // shared with its send
     };
     using calls = std::unordered_map<std::string, call>;  // pointers to keys stay good
 
     // own strand
     void add(message m, milliseconds timeout, reply_ptr<message> r, cancel_call* cancelling);
     std::error_code refusal(std::string const& key) const;
-    void send(std::string const& key, message m);
+    void send(calls::iterator which, message const& m);
+    void withdraw(call const& c) const;
     void on_sent(std::string const& key, std::uint64_t number, error_code code, outcome const& o);
     void listen();
     void on_received(error_code code, delivery const& d);

@@ -161,6 +161,25 @@ TEST(Crossing, ARequestIsNotEndedByTheOutcomeOfAnEarlierOneWithItsMessageId)
     EXPECT_EQ(r.value->body_text(), "three");
 }
 
+TEST(Crossing, ARequestThatTimedOutWithoutCreditIsNeverSent)
+{
+    client_rig rig;
+    auto opening = in_background([&] { return client::requester::open(rig.session, "service"); });
+    auto const replies = name_the_reply_node(rig.peer, "replies");
+    auto const requests = rig.peer.attach_link();
+    auto const service = get(opening).value.value();
+    auto const first =
+        get(in_background([&] { service.request(message{"tea"}, milliseconds{1}); }));
+    EXPECT_EQ(first.code, error::timed_out);
+    auto const other = rig.sender();  // by now the I/O thread has heard of it
+    rig.peer.grant(1, 0, 2048, 0, requests->handle);
+    auto second = in_background([&] { return service.request(message{"coffee"}); });
+    auto const request = request_at(rig.peer);
+    EXPECT_EQ(request.body_text(), "coffee");
+    reply_to(rig.peer, request, 0, replies);
+    EXPECT_TRUE(get(second).value);
+}
+
 // Reply and deadline come through although the only thread that runs handlers waits for them.
 TEST(Crossing, ARequestWaitsForNoHandler)
 {
