@@ -3,6 +3,7 @@
 // the network's. So one seed decides everything: SLUICE_SEED=n replays a run, and
 // SLUICE_TRACE=frames shows it.
 #include "support_network.hpp"
+#include "support_restless_user.hpp"
 #include "support_shares.hpp"
 #include "support_virtual_time.hpp"
 
@@ -118,6 +119,8 @@ private:
     }
     void serve(client::link_request const& r)
     {
+        if ((r.peer_sends() ? r.target() : r.source()).address == restless_user::address)
+            return restless_.serve(r);
         if (r.peer_sends()) {
             auto o = r.receiver_defaults();
             o.credit_window = 1 + below(8);
@@ -212,7 +215,7 @@ private:
         auto const receiver = await(session.async_open_receiver("q", in, asio::use_future));
         receiver.on_message([this](client::delivery d) { received_.insert(take(d)); });
 
-        send_among_faults(sender);
+        send_among_faults(connection, sender);
         auto const survives =
             o.reconnect || inflicted_.size() == inflicted_.count(network_fault::slow_reader);
         step_until([&] { return sender.outstanding() == 0; }, "each send ends");
@@ -226,9 +229,10 @@ private:
         judge(survives);
         digest_ = network_->digest();
     }
-    void send_among_faults(client::sender const& sender)
+    void send_among_faults(client::connection const& connection, client::sender const& sender)
     {
         std::size_t sent = 0;
+        auto const restless_calls = below(2) * 8;
         for (int i = 0; i < 150 || sent < message_count; ++i, step()) {
             if (sent < message_count && below(3) == 0)
                 send(sender, sent++);
@@ -237,6 +241,7 @@ private:
                 s.cancelled = true;
                 s.cancel.emit(asio::cancellation_type::terminal);
             }
+            for (unsigned n = 0; n < restless_calls; ++n) restless_.act(connection);
             if (below(60) == 0)
                 network_->inflict(*inflicted_.insert(static_cast<network_fault>(below(3))).first);
         }
@@ -255,6 +260,7 @@ private:
     /// By what sender.hpp and docs/recovery.md promise.
     void judge(bool survives)
     {
+        expect(restless_.not_completed().empty(), "these complete: " + restless_.not_completed());
         expect(std::ranges::includes(received_, served_), "what the client accepted, it has seen");
         for (auto const& s : sends_) {
             auto const it =
@@ -279,6 +285,7 @@ private:
     std::vector<client::sender> senders_;  // the server's
     std::vector<client::receiver> receivers_;
     std::deque<client::delivery> held_;
+    restless_user restless_{seed_};   // beside them, on the same connection
     std::set<std::size_t> served_;    // by the server, and accepted
     std::set<std::size_t> received_;  // by the client
     std::set<network_fault> inflicted_;
