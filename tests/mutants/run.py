@@ -25,8 +25,8 @@ from workshop import BuildFailed, Workshop
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 RESULTS = ROOT / 'build' / 'mutants' / 'results.json'
-# The properties that drive an engine; those of the codec cannot see it.
-ENGINE_PROPERTIES = '*-Codec*'
+# The properties that drive an engine directly.
+ENGINE_PROPERTIES = '*-Codec*:Channel*:Dispatcher*:ClientSimulation*'
 
 
 def say(text):
@@ -114,7 +114,7 @@ def run_seeded(names, cases, seed, jobs):
                       | ({'property'} if any(one.seeded for one in chosen) else set()))
     shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'tree', jobs)
     say('building the copy, and testing it without a mutant')
-    shop.prepare()
+    shop.prepare({change.file for one in all_mutants.values() for change in one.changes})
     shop.build(programs)
     expect_clean(shop, programs, min(cases, 100), seed)
 
@@ -147,7 +147,8 @@ def run_mechanical(files, cases, seed, jobs):
     """All mutants of all files are in one program; a number in its environment picks one."""
     shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'mechanical', jobs)
     say('building the copy')
-    shop.prepare()
+    shop.prepare(mechanical.FILES)
+    shop.environment['GTEST_FAIL_FAST'] = '1'
     switches = mechanical.plant(shop.tree, files or mechanical.FILES)
     shop.build(['engine'])
     say('%d mutants; testing without one first' % len(switches))
@@ -163,7 +164,7 @@ def run_mechanical(files, cases, seed, jobs):
             say('%s: is caught by %s now; take it off survivors.txt' % (one.key(), found.failed[0]))
         return found.failed
 
-    left = [one for one in switches if not run(one, 'engine', '*', 60)]
+    left = [one for one in switches if not run(one, 'engine', '*', 30)]
     counts = {'engine': len(switches) - len(left), 'property': 0}
     if [one for one in left if one.key() not in known]:
         say('%d left for the property tests' % len(left))

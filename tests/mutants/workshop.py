@@ -8,9 +8,9 @@ import shutil
 import subprocess
 import time
 
-from mutant import PROGRAMS
+from mutant import PROGRAMS, layer_of
 
-COPIED = ('CMakeLists.txt', 'LICENSE', 'cmake', 'include', 'src', 'tests', 'proptests', 'tools')
+COPIED = ('CMakeLists.txt', 'CMakePresets.json', 'LICENSE', 'cmake', 'include', 'src', 'tests', 'proptests', 'tools')
 MEMORY_MAX = 3 << 30  # a mutant may ask for memory without end
 TEST_SECONDS_MAX = 60
 
@@ -39,14 +39,17 @@ class Workshop:
     def __init__(self, root, folder, jobs):
         self.root = pathlib.Path(root)
         self.tree = pathlib.Path(folder)
-        self.build_folder = self.tree / 'build'
+        self.build_folder = self.tree / 'build' / 'release'
         self.jobs = jobs
         self.changed = []
         # Objects are found again in other copies, and in the next run.
         self.environment = dict(os.environ, CCACHE_BASEDIR=str(self.tree), CCACHE_NOHASHDIR='1')
 
-    def prepare(self):
-        """Makes the copy like the sources are now; touches only what differs, and configures."""
+    def prepare(self, mutated):
+        """Makes the copy like the sources are now; touches only what differs, and configures.
+
+        The files named in `mutated` are compiled each by itself, for they are compiled again and again.
+        """
         wanted = set()
         for name in COPIED:
             top = self.root / name
@@ -65,13 +68,16 @@ class Workshop:
             for path in [p for p in (self.tree / name).rglob('*') if p.is_file()]:
                 if path.relative_to(self.tree) not in wanted:
                     path.unlink()
-        # Cheap to build and fast enough to run. Without assertions, as `release` has it, so that a test
-        # has to notice; what an assertion notices besides is one more chance.
-        flags = ['-DCMAKE_BUILD_TYPE=', '-DCMAKE_CXX_COMPILER=g++', '-DCMAKE_CXX_FLAGS=-O1 -DNDEBUG',
-                 '-DSLUICE_TESTS=ON', '-DSLUICE_PROPTESTS=ON', '-DSLUICE_TOOLS=ON']
+        alone = self.tree / 'mutated.cmake'
+        alone.write_text(''.join(
+            'set_source_files_properties(%s PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS "%s;-g0;-w")\n'
+            % (file, '-O1' if layer_of(file) in ('codec', 'engine') else '-O0') for file in sorted(mutated)))
+        # As `release`: ccache has most of it, and there are no assertions, so that a test has to notice.
+        flags = ['--preset', 'release', '-DCMAKE_PROJECT_INCLUDE=%s' % alone,
+                 '-DSLUICE_EXAMPLES=OFF', '-DSLUICE_INTEROP=OFF', '-DSLUICE_BENCH=OFF']
         if shutil.which('ld.gold'):
             flags.append('-DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=gold')
-        self.call(['cmake', '-S', self.tree, '-B', self.build_folder, '-G', 'Ninja'] + flags, 'configuring failed')
+        self.call(['cmake', '-S', self.tree] + flags, 'configuring failed')
 
     def call(self, command, failed):
         done = subprocess.run([str(one) for one in command], env=self.environment, text=True,
