@@ -317,6 +317,24 @@ TEST(UserValues, AConnectorThatThrowsFailsTheConnectWithWhatItThrew)
               error::connect_failed);
 }
 
+/// Never calls back, not even when it is cancelled.
+struct silent_attempt final : net::tcp_connect {
+    std::atomic<int> cancelled{0};
+    void cancel() override { ++cancelled; }
+};
+
+TEST(UserValues, AConnectorThatNeverCallsBackIsCancelledAtTheDeadline)
+{
+    auto const attempt = std::make_shared<silent_attempt>();
+    client::container c;
+    connection_options o;
+    o.timeout = milliseconds{5};
+    o.connector = [attempt](auto&&...) { return attempt; };
+    auto const r = get(in_background([&] { return c.connect("amqp://h", o); }));
+    EXPECT_EQ(r.code, error::timed_out) << r.what;
+    EXPECT_EQ(attempt->cancelled.load(), 1);
+}
+
 TEST(UserValues, ARecoveryOutlivesConnectorsThatFail)
 {
     auto const calls = std::make_shared<std::atomic<int>>(0);
