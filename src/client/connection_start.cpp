@@ -2,11 +2,75 @@
 #include "client/connection_requests.hpp"
 #include "client/session_core.hpp"
 
+#include <sluice/net/never.hpp>
 #include <sluice/net/transport.hpp>
 
 #include <boost/asio/post.hpp>
+#include <boost/asio/steady_timer.hpp>
 
 namespace sluice::client::detail {
+namespace {
+
+/// What a user's connector has begun: it ends once and in time, whatever the connector does.
+class connector_call final : public net::tcp_connect,
+                             public std::enable_shared_from_this<connector_call> {
+public:
+    connector_call(boost::asio::any_io_executor const& on, std::string where,
+                   std::function<void(net::connect_result)> done)
+        : timer_{on}, where_{std::move(where)}, done_{std::move(done)}
+    {
+    }
+
+    void watch(std::shared_ptr<net::tcp_connect> attempt, milliseconds timeout)
+    {
+        if (!done_)
+            return;  // it has ended from within the call
+        attempt_ = std::move(attempt);
+        if (timeout >= net::never)
+            return;
+        timer_.expires_after(timeout);
+        timer_.async_wait([self = shared_from_this(), timeout](error_code ec) {
+            if (!ec)
+                self->fail(sluice::error::timed_out,
+                           "did not call back within " + std::to_string(timeout.count()) + " ms");
+        });
+    }
+
+    void cancel() override { fail(sluice::error::operation_aborted, "was cancelled"); }
+
+    void fail(sluice::error code, std::string const& what)
+    {
+        finish({net::to_boost(code),
+                "cannot connect to " + where_ + ": connection_options::connector " + what,
+                nullptr});
+    }
+
+    void called_back(net::connect_result r)
+    {
+        auto const over = std::exchange(attempt_, nullptr);
+        finish(std::move(r));
+    }
+
+private:
+    void finish(net::connect_result r)
+    {
+        auto const done = std::exchange(done_, nullptr);
+        if (!done)
+            return;
+        auto const self = shared_from_this();
+        timer_.cancel();
+        if (auto const going = std::exchange(attempt_, nullptr))
+            going->cancel();
+        done(std::move(r));
+    }
+
+    boost::asio::steady_timer timer_;
+    std::string where_;
+    std::function<void(net::connect_result)> done_;
+    std::shared_ptr<net::tcp_connect> attempt_;
+};
+
+}  // namespace
 
 void connection_core::connect_request::execute(connection_core& on)
 {
@@ -35,32 +99,25 @@ void connection_core::connect_now()
 /// One that throws, or gives nothing back, never calls what it was given.
 void connection_core::connect_by_user()
 {
-    auto const waits = std::make_shared<bool>(true);  // on this thread only
-    auto done = [self = shared_from_this(), waits](net::connect_result r) {
-        if (std::exchange(*waits, false))
-            self->connected(std::move(r));
+    auto const on = io_->context().get_executor();
+    auto const call = std::make_shared<connector_call>(
+        on, where(),
+        [self = shared_from_this()](net::connect_result r) { self->connected(std::move(r)); });
+    connecting_ = call;
+    auto const done = [weak = std::weak_ptr{call}](net::connect_result r) {
+        if (auto const live = weak.lock())
+            live->called_back(std::move(r));
     };
-    std::string fault;
+    std::string fault = "gave nothing back";
     try {
-        connecting_ =
-            options_.connector(io_->context().get_executor(), url().host, url().port, done);
-        fault = connecting_ ? "" : "gave nothing back";
+        if (auto begun = options_.connector(on, url().host, url().port, done))
+            return call->watch(std::move(begun), options_.timeout);
     } catch (std::exception const& e) {
         fault = std::string{"threw: "} + e.what();
     } catch (...) {
         fault = "threw something that is no std::exception";
     }
-    if (!*waits)
-        connecting_.reset();  // it has ended from within the call
-    if (fault.empty())
-        return;
-    boost::asio::post(io_->context(),
-                      [done, text = "cannot connect to " + where()
-                                    + ": connection_options::connector " + fault]() mutable {
-                          done({.code = net::to_boost(sluice::error::connect_failed),
-                                .text = std::move(text),
-                                .stream = nullptr});
-                      });
+    boost::asio::post(on, [call, fault] { call->fail(sluice::error::connect_failed, fault); });
 }
 
 void connection_core::connect_request::refuse() noexcept

@@ -93,7 +93,8 @@ struct reconnect_options {
 /// within this call.
 ///
 /// One that throws or returns null has failed, and must not call `done` then:
-/// error::connect_failed, with what it threw.
+/// error::connect_failed, with what it threw. One that takes longer than
+/// connection_options::timeout is cancelled: error::timed_out; what it brings later is dropped.
 using connector = std::function<std::shared_ptr<net::tcp_connect>(
     boost::asio::any_io_executor on, std::string const& host, std::uint16_t port,
     std::function<void(net::connect_result)> done)>;
