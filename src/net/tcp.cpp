@@ -5,10 +5,14 @@
 #include <sluice/net/never.hpp>
 #include <sluice/net/tcp.hpp>
 
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 
 #include <algorithm>
+#include <mutex>
 #include <optional>
+#include <thread>
 
 namespace sluice::net {
 namespace {
@@ -88,13 +92,35 @@ private:
 /// For an address that says nothing, where the whole has no time-out.
 constexpr std::chrono::seconds share_without_limit{10};
 
+/// From the thread of a look-up to an executor that may be gone before it ends.
+class way_back {
+public:
+    explicit way_back(asio::any_io_executor to) : to_{std::move(to)} {}
+
+    template <class F>
+    void post(F f)
+    {
+        std::lock_guard const lock{mutex_};
+        if (to_)
+            asio::post(*to_, std::move(f));
+    }
+    void cut()
+    {
+        std::lock_guard const lock{mutex_};
+        to_.reset();
+    }
+
+private:
+    std::mutex mutex_;
+    std::optional<asio::any_io_executor> to_;
+};
+
 /// Resolver, socket and timer race; whoever ends it calls `done` and lets go of the rest.
 class connecting final : public tcp_connect, public std::enable_shared_from_this<connecting> {
 public:
     connecting(asio::any_io_executor executor, std::string host, std::uint16_t port,
                tcp_options const& options, std::function<void(connect_result)> done)
-        : executor_{executor},
-          resolver_{executor},
+        : back_{std::make_shared<way_back>(executor)},
           socket_{executor},
           timer_{executor},
           share_{executor},
@@ -105,14 +131,32 @@ public:
     {
     }
 
-    void start()
+    ~connecting() override { back_->cut(); }
+
+    /// Asio's async_resolve has one thread for all look-ups of a context, whose end waits for it.
+    void start(detail::look_up find)
     {
         start_timer();
-        resolver_.async_resolve(
-            host_, std::to_string(port_), tcp::resolver::numeric_service,
-            [self = shared_from_this()](error_code ec, tcp::resolver::results_type const& found) {
-                self->resolved(ec, found);
+        auto const tell = [back = back_, weak = weak_from_this()](
+                              error_code ec, std::vector<tcp::endpoint> found) {
+            back->post([weak, ec, found = std::move(found)] {
+                if (auto const self = weak.lock())
+                    self->resolved(ec, found);
             });
+        };
+        error_code is_name;
+        auto const address = asio::ip::make_address(host_, is_name);
+        if (!is_name && host_.find('%') == host_.npos)  // a zone is the resolver's to check
+            return tell({}, {tcp::endpoint{address, port_}});
+        try {
+            std::thread{[tell, find = std::move(find)] {
+                error_code ec;
+                auto found = find(ec);
+                tell(ec, std::move(found));
+            }}.detach();
+        } catch (std::system_error const& e) {
+            tell(e.code(), {});
+        }
     }
 
     void start(std::vector<tcp::endpoint> where)
@@ -130,19 +174,19 @@ public:
 private:
     using clock = std::chrono::steady_clock;
 
+    /// Also without a time-out: its wait keeps this and the context's run() alive in a look-up.
     void start_timer()
     {
-        if (options_.timeout < never) {
+        if (options_.timeout < never)
             ends_ = clock::now() + options_.timeout;
-            timer_.expires_after(options_.timeout);
-            timer_.async_wait([self = shared_from_this()](error_code ec) {
-                if (!ec)
-                    self->finish(to_boost(error::timed_out),
-                                 "no connection to " + self->where() + " within "
-                                     + std::to_string(self->options_.timeout.count())
-                                     + " ms; check host, port and firewall");
-            });
-        }
+        timer_.expires_at(ends_.value_or(clock::time_point::max()));
+        timer_.async_wait([self = shared_from_this()](error_code ec) {
+            if (!ec)
+                self->finish(to_boost(error::timed_out),
+                             "no connection to " + self->where() + " within "
+                                 + std::to_string(self->options_.timeout.count())
+                                 + " ms; check host, port and firewall");
+        });
     }
 
     std::string where() const
@@ -151,7 +195,7 @@ private:
                + std::to_string(port_);
     }
 
-    void resolved(error_code ec, tcp::resolver::results_type const& found)
+    void resolved(error_code ec, std::vector<tcp::endpoint> const& found)
     {
         if (!done_)
             return;
@@ -159,7 +203,7 @@ private:
             return finish(to_boost(error::resolve_failed), "host '" + host_ + "' does not resolve ("
                                                                + ec.message()
                                                                + "); check its name");
-        for (auto const& entry : found) addresses_.push_back(entry.endpoint());
+        addresses_ = found;
         try_next(asio::error::host_not_found);
     }
 
@@ -219,14 +263,13 @@ private:
             return;
         timer_.cancel();
         share_.cancel();
-        resolver_.cancel();
+        back_->cut();
         error_code ignored;
         socket_.close(ignored);
         done({ec, std::move(text), std::move(stream)});
     }
 
-    asio::any_io_executor executor_;
-    tcp::resolver resolver_;
+    std::shared_ptr<way_back> back_;
     tcp::socket socket_;
     asio::steady_timer timer_;
     asio::steady_timer share_;  // of one address
@@ -250,9 +293,27 @@ std::shared_ptr<tcp_connect> connect_tcp(asio::any_io_executor executor, std::st
                                          std::uint16_t port, tcp_options const& options,
                                          std::function<void(connect_result)> done)
 {
+    auto find = [host, port](error_code& ec) {
+        asio::io_context own;
+        tcp::resolver resolver{own};
+        std::vector<tcp::endpoint> found;
+        for (auto const& entry :
+             resolver.resolve(host, std::to_string(port), tcp::resolver::numeric_service, ec))
+            found.push_back(entry.endpoint());
+        return found;
+    };
+    return detail::connect_by_look_up(std::move(executor), std::move(host), port, std::move(find),
+                                      options, std::move(done));
+}
+
+std::shared_ptr<tcp_connect> detail::connect_by_look_up(asio::any_io_executor executor,
+                                                        std::string host, std::uint16_t port,
+                                                        look_up find, tcp_options const& options,
+                                                        std::function<void(connect_result)> done)
+{
     auto attempt = std::make_shared<connecting>(std::move(executor), std::move(host), port, options,
                                                 std::move(done));
-    attempt->start();
+    attempt->start(std::move(find));
     return attempt;
 }
 

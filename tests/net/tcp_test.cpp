@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include <future>
 #include <vector>
 
 namespace sluice::net::tcp_test {
@@ -34,6 +35,29 @@ TEST(Tcp, ConnectsAndNamesItsPeer)
     auto const r = run(io, "127.0.0.1", port);
     ASSERT_TRUE(r.stream) << r.text;
     EXPECT_EQ(r.stream->peer(), "127.0.0.1:" + std::to_string(port));
+}
+
+TEST(Tcp, ASlowLookUpHoldsUpNeitherOthersNorTheEndOfItsContext)
+{
+    std::promise<void> answer;  // when the context is gone
+    auto const slow = [wait = answer.get_future().share()](error_code&) {
+        wait.wait();
+        return std::vector<tcp::endpoint>{};
+    };
+    boost::asio::io_context io;
+    tcp::acceptor const acceptor{io, {boost::asio::ip::address_v4::loopback(), 0}};
+    connect_result first;
+    connect_result second;
+    auto const held = detail::connect_by_look_up(io.get_executor(), "slow", 1, slow, {},
+                                                 [&](connect_result r) { first = std::move(r); });
+    connect_tcp(io.get_executor(), "localhost", acceptor.local_endpoint().port(), {},
+                [&](connect_result r) {
+                    second = std::move(r);
+                    held->cancel();
+                });
+    io.run();
+    EXPECT_EQ(first.code, error::operation_aborted);
+    EXPECT_TRUE(second.stream) << second.text;
 }
 
 /// A port that refuses: bound, so that nobody else gets it meanwhile, and not listening.

@@ -14,4 +14,12 @@ SLUICE_EXPORT std::shared_ptr<tcp_connect> connect_addresses(
     boost::asio::any_io_executor executor, std::vector<boost::asio::ip::tcp::endpoint> where,
     tcp_options const& options, std::function<void(connect_result)> done);
 
+/// Blocks until it has a host's addresses. On a thread of its own, for which nobody waits.
+using look_up = std::function<std::vector<boost::asio::ip::tcp::endpoint>(error_code&)>;
+
+/// As connect_tcp(), with `find` for the system's resolver.
+SLUICE_EXPORT std::shared_ptr<tcp_connect> connect_by_look_up(
+    boost::asio::any_io_executor executor, std::string host, std::uint16_t port, look_up find,
+    tcp_options const& options, std::function<void(connect_result)> done);
+
 }  // namespace sluice::net::detail
