@@ -148,6 +148,9 @@ requester_counters requester_core::counters() const noexcept
 void requester_core::add(message m, milliseconds timeout, reply_ptr<message> r,
                          cancel_call* cancelling)
 {
+    if (m.properties.message_id
+            .is_null())  // some responders answer with the one, some with the other
+        m.properties.message_id = m.properties.correlation_id;
     if (m.properties.message_id.is_null())
         m.properties.message_id = from_.name() + '-' + std::to_string(next_id_++);
     m.properties.reply_to = reply_address();
@@ -174,7 +177,7 @@ void requester_core::add(message m, milliseconds timeout, reply_ptr<message> r,
         rearming_ = true;
         wake_->emit(asio::cancellation_type::terminal);
     }
-    send(made, m);
+    send(made, m, timeout);
 }
 
 std::error_code requester_core::refusal(std::string const& key) const
@@ -186,7 +189,7 @@ std::error_code requester_core::refusal(std::string const& key) const
     return {};
 }
 
-void requester_core::send(calls::iterator which, message const& m)
+void requester_core::send(calls::iterator which, message const& m, milliseconds timeout)
 {
     auto& c = which->second;
     c.sending = std::make_shared<asio::cancellation_signal>();
@@ -195,8 +198,11 @@ void requester_core::send(calls::iterator which, message const& m)
         if (auto const self = weak.lock())
             self->on_sent(key, number, code, o);
     };
-    to_.async_send(m, asio::bind_executor(
-                          own_, asio::bind_cancellation_slot(c.sending->slot(), std::move(sent))));
+    // A responder may settle only when it has replied: the usual time runs from then on.
+    auto const patience = std::clamp<milliseconds>(timeout, {}, net::never) + default_timeout;
+    to_.async_send(m, {.timeout = patience},
+                   asio::bind_executor(
+                       own_, asio::bind_cancellation_slot(c.sending->slot(), std::move(sent))));
 }
 
 /// A request that nobody waits for any more must not go out when credit comes. Any thread.
@@ -242,6 +248,7 @@ void requester_core::on_received(error_code code, delivery const& d)
 {
     if (!code) {
         take(d);
+        expire();  // while replies keep coming, no receive times out
     } else if (code == make_error_code(error::timed_out)) {
         expire();
     } else if (code == make_error_code(error::operation_aborted) && rearming_) {

@@ -46,7 +46,7 @@ private:
     // own strand
     void add(message m, milliseconds timeout, reply_ptr<message> r, cancel_call* cancelling);
     std::error_code refusal(std::string const& key) const;
-    void send(calls::iterator which, message const& m);
+    void send(calls::iterator which, message const& m, milliseconds timeout);
     void withdraw(call const& c) const;
     void on_sent(std::string const& key, std::uint64_t number, error_code code, outcome const& o);
     void listen();

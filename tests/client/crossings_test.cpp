@@ -110,6 +110,15 @@ void reply_to(scripted_peer& peer, message const& request, std::uint32_t id, han
     peer.deliver(id, octets, true, replies);
 }
 
+/// Replies come on handle 0, requests go on handle 1.
+client::requester requester_of(client_rig& rig, std::uint32_t credit)
+{
+    auto opening = in_background([&] { return client::requester::open(rig.session, "service"); });
+    name_the_reply_node(rig.peer, "replies");
+    rig.peer.grant(credit, 0, 2048, 0, rig.peer.attach_link()->handle);
+    return get(opening).value.value();
+}
+
 // A dynamic node goes with its connection: whoever answers there is heard by nobody.
 TEST(Crossing, ARequestThatIsMadeWhileTheConnectionIsAwayIsAnsweredOnTheNext)
 {
@@ -164,20 +173,40 @@ TEST(Crossing, ARequestIsNotEndedByTheOutcomeOfAnEarlierOneWithItsMessageId)
 TEST(Crossing, ARequestThatTimedOutWithoutCreditIsNeverSent)
 {
     client_rig rig;
-    auto opening = in_background([&] { return client::requester::open(rig.session, "service"); });
-    auto const replies = name_the_reply_node(rig.peer, "replies");
-    auto const requests = rig.peer.attach_link();
-    auto const service = get(opening).value.value();
+    auto const service = requester_of(rig, 0);
     auto const first =
         get(in_background([&] { service.request(message{"tea"}, milliseconds{1}); }));
     EXPECT_EQ(first.code, error::timed_out);
     auto const other = rig.sender();  // by now the I/O thread has heard of it
-    rig.peer.grant(1, 0, 2048, 0, requests->handle);
+    rig.peer.grant(1, 0, 2048, 0, handle{1});
     auto second = in_background([&] { return service.request(message{"coffee"}); });
     auto const request = request_at(rig.peer);
     EXPECT_EQ(request.body_text(), "coffee");
-    reply_to(rig.peer, request, 0, replies);
+    reply_to(rig.peer, request, 0, handle{0});
     EXPECT_TRUE(get(second).value);
+}
+
+TEST(Crossing, ARequestWithoutCreditGoesWithItsRequester)
+{
+    client_rig rig;
+    auto service = requester_of(rig, 0);
+    service.async_request(message{"never"}, [](error_code, message const&) {});
+    service = {};
+    auto const first = rig.peer.skip_to<detach>();
+    EXPECT_NE(rig.peer.skip_to<detach>()->handle, first->handle);
+}
+
+TEST(Crossing, ARequestWithACorrelationIdIsAnsweredByThat)
+{
+    client_rig rig;
+    auto const service = requester_of(rig, 1);
+    message tea{"tea"};
+    tea.properties.correlation_id = "table 7";
+    auto asked = in_background([&] { return service.request(tea); });
+    auto request = request_at(rig.peer);
+    request.properties.message_id = request.properties.correlation_id;
+    reply_to(rig.peer, request, 0, handle{0});
+    EXPECT_TRUE(get(asked).value);
 }
 
 // Reply and deadline come through although the only thread that runs handlers waits for them.
