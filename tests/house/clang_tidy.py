@@ -3,8 +3,7 @@
 
     clang_tidy.py [--jobs N] FOLDER...
 
-Each folder is read as one source. Files that define the same local name twice do not go together: they are parted, by
-halves. Findings go to standard output; exit status 1 if there is one.
+Each folder is read as one source, as the build does. Findings go to standard output; exit status 1 if there is one.
 """
 import argparse
 import concurrent.futures
@@ -30,17 +29,13 @@ def write_unit(files):
 
 
 def findings(files):
-    """What is wrong in these files, as text; None if they cannot be read as one source."""
-    unit = files[0] if len(files) == 1 else write_unit(files)
+    """What is wrong in these files, as text."""
+    unit = write_unit(files)
     try:
-        if len(files) > 1 and subprocess.run(['clang++-16', '-fsyntax-only', *FLAGS, unit],
-                                             capture_output=True).returncode != 0:
-            return None
-        done = subprocess.run(['clang-tidy-16', '--quiet', str(unit), '--', *FLAGS], capture_output=True, text=True)
+        done = subprocess.run(['clang-tidy-16', '--quiet', unit, '--', *FLAGS], capture_output=True, text=True)
         return done.stdout + (done.stderr if done.returncode != 0 else '')
     finally:
-        if len(files) > 1:
-            os.unlink(unit)
+        os.unlink(unit)
 
 
 def main():
@@ -48,27 +43,12 @@ def main():
     a.add_argument('--jobs', type=int, default=os.cpu_count())
     a.add_argument('folders', nargs='+', type=pathlib.Path)
     o = a.parse_args()
-    found, looked_at = False, 0
+    folders = [sorted(folder.resolve().rglob('*.cpp')) for folder in o.folders]
+    found, looked_at = False, sum(map(len, folders))
     with concurrent.futures.ThreadPoolExecutor(o.jobs) as pool:
-        ahead = {}
-
-        def begin(files):
-            ahead[pool.submit(findings, files)] = files
-
-        for folder in o.folders:
-            files = sorted(folder.resolve().rglob('*.cpp'))
-            looked_at += len(files)
-            if files:
-                begin(files)
-        while ahead:
-            done = next(concurrent.futures.as_completed(ahead))
-            files = ahead.pop(done)
-            if done.result() is None:
-                begin(files[:len(files) // 2])
-                begin(files[len(files) // 2:])
-            elif done.result():
-                found = True
-                print(done.result(), flush=True)
+        for text in filter(None, pool.map(findings, folders)):
+            found = True
+            print(text, flush=True)
     print('%d files looked at' % looked_at)
     return 1 if found or looked_at == 0 else 0
 
