@@ -31,7 +31,8 @@ protected:
     virtual ~command() = default;
 };
 
-/// The lock is held for the move of a pointer.
+/// The lock is held to note an address, now and then in a new block. Destructors push too, so want
+/// of memory for that ends the process, as it does in the wake-up that follows.
 class command_queue {
 public:
     /// Any thread. @returns false if the queue is closed; then nothing has changed.

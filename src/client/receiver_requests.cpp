@@ -206,7 +206,7 @@ void receiver_core::message_pump::run()
     for (int i = 0;; ++i) {
         delivery_core* found = nullptr;
         auto wants_room = false;
-        decltype(handler) replaced;  // destroyed without the lock
+        decltype(handler) replaced;
         {
             std::lock_guard const lock{link_.mutex_};
             if (handler != link_.handler_)
@@ -220,6 +220,7 @@ void receiver_core::message_pump::run()
             if (i < pumped_max)
                 found = link_.pop(wants_room);
         }
+        replaced.reset();  // without the lock, and before the new one runs
         if (!found)
             break;
         link_.hand_out(*found, wants_room);

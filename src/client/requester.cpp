@@ -148,9 +148,6 @@ requester_counters requester_core::counters() const noexcept
 void requester_core::add(message m, milliseconds timeout, reply_ptr<message> r,
                          cancel_call* cancelling)
 {
-    if (m.properties.message_id
-            .is_null())  // some responders answer with the one, some with the other
-        m.properties.message_id = m.properties.correlation_id;
     if (m.properties.message_id.is_null())
         m.properties.message_id = from_.name() + '-' + std::to_string(next_id_++);
     m.properties.reply_to = reply_address();

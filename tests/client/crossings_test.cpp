@@ -196,19 +196,6 @@ TEST(Crossing, ARequestWithoutCreditGoesWithItsRequester)
     EXPECT_NE(rig.peer.skip_to<detach>()->handle, first->handle);
 }
 
-TEST(Crossing, ARequestWithACorrelationIdIsAnsweredByThat)
-{
-    client_rig rig;
-    auto const service = requester_of(rig, 1);
-    message tea{"tea"};
-    tea.properties.correlation_id = "table 7";
-    auto asked = in_background([&] { return service.request(tea); });
-    auto request = request_at(rig.peer);
-    request.properties.message_id = request.properties.correlation_id;
-    reply_to(rig.peer, request, 0, handle{0});
-    EXPECT_TRUE(get(asked).value);
-}
-
 // Reply and deadline come through although the only thread that runs handlers waits for them.
 TEST(Crossing, ARequestWaitsForNoHandler)
 {

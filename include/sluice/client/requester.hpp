@@ -69,9 +69,9 @@ public:
     }
 
     /// Sends `m` and completes with the message that answers it. Sets its reply-to, and its
-    /// message-id if it has none (to its correlation-id, if it has one); a reply's correlation-id
-    /// has to be that. An id of your own must not be one that waits already:
-    /// error::invalid_argument.
+    /// message-id if it has none; a reply's correlation-id has to be that. So give `m` no other
+    /// correlation-id: many responders, ours too, would answer with it. An id of your own must not
+    /// be one that waits already: error::invalid_argument.
     ///
     /// Errors: error::timed_out and error::operation_aborted (cancelled): the request may be
     /// processed all the same, and its reply is dropped and counted; error::rejected, released,
