@@ -23,6 +23,11 @@ endfunction()
 # For code that runs once: optimising it takes longer than running it. The library under it is as its preset says.
 function(sluice_compile_quickly target)
     target_compile_options(${target} PRIVATE -O0)
+    # Of a template that both have, the linker takes the first: it has to be the optimised one of these layers.
+    foreach(layer IN LISTS ARGN)
+        target_link_options(${target} PRIVATE
+            "SHELL:-Wl,--whole-archive $<TARGET_FILE:sluice_${layer}> -Wl,--no-whole-archive")
+    endforeach()
 endfunction()
 
 # Links Proton when it is there and says so by SLUICE_HAVE_PROTON.
@@ -73,7 +78,13 @@ foreach(layer IN LISTS tested_layers)
     endif()
     sluice_link_proton(${target})
     sluice_unite(${target} 16)
-    sluice_compile_quickly(${target})
+    if(layer STREQUAL "tools")
+        sluice_compile_quickly(${target})
+    elseif(layer MATCHES "^(codec|engine|audit|net)$")
+        sluice_compile_quickly(${target} codec ${layer})
+    else()
+        sluice_compile_quickly(${target} codec engine audit ${layer})
+    endif()
     set(labels unit)
     if(layer IN_LIST threaded_layers)
         set(labels unit-threaded)
@@ -88,6 +99,9 @@ foreach(layer IN LISTS tested_layers)
         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
         PROPERTIES LABELS ${labels} TIMEOUT 120)
 endforeach()
+
+# An exhaustive search over a model.
+set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/dispatch/interleavings_test.cpp PROPERTIES COMPILE_OPTIONS -O1)
 
 # ---- property tests: proptests/*.cpp ------------------------------------------------------------
 
@@ -105,7 +119,7 @@ if(SLUICE_PROPTESTS AND layers)
         sluice_link_proton(sluice_proptests)
         sluice_unite(sluice_proptests 12)
         if(CMAKE_BUILD_TYPE STREQUAL "Debug")  # the long runs are those of an optimised build
-            sluice_compile_quickly(sluice_proptests)
+            sluice_compile_quickly(sluice_proptests codec engine audit node)
         endif()
         set(SLUICE_RC_PARAMS "max_success=100" CACHE STRING
             "RC_PARAMS of the property tests when ctest runs them")
@@ -126,6 +140,12 @@ if(SLUICE_FUZZ)
             "SLUICE_FUZZ needs clang, for libFuzzer is part of it; this is ${CMAKE_CXX_COMPILER}. "
             "Use the preset asan, or turn SLUICE_FUZZ off.")
     endif()
+    # With all of this build's instrumentation, optimising Asio takes minutes a layer and saves the tests seconds.
+    foreach(name IN ITEMS net client channel test tools command)
+        if(TARGET sluice_${name})
+            sluice_compile_quickly(sluice_${name})
+        endif()
+    endforeach()
     file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/fuzz/*.cpp)
     foreach(source IN LISTS sources)
         cmake_path(GET source STEM name)
