@@ -218,8 +218,9 @@ def artemis(port, tls_port, external_port, folder):
     carries(external, 'transports', *certificates(folder, 'guest'), by='EXTERNAL')
     carries('wss://localhost:' + external_port, 'transports', *certificates(folder, 'guest'), by='EXTERNAL')
     checks_certificates(amqps, trusted)
-    refuses(external, *trusted, says=["does not accept this side's certificate"])
-    refuses(external, *certificates(folder, 'stranger'), says=["does not accept this side's certificate"])
+    # Which alert says so, bad_certificate or certificate_required, depends on the version of Java.
+    refuses(external, *trusted, says=['the peer ended TLS', 'certificate'])
+    refuses(external, *certificates(folder, 'stranger'), says=['the peer ended TLS', 'certificate'])
     refuses('ws://guest:guest@localhost:' + tls_port, says=['does it speak WebSocket'])
 
 
