@@ -9,7 +9,7 @@ namespace sluice::node::detail {
 namespace {
 
 constexpr std::size_t replies_max = 1'000;         // waiting on one link
-constexpr std::size_t reply_bytes_max = 1u << 20;  // of them, unless it is one alone
+constexpr std::size_t reply_bytes_max = 1u << 20;  // of them, without the last
 
 sluice::message reply_to(sluice::message const& request, std::int32_t status, std::string text,
                          value body)
@@ -187,8 +187,7 @@ bool reply_link::has_room() const noexcept
 
 bool reply_link::send(bytes reply)
 {
-    auto const large = !pending_.empty() && pending_bytes_ + reply.size() > reply_bytes_max;
-    if (!has_room() || large)
+    if (!has_room())  // whatever its size: by now the request is carried out
         return false;
     pending_bytes_ += reply.size();
     pending_.push_back(std::move(reply));
