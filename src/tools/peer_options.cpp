@@ -1,6 +1,8 @@
 // Options of every subcommand that connects.
 #include "tools/peer_options.hpp"
 
+#include "tools/option_text.hpp"
+
 #include <sluice/net/sasl.hpp>
 #include <sluice/net/url.hpp>
 
@@ -84,6 +86,7 @@ std::string peer_options::target() const
         throw std::invalid_argument{
             "no address: put it behind the host, as in amqp://localhost/queue (not with ws:// and "
             "wss://), or give --address"};
+    check_string("the address", out);
     return out;
 }
 
