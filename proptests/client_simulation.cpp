@@ -48,7 +48,9 @@ public:
     {
         {
             client::container container{client::container_options{
-                .id = "both", .handler_executor = handlers_.get_executor()}};
+                .id = "both",
+                .handler_executor = handlers_.get_executor(),
+                .on_exception = [this](auto) { expect(false, "no handler throws"); }}};
             auto const listener = listen(container);
             std::promise<void> held;
             std::promise<void> over;  // when it goes
@@ -310,6 +312,12 @@ TEST(ClientSimulation, KeepsItsPromisesWhateverTheNetworkDoes)
         run.classify(met);
     }));
     met.expect_each(10);
+}
+
+TEST(ClientSimulation, KeepsThemInRunsThatOnceWentWrong)
+{
+    EXPECT_EQ(simulation{1601441893}.faults(), "");  // a delivery is answered while a read waits
+    EXPECT_EQ(simulation{1219347858}.faults(), "");  // an answer in mode second, as its link ends
 }
 
 TEST(ClientSimulation, WritesTheSameOctetsAtTheSameTimesForTheSameSeed)

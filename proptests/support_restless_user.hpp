@@ -117,7 +117,10 @@ private:
     void on_sessions(client::connection const& on)
     {
         if (below(sessions_.empty() ? 3 : 40) == 0)
-            on.async_begin({.incoming_window = 1 + below(8)}, token("begin"));
+            on.async_begin({.next_outgoing_id = transfer_id{0},
+                            .next_delivery_id = delivery_number{0},
+                            .incoming_window = 1 + below(8)},
+                           token("begin"));
         else if (below(4) == 0)
             on_one_of(sessions_);
     }

@@ -65,7 +65,8 @@ public:
     void execute(connection_core& on) override
     {
         auto& d = delivery_;
-        if ((!d.incoming && !d.away) || d.settled) {
+        auto const unheard = d.incoming ? d.incoming->link().over() : !d.away;
+        if (unheard || d.settled) {
             auto const gone = !d.settled;
             return finish(gone ? make_error_code(sluice::error::stale_delivery) : std::error_code{},
                           nullptr);
@@ -289,8 +290,6 @@ void delivery_core::on_part(std::error_code ended)
         return serve_reader();
     read_end_ = ended;
     settled = true;
-    incoming = nullptr;
-    serve_reader();
     link->remove_record(*this);  // last: nobody else may have it
 }
 

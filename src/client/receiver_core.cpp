@@ -256,6 +256,7 @@ delivery_core* receiver_core::make_record(engine::incoming_delivery& d)
 void receiver_core::remove_record(delivery_core& d) noexcept
 {
     d.incoming = nullptr;
+    d.serve_reader();  // no more octets come
     (d.previous_record ? d.previous_record->next_record : records_) = d.next_record;
     if (d.next_record)
         d.next_record->previous_record = d.previous_record;
@@ -357,8 +358,7 @@ void receiver_core::settle(delivery_core& d)
     raw_value const state = d.stated_outcome();
     auto held = false;
     // In mode second the sender has the last word: until then it is ours.
-    auto const stays = r->rcv_settle_mode() == receiver_settle_mode::second && incoming->complete()
-                       && !incoming->settled() && !state.empty();
+    auto const stays = engine::receiver::outlasts_settle(*incoming, state);
     if (stays && core().recovers()) {  // until the sender has the answer for sure
         if (!d.stated) {
             d.stated = true;

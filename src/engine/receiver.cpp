@@ -216,6 +216,13 @@ std::error_code receiver::update(incoming_delivery& d, raw_value state)
     return {};
 }
 
+bool receiver::outlasts_settle(incoming_delivery const& d, raw_value state) noexcept
+{
+    auto const open = d.state_ != incoming_state::settled && d.state_ != incoming_state::aborted;
+    return d.mode_ == receiver_settle_mode::second && open && d.complete_ && !d.remotely_settled_
+           && says_outcome(state);
+}
+
 std::error_code receiver::settle(incoming_delivery& d, raw_value state)
 {
     if (d.remotely_settled_
@@ -226,7 +233,7 @@ std::error_code receiver::settle(incoming_delivery& d, raw_value state)
     auto const gone = d.state_ == incoming_state::settled || d.state_ == incoming_state::aborted;
     auto const second = !gone && !d.remotely_settled_ && d.mode_ == receiver_settle_mode::second
                         && says_outcome(state);
-    if (second && d.complete_) {
+    if (second && outlasts_settle(d, state)) {
         if (d.state_ == incoming_state::answered)
             return make_error_code(error::already_settled);
         return update(d, state);  // held and in the index until the sender settles [2.6.12]

@@ -35,6 +35,10 @@ public:
     /// error::already_settled (the peer, or its link's end, was quicker; the delivery is gone all
     /// the same).
     std::error_code settle(incoming_delivery& delivery, raw_value state = {encoded_accepted});
+    /// Whether settle() with this state leaves the delivery until event_kind::delivery_settled. The
+    /// link's mode does not tell: a transfer may ask for mode first [2.7.5], or the link be over.
+    static bool outlasts_settle(incoming_delivery const& delivery,
+                                raw_value state = {encoded_accepted}) noexcept;
     /// States without settling: `received`, or an outcome ahead of time.
     std::error_code update(incoming_delivery& delivery, raw_value state);
 
