@@ -44,10 +44,13 @@ def keep_result(section, name, result):
     RESULTS.write_text(json.dumps(everything, indent=1, sort_keys=True))
 
 
-def expect_clean(shop, programs, cases, seed):
+def expect_clean(shop, programs, cases, seed, mutants=()):
     """Without a mutant nothing may fail, or a failure would prove nothing."""
     for program in programs:
-        run = shop.run(program, seed=seed, cases=cases, seconds=600)
+        # Of the slow programs only what is named is ever run.
+        named = {tests for one in mutants for of, tests in one.catchers if of == program}
+        tests = ':'.join(named) if program in ('net', 'client', 'node') else '*'
+        run = shop.run(program, tests, seed, cases, seconds=600)
         if run.failed or run.ended != 'well':
             raise BuildFailed('without any mutant %s of %s fails (%s); see %s/%s.log'
                               % (', '.join(run.failed[:5]), program, run.ended, shop.build_folder, program))
@@ -116,7 +119,7 @@ def run_seeded(names, cases, seed, jobs):
     say('building the copy, and testing it without a mutant')
     shop.prepare({change.file for one in all_mutants.values() for change in one.changes})
     shop.build(programs)
-    expect_clean(shop, programs, min(cases, 100), seed)
+    expect_clean(shop, programs, min(cases, 100), seed, chosen)
 
     survivors = []
     for number, one in enumerate(chosen, 1):

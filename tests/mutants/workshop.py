@@ -12,7 +12,7 @@ from mutant import PROGRAMS, layer_of
 
 COPIED = ('CMakeLists.txt', 'CMakePresets.json', 'LICENSE', 'cmake', 'include', 'src', 'tests', 'proptests', 'tools')
 MEMORY_MAX = 3 << 30  # a mutant may ask for memory without end
-TEST_SECONDS_MAX = 60
+TEST_SECONDS_MAX = 30
 
 
 class BuildFailed(Exception):
