@@ -121,15 +121,14 @@ void connection_core::push_flow(flow_request& r) noexcept
 
 void connection_core::release_later(std::shared_ptr<void> held) noexcept
 {
-    if (!io_->stopped())
-        boost::asio::post(io_->context(), [held = std::move(held)] {});
+    io_->post([held = std::move(held)] {});
 }
 
 void connection_core::wake() noexcept
 {
     if (!scheduled_.load(std::memory_order_seq_cst)
         && !scheduled_.exchange(true, std::memory_order_seq_cst))
-        boost::asio::post(io_->context(), [self = shared_from_this()] { self->run_turn(); });
+        io_->post([self = shared_from_this()] { self->run_turn(); });
 }
 
 std::shared_ptr<session_core> connection_core::default_session(

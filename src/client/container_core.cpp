@@ -45,7 +45,19 @@ void print_exception(std::exception_ptr what)
 
 }  // namespace
 
-io_thread::io_thread() : work_{context_.get_executor()}, thread_{[this] { context_.run(); }} {}
+io_thread::io_thread() : work_{context_.get_executor()}, thread_{[this] { run(); }} {}
+
+void io_thread::run()
+{
+    while (true) {
+        context_.run();
+        std::lock_guard const lock{mutex_};
+        closed_ = !std::exchange(admitted_, false);
+        if (closed_)
+            return;
+        context_.restart();
+    }
+}
 
 io_thread::~io_thread() { stop(); }
 

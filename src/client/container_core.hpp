@@ -33,6 +33,18 @@ public:
     bool stopped() const noexcept { return stopped_.load(std::memory_order_acquire); }
 
     boost::asio::io_context& context() noexcept { return context_; }
+    /// From any thread. What is taken runs: left in the context, it would keep its connection, and
+    /// that the context. @returns false, with `f` untouched, if the thread has ended
+    template <class F>
+    bool post(F&& f)
+    {
+        std::lock_guard const lock{mutex_};
+        if (closed_)
+            return false;
+        boost::asio::post(context_, std::forward<F>(f));
+        admitted_ = true;
+        return true;
+    }
 
     /// Buffers of one size, lent to connections while they read or write: idle ones hold none. On
     /// the thread only.
@@ -40,6 +52,8 @@ public:
     void give_back(std::unique_ptr<std::byte[]> buffer, std::size_t size) noexcept;
 
 private:
+    void run();
+
     struct spare {
         std::size_t size;
         std::unique_ptr<std::byte[]> buffer;
@@ -48,6 +62,9 @@ private:
     std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> work_;
     std::vector<spare> spares_;
     std::atomic<bool> stopped_{false};
+    std::mutex mutex_;       // of the next two
+    bool admitted_ = false;  // something, since the context was last run
+    bool closed_ = false;
     std::thread thread_;
 };
 

@@ -65,10 +65,7 @@ std::error_code listener_core::set_tls(net::tls_server_options const& options, s
     auto made = net::make_tls_server(options, fault);
     if (!made)
         return made.error();
-    if (!io_->stopped())
-        boost::asio::post(io_->context(), [self = shared_from_this(), tls = std::move(*made)] {
-            self->tls_ = tls;
-        });
+    io_->post([self = shared_from_this(), tls = std::move(*made)] { self->tls_ = tls; });
     return {};
 }
 
@@ -175,15 +172,12 @@ void listener_core::close_now() noexcept
 
 void listener_core::close()
 {
-    if (io_->stopped())
-        return;
-    boost::asio::post(io_->context(), [self = shared_from_this()] { self->close_now(); });
+    io_->post([self = shared_from_this()] { self->close_now(); });
 }
 
 void listener_core::abandon(std::shared_ptr<listener_core> self)
 {
-    if (!io_->stopped())
-        boost::asio::post(io_->context(), [held = std::move(self)] { held->close_now(); });
+    io_->post([held = std::move(self)] { held->close_now(); });
 }
 
 void listener_core::start_abort() noexcept
@@ -200,8 +194,7 @@ void listener_core::start_stop(amqp_error why, reply_ptr<> r)
 {
     if (io_->stopped())  // its container has gone, and all connections with it
         return completions_->complete(*r.release());
-    boost::asio::post(io_->context(), [self = shared_from_this(), why = std::move(why),
-                                       reply = std::move(r)]() mutable {
+    io_->post([self = shared_from_this(), why = std::move(why), reply = std::move(r)]() mutable {
         self->stoppers_.push_back(std::move(reply));
         if (std::exchange(self->stopping_, true) && !self->connections_.empty())
             return;
