@@ -41,6 +41,52 @@ struct InboxAtItsBorders : testing::Test {
     std::uint32_t next_id = 0;
 };
 
+TEST_F(InboxAtItsBorders, EndsOnlyTheLinkForADeliveryWithoutCreditAndWithTheLongestTag)
+{
+    peer.open_session();
+    peer.open_receiver();
+    bytes const tag(32);
+    peer.send(transfer{.delivery_id = delivery_number{0}, .delivery_tag = bytes_view{tag}}, "x");
+    EXPECT_NE(peer.wire().find("amqp:link:transfer-limit-exceeded"), std::string::npos);
+}
+
+// Whoever attaches the link again grants what was left.
+TEST_F(InboxAtItsBorders, GivesBackTheCreditOfDeliveriesThatWaitWhenTheirLinkEnds)
+{
+    open(10, 1);
+    for (auto i = 0; i < 3; ++i) first(*a, "xx");
+    ASSERT_EQ(peer.deliveries.size(), 1u);
+    peer.send(detach{.handle = a->local_handle()});
+    EXPECT_EQ(a->credit(), 999u);
+}
+
+TEST_F(InboxAtItsBorders, CountsOpenBeginAttachesAndFlowsAsFramesWritten)
+{
+    open(10);
+    EXPECT_EQ(peer.engine.counters().frames_written, 6u);
+}
+
+TEST(SettlementOfASender, RepeatsTheLongestStateThatLeavesItsOtherFields64Octets)
+{
+    for (std::size_t const size : {448u, 449u}) {
+        engine_peer peer;
+        peer.open({.container_id = "peer", .max_frame_size = 512});
+        peer.open_session();
+        auto& s = peer.open_sender();
+        peer.grant(1, s);
+        auto const body = octets_of("x");
+        ASSERT_TRUE(s.send({body}));
+        peer.forget_so_far();
+        bytes state;
+        for (std::string why; state.size() < size; why += 'x')
+            state = encoded(delivery_state{
+                rejected{.error = error_view{.condition = symbol{"c"}, .description = why}}});
+        peer.send(disposition{.role = role::receiver, .state = {state}});
+        auto const frames = peer.frames();
+        EXPECT_EQ(frames.at(0).as<disposition>().state.encoded.size(), size == 448 ? size : 0);
+    }
+}
+
 TEST_F(InboxAtItsBorders, RenewsAWindowOfOneFrame)
 {
     open(1);
