@@ -8,6 +8,7 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
+#include <algorithm>
 #include <cstdio>
 
 namespace sluice::prop::codec_garbage_test {
@@ -21,7 +22,7 @@ struct difference {
     char const* reason;
 };
 
-/// All that Proton-C 0.37 is known to see otherwise.
+/// All that Proton-C 0.37 is known to see otherwise, but for has_untyped_array().
 constexpr difference differences[] = {
     {verdict::ours_refuses, error::invalid_utf8,
      "Proton takes any octets for a string; [1.6.20] wants UTF-8"},
@@ -64,6 +65,14 @@ bool has_nested_descriptor(value const& v)
     return false;
 }
 
+/// We take an empty array that names no type, as fe2o3-amqp writes it, for one of nulls.
+bool has_untyped_array(value const& v)
+{
+    constexpr std::byte of_nulls[]{std::byte{0xe0}, std::byte{2}, std::byte{0}, std::byte{0x40}};
+    auto const octets = encoded(v);
+    return !std::ranges::search(octets, of_nulls).empty();
+}
+
 TEST(CodecGarbage, IsRefusedByBothOrTheDifferenceIsListed)
 {
     std::map<std::string, std::size_t> met;
@@ -98,6 +107,10 @@ TEST(CodecGarbage, IsRefusedByBothOrTheDifferenceIsListed)
             if (!code && !has_nested_descriptor(ours))
                 continue;
             ++met[d.reason];
+            return;
+        }
+        if (!code && has_untyped_array(ours)) {
+            ++met["Proton looks for the type of an empty array beyond the array's end"];
             return;
         }
         RC_FAIL("a difference that is not listed: " + (code ? code.message() : to_string(ours)));
