@@ -40,7 +40,8 @@ inline void bare_send(socket_work const& w)
     std::vector<char> const buffer(bare_chunk / frame_size(w) * frame_size(w));
     auto const at_once = buffer.size() / frame_size(w);
     for (std::uint64_t sent = 0; sent < w.count; sent += at_once) {
-        boost::asio::write(to, boost::asio::buffer(buffer));
+        // No more than is read: its reader would leave with a reset.
+        boost::asio::write(to, boost::asio::buffer(buffer, (w.count - sent) * frame_size(w)));
         for (std::uint64_t i = sent; i < sent + at_once && i < w.count; ++i) meter.count();
     }
     meter.report();
