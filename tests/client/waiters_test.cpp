@@ -175,6 +175,8 @@ TEST(Waiters, WakeWhenThePeerDetaches)
     client_rig rig;
     auto const sender = rig.sender();
     auto waiting = in_background([&] { return sender.send("x"); });
+    while (sender.outstanding() == 0) std::this_thread::yield();
+    auto const other = rig.sender();  // by now the send waits on the I/O thread
     rig.peer.send(detach{.handle = handle{0}, .closed = true, .error = oops()});
     auto const r = get(waiting);
     EXPECT_EQ(r.code, error::link_detached_by_peer);
