@@ -101,6 +101,11 @@ function(sluice_add_layer name)
     endif()
     # Hot paths run through several files: in one unit the compiler sees them whole.
     sluice_unite(${target} 0)
+    # But in a unit that large g++ makes the encoder of transfers a tenth longer.
+    if(name STREQUAL "codec" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+        set_source_files_properties(${PROJECT_SOURCE_DIR}/src/codec/performatives.cpp
+            PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+    endif()
     sluice_set_warnings(${target})
     if(SLUICE_FUZZ)
         target_compile_options(${target} PRIVATE -fsanitize=fuzzer-no-link)
