@@ -45,8 +45,9 @@ def refuses(url, *options, says):
     r = run('send', url, *address, '--body', 'x', *options)
     text = r.stderr.decode()
     assert r.returncode == 2, (r.returncode, text)
-    for part in says:
-        assert part in text, '%r is not in: %s' % (part, text)
+    for part in says:  # a text, or a tuple of which one is enough
+        either = part if isinstance(part, tuple) else (part,)
+        assert any(one in text for one in either), '%r is not in: %s' % (part, text)
     print('refused as it should be:', text.strip().splitlines()[-1])
 
 
@@ -219,8 +220,9 @@ def artemis(port, tls_port, external_port, folder):
     carries('wss://localhost:' + external_port, 'transports', *certificates(folder, 'guest'), by='EXTERNAL')
     checks_certificates(amqps, trusted)
     # Which alert says so, bad_certificate or certificate_required, depends on the version of Java.
-    refuses(external, *trusted, says=['the peer ended TLS', 'certificate'])
-    refuses(external, *certificates(folder, 'stranger'), says=['the peer ended TLS', 'certificate'])
+    unwelcome = ("does not accept this side's certificate", 'it requires a certificate')
+    refuses(external, *trusted, says=[unwelcome])
+    refuses(external, *certificates(folder, 'stranger'), says=[unwelcome])
     refuses('ws://guest:guest@localhost:' + tls_port, says=['does it speak WebSocket'])
 
 
