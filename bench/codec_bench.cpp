@@ -64,7 +64,7 @@ constexpr std::array cases{
     bench_case{"transfer/encode", "encode", run<sluice_transfer_codec>, proton_transfer, 5},
     bench_case{"transfer/decode", "decode", run<sluice_transfer_codec>, proton_transfer, 5},
     bench_case{"message/encode", "encode", run<sluice_view_codec>, proton_message, 5},
-    bench_case{"message/decode", "decode", run<sluice_view_codec>, proton_message, 0},
+    bench_case{"message/decode", "decode", run<sluice_view_codec>, proton_message, 5},
     bench_case{"message/both", "both", run<sluice_view_codec>, proton_message, 5},
     bench_case{"owning/encode", "encode", run<sluice_message_codec>, proton_message, 0},
     bench_case{"owning/decode", "decode", run<sluice_message_codec>, proton_message, 0},

@@ -50,7 +50,7 @@ inline bool is_null(raw_value raw) noexcept
 }
 
 /// A string or a symbol, whichever it is: what map keys are, and addresses nearly always.
-inline std::optional<std::string_view> as_text(raw_value raw) noexcept
+[[gnu::always_inline]] inline std::optional<std::string_view> as_text(raw_value raw) noexcept
 {
     if (detail::is_short_text(raw.encoded)) {
         auto const c = detail::octet(raw.encoded.data());
@@ -107,16 +107,25 @@ protected:
             in_ = {p + 3, p + size};
             left_ = octet(p + 2);
         } else {
-            open(raw, expected);
+            element_reader copy;  // see next_element()
+            copy.open(raw, expected);
+            *this = copy;
         }
     }
     void open(raw_value raw, shape expected) noexcept;
 
+    /// What is not inlined gets copies, so that reader and element stay in registers.
     [[gnu::always_inline]] bool next_element(raw_value& out) noexcept
     {
         auto const* p = in_.at;
-        if (left_ == 0 || !skip_scalar(p, in_.end))
-            return next_of_any_type(out);
+        if (left_ == 0 || !skip_scalar(p, in_.end)) [[unlikely]] {
+            auto copy = *this;
+            raw_value element;
+            auto const found = copy.next_of_any_type(element);
+            *this = copy;
+            out.encoded = {element.encoded.data(), element.encoded.size()};
+            return found;
+        }
         --left_;
         out.encoded = {in_.at, static_cast<std::size_t>(p - in_.at)};
         in_.at = p;
@@ -156,7 +165,10 @@ public:
         raw_value key{};
         raw_value value{};
         /// The key, if it is a string or a symbol.
-        std::string_view name() const noexcept { return as_text(key).value_or(std::string_view{}); }
+        [[gnu::always_inline]] std::string_view name() const noexcept
+        {
+            return as_text(key).value_or(std::string_view{});
+        }
     };
 
     map_reader() = default;

@@ -195,7 +195,8 @@ inline std::byte* write_variable(std::byte* p, std::uint8_t code8, void const* f
 }
 
 /// The octets of a binary, string or symbol whose short form is `code8`; content unchecked.
-inline error read_variable(cursor& in, std::uint8_t c, std::uint8_t code8, bytes_view& out) noexcept
+[[gnu::always_inline]] inline error read_variable(cursor& in, std::uint8_t c, std::uint8_t code8,
+                                                  bytes_view& out) noexcept
 {
     std::uint32_t size = 0;
     if (c == code8) [[likely]] {
@@ -340,17 +341,21 @@ raw_value encode_at(std::byte* out, T const& v) noexcept
 namespace detail {
 
 template <scalar T>
-std::optional<T> as_any(raw_value raw) noexcept
+[[gnu::always_inline]] inline bool read_whole(raw_value raw, T& v) noexcept
 {
     if (raw.empty())
-        return std::nullopt;
+        return false;
     auto const* const p = raw.encoded.data();
     cursor in{p + 1, p + raw.encoded.size()};
+    return scalar_codec<T>::read(in, octet(p), v) == error::none && in.at == in.end;
+}
+
+/// Not inlined: where g++ sees the empty result, it warns each caller who takes a value unchecked.
+template <scalar T>
+[[gnu::noinline]] std::optional<T> as_any(raw_value raw) noexcept
+{
     T v{};
-    auto const e = scalar_codec<T>::read(in, octet(p), v);
-    if (e != error::none || in.at != in.end)
-        return std::nullopt;
-    return v;
+    return read_whole(raw, v) ? std::optional{v} : std::nullopt;
 }
 
 /// Whether these are a format code, the size of what follows, and 4 to 16 octets of ASCII: what
@@ -369,10 +374,14 @@ std::optional<T> as_any(raw_value raw) noexcept
 template <scalar T>
 [[gnu::always_inline]] inline std::optional<T> as(raw_value raw) noexcept
 {
-    if constexpr (std::same_as<T, std::string_view>)
+    if constexpr (std::same_as<T, std::string_view>) {
         if (detail::is_short_text(raw.encoded)
             && detail::octet(raw.encoded.data()) == detail::code::str8)
             return detail::as_chars(raw.encoded.subspan(2));
+    } else if constexpr (std::is_arithmetic_v<T>) {
+        if (T v{}; detail::read_whole(raw, v)) [[likely]]
+            return v;
+    }
     return detail::as_any<T>(raw);
 }
 

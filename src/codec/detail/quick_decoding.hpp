@@ -14,6 +14,8 @@ template <class M>
 struct quick {
     static bool read(std::byte const*& p, std::byte const* end, std::uint8_t c, M& v) noexcept
     {
+        if (c == code::null)
+            return false;
         cursor in{p, end};
         auto const e = field_codec<M>::read(in, c, v);
         p = in.at;
@@ -79,6 +81,26 @@ struct quick<bytes_view> {
         if (static_cast<std::size_t>(end - p) < size)
             return false;
         v = {p, size};
+        p += size;
+        return true;
+    }
+};
+
+template <class M>
+    requires std::is_same_v<M, std::string_view> || std::is_same_v<M, symbol>
+struct quick<M> {
+    [[gnu::always_inline]] static bool read(std::byte const*& p, std::byte const* end,
+                                            std::uint8_t c, M& v) noexcept
+    {
+        constexpr auto code8 = std::is_same_v<M, symbol> ? code::sym8 : code::str8;
+        if (c != code8 || p == end)
+            return false;
+        std::size_t const size = octet(p++);
+        if (static_cast<std::size_t>(end - p) < size)
+            return false;
+        if (!(code8 == code::sym8 ? is_ascii(p, size) : is_utf8(p, size)))
+            return false;
+        v = M{as_chars({p, size})};
         p += size;
         return true;
     }
