@@ -36,6 +36,11 @@ constexpr scheme_of schemes[] = {
     {"amqpws", false, true, 80},  {"amqpwss", true, true, 443},
 };
 
+bool is_blank_or_control(char c) noexcept
+{
+    return static_cast<unsigned char>(c) <= 0x20 || c == 0x7f;
+}
+
 class parser {
 public:
     explicit parser(std::string_view text) : text_{text} {}
@@ -130,6 +135,11 @@ private:
         }
         if (out.host.empty())
             throw failed_at{from, "no host; write amqp://host:port"};
+        // Resolver and TLS would stop at a NUL, and HTTP would take a line's end for its own.
+        for (auto const c : out.host)
+            if (is_blank_or_control(c) || std::string_view{"/\\?#@[]"}.find(c) != text_.npos)
+                throw failed_at{from, "a host with a blank, a control character or one of "
+                                      "/\\?#@[]; write a name or an address"};
         if (port_at < to)
             out.port = port(port_at + 1, to);
     }
@@ -173,6 +183,9 @@ private:
                 throw failed_at{begin,
                                 "an option that is not name=value; write ?name=value&name=value"};
             out.options.emplace_back(decode(begin, equals), decode(equals + 1, end));
+            if (out.options.back().second.find('\0') != text_.npos)
+                throw failed_at{equals + 1,
+                                "an option with %00, at which a name would end; leave it out"};
             at = end;
         }
     }
@@ -183,7 +196,7 @@ private:
         out.reserve(to - from);
         for (auto at = from; at < to; ++at) {
             auto const c = text_[at];
-            if (static_cast<unsigned char>(c) <= 0x20 || c == 0x7f)
+            if (is_blank_or_control(c))
                 throw failed_at{
                     at, "a blank or control character; write it as % and two hexadecimal digits"};
             if (c != '%') {

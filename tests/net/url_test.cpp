@@ -155,5 +155,14 @@ TEST(Url, FaultsNeverRepeatAPassword)
 
 TEST(Url, TextHasNoCredentials) { EXPECT_EQ(read("amqp://u:p@h/q").to_string(), "amqp://h:5672"); }
 
+TEST(Url, AHostCannotHideAnotherNorALineOfHttp)
+{
+    for (auto const* const host :
+         {"a%00.example.org", "a%0d%0aX", "a%2fb", "a%40b", "[::1\r\n]", "[::1%25a%00]"})
+        EXPECT_NE(fault_of(std::string{"wss://"} + host).find("a host with"), std::string::npos)
+            << host;
+    EXPECT_NE(fault_of("amqps://h?name=a%00b").find("%00"), std::string::npos);
+}
+
 }  // namespace
 }  // namespace sluice::net::url_test
