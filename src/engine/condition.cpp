@@ -5,9 +5,12 @@ namespace sluice {
 
 std::string amqp_error::to_string() const
 {
-    if (description.empty())
-        return condition;
-    return condition + ": " + description;
+    // A peer's words must not forge lines in a log, nor steer a terminal.
+    auto text = description.empty() ? condition : condition + ": " + description;
+    for (auto& c : text)
+        if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f)
+            c = ' ';
+    return text;
 }
 
 amqp_error amqp_error::from(std::optional<error_view> const& view)

@@ -106,7 +106,7 @@ void delivery_inbox::on_transfer(receiver& link, transfer& t, bytes_view payload
         if (!first && link.waiting_frames_ == 0)
             link.half_id_ = link.partial_->id_;
         wait(link, t, payload, first);
-    } else
+    } else if (!first || !admit_whole(link, t, payload))
         admit(link, t, payload, first);
     request_window_if_due();
 }
@@ -206,7 +206,8 @@ inline bool delivery_inbox::must_wait(receiver const& link, bool first,
            && !link.partial_->dropped_;
 }
 
-inline incoming_delivery& delivery_inbox::begin_delivery(receiver& link, transfer const& t)
+[[gnu::always_inline]] inline incoming_delivery& delivery_inbox::begin_delivery(receiver& link,
+                                                                                transfer const& t)
 {
     auto& d = session_.connection_.incoming_pool_.acquire();
     d.link_ = &link;
@@ -240,7 +241,8 @@ inline void delivery_inbox::append(receiver& link, incoming_delivery& d, bytes_v
 }
 
 /// A delivery in one frame: most are.
-inline bool delivery_inbox::admit_whole(receiver& link, transfer const& t, bytes_view payload)
+[[gnu::always_inline]] inline bool delivery_inbox::admit_whole(receiver& link, transfer const& t,
+                                                               bytes_view payload)
 {
     auto const limit = link.options_.max_message_size;
     if (t.more || t.aborted || (limit != 0 && payload.size() > limit) || link.drain_)
@@ -261,8 +263,6 @@ inline bool delivery_inbox::admit_whole(receiver& link, transfer const& t, bytes
 
 void delivery_inbox::admit(receiver& link, transfer const& t, bytes_view payload, bool first)
 {
-    if (first && admit_whole(link, t, payload))
-        return;
     if (first) {
         link.partial_ = &begin_delivery(link, t);
         ++partial_;
@@ -296,7 +296,7 @@ void delivery_inbox::admit(receiver& link, transfer const& t, bytes_view payload
         link.streamed_begun_ = &d;
         session_.emit(
             {.kind = event_kind::delivery, .session = &session_, .link = &link, .incoming = &d});
-    } else if (!d.announced_) {
+    } else if (!d.announced_ && !payload.empty()) {  // only a read takes that mark off
         d.announced_ = true;
         d.noted_ = true;
         session_.emit({.kind = event_kind::delivery_part,

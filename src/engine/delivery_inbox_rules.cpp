@@ -42,12 +42,21 @@ bool delivery_inbox::check_repeated(receiver& link, transfer const& t)
     return false;
 }
 
+/// What waits behind a frame that breaks a rule never goes in.
+void delivery_inbox::refuse_admitted(receiver& link, error code, std::string_view condition,
+                                     std::string text)
+{
+    drop(link);
+    if (!link.reported_)  // else it is ending for another cause: see admit_last()
+        session_.fail_link(link, code, condition, std::move(text));
+}
+
 void delivery_inbox::refuse_too_large(receiver& link, incoming_delivery const& d)
 {
-    session_.fail_link(link, error::message_size_exceeded, condition::message_size_exceeded,
-                       "delivery " + std::to_string(d.id_.value()) + " has "
-                           + std::to_string(d.received_) + " octets or more; max-message-size is "
-                           + std::to_string(link.options_.max_message_size) + " [2.7.3]");
+    refuse_admitted(link, error::message_size_exceeded, condition::message_size_exceeded,
+                    "delivery " + std::to_string(d.id_.value()) + " has "
+                        + std::to_string(d.received_) + " octets or more; max-message-size is "
+                        + std::to_string(link.options_.max_message_size) + " [2.7.3]");
 }
 
 /// A sender that said how it settles keeps to it. Only a strict session minds. [2.7.5, 2.8.2]
@@ -61,11 +70,11 @@ bool delivery_inbox::check_settled(receiver& link, incoming_delivery const& d, t
         mode == sender_settle_mode::settled ? !t.more && !d.remotely_settled_ : says_settled;
     if (!wrong)
         return true;
-    session_.fail_link(link, error::invalid_state, condition::not_allowed,
-                       "delivery " + std::to_string(d.id_.value())
-                           + (says_settled ? " is settled and snd-settle-mode is unsettled"
-                                           : " is not settled and snd-settle-mode is settled")
-                           + " [2.7.5]");
+    refuse_admitted(link, error::invalid_state, condition::not_allowed,
+                    "delivery " + std::to_string(d.id_.value())
+                        + (says_settled ? " is settled and snd-settle-mode is unsettled"
+                                        : " is not settled and snd-settle-mode is settled")
+                        + " [2.7.5]");
     return false;
 }
 

@@ -84,6 +84,21 @@ void delivery_inbox::admit_drained(receiver& link)
 {
     if (moving_ || link.half_waits_ || link.options_.streamed)
         return;
+    admit_all(link);
+    request_window_if_due();
+}
+
+void delivery_inbox::admit_last(receiver& link)
+{
+    if (link.waiting_frames_ == 0)
+        return;
+    admit_all(link);
+    if (session_.state_ == session_state::mapped && !session_.reported_)
+        request_window_if_due();
+}
+
+void delivery_inbox::admit_all(receiver& link)
+{
     moving_ = true;  // each delivery that is whole then asks for this again
     for (std::size_t i = 0; i < waiting_.size();)
         if (waiting_[i].link == &link)
@@ -91,7 +106,6 @@ void delivery_inbox::admit_drained(receiver& link)
         else
             ++i;
     moving_ = false;
-    request_window_if_due();
 }
 
 void delivery_inbox::admit_waiting(std::size_t at)

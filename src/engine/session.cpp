@@ -278,10 +278,10 @@ void session::lose_deliveries(link& l)
         return;
     }
     auto& r = static_cast<receiver&>(l);
+    inbox_.admit_last(r);
     // What is half here nobody has seen: on a link that comes back its credit is still to be used.
     if (r.partial_ && !r.partial_->dropped_ && r.partial_ != r.streamed_begun_)
         ++r.credit_;
-    inbox_.drop(r);
     r.for_each_delivery([&](incoming_delivery& d) {
         if (d.indexed_)
             incoming_.remove(d.id_);
@@ -341,10 +341,10 @@ void session::finish(std::error_code code)
     if (!reported_) {
         reported_ = true;
         for (auto& l : links_) {
+            l->reported_ = true;
             lose_deliveries(*l);
             if (l->error_.empty())
                 l->error_ = error_;
-            l->reported_ = true;
         }
         emit({.kind = event_kind::session_ended, .code = code, .session = this});
     }

@@ -16,6 +16,8 @@ namespace {
 // Tests of this program run in one thread.
 std::size_t allocations = 0;
 std::size_t held = 0;  // octets, as the allocator rounds them
+std::size_t held_most = 0;
+std::size_t given = 0;  // octets, ever
 
 void* counted(void* p)
 {
@@ -23,6 +25,8 @@ void* counted(void* p)
         throw std::bad_alloc{};
     ++allocations;
     held += ::malloc_usable_size(p);
+    given += ::malloc_usable_size(p);
+    held_most = std::max(held_most, held);
     return p;
 }
 
@@ -67,6 +71,8 @@ namespace {
 
 /// Two engines and a link between them; 32 messages at a time go from one to the other.
 struct Allocations : testing::Test {
+    explicit Allocations(e::connection_options sending = {}) : pair{std::move(sending)} {}
+
     void connect(receiver_settle_mode mode = receiver_settle_mode::first)
     {
         session = pair.open_session({}, {.policy = e::flow_policy::strict});
@@ -101,9 +107,9 @@ struct Allocations : testing::Test {
                 ++answered;
         }
     }
-    void round(bool settled)
+    void round(bool settled, int count = 32)
     {
-        for (auto i = 0; i < 32; ++i) std::ignore = s->send({body}, {.settled = settled});
+        for (auto i = 0; i < count; ++i) std::ignore = s->send({body}, {.settled = settled});
         for (auto moved = true; moved;) {
             moved = move(pair.a, pair.b);
             moved = move(pair.b, pair.a) || moved;
@@ -159,7 +165,34 @@ TEST_F(Allocations, AreNoneInModeSecond)
     EXPECT_EQ(answered, received);
 }
 
-TEST_F(Allocations, AreNoneForMessagesOfManyFrames)
+struct AllocationsInSmallFrames : Allocations {
+    AllocationsInSmallFrames() : Allocations{{.outgoing_frame_max = 16'384}} {}
+};
+
+TEST_F(AllocationsInSmallFrames, AreNoneForMessagesOfSeveralFrames)
+{
+    body.assign(40'000, std::byte{'x'});
+    connect();
+    EXPECT_EQ(steady(false), 0u);
+    EXPECT_EQ(session->counters().transfers_written, 3u * 1100 * 32);
+}
+
+// What is copied when a buffer grows was allocated: this is the time too, without a clock.
+TEST_F(AllocationsInSmallFrames, GrowWithTheSizeOfAMessageAndNotWithItsSquare)
+{
+    connect();
+    for (std::size_t const size : {12'000'000u, 100'000'000u}) {
+        body = bytes(size);
+        auto const before = held_most = held;
+        given = 0;
+        round(true, 1);
+        EXPECT_LE(given, 4 * size);
+        EXPECT_LE(held_most - before, size * 5 / 2);
+    }
+    EXPECT_EQ(received, 2u);
+}
+
+TEST_F(Allocations, AreFewForMessagesBeyondSixtyFourKibibytes)
 {
     body.assign(200'000, std::byte{'x'});
     connect();

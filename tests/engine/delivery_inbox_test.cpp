@@ -338,7 +338,8 @@ TEST_F(Inbox, GivesTheRoomOfALinkBackThatIsGone)
     for (auto i = 0; i < 3; ++i) first(*a, "waits");
     EXPECT_EQ(window(), 1u);
     peer.send(detach{.handle = a->local_handle(), .closed = true});
-    EXPECT_EQ(peer.events(), "delivery(A 0 '0123456789') link_detached(A detached_by_peer)");
+    EXPECT_EQ(peer.events(), "delivery(A 0 '0123456789') delivery(A 1 'waits') delivery(A 2 "
+                             "'waits') delivery(A 3 'waits') link_detached(A detached_by_peer)");
     EXPECT_EQ(window(), 4u);
     peer.session->forget(*a);
     first(*b, "0123456789");
@@ -582,6 +583,35 @@ TEST_F(InboundStream, ThatIsConsumedInSmallPartsCostsItsLengthOnly)
         read += 10;
     }
     EXPECT_EQ(d().body().size(), 0u);
+}
+
+TEST_F(Inbox, GivesOutWhatIsWholeAndWaitsBeforeItsLinkEnds)
+{
+    open(8);
+    first(*a, "0123456789");
+    first(*a, "a1,", true);
+    next(*a, "a2");
+    first(*a, "half", true);
+    peer.forget_so_far();
+    peer.send(detach{.handle = a->local_handle(), .closed = true});
+    auto const heard = peer.events();
+    EXPECT_TRUE(heard.starts_with("delivery(A 1 'a1,a2') link_detached(")) << heard;
+    EXPECT_EQ(window(), 8u);
+}
+
+TEST_F(Inbox, GivesOutNothingBehindWhatBreaksARuleAtItsLinksEnd)
+{
+    open(8);
+    auto limited = link_named("C", 10);
+    limited.max_message_size = 10;
+    auto& c = peer.open_receiver(limited);
+    peer.forget_so_far();
+    for (auto const* const payload : {"0123456789", "fits", "is much too large", "behind"})
+        first(c, payload);
+    peer.forget_so_far();
+    peer.send(end{});
+    auto const heard = peer.events();
+    EXPECT_TRUE(heard.starts_with("delivery(C 1 'fits') session_ended(")) << heard;
 }
 
 }  // namespace

@@ -51,13 +51,14 @@ TEST_F(InboxAtItsBorders, EndsOnlyTheLinkForADeliveryWithoutCreditAndWithTheLong
 }
 
 // Whoever attaches the link again grants what was left.
-TEST_F(InboxAtItsBorders, GivesBackTheCreditOfDeliveriesThatWaitWhenTheirLinkEnds)
+TEST_F(InboxAtItsBorders, GivesBackTheCreditOfHalfADeliveryThatWaitsWhenItsLinkEnds)
 {
     open(10, 1);
-    for (auto i = 0; i < 3; ++i) first(*a, "xx");
+    for (auto i = 0; i < 3; ++i) first(*a, "xx", i == 2);
     ASSERT_EQ(peer.deliveries.size(), 1u);
     peer.send(detach{.handle = a->local_handle()});
-    EXPECT_EQ(a->credit(), 999u);
+    EXPECT_EQ(peer.deliveries.size(), 2u);
+    EXPECT_EQ(a->credit(), 998u);
 }
 
 TEST_F(InboxAtItsBorders, CountsOpenBeginAttachesAndFlowsAsFramesWritten)

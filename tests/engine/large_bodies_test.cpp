@@ -56,11 +56,11 @@ std::size_t send_large(std::size_t size)
             ADD_FAILURE() << "stuck after " << frames << " frames";
             break;
         }
-        edge += 3;
-        peer.send(flow{.next_incoming_id = transfer_id{seen}, .incoming_window = edge - seen});
         peer.now += e::time_point{600};
         std::ignore = peer.engine.tick(peer.now);
-        EXPECT_TRUE(peer.engine.wants_write()) << "the window moved, or a heartbeat is due";
+        EXPECT_FALSE(peer.frames().empty()) << "a sign of life while the window is shut";
+        edge += 3;
+        peer.send(flow{.next_incoming_id = transfer_id{seen}, .incoming_window = edge - seen});
     }
     EXPECT_EQ(large.queued(), 0u);
     return frames;

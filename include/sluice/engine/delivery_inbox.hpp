@@ -35,6 +35,9 @@ public:
         if (!waiting_.empty())
             on_room_while_waiting(link);
     }
+    /// `link` ends: what came for it before goes in, past the limits. Its sender may have settled
+    /// it.
+    void admit_last(receiver& link);
     /// Frames of `link` that wait here are dropped; their deliveries never begin.
     void drop(receiver& link) noexcept;
 
@@ -87,6 +90,8 @@ private:
     void admit_waiting(std::size_t at);
     void admit_oldest();
     void admit_drained(receiver& link);
+    void admit_all(receiver& link);
+    void refuse_admitted(receiver& link, error code, std::string_view condition, std::string text);
     bool over(waiting_frame const& f) const noexcept;
     incoming_delivery& begin_delivery(receiver& link, transfer const& t);
     bool admit_whole(receiver& link, transfer const& t, bytes_view payload);
