@@ -349,6 +349,7 @@ private:
     clock_time opened_at_{0};
     bool is_blocked_ = false;  // as told
     backoff backoff_;
+    milliseconds attempt_timeout_{0};  // from `started_` to the peer's open
     next_attempt again_{*this};
     look look_{*this};
     connection_counters counted_before_;  // by engines that are gone

@@ -209,8 +209,16 @@ void connection_core::close_request::execute(connection_core& on)
 void connection_core::close_request::give_up(std::error_code why)
 {
     auto const core = core_;
-    auto const text = "the peer at " + core->where() + " did not answer the close in time";
+    auto const unsaid = core->engine_ && core->stream_
+                        && core->engine_->state() == engine::connection_state::opened;
+    auto const text =
+        unsaid ? "the close to " + core->where() + " still waited for " + what_holds_an_end
+               : "the peer at " + core->where() + " did not answer the close in time";
     core->closing_.remove(*this);
+    if (unsaid) {
+        std::ignore = core->engine_->close({}, true);
+        std::ignore = core->write_some();
+    }
     auto const failure = make_failure(why, text);
     core->lose(make_error_code(sluice::error::closed_locally), text);
     core->poll_events();  // what the loss ends is over before anybody is woken

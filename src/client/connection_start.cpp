@@ -87,7 +87,10 @@ void connection_core::connect_request::execute(connection_core& on)
 void connection_core::connect_now()
 {
     started_ = now_;
-    net::tcp_options const tcp{.no_delay = options_.no_delay, .timeout = options_.timeout};
+    attempt_timeout_ = recovers()
+                           ? backoff_.time_for_attempt(*options_.reconnect, now_, options_.timeout)
+                           : options_.timeout;
+    net::tcp_options const tcp{.no_delay = options_.no_delay, .timeout = attempt_timeout_};
     auto self = shared_from_this();
     if (options_.connector)
         return connect_by_user();
@@ -111,7 +114,7 @@ void connection_core::connect_by_user()
     std::string fault = "gave nothing back";
     try {
         if (auto begun = options_.connector(on, url().host, url().port, done))
-            return call->watch(std::move(begun), options_.timeout);
+            return call->watch(std::move(begun), attempt_timeout_);
     } catch (std::exception const& e) {
         fault = std::string{"threw: "} + e.what();
     } catch (...) {
@@ -168,7 +171,7 @@ void connection_core::fail_start(std::error_code code, std::string text,
 
 engine::connection_options connection_core::engine_options() const
 {
-    auto const left = options_.timeout - (now_ - started_);
+    auto const left = attempt_timeout_ - (now_ - started_);
     engine::connection_options o;
     o.container_id = container_->id();
     o.hostname = options_.hostname.empty() ? url().host_for_peer() : options_.hostname;
@@ -179,7 +182,7 @@ engine::connection_options connection_core::engine_options() const
     o.channel_max = options_.channel_max;
     o.idle_timeout_ms = static_cast<std::uint32_t>(std::clamp<std::int64_t>(
         options_.idle_timeout.count(), 0, std::numeric_limits<std::int32_t>::max()));
-    o.handshake_timeout_ms = options_.timeout == no_timeout
+    o.handshake_timeout_ms = attempt_timeout_ == no_timeout
                                  ? 0
                                  : static_cast<std::uint32_t>(std::clamp<std::int64_t>(
                                      left.count(), 1, std::numeric_limits<std::int32_t>::max()));

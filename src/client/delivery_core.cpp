@@ -7,10 +7,15 @@
 
 #include <boost/asio/error.hpp>
 
-#include <cstring>
+#include <algorithm>
 
 namespace sluice::client::detail {
 namespace {
+
+std::error_code end_of_message() noexcept
+{
+    return boost::system::error_code{boost::asio::error::eof};
+}
 
 /// @returns false for what is no outcome
 bool shorten(delivery_state& outcome)
@@ -65,6 +70,7 @@ public:
     void execute(connection_core& on) override
     {
         auto& d = delivery_;
+        d.link->keep_if_unheard(d);
         auto const unheard = d.incoming ? d.incoming->link().over() : !d.away;
         if (unheard || d.settled) {
             auto const gone = !d.settled;
@@ -138,6 +144,8 @@ public:
     }
     void refuse() noexcept override
     {
+        if (delivery_.rest_)
+            return delivery_.read_rest(*this);
         auto const why = delivery_.link->connection()->failure();
         finish(why ? why->code : make_error_code(sluice::error::stale_delivery), why, 0);
     }
@@ -172,7 +180,7 @@ void delivery_core::unref() noexcept
 {
     if (count_.fetch_sub(1, std::memory_order_acq_rel) != 1)
         return;
-    if (!settled && !answered.load(std::memory_order_acquire)) {
+    if (!answered.load(std::memory_order_acquire) && (!settled || link->streamed())) {
         answered.store(true, std::memory_order_release);
         answer_kind = outcome_kind::released;
         count_.store(1, std::memory_order_relaxed);
@@ -255,33 +263,51 @@ void delivery_core::serve_reader()
 {
     if (!reading_)
         return;
-    auto* const r = reading_;
-    if (!incoming) {
-        reading_ = nullptr;
+    auto const part = incoming ? incoming->body() : bytes_view{};
+    auto const nothing = !incoming || (part.empty() && !incoming->complete());
+    if (nothing && incoming && !link->ended())
+        return;
+    auto* const r = std::exchange(reading_, nullptr);
+    if (rest_)
+        return read_rest(*r);
+    if (nothing) {
         auto const why = link->failure();
-        auto const code = read_end_ ? read_end_
-                          : why     ? why->code
-                                    : make_error_code(sluice::error::stale_delivery);
-        return r->finish(code, why, 0);
+        auto const otherwise = answered && !stale ? error::already_settled : error::stale_delivery;
+        return r->finish(read_end_ ? read_end_
+                         : why     ? why->code
+                                   : make_error_code(otherwise),
+                         why, 0);
     }
-    auto const body = incoming->body();
-    if (body.empty()) {
-        auto const why = link->failure();
-        if (!incoming->complete() && !link->ended())
-            return;
-        reading_ = nullptr;
-        if (!incoming->complete())
-            return r->finish(why ? why->code : make_error_code(sluice::error::stale_delivery), why,
-                             0);
-        return r->finish(std::error_code{boost::system::error_code{boost::asio::error::eof}},
-                         nullptr, 0);
-    }
-    auto const n = std::min(body.size(), r->into().size());
-    std::memcpy(r->into().data(), body.data(), n);
-    link->engine()->consume(*incoming, n);
+    auto const n = std::min(part.size(), r->into().size());
+    std::copy_n(part.data(), n, r->into().data());
+    incoming->link().consume(*incoming, n);
     link->counted().add(tally::got_octets, n);
-    reading_ = nullptr;
-    r->finish({}, nullptr, n);
+    if (settled && incoming->complete()
+        && incoming->body().empty()) {  // no answer will free its credit
+        rest_ = std::make_unique<rest>();
+        link->settle(*this);
+    }
+    r->finish(part.empty() ? end_of_message() : std::error_code{}, nullptr, n);
+}
+
+void delivery_core::keep_rest()
+{
+    if (!incoming->complete())
+        return;
+    rest_ = std::make_unique<rest>();
+    rest_->octets = incoming->link().take_body(*incoming);
+    link->counted().add(tally::got_octets, rest_->octets.size());
+}
+
+void delivery_core::read_rest(read_request& r) noexcept
+{
+    std::unique_lock lock{rest_->mutex};
+    auto const left = bytes_view{rest_->octets}.subspan(rest_->read);
+    auto const n = std::min(left.size(), r.into().size());
+    rest_->read += n;
+    lock.unlock();
+    std::copy_n(left.data(), n, r.into().data());
+    r.finish(left.empty() ? end_of_message() : std::error_code{}, nullptr, n);
 }
 
 void delivery_core::on_part(std::error_code ended)

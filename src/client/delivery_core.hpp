@@ -6,6 +6,8 @@
 
 #include <sluice/client/delivery.hpp>
 
+#include <mutex>
+
 namespace sluice::client::detail {
 
 /// An encoded state without what may be long in it: of an error its condition stays, unless that is
@@ -64,7 +66,7 @@ public:
     engine::delivery_tag tag;
     delivery_number id;
     std::uint32_t message_format = 0;
-    bool settled = false;  // by the sender, before it came
+    std::atomic<bool> settled{false};  // by the sender: before it came, or by an abort
     std::atomic<bool> answered{false};
     std::atomic<bool> stale{false};  // its link came back without it
     bool away = false;     // strand: its link is lost, and the peer has not sent it again yet
@@ -77,11 +79,14 @@ public:
 
     /// Hands out what there is to who reads a streamed one; or why nothing more comes.
     void serve_reader();
+    /// The engine's side goes: a streamed one that is whole can still be read. @pre `incoming`
+    void keep_rest();
 
 private:
     class settle_request;
     class read_request;
     void drop_part() noexcept;
+    void read_rest(read_request& r) noexcept;
 
     std::atomic<std::uint32_t> count_{1};  // handles, and commands on their way
     /// Kept by those and by the link's list: the strand may come across it after its last handle.
@@ -89,6 +94,12 @@ private:
     settle_request* settling_ = nullptr;
     read_request* reading_ = nullptr;
     std::error_code read_end_;
+    struct rest {
+        bytes octets;
+        std::mutex mutex;  // after the connection's end, readers serve themselves
+        std::size_t read = 0;
+    };
+    std::unique_ptr<rest> rest_;
 };
 
 }  // namespace sluice::client::detail

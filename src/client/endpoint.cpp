@@ -47,10 +47,13 @@ std::string to_text(redirection const& to)
 
 failure_ptr make_failure(std::error_code code, std::string what, amqp_error error)
 {
-    if (!error.empty())
-        what += ": " + error.to_string();
-    if (auto const to = redirection_of(error))
-        what += to_text(*to);
+    // `what` may quote a failure that has said it.
+    if (auto const said = ": " + error.to_string();
+        !error.empty() && what.find(said) == what.npos) {
+        what += said;
+        if (auto const to = redirection_of(error))
+            what += to_text(*to);
+    }
     return std::make_shared<client::failure const>(
         client::failure{.code = code, .error = std::move(error), .text = std::move(what)});
 }

@@ -141,7 +141,11 @@ public:
     {
         auto const l = link_;
         l->closing_.remove(*this);
-        auto const text = "no answer to the detach of the " + l->refers_to();
+        auto const unsaid =
+            l->engine_link_ && l->engine_link_->state() == engine::link_state::attached;
+        auto const text = unsaid ? "the detach of the " + l->refers_to() + " still waited for "
+                                       + what_holds_an_end
+                                 : "no answer to the detach of the " + l->refers_to();
         l->give_up(make_error_code(sluice::error::closed_locally), text);
         finish(why, make_failure(why, text));  // last: whoever it wakes finds the cause in place
     }

@@ -192,17 +192,19 @@ void listener_core::start_abort() noexcept
 
 void listener_core::start_stop(amqp_error why, reply_ptr<> r)
 {
-    if (io_->stopped())  // its container has gone, and all connections with it
-        return completions_->complete(*r.release());
-    io_->post([self = shared_from_this(), why = std::move(why), reply = std::move(r)]() mutable {
-        self->stoppers_.push_back(std::move(reply));
-        if (std::exchange(self->stopping_, true) && !self->connections_.empty())
-            return;
-        self->why_ = std::move(why);
-        self->close_now();
-        self->stop_at_ = read_clock() + net::at_most_never(self->options_.stop_timeout);
-        self->go_on_stopping();
-    });
+    auto const reply = std::make_shared<reply_ptr<>>(std::move(r));
+    auto const posted =
+        io_->post([self = shared_from_this(), why = std::move(why), reply]() mutable {
+            self->stoppers_.push_back(std::move(*reply));
+            if (std::exchange(self->stopping_, true) && !self->connections_.empty())
+                return;
+            self->why_ = std::move(why);
+            self->close_now();
+            self->stop_at_ = read_clock() + net::at_most_never(self->options_.stop_timeout);
+            self->go_on_stopping();
+        });
+    if (!posted)  // its container has gone, and all connections with it
+        completions_->complete(*reply->release());
 }
 
 /// First what is under way, then the closes, then the sockets.

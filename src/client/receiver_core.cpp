@@ -231,6 +231,8 @@ void receiver_core::on_stirred()
 {
     if (engine())
         move_to_inbox();
+    if (abandoned())
+        close_when_idle();
 }
 
 delivery_core* receiver_core::make_record(engine::incoming_delivery& d)
@@ -239,7 +241,7 @@ delivery_core* receiver_core::make_record(engine::incoming_delivery& d)
     record->incoming = &d;
     record->id = d.id();
     record->message_format = d.message_format();
-    record->settled = d.settled();
+    record->settled.store(d.settled(), std::memory_order_relaxed);
     record->tag.assign(d.tag());
     d.context = record;
     if (!streamed())
@@ -262,6 +264,8 @@ void receiver_core::remove_record(delivery_core& d) noexcept
         d.next_record->previous_record = d.previous_record;
     d.next_record = d.previous_record = nullptr;
     count_gone();
+    if (!records_ && abandoned() && !ended())
+        core().stir(shared_from_this());  // closed later: its answer may be still to be told
     d.unlist();
 }
 
@@ -278,6 +282,7 @@ void receiver_core::move_to_inbox(bool all)
     handover_list<delivery_core> moved;
     auto count = std::size_t{0};
     auto added = std::size_t{0};
+    auto window_is_due = false;
     while ((all || count < room) && !backlog_.empty()) {
         auto const size = backlog_.front()->body().size();
         if (!all && octets + added > 0 && octets + added + size > options_.inbox_bytes_max)
@@ -293,8 +298,11 @@ void receiver_core::move_to_inbox(bool all)
         inbox_.splice(moved);
         inbox_size_ += count;
         inbox_bytes_ += added;
-        full_ = !backlog_.empty();
+        window_is_due = window_waits_ && (inbox_size_ < window_ || window_ == 0);
+        full_ = !backlog_.empty() || window_waits_;
     }
+    if (window_is_due)
+        grant_window();
     serve();
 }
 
@@ -344,6 +352,7 @@ void receiver_core::tell(engine::incoming_delivery& d, raw_value state)
 /// The engine's side of an answer.
 void receiver_core::settle(delivery_core& d)
 {
+    keep_if_unheard(d);
     auto* const r = engine();
     auto* const incoming = d.incoming;
     count_answer(d);
@@ -372,8 +381,6 @@ void receiver_core::settle(delivery_core& d)
     tell(*incoming, state);
     if (held)
         d.unref();
-    if (abandoned())
-        close_when_idle();
 }
 
 }  // namespace sluice::client::detail

@@ -36,6 +36,7 @@ public:
     }
     bool streamed() const noexcept { return options_.streamed; }
     void settle(delivery_core& d);
+    void keep_if_unheard(delivery_core& d);
     /// It refers to the engine no longer.
     void remove_record(delivery_core& d) noexcept;
     void publish() noexcept override;
@@ -72,6 +73,7 @@ private:
     void keep_or_stale(delivery_core& d, bool stale);
     std::uint32_t drop_untaken();
     void come_back();
+    void grant_window();
     void resume(engine::incoming_delivery& d);
     void on_detached(failure_ptr const& why) override;
     void on_abandoned() override;
@@ -123,6 +125,7 @@ private:
     std::deque<engine::incoming_delivery*> backlog_;
     delivery_core* records_ = nullptr;  // all that refer to the engine
     request_list drainers_;
+    bool window_waits_ = false;      // for the user to take what came before a loss
     std::uint32_t window_ = 0;       // automatic credit, as the user wants it; 0: by hand
     std::uint32_t by_hand_ = 0;      // what was left of it when the link was lost
     bool by_hand_is_due_ = false;    // and has not been granted again

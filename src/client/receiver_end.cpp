@@ -66,6 +66,8 @@ void receiver_core::on_orphaned()
 void receiver_core::on_abandoned()
 {
     auto left = give_up_inbox();
+    window_ = by_hand_ = 0;  // also after a loss
+    after_drain_ = 0;
     if (engine() && !ended()) {
         engine()->set_credit(0);
         for (auto* const d : backlog_)

@@ -9,6 +9,8 @@ namespace sluice::client::detail {
 /// The engine's side goes. The user's handle stays as it is: away, or stale.
 void receiver_core::keep_or_stale(delivery_core& d, bool stale)
 {
+    if (d.incoming && streamed())
+        d.keep_rest();
     if (d.incoming)
         d.incoming->context = nullptr;
     d.incoming = nullptr;
@@ -21,6 +23,14 @@ void receiver_core::keep_or_stale(delivery_core& d, bool stale)
     if (held)
         d.unref();
     remove_record(d);  // last: nobody else may have it
+}
+
+/// A link that waits for the reason of its end may yet come back: an answer is kept for that.
+void receiver_core::keep_if_unheard(delivery_core& d)
+{
+    if (core().recovers() && d.incoming && d.incoming->link().over() && !ended() && !streamed()
+        && !d.settled)
+        keep_or_stale(d, false);
 }
 
 /// What nobody has taken the peer still has, too, and sends again; what it sent settled it has not.
@@ -53,11 +63,11 @@ std::uint32_t receiver_core::drop_untaken()
 
 void receiver_core::on_lost()
 {
+    window_waits_ = false;
     if (engine() && window_ == 0 && !by_hand_is_due_)
         by_hand_ = drainers_.empty() ? engine()->credit() : 0;
-    auto const streams = streamed();
     auto again =
-        std::erase_if(backlog_, [streams](auto const* d) { return streams || !d->settled(); });
+        std::erase_if(backlog_, [](auto const* d) { return !d->complete() || !d->settled(); });
     move_to_inbox(true);
     again += drop_untaken();
     by_hand_is_due_ = true;
@@ -118,8 +128,16 @@ void receiver_core::come_back()
             keep_or_stale(*d, true);
         d = next;
     }
-    if (window_ > 0)
-        engine()->set_credit_window(window_);
+    {
+        // Presettled messages outlive a loss: without this each one would add a window of them.
+        std::lock_guard const lock{mutex_};
+        window_waits_ = window_ > 0 && inbox_size_ >= window_;
+        full_ = full_ || window_waits_;
+    }
+    if (window_waits_)
+        engine()->set_credit(expected);
+    else if (window_ > 0)
+        grant_window();
     else if (by_hand_ + expected > 0)
         engine()->set_credit(by_hand_ + expected);
     by_hand_ = 0;
@@ -128,6 +146,13 @@ void receiver_core::come_back()
         engine()->drain();
     if (abandoned())
         close_when_idle();
+}
+
+void receiver_core::grant_window()
+{
+    window_waits_ = false;
+    if (window_ > 0)
+        engine()->set_credit_window(window_);
 }
 
 /// The user has it already. What is not in our unsettled map is to be ignored. [2.7.5]

@@ -59,6 +59,8 @@ void receiver_core::receive_request::execute(connection_core& on)
 
 void receiver_core::receive_request::refuse() noexcept
 {
+    if (auto last = link_->try_receive())  // it came with the end
+        return finish({}, nullptr, std::move(last));
     auto const why = link_->connection()->failure();
     finish(why ? why->code : make_error_code(sluice::error::link_not_attached), why, {});
 }
@@ -101,10 +103,11 @@ delivery_core* receiver_core::pop(bool& wants_room) noexcept
     return d;
 }
 
-/// Goes to the user now: what its sender settled is done with, and makes room for more.
+/// Goes to the user now: what its sender settled is done with, and makes room for more. A
+/// streamed one is done with when it has been read, or dropped.
 void receiver_core::hand_out(delivery_core& d, bool wants_room)
 {
-    if (d.settled && !d.answered.exchange(true, std::memory_order_acq_rel)) {
+    if (d.settled && !streamed() && !d.answered.exchange(true, std::memory_order_acq_rel)) {
         d.ref();
         if (!connection()->push_answer(d))
             d.refuse();

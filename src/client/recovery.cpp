@@ -42,6 +42,15 @@ std::optional<milliseconds> backoff::next(reconnect_options const& o, clock_time
     return out;
 }
 
+milliseconds backoff::time_for_attempt(reconnect_options const& o, clock_time now,
+                                       milliseconds usual) const noexcept
+{
+    if (attempts_ == 0 || o.give_up_after == no_timeout)
+        return usual;
+    return std::min(usual,
+                    std::max<milliseconds>(o.give_up_after - (now - since_), milliseconds{1}));
+}
+
 bool may_cure_connection(std::error_code code, amqp_error const& why) noexcept
 {
     if (code == error::connection_closed_by_peer)

@@ -17,6 +17,9 @@ public:
     /// @returns how long to wait; nothing if this attempt is one too many
     std::optional<milliseconds> next(reconnect_options const& o, clock_time now,
                                      std::size_t places = 1);
+    /// How long an attempt that begins `now` may take: `usual`, or what is left of the recovery.
+    milliseconds time_for_attempt(reconnect_options const& o, clock_time now,
+                                  milliseconds usual) const noexcept;
     void reset() noexcept { attempts_ = 0; }
     unsigned attempts() const noexcept { return attempts_; }
 

@@ -115,4 +115,8 @@ private:
     std::size_t size_ = 0;
 };
 
+/// Why a detach, end or close may be unwritten at its deadline.
+inline constexpr auto what_holds_an_end =
+    "what comes before it (a body_stream that is not finished, a shut window, or a silent peer)";
+
 }  // namespace sluice::client::detail

@@ -195,14 +195,14 @@ void requester_core::send(calls::iterator which, message const& m, milliseconds 
         if (auto const self = weak.lock())
             self->on_sent(key, number, code, o);
     };
-    // A responder may settle only when it has replied: the usual time runs from then on.
+    // A responder may settle only when it has replied: the usual time comes on top.
     auto const patience = std::clamp<milliseconds>(timeout, {}, net::never) + default_timeout;
     to_.async_send(m, {.timeout = patience},
                    asio::bind_executor(
                        own_, asio::bind_cancellation_slot(c.sending->slot(), std::move(sent))));
 }
 
-/// A request that nobody waits for any more must not go out when credit comes. Any thread.
+/// A request that was given up must not go out when credit comes. Any thread.
 void requester_core::withdraw(call const& c) const
 {
     auto const cancel = [sending = c.sending] { sending->emit(asio::cancellation_type::terminal); };

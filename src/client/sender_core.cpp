@@ -280,7 +280,11 @@ void sender_core::cancel(send_request& s, std::error_code why)
     }
     if (engine()->cancel(*s.delivery))  // whole already: the peer may have it
         why = make_error_code(sluice::error::outcome_unknown);
-    answer_send(s, why, make_failure(why, text));
+    auto const* const held = why == sluice::error::timed_out
+                                 ? " before it was written whole (a shut window, a body_stream "
+                                   "ahead of it, or a slow peer)"
+                                 : "";
+    answer_send(s, why, make_failure(why, text + held));
 }
 
 void sender_core::answer_send(send_request& s, std::error_code code, failure_ptr why, outcome o)

@@ -129,8 +129,11 @@ public:
     {
         auto const s = session_;
         s->ending_.remove(*this);
+        auto const unsaid = s->engine() && s->engine()->state() == engine::session_state::mapped;
         s->give_up(make_error_code(sluice::error::closed_locally), "end");
-        finish(why, make_failure(why, "the peer did not answer the end in time"));
+        finish(why, make_failure(why, unsaid ? std::string{"the end still waited for "}
+                                                   + what_holds_an_end
+                                             : "the peer did not answer the end in time"));
     }
     void finish(std::error_code code, failure_ptr why)
     {

@@ -57,6 +57,8 @@ public:
     void give_up(std::error_code why) override
     {
         stream_->waiting_.remove(*this);
+        if (header_done_ > 0)  // the section's size is said: whatever came next would be misread
+            stream_->abort();
         finish(why, make_failure(why, "write to a streamed message cancelled"));
     }
 
@@ -185,7 +187,8 @@ private:
 };
 
 stream_core::stream_core(std::shared_ptr<sender_core> link, std::size_t buffer_max)
-    : link_{std::move(link)}, capacity_{std::max<std::size_t>(buffer_max, 1024)}
+    : link_{std::move(link)},
+      capacity_{std::clamp<std::size_t>(buffer_max, 1024, std::size_t{1} << 30)}
 {
 }
 

@@ -81,6 +81,13 @@ public:
         if (good() && is < least)
             say(field, "is " + std::to_string(is) + "; " + std::to_string(least) + " at least");
     }
+    /// It is allocated whole, and on a thread where nobody could be told that there is no room.
+    void buffer(char const* field, std::size_t is)
+    {
+        constexpr auto most = std::size_t{1} << 30;
+        if (good() && is > most)
+            say(field, "is " + std::to_string(is) + "; " + std::to_string(most) + " at most");
+    }
 
 private:
     char const* of_;
@@ -175,6 +182,8 @@ std::string fault_in(connection_options const& o)
     found.time("idle_timeout", o.idle_timeout);
     found.least("output_buffer_size", o.output_buffer_size, std::size_t{1});
     found.least("input_buffer_size", o.input_buffer_size, std::size_t{1});
+    found.buffer("output_buffer_size", o.output_buffer_size);
+    found.buffer("input_buffer_size", o.input_buffer_size);
     found.names("offered_capabilities", o.offered_capabilities);
     found.names("desired_capabilities", o.desired_capabilities);
     found.octets("properties", o.properties, content::fields);

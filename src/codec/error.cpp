@@ -52,8 +52,8 @@ char const* frame_text(error e) noexcept
 {
     switch (e) {
     case error::invalid_protocol_header:
-        return "the peer answered with neither an AMQP 1.0 nor a SASL protocol header; check the "
-               "port, and whether it speaks TLS or another version";
+        return "the peer answered with another protocol header than expected; check the port, and "
+               "whether it speaks TLS, another version, or no SASL (sasl=none)";
     case error::frame_too_small:
         return "a frame size below 8 or a data offset outside the frame; the peer's framing is "
                "broken, reconnect";
@@ -68,7 +68,7 @@ char const* frame_text(error e) noexcept
                "reconnect";
     case error::connection_not_open: return "the connection is not open; open it first";
     case error::connection_closed_by_peer:
-        return "the peer closed the connection; its condition says why";
+        return "the peer closed the connection; see its condition, or its log";
     case error::connection_lost:
         return "the connection ended without a close frame; check the network and the peer, then "
                "reconnect";
@@ -92,9 +92,11 @@ char const* endpoint_text(error e) noexcept
 {
     switch (e) {
     case error::session_not_open: return "the session is not open; begin one first";
-    case error::session_ended_by_peer: return "the peer ended the session; its condition says why";
+    case error::session_ended_by_peer:
+        return "the peer ended the session; see its condition, or its log";
     case error::link_not_attached: return "the link is not attached; attach it first";
-    case error::link_detached_by_peer: return "the peer detached the link; its condition says why";
+    case error::link_detached_by_peer:
+        return "the peer detached the link; see its condition, or its log";
     case error::link_refused:
         return "the peer refused the link; check the address and the rights, its condition says "
                "why";

@@ -316,5 +316,55 @@ TEST(Lifetime, ALinkKeepsItsConnectionOpen)
     peer.skip_to<detach>();
 }
 
+TEST(Lifetime, EverythingMayBeClosedAndDroppedWhereAnEndIsNoticed)
+{
+    for (auto const whole_connection : {false, true}) {
+        std::atomic<int> completions = 0;
+        std::promise<void> all;
+        {
+            client_rig rig;
+            auto receiver = rig.receiver();
+            auto const count = [&](error_code) {
+                if (++completions == 3)
+                    all.set_value();
+            };
+            auto const close_all = [&](error_code, auto const&) {
+                std::exchange(receiver, {}).async_close(count);
+                std::exchange(rig.session, {}).async_end(count);
+                std::exchange(rig.connection, {}).async_close(count);
+            };
+            auto const closed = rig.connection.closed();
+            auto const detached = receiver.detached();
+            if (whole_connection) {
+                closed.async_next(close_all);
+            } else {
+                detached.async_next(close_all);
+                rig.peer.send(detach{.handle = handle{0}, .closed = true});
+                rig.peer.skip_to<end>();
+                rig.peer.send(end{});
+                rig.peer.skip_to<close>();
+            }
+            rig.peer.send(close{});
+            get(all.get_future());
+        }
+        EXPECT_EQ(completions, 3);
+    }
+}
+
+TEST(Lifetime, AReceiverThatWasDroppedGoesWhenTheSenderSettlesItsLastDelivery)
+{
+    client_rig rig;
+    client::receiver_options second;
+    second.rcv_settle_mode = receiver_settle_mode::second;
+    auto receiver = rig.receiver(second);
+    rig.peer.deliver(0, data_message("x"));
+    auto const held = std::exchange(receiver, {}).receive();
+    auto settling = in_background([&] { held.settle(); });
+    rig.peer.skip_to<disposition>();
+    rig.peer.send(disposition{.role = role::sender, .first = delivery_number{0}, .settled = true});
+    EXPECT_TRUE(get(settling).value);
+    EXPECT_TRUE(rig.peer.skip_to<detach>()->closed);
+}
+
 }  // namespace
 }  // namespace sluice::test::lifetime_test

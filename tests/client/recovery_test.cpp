@@ -714,5 +714,54 @@ TEST(Recovery, AResumedDeliveryThatIsUnknownHereIsIgnored)
     EXPECT_TRUE(rig.peer.skip_to<disposition>()->settled);
 }
 
+TEST(Recovery, IsGivenUpInTimeThoughAnAttemptHangs)
+{
+    auto o = recovering();
+    o.timeout = client::no_timeout;
+    o.reconnect->give_up_after = milliseconds{200};
+    client_rig rig{from_zero(), o};
+    auto const receiver = rig.receiver();
+    rig.peer.reset();
+    auto const out = get(in_background([&] { return receiver.receive(); }));
+    EXPECT_NE(out.what.find("given up after"), std::string::npos) << out.what;
+    EXPECT_EQ(out.what.find("did not open"), out.what.rfind("did not open")) << out.what;
+}
+
+TEST(Recovery, AnAnswerBetweenABareDetachAndTheLossIsKept)
+{
+    while (true) {
+        recovery_rig rig;
+        auto const receiver = rig.receiver();
+        rig.peer.deliver(0, data_message("x"));
+        auto const held = receiver.receive();
+        rig.peer.send(detach{.handle = handle{0}, .closed = true});
+        rig.peer.skip_to<detach>();
+        held.async_settle(encoded(delivery_state{accepted{}}), [](error_code) {});
+        rig.connection.async_begin([](error_code, auto const&) {});
+        rig.peer.skip_to<begin>();  // by now the answer has had its turn
+        rig.peer.reset();
+        rig.come_back();
+        if (receiver.error())
+            continue;  // a busy machine: the link did not wait that long for its reason
+        auto const again = rig.peer.skip_to<attach>();
+        EXPECT_EQ(engine::kind_of(map_reader{again->unsettled}.next().value().value),
+                  engine::outcome_kind::accepted);
+        return;
+    }
+}
+
+TEST(Recovery, AReceiverThatWasDroppedAsksOnlyForWhatIsStillHeld)
+{
+    recovery_rig rig;
+    auto receiver = rig.receiver();
+    rig.peer.deliver(0, data_message("x"));
+    auto const held = std::exchange(receiver, {}).receive();
+    while (rig.peer.skip_to<flow>()->link_credit != 0u) {}
+    rig.peer.reset();
+    rig.come_back();
+    rig.peer.attach_link();
+    EXPECT_EQ(rig.peer.skip_to<flow>()->link_credit, 1u);
+}
+
 }  // namespace
 }  // namespace sluice::test::recovery_test

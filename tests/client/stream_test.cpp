@@ -1,6 +1,7 @@
 // Streamed messages, both ways.
 #include "support/client_rig.hpp"
 
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
@@ -177,6 +178,85 @@ TEST(Stream, AnAbortedDeliveryEndsItsReader)
     auto waiting = in_background([&] { return d.read_some(some); });
     rig.peer.send(transfer{.handle = handle{0}, .aborted = true});
     EXPECT_EQ(get(waiting).code, error::delivery_aborted);
+}
+
+TEST(Stream, APresettledDeliveryHoldsItsCreditUntilItIsReadOrDropped)
+{
+    client_rig rig;
+    client::receiver_options o;
+    o.streamed = true;
+    o.credit_window = 1;
+    auto const receiver = rig.receiver(o);
+    rig.peer.skip_to<flow>();
+    rig.peer.deliver(0, octets("ab"), true);
+    auto const d = receiver.receive();
+    std::byte some[16];
+    EXPECT_EQ(d.read_some(some), 2u);
+    EXPECT_EQ(rig.peer.skip_to<flow>()->delivery_count, sequence_number{1});
+    EXPECT_EQ(get(in_background([&] { return d.read_some(some); })).code, boost::asio::error::eof);
+    rig.peer.deliver(1, octets("unread"), true);
+    receiver.receive();
+    EXPECT_EQ(rig.peer.skip_to<flow>()->delivery_count, sequence_number{2});
+}
+
+TEST(Stream, AReadAfterTheAnswerIsToldSo)
+{
+    client_rig rig;
+    client::receiver_options o;
+    o.streamed = true;
+    auto const receiver = rig.receiver(o);
+    rig.peer.deliver(0, octets("ab"));
+    auto const d = receiver.receive();
+    d.settle();
+    std::byte some[16];
+    EXPECT_EQ(get(in_background([&] { return d.read_some(some); })).code, error::already_settled);
+}
+
+TEST(Stream, ASectionThatIsCancelledInItsMiddleAbortsTheMessage)
+{
+    client_rig rig;
+    auto const body = rig.sender().stream({}, 1'024);
+    bytes const content(5'000);
+    boost::asio::cancellation_signal stop;
+    std::promise<std::size_t> taken;
+    body.async_write_data(content,
+                          boost::asio::bind_cancellation_slot(
+                              stop.slot(), [&](error_code, std::size_t n) { taken.set_value(n); }));
+    auto const other = rig.sender();  // by now the buffer is full
+    stop.emit(boost::asio::cancellation_type::terminal);
+    EXPECT_GT(get(taken.get_future()), 0u);
+    EXPECT_EQ(get(in_background([&] { return body.finish(); })).code, error::operation_aborted);
+}
+
+TEST(Stream, ThatIsNotFinishedIsNamedByTheCloseThatItHoldsUp)
+{
+    auto soon = strict();
+    soon.timeout = client::milliseconds{1'000};
+    client_rig rig{{.next_outgoing_id = transfer_id{0}}, soon};
+    auto const body = rig.sender(1).stream();
+    body.write_data(octets("begun"));
+    rig.peer.skip_to<transfer>();
+    auto const closed = get(in_background([&] { rig.connection.close(); }));
+    EXPECT_EQ(closed.code, error::timed_out);
+    EXPECT_NE(closed.what.find("body_stream"), std::string::npos) << closed.what;
+    rig.peer.skip_to<close>();  // said all the same
+}
+
+TEST(Stream, AnEmptyFrameDoesNotStopItsReader)
+{
+    client_rig rig;
+    client::receiver_options o;
+    o.streamed = true;
+    auto const receiver = rig.receiver(o);
+    rig.peer.deliver(0, {}, false, {}, true);
+    auto const d = receiver.receive();
+    std::byte some[16];
+    std::promise<std::size_t> read;
+    d.async_read_some(some, [&](error_code, std::size_t n) { read.set_value(n); });
+    rig.peer.send(transfer{.handle = handle{0}, .more = true});
+    auto const other = rig.sender();  // by now that frame is read
+    rig.peer.send(transfer{.handle = handle{0}, .more = true}, 0, octets("ab"));
+    EXPECT_EQ(get(read.get_future()), 2u);
 }
 
 }  // namespace

@@ -114,6 +114,8 @@ TEST(UserValues, OptionsOfConnectionsThatCannotWorkAreNamed)
     using o = connection_options;
     EXPECT_TRUE(has(refused_connection([](o& c) { c.input_buffer_size = 0; }),
                     "input_buffer_size is 0; 1 at least"));
+    EXPECT_TRUE(has(refused_connection([](o& c) { c.input_buffer_size = SIZE_MAX; }), "at most"));
+    EXPECT_TRUE(has(refused_connection([](o& c) { c.output_buffer_size = SIZE_MAX; }), "at most"));
     EXPECT_TRUE(
         has(refused_connection([](o& c) { c.output_buffer_size = 0; }), "output_buffer_size"));
     EXPECT_TRUE(has(refused_connection([](o& c) { c.max_frame_size = 511; }),

@@ -73,6 +73,22 @@ struct waiting_calls {
 
 error_view oops() { return {.condition = "amqp:internal-error", .description = "oops"}; }
 
+enum ending { by_reset, by_close, by_end, by_detaches };
+
+/// Ends the first `links` links at least. @returns what their waiters have to be told
+std::string_view end_with_cause(scripted_peer& peer, ending how, std::uint32_t links)
+{
+    switch (how) {
+    case by_reset: peer.reset(); return "lost";
+    case by_close: peer.send(close{.error = oops()}); break;
+    case by_end: peer.send(end{.error = oops()}); break;
+    case by_detaches:
+        for (std::uint32_t h = 0; h < links; ++h)
+            peer.send(detach{.handle = handle{h}, .closed = true, .error = oops()});
+    }
+    return "amqp:internal-error: oops";
+}
+
 TEST(Waiters, WakeWhenTheTransportIsReset)
 {
     waiting_calls w;
@@ -304,7 +320,7 @@ TEST(Waiters, CallsMadeWhileTheConnectionClosesAreToldSo)
 /// Those that wait for the peer's last word: a settlement, a detach, a declaration, a fact.
 TEST(Waiters, OfTheRarerKindsWakeHoweverItEnds)
 {
-    for (auto const how : {0, 1, 2}) {
+    for (auto const how : {by_reset, by_close, by_end, by_detaches}) {
         client_rig rig;
         client::receiver_options second;
         second.rcv_settle_mode = receiver_settle_mode::second;
@@ -320,18 +336,13 @@ TEST(Waiters, OfTheRarerKindsWakeHoweverItEnds)
         auto noticing = in_background([&] { return detached.next().has_value(); });
         auto detaching = in_background([&] { sender.close(); });
         rig.peer.skip_to<detach>();
-        if (how == 0)
-            rig.peer.reset();
-        else if (how == 1)
-            rig.peer.send(close{.error = oops()});
-        else
+        auto const cause = end_with_cause(rig.peer, how, 2);
+        auto const settled = get(settling).what;
+        EXPECT_NE(settled.find(cause), std::string::npos) << how << ": " << settled;
+        if (how == by_detaches)  // the coordinator's link is not attached yet
             rig.peer.send(end{.error = oops()});
-        EXPECT_TRUE(get(settling).code) << how;
-        auto const declared = get(declaring);
-        EXPECT_TRUE(declared.code) << how;
-        EXPECT_NE(declared.what.find(how == 0 ? "lost" : "amqp:internal-error: oops"),
-                  std::string::npos)
-            << declared.what;
+        auto const declared = get(declaring).what;
+        EXPECT_NE(declared.find(cause), std::string::npos) << how << ": " << declared;
         EXPECT_TRUE(get(noticing).value.value()) << how;
         std::ignore = get(detaching);  // it wanted to be over, and is
     }
@@ -339,18 +350,39 @@ TEST(Waiters, OfTheRarerKindsWakeHoweverItEnds)
 
 TEST(Waiters, CallsThatStartInTheSameInstantWakeToo)
 {
-    for (int round = 0; round < 50; ++round) {
+    for (int round = 0; round < 100; ++round) {
         client_rig rig;
         auto const sender = rig.sender(1);
         auto const receiver = rig.receiver();
-        auto sending = in_background([&] { sender.send("x"); });
-        auto receiving = in_background([&] { receiver.receive(); });
-        auto opening = in_background([&] { rig.session.open_sender("z"); });
-        rig.peer.reset();
-        EXPECT_TRUE(get(sending).code);
-        EXPECT_TRUE(get(receiving).code);
-        EXPECT_TRUE(get(opening).code);
+        std::vector<std::future<ended<bool>>> calls;
+        calls.push_back(in_background([&] { sender.send("x"); }));
+        calls.push_back(in_background([&] { receiver.receive(); }));
+        calls.push_back(in_background([&] { receiver.drain(); }));
+        auto const how = static_cast<ending>(round % 4);
+        if (how != by_detaches)
+            calls.push_back(in_background([&] { rig.session.open_sender("z"); }));
+        auto const cause = end_with_cause(rig.peer, how, 2);
+        for (auto& call : calls) {
+            auto const what = get(call).what;
+            EXPECT_NE(what.find(cause), std::string::npos) << how << ": " << what;
+        }
     }
+}
+
+TEST(Waiters, OfEveryKindWakeWhenThePeerDetaches)
+{
+    waiting_calls w;
+    auto const opening = w.calls.extract("open link");
+    auto const beginning = w.calls.extract("begin");
+    w.all_end_with(error::link_detached_by_peer, end_with_cause(w.rig.peer, by_detaches, 4));
+    w.rig.peer.reset();
+}
+
+TEST(Waiters, AreToldThePeersWordsInOneLine)
+{
+    waiting_calls w;
+    w.rig.peer.send(close{.error = error_view{.condition = "x:y", .description = "a\nb\x1b[2J"}});
+    w.all_end_with(error::connection_closed_by_peer, "x:y: a b [2J");
 }
 
 }  // namespace

@@ -42,7 +42,8 @@ public:
     }
 
     /// The same for the content of one more data section [3.2.6]: a body of such sections needs no
-    /// length beforehand. Content of 4 GiB or more is error::invalid_argument.
+    /// length beforehand. Content of 4 GiB or more is error::invalid_argument. Cancelling it when a
+    /// part is in aborts the message.
     template <class Token>
     auto async_write_data(bytes_view content, Token&& token) const
     {

@@ -67,9 +67,10 @@ public:
                                                      std::forward<Token>(token));
     }
 
-    /// Ends the sessions (answers given are written first), then closes; calls still waiting end
-    /// with error::closed_locally. Completes with the peer's close. On the deadline or when
-    /// cancelled the transport is closed at once. Harmless after the end.
+    /// Ends the sessions (answers given and messages begun are written first: finish or abort a
+    /// body_stream), then closes; calls still waiting end with error::closed_locally. Completes
+    /// with the peer's close, or the transport's end. On the deadline or when cancelled the
+    /// transport is closed at once. Harmless after the end.
     template <class Token>
     auto async_close(Token&& token) const
     {

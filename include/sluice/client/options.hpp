@@ -81,7 +81,7 @@ struct reconnect_options {
     double jitter = 0.5;              ///< 0 to 1: how much of a delay is random
     milliseconds max_delay{30'000};   ///< the delay grows up to this
     unsigned max_attempts = 0;        ///< of one recovery; 0: no limit
-    milliseconds give_up_after = no_timeout;  ///< of one recovery
+    milliseconds give_up_after = no_timeout;  ///< of one recovery, its last attempt included
     /// How long the peer is asked to remember links that are away: without that they cannot be
     /// resumed. Sent as the time-out of each terminus that has none of its own and whose
     /// expiry-policy is not "never". 0: not asked for.
@@ -127,7 +127,7 @@ struct connection_options {
     milliseconds idle_timeout{60'000};  ///< silence after which the peer is given up; 0: never
     std::size_t output_buffer_size =
         std::size_t{256} * 1024;  ///< octets encoded ahead of the socket; not 0
-    std::size_t input_buffer_size = std::size_t{128} * 1024;  ///< octets; not 0
+    std::size_t input_buffer_size = std::size_t{128} * 1024;  ///< octets; 1 to 1 GiB
     /// TCP_NODELAY: frames are batched already.
     bool no_delay = true;
     /// Unset: on in a build of the library with assertions, else off.
@@ -227,7 +227,9 @@ struct receiver_options : link_options {
 struct send_options {
     bool settled = false;  ///< pre-settled: completes when its octets are written, with no outcome
     std::uint32_t message_format = 0;
-    bytes tag{};    ///< delivery-tag, at most 32 octets; empty: one is made
+    /// The delivery-tag, at most 32 octets; empty: one is made. One of yours has to differ from
+    /// those of the link's other unsettled deliveries, which is not checked. [2.6.12]
+    bytes tag{};
     bytes state{};  ///< an encoded delivery state, such as a transactional-state
     /// From the moment there is credit until the outcome. 0: the link's.
     milliseconds timeout{0};

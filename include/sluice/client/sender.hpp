@@ -111,7 +111,7 @@ public:
 
     /// Begins a message that is written in parts. Its frames go out as the parts come, while there
     /// is credit.
-    /// @param buffer_max octets held between writer and connection
+    /// @param buffer_max octets held between writer and connection; taken as 1 KiB to 1 GiB
     /// @throws boost::system::system_error if the link is gone
     body_stream stream(send_options options = {},
                        std::size_t buffer_max = std::size_t{256} * 1024) const;
