@@ -182,7 +182,7 @@ void credit_by_hand(client::session& s)
 void refused_links(client::session& s)
 {
     auto const nowhere = fmt::format("nowhere-{:08x}", std::random_device{}());
-    fails(sluice::error::link_refused, {"amqp:not-found", nowhere},
+    fails(sluice::error::link_refused, {"amqp:not-found", nowhere, "check the address"},
           [&] { s.open_sender(nowhere); });
     fails(sluice::error::link_refused, {"amqp:not-found", nowhere},
           [&] { s.open_receiver(nowhere); });
@@ -226,7 +226,8 @@ void connect_errors(checks& check, client::container& c, unsigned port)
     });
     check("a port that nobody listens on", [&] {
         auto const there = fmt::format("127.0.0.1:{}", closed_port());
-        fails(sluice::error::connect_failed, {there}, [&] { c.connect("amqp://" + there); });
+        fails(sluice::error::connect_failed, {there, "check that a peer listens"},
+              [&] { c.connect("amqp://" + there); });
     });
     check("a URL that cannot be read", [&] {
         fails(sluice::error::invalid_url, {"character 18", "a port"},
@@ -240,7 +241,8 @@ int run(unsigned port, unsigned anonymous_port)
     checks check;
     client::container container{"sluice-basics"};
     check("PLAIN: send and receive", [&] {
-        auto connection = container.connect(fmt::format("amqp://guest:guest@127.0.0.1:{}", port));
+        auto connection =
+            container.connect(fmt::format("amqp://guest:guest@127.0.0.1:{}?sasl=PLAIN", port));
         require(!connection.remote_container_id().empty(), "the peer has no name");
         auto session = connection.begin();
         round_trip(session);

@@ -23,13 +23,13 @@ sluice_add_interop_test(reproducer.many_threads BROKER broker-j
 # for the end of that frame; unless one really did, the run has shown nothing.
 sluice_add_interop_test(reproducer.multiframe BROKER broker-j
     COMMAND ${reproducer} --body multiframe --senders 2 --receivers 2 --runs 1 --seconds 5
-        --min-transfers 5000 --min-flows 200 --expect-wrap)
+        --min-transfers 20000 --min-flows 2000 --expect-wrap)
 sluice_add_interop_test(reproducer.streamed BROKER broker-j
     COMMAND ${reproducer} --body streamed --grant-by-hand --extra-flows 2000 --senders 2 --receivers 2
-        --runs 1 --seconds 5 --min-transfers 5000 --min-flows 200 --expect-wrap --expect-deferred)
+        --runs 1 --seconds 5 --min-transfers 20000 --min-flows 2000 --expect-wrap --expect-deferred)
 sluice_add_interop_test(reproducer.mixed BROKER broker-j
     COMMAND ${reproducer} --body mixed --grant-by-hand --extra-flows 2000 --senders 3 --receivers 3
-        --runs 1 --seconds 5 --min-transfers 5000 --min-flows 200 --expect-wrap --expect-deferred)
+        --runs 1 --seconds 5 --min-transfers 20000 --min-flows 2000 --expect-wrap --expect-deferred)
 
 # Ctrl-C, as in `./dev demo`: it ends with its table, and nothing is left behind.
 sluice_add_interop_test(interrupt
