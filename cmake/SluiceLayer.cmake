@@ -107,7 +107,7 @@ function(sluice_add_layer name)
             PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
     endif()
     sluice_set_warnings(${target})
-    if(SLUICE_FUZZ)
+    if(SLUICE_FUZZ AND NOT name MATCHES "^(dispatch|channel|test)$")  # no fuzz target reaches these
         target_compile_options(${target} PRIVATE -fsanitize=fuzzer-no-link)
     endif()
 

@@ -7,6 +7,25 @@ include_guard(GLOBAL)
 # Qpid Proton-C, another implementation, is a judge in tests and the yardstick in benchmarks.
 find_package(Proton)
 
+# It comes with the usual linker, and takes a fraction of its time.
+include(CheckLinkerFlag)
+check_linker_flag(CXX -fuse-ld=gold SLUICE_HAS_GOLD)
+
+# Reading Asio is two thirds of the compile time of an example. Only other people's headers, so that no change of ours
+# makes it stale; and only with g++, whose precompiled headers are of use in another folder, as ccache needs them.
+if(SLUICE_UNITY AND SLUICE_EXAMPLES AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    file(CONFIGURE OUTPUT precompiled.cpp CONTENT "")
+    add_library(sluice_precompiled OBJECT ${PROJECT_BINARY_DIR}/precompiled.cpp)
+    set_target_properties(sluice_precompiled PROPERTIES CXX_EXTENSIONS OFF)
+    target_compile_features(sluice_precompiled PRIVATE cxx_std_20)
+    target_compile_options(sluice_precompiled PRIVATE -O0)
+    target_link_libraries(sluice_precompiled PRIVATE Boost::headers)
+    sluice_set_warnings(sluice_precompiled)
+    target_precompile_headers(sluice_precompiled PRIVATE
+        <algorithm> <deque> <iostream> <map> <random> <set> <span> <utility> <variant>
+        <boost/asio/dispatch.hpp> <boost/asio/ip/tcp.hpp> <boost/asio/strand.hpp> <boost/asio/use_future.hpp>)
+endif()
+
 # A program of our own: warnings, C++20, and the folder of its kind as the place of the file.
 function(sluice_add_program target)
     cmake_parse_arguments(PARSE_ARGV 1 program "" "NAME;FOLDER" "SOURCES;LIBRARIES")
@@ -17,18 +36,31 @@ function(sluice_add_program target)
         RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/${program_FOLDER})
     target_compile_features(${target} PRIVATE cxx_std_20)
     target_link_libraries(${target} PRIVATE ${program_LIBRARIES})
+    target_link_options(${target} PRIVATE $<$<BOOL:${SLUICE_HAS_GOLD}>:-fuse-ld=gold>)
     sluice_set_warnings(${target})
 endfunction()
 
 # For code that runs once: optimising it takes longer than running it. The library under it is as its preset says.
 function(sluice_compile_quickly target)
     target_compile_options(${target} PRIVATE -O0)
+    if(TARGET sluice_precompiled AND NOT target MATCHES "codec|engine|audit_|wrong")  # these know no Asio
+        target_precompile_headers(${target} REUSE_FROM sluice_precompiled)
+    endif()
     # Of a template that both have, the linker takes the first: it has to be the optimised one of these layers.
     foreach(layer IN LISTS ARGN)
         target_link_options(${target} PRIVATE
             "SHELL:-Wl,--whole-archive $<TARGET_FILE:sluice_${layer}> -Wl,--no-whole-archive")
     endforeach()
 endfunction()
+
+# With a sanitizer's instrumentation, optimising Asio takes a minute a layer and saves the tests seconds.
+if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
+    foreach(name IN ITEMS net client channel test tools command)
+        if(TARGET sluice_${name})
+            target_compile_options(sluice_${name} PRIVATE -O0)
+        endif()
+    endforeach()
+endif()
 
 # Links Proton when it is there and says so by SLUICE_HAVE_PROTON.
 function(sluice_link_proton target)
@@ -101,7 +133,8 @@ foreach(layer IN LISTS tested_layers)
 endforeach()
 
 # An exhaustive search over a model.
-set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/dispatch/interleavings_test.cpp PROPERTIES COMPILE_OPTIONS -O1)
+set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/dispatch/interleavings_test.cpp
+    PROPERTIES COMPILE_OPTIONS -O1 SKIP_PRECOMPILE_HEADERS ON)
 
 # ---- property tests: proptests/*.cpp ------------------------------------------------------------
 
@@ -120,6 +153,8 @@ if(SLUICE_PROPTESTS AND layers)
         sluice_unite(sluice_proptests 12)
         if(CMAKE_BUILD_TYPE STREQUAL "Debug")  # the long runs are those of an optimised build
             sluice_compile_quickly(sluice_proptests codec engine audit node)
+        else()
+            target_compile_options(sluice_proptests PRIVATE -O1)
         endif()
         set(SLUICE_RC_PARAMS "max_success=100" CACHE STRING
             "RC_PARAMS of the property tests when ctest runs them")
@@ -140,12 +175,6 @@ if(SLUICE_FUZZ)
             "SLUICE_FUZZ needs clang, for libFuzzer is part of it; this is ${CMAKE_CXX_COMPILER}. "
             "Use the preset asan, or turn SLUICE_FUZZ off.")
     endif()
-    # With all of this build's instrumentation, optimising Asio takes minutes a layer and saves the tests seconds.
-    foreach(name IN ITEMS net client channel test tools command)
-        if(TARGET sluice_${name})
-            sluice_compile_quickly(sluice_${name})
-        endif()
-    endforeach()
     file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/fuzz/*.cpp)
     foreach(source IN LISTS sources)
         cmake_path(GET source STEM name)

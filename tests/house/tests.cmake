@@ -25,6 +25,7 @@ set_tests_properties(house.tidy house.tidy_finds_each_breach house.bounds
 if(TARGET sluice_engine AND SLUICE_TESTS)
     sluice_add_program(state_machines NAME state_machines FOLDER house SOURCES ${house}/state_machines.cpp
         LIBRARIES sluice_engine)
+    sluice_compile_quickly(state_machines)
     add_test(NAME house.state_machines COMMAND state_machines --check ${PROJECT_SOURCE_DIR}/docs)
     set_tests_properties(house.state_machines PROPERTIES LABELS house TIMEOUT 60)
 endif()
