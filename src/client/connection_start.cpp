@@ -87,7 +87,7 @@ void connection_core::connect_request::execute(connection_core& on)
 void connection_core::connect_now()
 {
     started_ = now_;
-    attempt_timeout_ = recovers()
+    attempt_timeout_ = away()
                            ? backoff_.time_for_attempt(*options_.reconnect, now_, options_.timeout)
                            : options_.timeout;
     net::tcp_options const tcp{.no_delay = options_.no_delay, .timeout = attempt_timeout_};

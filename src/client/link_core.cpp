@@ -105,8 +105,7 @@ void link_core::attach_request::refuse() noexcept
 {
     auto const l = link_;
     auto const why = l->connection()->failure();
-    l->set_ended(why);
-    l->detaches_.close(why);
+    l->end_unattached();
     finish(why ? why->code : make_error_code(sluice::error::connection_not_open), why);
 }
 
@@ -350,8 +349,9 @@ void link_core::give_up(std::error_code why, std::string what)
 {
     if (ended())
         return;
-    if (engine_link_)
-        std::ignore = engine_link_->detach(true, {}, true);
+    if (!engine_link_)  // no event will end it
+        return on_ended(make_failure(why, std::move(what)));
+    std::ignore = engine_link_->detach(true, {}, true);
     fail(make_failure(why, std::move(what)));
 }
 

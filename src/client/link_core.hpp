@@ -46,6 +46,12 @@ public:
     void attach_again();
     /// A link that the peer attached is this one's from here on.
     void adopt(engine::link& l);
+    /// Its connection has ended before the strand saw it. Any thread.
+    virtual void end_unattached() noexcept
+    {
+        set_ended(connection()->failure());
+        detaches_.close(failure());
+    }
     virtual void publish() noexcept = 0;
     tally& counted() noexcept { return tally_; }
     /// Any thread: there is no engine's link now, or none that is attached, but there will be.

@@ -82,9 +82,11 @@ session session_request::accept(session_options options) const
                                                        std::move(options));
     auto handle = detail::make_user_pointer(made);
     made->user_pointer = handle;
-    state_->on_strand([state = state_, made](connection_core& on) {
-        on.accept_session(static_cast<session_asked&>(*state), made);
-    });
+    state_->on_strand(
+        [state = state_, made](connection_core& on) {
+            on.accept_session(static_cast<session_asked&>(*state), made);
+        },
+        [made] { made->end_unbegun(); });
     return session{std::move(handle)};
 }
 
@@ -170,9 +172,11 @@ sender link_request::accept_sender(sender_options options) const
         std::make_shared<detail::sender_core>(asked.session, asked.session->user_pointer.lock(),
                                               asked.connection->server_user(), std::move(options));
     auto handle = detail::make_user_pointer(made);
-    asked.on_strand([state = state_, made](connection_core& on) {
-        on.accept_link(static_cast<link_asked&>(*state), made);
-    });
+    asked.on_strand(
+        [state = state_, made](connection_core& on) {
+            on.accept_link(static_cast<link_asked&>(*state), made);
+        },
+        [made] { made->end_unattached(); });
     return sender{std::move(handle)};
 }
 
@@ -187,9 +191,11 @@ receiver link_request::accept_receiver(receiver_options options) const
         asked.session, asked.session->user_pointer.lock(), asked.connection->server_user(),
         std::move(options));
     auto handle = detail::make_user_pointer(made);
-    asked.on_strand([state = state_, made](connection_core& on) {
-        on.accept_link(static_cast<link_asked&>(*state), made);
-    });
+    asked.on_strand(
+        [state = state_, made](connection_core& on) {
+            on.accept_link(static_cast<link_asked&>(*state), made);
+        },
+        [made] { made->end_unattached(); });
     return receiver{std::move(handle)};
 }
 

@@ -194,12 +194,12 @@ void receiver_core::on_event(engine::event const& e)
 
 void receiver_core::on_delivery(engine::incoming_delivery& d)
 {
+    if (d.resumed() && !ended())
+        return resume(d);
     if (abandoned() || ended()) {
         std::ignore = engine()->settle(d, {encoded_released});
         return;
     }
-    if (d.resumed())
-        return resume(d);
     if (backlog_.empty())
         core().stir(shared_from_this());
     backlog_.push_back(&d);

@@ -44,6 +44,8 @@ std::uint32_t receiver_core::drop_untaken()
         handover_list<delivery_core> all;
         all.splice(inbox_);
         while (auto* const d = all.pop()) {
+            if (d->incoming)  // it may have been settled since its first frame, or lack its last
+                d->settled = d->incoming->settled() && d->incoming->complete();
             (d->settled ? inbox_ : left).push(*d);
             if (!d->settled) {
                 --inbox_size_;

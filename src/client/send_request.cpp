@@ -22,6 +22,15 @@ void send_request::refuse() noexcept
 
 void send_request::give_up(std::error_code why) { link->cancel(*this, why); }
 
+void send_request::on_finished(connection_core& on)
+{
+    if (!time_waits)
+        return;
+    timeout = link->timeout();
+    if (delivery && has_credit)  // else it is armed when credit comes
+        on.deadlines().arm(*this, timeout, on.now());
+}
+
 bool send_request::whole() const noexcept
 {
     using at = engine::outgoing_state;

@@ -155,6 +155,7 @@ body_stream sender_core::start_stream(send_options const& options, std::size_t b
     auto* const s = new send_request{*this, nullptr};
     s->stream = made;
     s->take(options, no_timeout);
+    s->time_waits = options.timeout.count() == 0;
     start(*s);
     return body_stream{make_user_pointer(std::move(made))};
 }
@@ -278,13 +279,15 @@ void sender_core::cancel(send_request& s, std::error_code why)
             forget(s);
         return;
     }
-    if (engine()->cancel(*s.delivery))  // whole already: the peer may have it
+    if (engine()->cancel(*s.delivery) && s.whole())  // whole already: the peer may have it
         why = make_error_code(sluice::error::outcome_unknown);
     auto const* const held = why == sluice::error::timed_out
                                  ? " before it was written whole (a shut window, a body_stream "
                                    "ahead of it, or a slow peer)"
                                  : "";
     answer_send(s, why, make_failure(why, text + held));
+    if (s.whole())  // it stays until the peer settles it, which may be never
+        s.octets = bytes{};
 }
 
 void sender_core::answer_send(send_request& s, std::error_code code, failure_ptr why, outcome o)
@@ -356,7 +359,7 @@ void sender_core::on_event(engine::event const& e)
     if (e.final)
         forget(*s);
     if (gave_up && without_credit_count_ > 0)
-        give_deadlines();  // its credit is another one's now
+        core().stir(shared_from_this());  // its credit is another's, once all such events are in
 }
 
 void sender_core::on_outcome(engine::event const& e, send_request& s)

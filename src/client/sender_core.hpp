@@ -48,6 +48,7 @@ public:
     void publish() noexcept override;
     void withdraw(transaction_posts const& rolled_back) override;
     void on_stirred() override;
+    void end_unattached() noexcept override;
 
 private:
     class open_request;
@@ -129,6 +130,8 @@ public:
     void refuse() noexcept override;
     void give_up(std::error_code why) override;
     void take(send_options const& options, milliseconds otherwise);
+    /// Of a streamed one: nothing more is written.
+    void on_finished(connection_core& on);
     /// The peer may have all of it.
     bool whole() const noexcept;
     using request::unbind;
@@ -148,8 +151,9 @@ public:
     bool settled = false;
     bool only_with_credit = false;
     bool has_credit = false;
-    bool time_runs = false;  // also while there is no credit
-    bool open = true;        // not answered
+    bool time_runs = false;   // also while there is no credit
+    bool time_waits = false;  // streamed: the link's time-out counts from finish()
+    bool open = true;         // not answered
     bool held = false;
     bool rolls_back = false;
     bool own_tag = false;

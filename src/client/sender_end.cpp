@@ -24,6 +24,12 @@ void sender_core::on_detached(failure_ptr const& why)
     results_.close(why);
 }
 
+void sender_core::end_unattached() noexcept
+{
+    link_core::end_unattached();
+    results_.close(failure());
+}
+
 void sender_core::on_released()
 {
     without_credit_ = nullptr;
@@ -40,6 +46,8 @@ void sender_core::on_abandoned() { close_when_idle(); }
 
 void sender_core::on_stirred()
 {
+    if (without_credit_count_ > 0 && engine())
+        give_deadlines();
     if (abandoned())
         close_when_idle();
 }

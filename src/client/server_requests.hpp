@@ -27,9 +27,9 @@ struct peer_asked {
     bool hand_over() noexcept;
     /// @returns true for the first answer
     bool take() noexcept { return !answered.exchange(true); }
-    /// Runs `f(connection_core&)` on the strand, unless the connection has ended.
+    /// Runs `f(connection_core&)` on the strand, or `otherwise` if the connection has ended.
     template <class F>
-    void on_strand(F f) const;
+    void on_strand(F f, std::function<void()> otherwise = {}) const;
 
     std::shared_ptr<connection_core> connection;
     std::atomic<bool> answered{false};
@@ -117,23 +117,32 @@ struct server_side {
 template <class F>
 class call_command final : public command {
 public:
-    explicit call_command(F f) : f_{std::move(f)} {}
+    explicit call_command(F f, std::function<void()> otherwise = {})
+        : f_{std::move(f)}, otherwise_{std::move(otherwise)}
+    {
+    }
     void execute(connection_core& on) override
     {
         f_(on);
         delete this;
     }
-    void refuse() noexcept override { delete this; }
+    void refuse() noexcept override
+    {
+        if (otherwise_)
+            otherwise_();
+        delete this;
+    }
 
 private:
     ~call_command() override = default;
     F f_;
+    std::function<void()> otherwise_;
 };
 
 template <class F>
-void peer_asked::on_strand(F f) const
+void peer_asked::on_strand(F f, std::function<void()> otherwise) const
 {
-    auto* const c = new call_command<F>{std::move(f)};
+    auto* const c = new call_command<F>{std::move(f), std::move(otherwise)};
     if (!connection->push(*c))
         c->refuse();
 }

@@ -78,7 +78,7 @@ public:
     void refuse() noexcept override
     {
         auto const why = session_->connection_->failure();
-        session_->set_ended(why);
+        session_->end_unbegun();
         finish(why ? why->code : make_error_code(sluice::error::connection_not_open), why);
     }
     void give_up(std::error_code why) override { session_->give_up(why, "begin"); }

@@ -58,6 +58,8 @@ public:
     std::uint32_t events_max() const noexcept { return options_.events_max; }
     /// A session that the peer began is this one's from here on.
     void adopt(engine::session& s);
+    /// Its connection has ended before the strand saw it. Any thread.
+    void end_unbegun() noexcept { set_ended(connection_->failure()); }
     /// The handle that a server's user has of one that was adopted; set before it is pushed.
     std::weak_ptr<session_core> user_pointer;
     void publish() noexcept;

@@ -130,14 +130,20 @@ public:
             }
             s.finishing_ = this;
         }
-        on.deadlines().arm(*this, s.link_->timeout(), on.now());
+        if (s.send_)
+            s.send_->on_finished(on);
         if (!begin())
             return give_up(make_error_code(sluice::error::operation_aborted));
         s.feed_engine();
     }
     void refuse() noexcept override
     {
-        auto const why = stream_->link_->connection()->failure();
+        auto& s = *stream_;
+        if (std::unique_lock lock{s.mutex_}; s.done_) {  // its result stays as it is
+            lock.unlock();
+            return finish(s.code_, s.why_, s.outcome_);
+        }
+        auto const why = s.link_->connection()->failure();
         finish(why ? why->code : make_error_code(sluice::error::connection_not_open), why, {});
     }
     void give_up(std::error_code why) override
@@ -149,8 +155,6 @@ public:
     {
         auto const s = stream_;
         auto& core = *s->link_->connection();
-        if (armed())
-            core.deadlines().disarm(*this);
         auto reply = std::move(reply_);
         delete this;
         core.answer(*s->link_->completions(), std::move(reply), code, std::move(why), std::move(o));

@@ -1,5 +1,6 @@
 // Deadlines and cancellation: what each leaves behind, on the wire and for the next call.
 #include "support/client_rig.hpp"
+#include "support/held_thread.hpp"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
@@ -238,6 +239,64 @@ TEST(GiveUp, AMillisecondDeadlineOftenLeavesNothingBehind)
     EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, data_message("next")));
     rig.peer.settle(0, 0);
     EXPECT_TRUE(get(next).value);
+}
+
+/// Returns when the connection's deadlines of the next `time` have passed.
+void let_pass(client_rig& rig, milliseconds time)
+{
+    EXPECT_THROW(rig.receiver().receive(time), boost::system::system_error);
+}
+
+TEST(GiveUp, SendsThatAreCancelledTogetherStartNoOthersTime)
+{
+    client_rig rig;
+    auto const sender = rig.sender();
+    sender.async_send("waits", {.timeout = milliseconds{1}}, [](error_code, outcome const&) {});
+    std::array<cancellable_send, 2> others;
+    for (auto& s : others) s.start(sender, {data_message("never")});
+    auto const other = rig.sender();  // by now all wait in the engine
+    all_at_once(rig.container, [&] {
+        for (auto& s : others) s.signal.emit(boost::asio::cancellation_type::terminal);
+    });
+    for (auto& s : others) get(s.done.get_future());
+    let_pass(rig, milliseconds{20});
+    EXPECT_EQ(sender.outstanding(), 1u);
+}
+
+TEST(GiveUp, ASendThatACloseHasWithdrawnIsKnownNotToBeSent)
+{
+    client_rig rig;
+    auto const sender = rig.sender();
+    cancellable_send send;
+    send.start(sender, {data_message("never")});
+    auto const other = rig.sender();  // by now it waits in the engine
+    all_at_once(rig.container, [&] {
+        sender.async_close([](error_code) {});
+        send.signal.emit(boost::asio::cancellation_type::terminal);
+    });
+    EXPECT_EQ(get(send.done.get_future()).first, error::operation_aborted);
+}
+
+TEST(GiveUp, TheTimeOfAFinishedStreamRunsFromItsCredit)
+{
+    client_rig rig;
+    client::sender_options o;
+    o.timeout = milliseconds{1'000};
+    auto const sender = rig.sender(0, o);
+    auto const usual = sender.stream();
+    auto const patient = sender.stream({.timeout = client::no_timeout});
+    for (auto const& body : {usual, patient}) body.write_data(octets("x"));
+    auto first = in_background([&] { return usual.finish(); });
+    auto second = in_background([&] { return patient.finish(); });
+    let_pass(rig, o.timeout + milliseconds{100});
+    rig.peer.grant(2, 0);
+    EXPECT_EQ(get(first).code, error::outcome_unknown);
+    rig.peer.settle(0, 1);
+    EXPECT_TRUE(get(second).value);
+    auto const closed = rig.connection.closed();
+    rig.peer.reset();
+    std::ignore = closed.next();
+    EXPECT_TRUE(patient.finish().accepted()) << "its result outlives the connection";
 }
 
 }  // namespace

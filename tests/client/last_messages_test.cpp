@@ -101,5 +101,17 @@ TEST(LastMessages, ThatNobodyTakesHoldTheNextWindowBack)
     EXPECT_EQ(rig.peer.skip_to<flow>()->link_credit, 2u);
 }
 
+TEST(LastMessages, ThatTheirSenderSettledLaterOutliveALoss)
+{
+    recovery_rig rig;
+    auto const receiver = rig.receiver();
+    rig.peer.deliver(0, octets("x"));
+    auto const one = rig.sender();  // by now it is in the inbox
+    rig.peer.send(disposition{.role = role::sender, .first = delivery_number{0}, .settled = true});
+    auto const two = rig.sender();
+    bring_about(ending::recovery, rig, receiver);
+    EXPECT_EQ(text_of(receiver.receive(milliseconds{5'000}).body()), "x");
+}
+
 }  // namespace
 }  // namespace sluice::test::last_messages_test

@@ -552,5 +552,21 @@ TEST_F(Listener, BoundsTheOctetsOfUnfinishedMessagesOfAllConnections)
     EXPECT_TRUE(same_bytes(receivers.next().receive(20s).body(), octets));
 }
 
+TEST_F(Listener, WhatIsAcceptedAfterItsConnectionsEndHasEnded)
+{
+    client::server_handlers handlers{.on_link = [&](link_request r) { links.add(r); }};
+    handlers.on_closed = [&](auto const&, client::failure_ptr why) { ends.add(std::move(why)); };
+    listen(handlers);
+    std::optional<client::container> leaving{std::in_place, "leaving"};
+    auto const s = leaving->connect(url()).begin();
+    s.async_open_receiver("q", [](error_code, auto const&) {});
+    auto const asked = links.next();
+    leaving.reset();
+    ends.next();
+    auto const late = asked.accept_sender();
+    ASSERT_NE(late.error(), nullptr);
+    EXPECT_FALSE(late.outcomes().next());
+}
+
 }  // namespace
 }  // namespace sluice::test::listener_test

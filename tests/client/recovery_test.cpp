@@ -761,6 +761,14 @@ TEST(Recovery, AReceiverThatWasDroppedAsksOnlyForWhatIsStillHeld)
     rig.come_back();
     rig.peer.attach_link();
     EXPECT_EQ(rig.peer.skip_to<flow>()->link_credit, 1u);
+    rig.peer.send(transfer{.delivery_id = delivery_number{0},
+                           .delivery_tag = held.tag(),
+                           .message_format = 0,
+                           .resume = true});
+    held.accept();
+    EXPECT_EQ(engine::kind_of(rig.peer.skip_to<disposition>()->state),
+              engine::outcome_kind::accepted);
+    EXPECT_TRUE(rig.peer.skip_to<detach>()->closed);
 }
 
 }  // namespace

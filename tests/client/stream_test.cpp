@@ -231,7 +231,7 @@ TEST(Stream, ASectionThatIsCancelledInItsMiddleAbortsTheMessage)
 TEST(Stream, ThatIsNotFinishedIsNamedByTheCloseThatItHoldsUp)
 {
     auto soon = strict();
-    soon.timeout = client::milliseconds{1'000};
+    soon.timeout = client::milliseconds{2'000};
     client_rig rig{{.next_outgoing_id = transfer_id{0}}, soon};
     auto const body = rig.sender(1).stream();
     body.write_data(octets("begun"));

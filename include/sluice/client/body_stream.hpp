@@ -60,6 +60,7 @@ public:
     }
 
     /// Says that nothing more comes; completes with the outcome, as sender::async_send does.
+    /// A send_options::timeout is for the whole message; without one the link's counts from here.
     template <class Token>
     auto async_finish(Token&& token) const
     {

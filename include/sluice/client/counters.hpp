@@ -34,7 +34,7 @@ struct sending_counters {
 /// What came, and the answers given. Those to deliveries that the peer had settled do not count.
 struct receiving_counters {
     std::uint64_t messages = 0;    ///< that came into the inbox, received by somebody or not
-    std::uint64_t octets = 0;      ///< of those, encoded; of streamed ones what has been read
+    std::uint64_t octets = 0;      ///< of those, encoded; of streamed ones as they leave the engine
     std::uint64_t presettled = 0;  ///< of those, settled by their sender
     std::uint64_t accepted = 0;
     std::uint64_t rejected = 0;

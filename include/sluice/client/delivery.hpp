@@ -88,10 +88,10 @@ public:
 
     /// Streamed deliveries: reads the next octets of the encoded message into `into`, at least one.
     /// Completes with asio::error::eof after the last, error::delivery_aborted if the sender gave
-    /// the delivery up, error::already_settled after an answer, or the link's end if that came
-    /// before the last frame. One read at a time. Cancelling takes nothing out. `into` stays valid
-    /// until completion. One that its sender settled counts against credit until it is read or
-    /// dropped.
+    /// the delivery up, error::already_settled once an answer has settled it, or the link's end if
+    /// that came before the last frame. One read at a time. Cancelling takes nothing out. `into`
+    /// stays valid until completion. One that its sender settled counts against credit until it is
+    /// read or dropped.
     template <class Token>
     auto async_read_some(std::span<std::byte> into, Token&& token) const
     {
