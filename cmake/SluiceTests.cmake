@@ -9,11 +9,13 @@ find_package(Proton)
 
 # It comes with the usual linker, and takes a fraction of its time.
 include(CheckLinkerFlag)
-check_linker_flag(CXX -fuse-ld=gold SLUICE_HAS_GOLD)
+if(NOT "${CMAKE_CXX_FLAGS} ${CMAKE_EXE_LINKER_FLAGS}" MATCHES "-fuse-ld" AND NOT CMAKE_LINKER_TYPE)
+    check_linker_flag(CXX -fuse-ld=gold SLUICE_HAS_GOLD)
+endif()
 
 # Reading Asio is two thirds of the compile time of an example. Only other people's headers, so that no change of ours
 # makes it stale; and only with g++, whose precompiled headers are of use in another folder, as ccache needs them.
-if(SLUICE_UNITY AND SLUICE_EXAMPLES AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+if(SLUICE_UNITY AND SLUICE_EXAMPLES AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT CMAKE_POSITION_INDEPENDENT_CODE)
     file(CONFIGURE OUTPUT precompiled.cpp CONTENT "")
     add_library(sluice_precompiled OBJECT ${PROJECT_BINARY_DIR}/precompiled.cpp)
     set_target_properties(sluice_precompiled PROPERTIES CXX_EXTENSIONS OFF)
@@ -54,7 +56,7 @@ function(sluice_compile_quickly target)
 endfunction()
 
 # With a sanitizer's instrumentation, optimising Asio takes a minute a layer and saves the tests seconds.
-if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
+if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=" AND CMAKE_BUILD_TYPE STREQUAL "Debug")
     foreach(name IN ITEMS net client channel test tools command)
         if(TARGET sluice_${name})
             target_compile_options(sluice_${name} PRIVATE -O0)
