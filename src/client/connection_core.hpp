@@ -151,6 +151,8 @@ public:
     bool recovers() const noexcept { return options_.reconnect.has_value(); }
     /// There is no engine now, or none that is open, but there will be.
     bool away() const noexcept { return phase() == detail::phase::recovering; }
+    /// This side gave the connection before this one up, for want of an answer.
+    bool was_lost_by_deadline() const noexcept { return lost_code_ == sluice::error::timed_out; }
     /// What to do about error::too_large of a begin or an attach, else nothing.
     std::string why_too_large(std::error_code code) const;
     /// The cause, if it is being closed for one of its own and not because a user wants it.

@@ -5,6 +5,9 @@ namespace sluice::client::detail {
 namespace {
 
 constexpr clock_time lived_long{1'000};  // attached for less counts as one more failed attempt
+/// Broker-J never answers an attach that meets the end of the link's old connection. The next
+/// connection has to come while the sends that wait still have time.
+constexpr milliseconds first_patience{5'000};
 
 }  // namespace
 
@@ -44,8 +47,8 @@ void link_core::lose(bool connection_gone)
         if (!connection_gone)
             gone->session().forget(*gone);
     }
+    with_connection_ = connection_gone || (away_ && with_connection_);
     away_ = true;
-    with_connection_ = connection_gone;
     if (abandoned())
         on_abandoned();
 }
@@ -66,8 +69,11 @@ void link_core::attach_again()
             make_failure(made.error(), "no " + refers_to() + core().why_too_large(made.error())));
     engine_link_ = *made;
     engine_link_->context = this;
+    // Not twice in a row: a peer that is merely slow gets the whole time on the next connection.
+    auto const hurries = with_connection_ && unanswered_ == 0 && !core().was_lost_by_deadline();
     if (!attach_)
-        core().deadlines().arm(again_, timeout_, core().now());
+        core().deadlines().arm(again_, hurries ? std::min(timeout_, first_patience) : timeout_,
+                               core().now());
 }
 
 void link_core::try_later()

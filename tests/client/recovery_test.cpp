@@ -272,6 +272,22 @@ TEST(Recovery, ALinkThatIsNotAnsweredIsTriedOnAnotherConnection)
     EXPECT_EQ(rig.connection.reconnects(), 3u);
 }
 
+TEST(Recovery, AnAttachThatIsNotAnsweredIsRepeatedBeforeItsSendsTimeOut)
+{
+    recovery_rig rig;
+    auto const sender = rig.sender(1);
+    auto waiting = in_background([&] { return sender.send("x"); });
+    rig.peer.skip_to<transfer>();
+    rig.peer.reset();
+    rig.leave_the_attach_unanswered();
+    rig.come_back();
+    rig.attach_forgetful();
+    rig.peer.grant(1, 0);
+    rig.peer.skip_to<transfer>();
+    rig.peer.settle(0, 0);
+    EXPECT_EQ(get(waiting).code, error_code{});
+}
+
 TEST(Recovery, ALinkThatIsNeverAnsweredEndsAlone)
 {
     recovery_rig rig;

@@ -145,6 +145,7 @@ TEST(NodeRecovery, CreditByHandThatNobodyHasHadAMessageForIsGrantedAgain)
     EXPECT_EQ(body_of(first), "0");
     while (receiver.counters().messages < 5) std::this_thread::yield();
     r.proxy.reset_all();
+    while (changes.next(patience).value().state != client::connection_state::recovering) {}
     for (int i = 1; i < 5; ++i) EXPECT_EQ(body_of(receiver.receive(patience)), std::to_string(i));
     first.accept();
     connection.close();
