@@ -194,7 +194,6 @@ void delivery_inbox::drop(receiver& link) noexcept
             ++i;
             continue;
         }
-        link.credit_ += waiting_[i].first;  // as for one that is half here
         for (auto k = i; k > 0; --k) waiting_[k] = std::move(waiting_[k - 1]);
         waiting_.pop_front();
     }
@@ -203,8 +202,6 @@ void delivery_inbox::drop(receiver& link) noexcept
         return;
     --links_waiting_;
     link.waiting_frames_ = 0;
-    if (session_.state_ == session_state::mapped && !session_.reported_)
-        request_window_if_due();  // the room that they took is free
 }
 
 }  // namespace sluice::engine

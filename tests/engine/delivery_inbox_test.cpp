@@ -614,5 +614,23 @@ TEST_F(Inbox, GivesOutNothingBehindWhatBreaksARuleAtItsLinksEnd)
     EXPECT_TRUE(heard.starts_with("delivery(C 1 'fits') session_ended(")) << heard;
 }
 
+TEST_F(Inbox, KeepsWhatWaitsForOthersWhenAFrameThatWaitedEndsItsLink)
+{
+    open(20);
+    auto limited = link_named("C", 10);
+    limited.max_message_size = 10;
+    auto& c = peer.open_receiver(limited);
+    peer.forget_so_far();
+    first(*a, "0123456789");
+    first(c, "fits");
+    first(*a, "waits");
+    first(c, "is much too large");
+    peer.forget_so_far();
+    take(1);
+    EXPECT_TRUE(peer.events().starts_with("link_detached(C"));
+    take(0);
+    EXPECT_EQ(peer.events(), "delivery(A 2 'waits')");
+}
+
 }  // namespace
 }  // namespace sluice::test::delivery_inbox_test
