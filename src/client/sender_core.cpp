@@ -281,12 +281,12 @@ void sender_core::cancel(send_request& s, std::error_code why)
     }
     if (engine()->cancel(*s.delivery) && s.whole())  // whole already: the peer may have it
         why = make_error_code(sluice::error::outcome_unknown);
-    auto const* const held = why == sluice::error::timed_out
+    auto const* const held = why == sluice::error::timed_out && !s.whole()
                                  ? " before it was written whole (a shut window, a body_stream "
                                    "ahead of it, or a slow peer)"
                                  : "";
     answer_send(s, why, make_failure(why, text + held));
-    if (s.whole())  // it stays until the peer settles it, which may be never
+    if (s.delivery->sent_bytes() >= s.octets.size())  // it stays until the peer settles, if ever
         s.octets = bytes{};
 }
 
