@@ -148,8 +148,7 @@ void print_table(report const& r)
     row("deferred flows", r.deferred,
         r.deferred > 0
             ? "asked for while a transfer frame was being written"
-            : "a frame whose body is at hand is written in one step, and nothing can ask "
-              "meanwhile; --body streamed --extra-flows 2000 has some");
+            : "only streamed bodies make flows wait: try --body streamed --extra-flows 2000");
     row("stale flows", r.wire.stale_flows,
         fmt::format("of {} that were checked on the wire", number(r.wire.flows)));
     row("session errors", r.session_errors);
