@@ -202,6 +202,18 @@ std::size_t connection::write(std::span<std::byte> out, time_point now)
     return used;
 }
 
+std::size_t connection::write(std::span<std::byte> out, time_point now, payload_gaps& gaps)
+{
+    struct gather_scope {
+        payload_gaps*& current;
+        ~gather_scope() { current = nullptr; }
+    } const scope{gaps_};
+    gaps.count = 0;
+    gaps_ = &gaps;
+    gaps_origin_ = out.data();
+    return write(out, now);
+}
+
 bool connection::wants_write() const noexcept
 {
     if (!output_started_ && !options_.listener)

@@ -99,6 +99,24 @@ inline void copy_payload(payload const& p, std::uint64_t from, std::size_t count
         std::memcpy(to, p.tail.data() + (from - head), count);
 }
 
+/// As copy_payload(), but lists the large parts in `gaps` while it has room.
+[[gnu::noinline]] void gather_payload(payload const& p, std::size_t from, std::size_t count,
+                                      std::byte* to, payload_gaps& gaps,
+                                      std::byte const* origin) noexcept
+{
+    for (auto part : {p.head, p.tail}) {
+        auto const skipped = std::min(from, part.size());
+        from -= skipped;
+        part = part.subspan(skipped, std::min(count, part.size() - skipped));
+        if (part.size() >= payload_gaps::size_min && gaps.count < gaps.all.size())
+            gaps.all[gaps.count++] = {static_cast<std::size_t>(to - origin), part};
+        else if (!part.empty())
+            std::memcpy(to, part.data(), part.size());
+        to += part.size();
+        count -= part.size();
+    }
+}
+
 }  // namespace
 
 /// The fields of the next transfer of `d`; `more` is the caller's to set.
@@ -225,7 +243,12 @@ std::byte* write_queue::put_transfer(sender const& s, outgoing_delivery const& d
     auto* const body = usual ? put_usual_transfer(head, s.local_handle_, next_delivery_id_, d.tag_,
                                                   d.message_format_, d.settled_, more)
                              : put_transfer(s, d, more, head);
-    copy_payload(d.payload_, d.sent_, count, body);
+    if (auto const& c = session_.connection_; count >= payload_gaps::size_min && c.gaps_)
+        [[unlikely]]
+        gather_payload(d.payload_, static_cast<std::size_t>(d.sent_), count, body, *c.gaps_,
+                       c.gaps_origin_);
+    else
+        copy_payload(d.payload_, d.sent_, count, body);
     auto const size = static_cast<std::size_t>(body - out.data()) + count;
     write_frame_header(out.data(), static_cast<std::uint32_t>(size), frame_type::amqp,
                        session_.local_channel_);

@@ -21,6 +21,19 @@ struct stray_frame {
     bytes state{};
 };
 
+/// The parts of payloads that write() has left room for instead of copying them.
+struct payload_gaps {
+    struct gap {
+        std::size_t offset;  ///< in the output
+        bytes_view payload;
+    };
+    /// A smaller part costs less to copy than to send separately.
+    static constexpr std::size_t size_min = 8192;
+
+    std::array<gap, 24> all;
+    std::size_t count = 0;  ///< the first of `all`, in output order; later parts are copied
+};
+
 /// Sans-I/O: opens no socket, starts no thread, reads no clock, calls nothing but body sources.
 ///
 /// The owner's loop: read bytes -> receive(); poll_event() until it answers false; commands;
@@ -54,6 +67,9 @@ public:
     /// Fills `out` with whole frames, as many as fit. @pre out.size() >= outgoing_frame_max
     /// @returns octets written; 0 if there is nothing to send.
     std::size_t write(std::span<std::byte> out, time_point now);
+    /// For a gather write: as write(), but large parts of payloads are listed in `gaps`, and their
+    /// place in `out` is not filled. Send or copy them before you free a payload.
+    std::size_t write(std::span<std::byte> out, time_point now, payload_gaps& gaps);
     /// False only if write() would answer 0.
     bool wants_write() const noexcept;
     /// The next event, oldest first; false if there is none.
@@ -324,7 +340,9 @@ private:
     std::size_t unanswered_ = 0;           // sessions that the peer has ended: no channel is free
     number_map<session*> remote_channels_;
     session::active_list active_;
-    session* writing_ = nullptr;  // the one that is writing a frame
+    session* writing_ = nullptr;    // the one that is writing a frame
+    payload_gaps* gaps_ = nullptr;  // during a gather write, with the start of its output
+    std::byte const* gaps_origin_ = nullptr;
     detail::pool<outgoing_delivery> outgoing_pool_;
     detail::pool<incoming_delivery> incoming_pool_;
     std::optional<stray_frame> stray_;
