@@ -1,5 +1,6 @@
 // TCP: a socket as a byte stream, and the way to get one.
 #include "net/host_lookup.hpp"
+#include "net/plain_stream.hpp"
 #include "net/platform/platform.hpp"
 
 #include <sluice/codec/printable.hpp>
@@ -12,6 +13,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include <algorithm>
+#include <array>
 #include <optional>
 
 namespace sluice::net {
@@ -27,7 +29,15 @@ std::string to_text(tcp::endpoint const& where)
            + std::to_string(where.port());
 }
 
-class tcp_stream final : public byte_stream {
+/// Input that a wait has read. The wait shares it, because it may outlive the stream.
+struct early_input {
+    std::array<std::byte, 512> storage;
+    boost::asio::const_buffer unread{};
+    error_code ec{};
+    bool ready = false;
+};
+
+class tcp_stream final : public plain_stream {
 public:
     explicit tcp_stream(tcp::socket socket) : socket_{std::move(socket)}
     {
@@ -48,7 +58,23 @@ public:
 
     std::size_t read_some(asio::mutable_buffer into, error_code& ec) override
     {
-        return socket_.read_some(into, ec);
+        if (!early_ || !early_->ready)
+            return last_read_ = socket_.read_some(into, ec);
+        auto const n = asio::buffer_copy(into, early_->unread);
+        early_->unread += n;
+        early_->ready = early_->unread.size() > 0;
+        ec = early_->ec;
+        if (n < early_->storage.size() || n == into.size())
+            return n;
+        auto const more = socket_.read_some(into + n, ec);
+        last_read_ = n + more;
+        if (ec == asio::error::would_block || ec == asio::error::try_again)
+            ec = {};
+        return last_read_;
+    }
+    std::size_t gather_write(std::span<asio::const_buffer const> from, error_code& ec) override
+    {
+        return socket_.write_some(from, ec);
     }
     std::size_t write_some(asio::const_buffer from, error_code& ec) override
     {
@@ -60,6 +86,30 @@ public:
         socket_.async_wait(
             which == readiness::read ? tcp::socket::wait_read : tcp::socket::wait_write,
             [waiter = std::move(waiter), which](error_code ec) { waiter->on_ready(which, ec); });
+    }
+
+    /// Asio registers the socket with epoll again for every wait, which costs one system call and
+    /// often a spurious wake-up. It does not for a read.
+    void async_wait_for_input(std::shared_ptr<stream_waiter> waiter) override
+    {
+        if (early_ && early_->ready)
+            return asio::post(socket_.get_executor(), [waiter = std::move(waiter)] {
+                waiter->on_ready(readiness::read, {});
+            });
+        if (last_read_ >= sizeof(early_input::storage))
+            return async_wait(readiness::read, std::move(waiter));
+        if (!early_)
+            early_ = std::make_shared<early_input>();
+        socket_.async_read_some(
+            asio::buffer(early_->storage),
+            [waiter = std::move(waiter), early = early_](error_code ec, std::size_t n) {
+                if (ec == asio::error::operation_aborted)
+                    return waiter->on_ready(readiness::read, ec);
+                early->unread = {early->storage.data(), n};
+                early->ec = ec;
+                early->ready = true;
+                waiter->on_ready(readiness::read, {});
+            });
     }
 
     void shutdown_write() noexcept override
@@ -85,6 +135,8 @@ public:
 
 private:
     tcp::socket socket_;
+    std::shared_ptr<early_input> early_;
+    std::size_t last_read_ = 0;
     std::string peer_;
     bool loopback_ = false;
 };

@@ -59,8 +59,8 @@ bool delivery::stale() const noexcept
 }
 bool delivery::answered() const noexcept { return core_->answered.load(std::memory_order_acquire); }
 
-std::error_code delivery::try_accept() const { return core_->answer(outcome_kind::accepted, {}); }
-std::error_code delivery::try_release() const { return core_->answer(outcome_kind::released, {}); }
+std::error_code delivery::try_accept() const { return core_->answer(outcome_kind::accepted); }
+std::error_code delivery::try_release() const { return core_->answer(outcome_kind::released); }
 
 std::error_code delivery::try_reject(amqp_error why) const
 {

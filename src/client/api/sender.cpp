@@ -38,6 +38,22 @@ try {
     return no_memory_for_message();
 }
 
+/// @returns false if the send is refused, and `r` is completed
+[[gnu::noinline]] bool check_and_adapt(detail::sender_core& link, detail::prepared_message& m,
+                                       send_options const& options, detail::reply_ptr<outcome>& r)
+{
+    if (!m.refusal && detail::may_have_fault(options))
+        m.refusal = detail::refusal(detail::fault_in(options));
+    if (!m.refusal && link.options().durable)
+        m.refusal = make_durable(m.octets, options.message_format);
+    if (!m.refusal)
+        return true;
+    if (options.posts && !r->blocks())  // The caller may commit before it sees the error.
+        options.posts->doom(m.refusal);
+    detail::refuse(*link.completions(), std::move(r), m.refusal);
+    return false;
+}
+
 }  // namespace
 
 detail::prepared_message sender::encode(message const& m)
@@ -144,16 +160,9 @@ executor const& sender::get_executor() const noexcept
 void sender::start_send(detail::prepared_message m, send_options const& options,
                         bool only_with_credit, detail::reply_ptr<outcome> r) const
 {
-    if (!m.refusal && detail::may_have_fault(options)) [[unlikely]]
-        m.refusal = detail::refusal(detail::fault_in(options));
-    if (!m.refusal && core_->options().durable)
-        m.refusal = make_durable(m.octets, options.message_format);
-    if (m.refusal) [[unlikely]] {
-        if (options.posts && !r->blocks())  // The caller may commit before it sees the error.
-            options.posts->doom(m.refusal);
-        return detail::refuse(*core_->completions(), std::move(r), m.refusal);
-    }
-    core_->start_send({std::move(m.octets)}, options, only_with_credit, std::move(r));
+    auto const usual = !m.refusal && !detail::may_have_fault(options) && !core_->options().durable;
+    if (usual || check_and_adapt(*core_, m, options, r))
+        core_->start_send(std::move(m.octets), options, only_with_credit, std::move(r));
 }
 
 void sender::start_close(amqp_error why, detail::reply_ptr<> r) const

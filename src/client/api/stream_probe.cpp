@@ -56,7 +56,7 @@ void probe_for_stream(session_core const& beside, std::string const& address, mi
                                                    client::receiver const&) mutable {
         if (code)
             return answered(code, std::move(why), {});
-        to->start_send({std::move(body)}, {.total_timeout = timeout}, false,
+        to->start_send(std::move(body), {.total_timeout = timeout}, false,
                        continue_with<outcome>([](auto&&...) {}));
         from->start_receive(timeout,
                             continue_with<client::delivery>(std::move(answered), cancelling));

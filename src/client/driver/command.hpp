@@ -38,6 +38,8 @@ private:
 };
 
 struct send_command {
+    send_command(sender_core& to, send_call&& c) noexcept : link{&to}, call{std::move(c)} {}
+
     sender_core* link;  // The task that drops its last handle comes later in the same mailbox.
     send_call call;
 };

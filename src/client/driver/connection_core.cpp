@@ -156,13 +156,15 @@ void connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
                                  engine::connection_options options)
 {
     set_text(peer_, stream->peer());
+    auto const audited = audit_watch::mode_of(options_) != audit_mode::off;
     pump_.emplace(io(), shared_from_this(),
                   pump::settings{.input_buffer_size = options_.input_buffer_size,
                                  .output_buffer_size = options_.output_buffer_size,
                                  .trace = container().tracing(),
+                                 .observed = audited,
                                  .brakes_floods = is_server()},
                   std::move(stream), std::move(options));
-    if (audit_watch::mode_of(options_) != audit_mode::off)
+    if (audited)
         audit_ = std::make_unique<audit_watch>(options_, is_server(), where(),
                                                completions()->get_executor(), reports_.audit(),
                                                container().log());
@@ -278,8 +280,7 @@ void connection_core::publish() noexcept
 bool connection_core::is_idle_on_plain_tcp() const noexcept
 {
     return phase() == detail::phase::open && has_transport() && !ending_.lost
-           && !pump_->output_pending() && !options_.connector && options_.proxy.url.empty()
-           && !dialer_->url().tls && !dialer_->url().websocket;
+           && pump_->is_plain_tcp() && !pump_->output_pending();
 }
 
 bool connection_core::write_for_caller()

@@ -5,16 +5,15 @@
 
 namespace sluice::client::detail {
 
-delivery_core::delivery_core(std::shared_ptr<receiver_core> of, engine::incoming_delivery& d)
-    : link{std::move(of)},
+delivery_core::delivery_core(std::shared_ptr<receiver_core> const& of, engine::incoming_delivery& d)
+    : link{of},
+      body{link->streamed() ? bytes{} : d.link().take_body(d)},
       id{d.id()},
       message_format{d.message_format()},
       settled{d.settled()},
       incoming{&d}
 {
     tag.assign(d.tag());
-    if (!link->streamed())
-        body = d.link().take_body(d);
 }
 
 /// A large buffer goes back to the engine, because a fresh one costs a page fault for every 4 KiB.
@@ -63,8 +62,26 @@ std::error_code delivery_core::answer(outcome_kind kind, bytes encoded_state,
     outcome = kind;
     transaction = std::move(in);
     outcome_state.swap(encoded_state);
-    return link->core().push_outcome(this) ? std::error_code{}
-                                           : make_error_code(error::stale_delivery);
+    return queue_outcome();
+}
+
+std::error_code delivery_core::answer(outcome_kind kind)
+{
+    if (settled)
+        return {};
+    if (auto const refused = claim())
+        return refused;
+    outcome = kind;
+    return queue_outcome();
+}
+
+/// With other deliveries unsettled, more outcomes are likely to follow and to share one write.
+inline std::error_code delivery_core::queue_outcome() noexcept
+{
+    auto const alone = link->unsettled().count() == 1;
+    if ((alone && link->try_settle_here(*this)) || link->core().push_outcome(this))
+        return {};
+    return make_error_code(error::stale_delivery);
 }
 
 raw_value delivery_core::encoded_outcome() const noexcept

@@ -29,7 +29,7 @@ struct stream_remainder {
 class delivery_core {
 public:
     /// On the strand. It takes the body unless the link is streamed.
-    delivery_core(std::shared_ptr<receiver_core> of, engine::incoming_delivery& d);
+    delivery_core(std::shared_ptr<receiver_core> const& of, engine::incoming_delivery& d);
     delivery_core(delivery_core const&) = delete;
     delivery_core& operator=(delivery_core const&) = delete;
     ~delivery_core();
@@ -54,6 +54,8 @@ public:
     /// Gives the outcome and queues it. @returns as claim()
     std::error_code answer(outcome_kind kind, bytes encoded_state,
                            std::shared_ptr<transaction_posts> in = nullptr);
+    /// For `accepted` and `released`, which need no encoded state.
+    std::error_code answer(outcome_kind kind);
     raw_value encoded_outcome() const noexcept;
     bool is_transactional() const noexcept
     {
@@ -87,6 +89,7 @@ public:
     bool awaited = false;  ///< by a settle() call
 
 private:
+    std::error_code queue_outcome() noexcept;
     friend void intrusive_ptr_add_ref(delivery_core* d) noexcept
     {
         d->owners_.fetch_add(1, std::memory_order_relaxed);

@@ -312,8 +312,8 @@ void receiver_core::on_events_done()
 }
 
 /// @returns nothing for a replayed message that was settled before
-delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
-                                  engine::incoming_delivery& d)
+[[gnu::always_inline]] inline delivery_ref receiver_core::admit(
+    std::shared_ptr<receiver_core> const& link, engine::incoming_delivery& d)
 {
     std::optional<std::int64_t> position;
     if (!source_.admit(d, position)) {
@@ -324,8 +324,7 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
     delivery_ref made{new delivery_core{link, d}};
     made->position = position;
     unsettled_.add(made);
-    tally_.add(tally::got_messages);
-    tally_.add(tally::got_octets, made->body.size());
+    tally_.add(tally::got_messages, 1, tally::got_octets, made->body.size());
     if (made->settled)
         tally_.add(tally::got_presettled);
     if (auto* const observer = core().observed())
@@ -398,15 +397,41 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
             std::move(r),
             make_failure(error::invalid_state,
                          refers_to() + " has a handler (on_message), which gets every delivery"));
+    auto const blocks = r->blocks();
+    receive_call waiting{core().make_call(std::move(r)), timeout};
+    auto const begin_here = [&] {
+        if (!is_plainly_open())
+            return false;
+        begin_receive(std::move(waiting));
+        return true;
+    };
+    if (blocks && core().try_here(begin_here))
+        return;
     auto const link = self();
     core().submit(
-        receive_call{core().make_call(std::move(r)), timeout},
+        std::move(waiting),
         [link](connection_core&, receive_call c) { link->begin_receive(std::move(c)); },
         [link](receive_call c) {
             if (auto last = link->try_receive())  // It came with the end.
                 return link->complete(std::move(c.reply), {}, nullptr, std::move(last));
             link->fail_receive(std::move(c.reply), link->core().failure());
         });
+}
+
+bool receiver_core::is_plainly_open() const noexcept
+{
+    return phase() == detail::phase::open && engine() && !engine()->over() && !abandoned()
+           && !streamed() && backlog_.empty() && !occupies_window();
+}
+
+bool receiver_core::try_settle_here(delivery_core& d) noexcept
+{
+    return core().try_here([&] {
+        if (!is_plainly_open() || d.is_transactional())
+            return false;
+        unsettled_.on_outcome(&d);
+        return true;
+    });
 }
 
 void receiver_core::begin_receive(receive_call c)

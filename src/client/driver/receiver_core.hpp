@@ -24,6 +24,8 @@ public:
     void start_open(std::shared_ptr<receiver_core> user, reply_ptr<client::receiver> r);
     void start_receive(milliseconds timeout, reply_ptr<client::delivery> r);
     client::delivery try_receive();
+    /// @returns false if the outcome of `d` has to go through the mailbox
+    bool try_settle_here(delivery_core& d) noexcept;
     void set_handler(std::function<void(client::delivery)> handler);
     void start_drain(reply_ptr<> r);
     /// @param what flags and a value, as flow_request encodes them
@@ -114,6 +116,7 @@ private:
     delivery_ref admit(std::shared_ptr<receiver_core> const& link, engine::incoming_delivery& d);
     void fill_inbox(bool beyond_limits = false);
     client::delivery hand_out(inbox::taken taken);
+    bool is_plainly_open() const noexcept;
     void begin_receive(receive_call c);
     void give_up_receive(receive_call c, std::error_code why);
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);

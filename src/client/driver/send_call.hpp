@@ -27,6 +27,7 @@ struct send_extras {
     bool timed_without_credit = false;
     bool timed_from_finish = false;  ///< a streamed send gets the link's timeout then
 
+    [[gnu::noinline]] ~send_extras() = default;  // so that a send without them ends inline
     static void* operator new(std::size_t size) { return recycle_allocate(size); }
     static void operator delete(void* p, std::size_t size) noexcept { recycle_free(p, size); }
 };

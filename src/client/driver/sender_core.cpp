@@ -31,12 +31,14 @@ bool keeps_link(attach const& theirs)
            && (t.timeout > 0 || t.expiry_policy == symbol{"never"});
 }
 
-void apply_options(send_call& call, send_options const& o)
+bool needs_extras(send_options const& o) noexcept
 {
-    call.settled = o.settled;
-    if (o.message_format == 0 && o.tag.empty() && o.state.empty() && !o.posts
-        && o.timeout.count() == 0 && o.total_timeout.count() == 0)
-        return;
+    return o.message_format != 0 || !o.tag.empty() || !o.state.empty() || o.posts
+           || o.timeout.count() != 0 || o.total_timeout.count() != 0;
+}
+
+[[gnu::noinline]] void add_extras(send_call& call, send_options const& o)
+{
     auto& extras = call.make_extras();
     extras.message_format = o.message_format;
     extras.tag = o.tag;
@@ -77,13 +79,32 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
         core().make_opening_call(client::sender{std::move(user)}, completions(), std::move(r)));
 }
 
-void sender_core::start_send(encoded_message m, send_options const& options, bool only_with_credit,
-                             reply_ptr<outcome> r)
+[[gnu::always_inline]] inline void sender_core::start(send_call&& call)
+{
+    auto const* const reply = call.reply.get();
+    if (call.extras || core().observed() || (reply && reply->cancellable()))
+        connect_extras(call);
+    call.counted_bytes = call.payload.size();
+    auto const too_many = !messages_.add(1, options_.outstanding_max);
+    auto const blocks = reply && !reply->batched() && reply->blocks();
+    // A blocked caller cannot add more, and a stream has its own bounded buffer.
+    auto const too_much =
+        !bytes_.add(call.counted_bytes, options_.outstanding_bytes_max) && reply && !blocks;
+    if (too_many || too_much) [[unlikely]]
+        return refuse_as_full(call, too_many);
+    if (!blocks || !try_send_here(call))
+        core().push_send(*this, std::move(call));
+}
+
+void sender_core::start_send(bytes&& payload, send_options const& options, bool only_with_credit,
+                             reply_ptr<outcome>&& r)
 {
     send_call call{.reply = std::move(r),
-                   .payload = std::move(m.octets),
+                   .payload = std::move(payload),
+                   .settled = options.settled,
                    .only_with_credit = only_with_credit};
-    apply_options(call, options);
+    if (needs_extras(options)) [[unlikely]]
+        add_extras(call, options);
     start(std::move(call));
 }
 
@@ -103,8 +124,8 @@ body_stream sender_core::start_stream(send_options const& options, std::size_t b
 {
     auto made = std::make_shared<stream_core>(
         std::static_pointer_cast<sender_core>(shared_from_this()), buffer_max);
-    send_call call;
-    apply_options(call, options);
+    send_call call{.settled = options.settled};
+    add_extras(call, options);
     auto& extras = call.make_extras();
     extras.stream = made;
     extras.timed_from_finish = extras.timeout.count() == 0;
@@ -112,7 +133,8 @@ body_stream sender_core::start_stream(send_options const& options, std::size_t b
     return body_stream{make_user_pointer(std::move(made))};
 }
 
-void sender_core::start(send_call&& call)
+/// Connects a send to its cancellation slot, its observer and its transaction.
+void sender_core::connect_extras(send_call& call)
 {
     if (call.reply && call.reply->cancellable())
         call.make_extras().cancel = cancellation{call.reply.get(), core()};
@@ -120,16 +142,24 @@ void sender_core::start(send_call&& call)
         call.make_extras().started = std::chrono::steady_clock::now();
     if (auto* const posts = call.posts())
         posts->begin();
-    call.counted_bytes = call.payload.size();
-    auto const too_many = !messages_.add(1, options_.outstanding_max);
-    // A blocked caller cannot add more, and a stream has its own bounded buffer.
-    auto const too_much = !bytes_.add(call.counted_bytes, options_.outstanding_bytes_max)
-                          && call.reply && !call.reply->blocks();
-    if (!too_many && !too_much) {
-        if (!call.reply || !call.reply->blocks() || !core().try_send_here(*this, call))
-            core().push(send_command{this, std::move(call)});
-        return;
-    }
+}
+
+/// A caller that is about to block writes its own message, if the engine would write it first.
+bool sender_core::try_send_here(send_call& call) noexcept
+{
+    return core().try_here([&] {
+        auto const at_once = phase() == detail::phase::open && !is_paused()
+                             && engine()->queued() == 0 && engine()->credit() > 0
+                             && engine()->session().remote_incoming_window() > 0
+                             && !(call.extras && call.extras->posts);
+        if (at_once)
+            queue(std::move(call));
+        return at_once;
+    });
+}
+
+void sender_core::refuse_as_full(send_call& call, bool too_many)
+{
     auto const exceeded =
         too_many
             ? std::to_string(options_.outstanding_max) + " sends (outstanding_max)"
@@ -146,6 +176,15 @@ void sender_core::refuse(send_call call) noexcept
     report(call, why->code, why, {});
 }
 
+[[gnu::always_inline]] inline void sender_core::count_outcome(send_call const& call,
+                                                              tally::what kind,
+                                                              std::uint64_t size) noexcept
+{
+    tally_.add(kind, 1, tally::sent_octets, size);
+    messages_.complete(1);
+    bytes_.complete(call.counted_bytes);
+}
+
 void sender_core::report(send_call& call, std::error_code code, failure_ptr why, outcome o)
 {
     if (auto* const posts = call.posts())
@@ -155,11 +194,8 @@ void sender_core::report(send_call& call, std::error_code code, failure_ptr why,
         messages_.withdraw(1);
         bytes_.withdraw(call.counted_bytes);
     } else {
-        tally_.add(tally::sent_as(o.kind()));
-        tally_.add(tally::sent_octets,
-                   call.stream() ? call.stream()->pulled() : call.counted_bytes);
-        messages_.complete(1);
-        bytes_.complete(call.counted_bytes);
+        count_outcome(call, tally::sent_as(o.kind()),
+                      call.stream() ? call.stream()->pulled() : call.counted_bytes);
     }
     if (auto* const observer = core().observed())
         observer->tell(observed_send{facts(),
@@ -273,16 +309,10 @@ bool sender_core::waits_for_replies() const
 }
 
 /// Sends are held until the link is back, or until it is known why it has ended.
-bool sender_core::is_paused() const
+inline bool sender_core::is_paused() const
 {
-    return away() || engine()->over() || resuming_only_ || waits_for_replies();
-}
-
-bool sender_core::can_send_at_once(send_call const& call) const noexcept
-{
-    return phase() == detail::phase::open && !is_paused() && engine()->queued() == 0
-           && engine()->credit() > 0 && engine()->session().remote_incoming_window() > 0
-           && !(call.extras && call.extras->posts);
+    return away() || engine()->over() || resuming_only_
+           || (!options_.replies.expired() && waits_for_replies());
 }
 
 void sender_core::queue(send_call&& call)
@@ -294,7 +324,16 @@ void sender_core::queue(send_call&& call)
         // NOLINTNEXTLINE(bugprone-use-after-move): a failure leaves it
         return report(call, make_error_code(error::out_of_resources), nullptr, {});
     }
-    auto& s = *added;
+    auto const plain = !added->call.extras && !added->call.only_with_credit
+                       && phase() == detail::phase::open && engine() && !closes() && !is_paused();
+    if (plain) [[likely]]
+        hand_over(*added);
+    else
+        admit(*added);
+}
+
+void sender_core::admit(send& s)
+{
     if (auto why = why_refused(s.call))
         return finish(s, std::move(why));
     if (auto* const extras = s.call.extras.get()) {
@@ -327,7 +366,7 @@ void sender_core::hand_over(send& s)
 {
     auto& call = s.call;
     auto& link = *engine();
-    if (!s.was_whole())
+    if (!options_.replies.expired() && !s.was_whole()) [[unlikely]]
         renew_reply_address(call);
     auto const has_credit = link.free_credit() > 0 && sends_.without_credit() == 0;
     std::array<std::byte, 4> made_tag{};
@@ -354,8 +393,8 @@ void sender_core::hand_over(send& s)
             return unexpected{error::out_of_resources};
         }
     }();
-    if (!made)
-        return finish(s, make_failure(made.error(), refers_to()));
+    if (!made) [[unlikely]]
+        return fail_to_hand_over(s, made.error());
     call.delivery = *made;
     sends_.apply(s, send_event::handed_over);
     if (has_credit || (call.extras && call.extras->timed_without_credit))
@@ -366,6 +405,11 @@ void sender_core::hand_over(send& s)
     }
 }
 
+void sender_core::fail_to_hand_over(send& s, std::error_code why)
+{
+    finish(s, make_failure(why, refers_to()));
+}
+
 void sender_core::on_body_ready(key id)
 {
     if (auto const* const s = sends_.find(id); s && s->call.delivery)
@@ -374,7 +418,7 @@ void sender_core::on_body_ready(key id)
 
 // ---- deadlines
 
-void sender_core::limit(send& s, clock_time due)
+inline void sender_core::limit(send& s, clock_time due)
 {
     if (sends_.limit(s, due))
         core().arm(due_, due - core().now());
@@ -484,6 +528,31 @@ void sender_core::release(send& s)
         core().schedule_flush(shared_from_this());
 }
 
+/// The short way for most sends: accepted or presettled at the first attempt, with default options
+/// and nobody else to tell. It does what on_outcome() would.
+[[gnu::always_inline]] inline bool sender_core::try_complete_plainly(engine::event const& e,
+                                                                     send& s)
+{
+    constexpr key look_ahead = 4;
+    if (auto const* const soon = sends_.peek(s.id + look_ahead))
+        prefetch(soon->call.reply.get(), reply_base::handed_size);
+    auto const kind = e.outgoing->outcome();
+    auto const accepted = kind == outcome_kind::accepted;
+    if (!e.final || (!accepted && kind != outcome_kind::none) || s.state != send_state::queued
+        || s.waits_for_credit || s.possible_duplicate || s.call.extras || !s.call.reply
+        || results_.wanted() || abandoned() || resuming_only_)
+        return false;
+    count_outcome(s.call, accepted ? tally::sent_accepted : tally::sent_presettled,
+                  s.call.counted_bytes);
+    auto* const reply = s.call.reply.release();
+    if (s.call.payload.capacity() <= spent_max)
+        reply->spent.swap(s.call.payload);
+    sends_.remove(s);
+    reply->set({}, nullptr, outcome{kind});
+    core().answer(*completions(), owned_reply{reply});
+    return true;
+}
+
 void sender_core::on_event(engine::event const& e)
 {
     using kind = engine::event_kind;
@@ -493,27 +562,28 @@ void sender_core::on_event(engine::event const& e)
                         ? sends_.find(from_context(e.outgoing->context, sends_.end_key()))
                         : nullptr;
     if (s && (e.kind == kind::outcome || e.kind == kind::sent))
-        return on_outcome(e, *s);
-    if (!s || e.kind != kind::aborted)
-        return;
-    if (s->is_pending() && e.outgoing->sent_bytes() > 0)
+        return try_complete_plainly(e, *s) ? void() : on_outcome(e, *s);
+    if (s && e.kind == kind::aborted)
+        on_aborted(e, *s);
+}
+
+void sender_core::on_aborted(engine::event const& e, send& s)
+{
+    if (s.is_pending() && e.outgoing->sent_bytes() > 0)
         tally_.add(tally::sent_aborted);
     auto why =
         *(e.code == error::closed_locally ? closed_locally() : make_failure(e.code, refers_to()));
     why.code =
         core().aborting() ? make_error_code(error::operation_aborted) : std::error_code{e.code};
-    finish(*s, std::make_shared<client::failure const>(std::move(why)));
+    finish(s, std::make_shared<client::failure const>(std::move(why)));
     if (e.final)
-        release(*s);
+        release(s);
     if (sends_.without_credit() > 0)  // Its credit passes to another send.
         core().schedule_flush(shared_from_this());
 }
 
 void sender_core::on_outcome(engine::event const& e, send& s)
 {
-    constexpr key look_ahead = 4;
-    if (auto const* const soon = sends_.find(s.id + look_ahead))
-        prefetch(soon->call.reply.get(), reply_base::handed_size);
     auto const kind = e.outgoing->outcome();
     // An unknown state may not be an outcome; its settlement will tell.
     auto const provisional = kind == outcome_kind::received || kind == outcome_kind::unknown;
@@ -521,8 +591,6 @@ void sender_core::on_outcome(engine::event const& e, send& s)
         return;
     // The discharge decides a transactional outcome, so this side settles it. [4.4.1]
     auto const settles_here = !e.final && kind == outcome_kind::transactional;
-    if (e.final && s.call.reply && s.call.payload.capacity() <= spent_max)
-        s.call.reply->spent.swap(s.call.payload);
     finish(s, nullptr,
            kind == outcome_kind::accepted
                ? outcome{kind, e.final}

@@ -21,8 +21,8 @@ public:
     // ---- any thread
 
     void start_open(std::shared_ptr<sender_core> user, reply_ptr<client::sender> r);
-    void start_send(encoded_message m, send_options const& options, bool only_with_credit,
-                    reply_ptr<outcome> r);
+    void start_send(bytes&& payload, send_options const& options, bool only_with_credit,
+                    reply_ptr<outcome>&& r);
     /// Sends to a coordinator; the timeout runs even without credit. A commit waits for the
     /// outcomes of `discharged`. With `rolls_back`, those that have not begun are withdrawn.
     void start_command(encoded_message m, reply_ptr<outcome> r,
@@ -48,8 +48,6 @@ public:
     // ---- strand
 
     void queue(send_call&& call);
-    /// Whether queue() would give it to the engine, and the engine would write it first.
-    bool can_send_at_once(send_call const& call) const noexcept;
     /// These three do nothing for a send that has ended.
     void cancel(key id, std::error_code why);
     void on_body_ready(key id);
@@ -77,20 +75,28 @@ private:
     void on_cancel(key id, bool only_without_effect) override;
 
     void start(send_call&& call);
+    [[gnu::noinline]] void connect_extras(send_call& call);
+    [[gnu::noinline]] bool try_send_here(send_call& call) noexcept;
+    [[gnu::cold]] void refuse_as_full(send_call& call, bool too_many);
     bool has_room() const noexcept;
     void serve_room_waiters();
+    [[gnu::noinline]] void admit(send& s);
     failure_ptr why_refused(send_call const& call) const;
     bool is_paused() const;
     bool waits_for_replies() const;
     void hand_over(send& s);
+    [[gnu::cold]] void fail_to_hand_over(send& s, std::error_code why);
     void renew_reply_address(send_call& call) const;
 
     void limit(send& s, clock_time due);
     void start_timeout(send& s);
-    void on_credit();
+    [[gnu::noinline]] void on_credit();
     void on_due();
 
-    void on_outcome(engine::event const& e, send& s);
+    bool try_complete_plainly(engine::event const& e, send& s);
+    [[gnu::noinline]] void on_outcome(engine::event const& e, send& s);
+    [[gnu::noinline]] void on_aborted(engine::event const& e, send& s);
+    void count_outcome(send_call const& call, tally::what kind, std::uint64_t size) noexcept;
     /// Gives the caller its result. On any thread if it is an error.
     void report(send_call& call, std::error_code code, failure_ptr why, outcome o);
     /// Reports the result of a pending send. The ledger frees it unless the engine refers to it.

@@ -24,6 +24,15 @@ void refuse_command(command c) noexcept
         send->link->refuse(std::move(send->call));
 }
 
+/// Empties `done` and gives its storage to `next`, which saves an allocation in every turn.
+template <class T>
+void keep_capacity(std::vector<T>& done, std::vector<T>& next) noexcept
+{
+    done.clear();
+    if (next.empty())
+        next.swap(done);
+}
+
 }  // namespace
 
 turn_loop::turn_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> io)
@@ -36,12 +45,10 @@ turn_loop::turn_loop(std::shared_ptr<container_core> container, std::shared_ptr<
 
 connection_core& turn_loop::connection() noexcept { return static_cast<connection_core&>(*this); }
 
-bool turn_loop::callers_may_write() noexcept { return !io_->direct() && !connection().is_server(); }
-
 std::unique_lock<std::mutex> turn_loop::lock_for_io_thread()
 {
     assert(io_->direct() || io_->runs_here());
-    return callers_may_write() ? std::unique_lock{turn_mutex_} : std::unique_lock<std::mutex>{};
+    return io_->direct() ? std::unique_lock<std::mutex>{} : std::unique_lock{turn_mutex_};
 }
 
 turn_loop::turn_guard::turn_guard(turn_loop& whose, std::unique_lock<std::mutex> lock) noexcept
@@ -83,9 +90,17 @@ bool turn_loop::push(command c) noexcept
     return true;
 }
 
+void turn_loop::push_send(sender_core& link, send_call&& call) noexcept
+{
+    if (mailbox_.push(std::in_place_type<send_command>, link, std::move(call)))
+        wake();
+    else
+        link.refuse(std::move(call));  // NOLINT(bugprone-use-after-move): a refusal leaves it
+}
+
 bool turn_loop::push_outcome(delivery_ref d) noexcept
 {
-    if (!mailbox_.push(std::move(d)))
+    if (!mailbox_.push(std::in_place_type<delivery_ref>, std::move(d)))
         return false;
     if (handling != this || !looks_soon_.load(std::memory_order_seq_cst))
         wake();
@@ -100,26 +115,27 @@ void turn_loop::push_flow(flow_request& r) noexcept
     wake();
 }
 
-bool turn_loop::try_send_here(sender_core& link, send_call& call) noexcept
+std::unique_lock<std::mutex> turn_loop::try_lock_if_idle() noexcept
 {
-    if (!callers_may_write() || turning || scheduled_.load(std::memory_order_seq_cst))
-        return false;
+    if (io_->direct() || turning || scheduled_.load(std::memory_order_seq_cst))
+        return {};
     std::unique_lock lock{turn_mutex_, std::try_to_lock};
-    if (!lock || mailbox_.has_commands() || !flows_.empty() || !connection().is_idle_on_plain_tcp()
-        || !link.can_send_at_once(call))
-        return false;
-    turn_guard const guard{*this, std::move(lock)};
-    auto const due = deadlines_.next();
-    try {
-        link.queue(std::move(call));
-        auto const written = connection().write_for_caller();
-        flush_completions();
-        if (!written || deadlines_.next() < due)
-            wake();
-    } catch (std::exception const&) {  // Only allocations can fail here.
-        post([](connection_core& on) { on.on_exception(std::bad_alloc{}); });
-    }
-    return true;
+    if (!lock || mailbox_.has_commands() || !flows_.empty() || !connection().is_idle_on_plain_tcp())
+        return {};
+    return lock;
+}
+
+void turn_loop::end_turn_here()
+{
+    auto const written = connection().write_for_caller();
+    flush_completions();
+    if (!written || deadlines_.next() < next_turn_)
+        wake();
+}
+
+void turn_loop::report_out_of_memory() noexcept
+{
+    post([](connection_core& on) { on.on_exception(std::bad_alloc{}); });
 }
 
 void turn_loop::release_later(std::shared_ptr<void> held) noexcept
@@ -194,6 +210,7 @@ void turn_loop::end_turn()
                 self->on_timer();
             });
         });
+    next_turn_ = timer_.due();
 }
 
 /// Flows bypass the mailbox but keep their order with it. They are applied after a take, so that
@@ -206,9 +223,9 @@ bool turn_loop::run_commands()
         auto taken = mailbox_.take_all();
         flows_.apply_all();
         any = any || !taken.empty();
-        while (!taken.empty()) {
+        for (; !taken.empty(); taken.pop_front()) {
             try {
-                execute(taken.pop());
+                execute(taken.front());
             } catch (std::exception const& e) {  // The remaining commands still complete.
                 on_exception(e);
             }
@@ -219,7 +236,7 @@ bool turn_loop::run_commands()
     return any;
 }
 
-void turn_loop::execute(command c)
+void turn_loop::execute(command& c)
 {
     if (auto* const send = std::get_if<send_command>(&c))
         send->link->queue(std::move(send->call));
@@ -238,8 +255,11 @@ void turn_loop::write_before_handlers()
 
 void turn_loop::flush_links()
 {
-    while (!flushing_.empty())
-        for (auto const& l : std::exchange(flushing_, {})) l->on_events_done();
+    while (!flushing_.empty()) {
+        auto links = std::exchange(flushing_, {});
+        for (auto const& l : links) l->on_events_done();
+        keep_capacity(links, flushing_);
+    }
 }
 
 void turn_loop::flush_completions()
@@ -251,7 +271,9 @@ void turn_loop::flush_completions()
 
 void turn_loop::run_completions_here()
 {
-    for (auto const& queue : std::exchange(dirty_, {})) queue->flush(true);
+    auto queues = std::exchange(dirty_, {});
+    for (auto const& queue : queues) queue->flush(true);
+    keep_capacity(queues, dirty_);
 }
 
 }  // namespace sluice::client::detail

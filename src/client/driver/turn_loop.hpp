@@ -22,14 +22,31 @@ public:
 
     /// Queues `c`, or refuses it here if the connection has ended. @returns whether it was queued
     bool push(command c) noexcept;
+    void push_send(sender_core& link, send_call&& call) noexcept;
     /// Queues a delivery's outcome. Within a handling_scope the strand is woken when the scope
     /// ends, or looks by itself after a millisecond, because a wake-up costs more than a handler.
     bool push_outcome(delivery_ref d) noexcept;
     void push_flow(flow_request& r) noexcept;
-    /// Lets a caller that is about to block write its own message, which saves a wake-up. This
-    /// needs an idle connection over plain TCP. Reading, timers, errors and a full socket stay with
-    /// the I/O thread. @returns false, with `call` untouched, if it has to be pushed
-    bool try_send_here(sender_core& link, send_call& call) noexcept;
+    /// Runs `step` and writes on this thread, which saves a wake-up. This needs an idle connection
+    /// over plain TCP. Reading, timers, errors and a full socket stay with the I/O thread.
+    /// @param step returns false if it has done nothing, and has to be pushed
+    /// @returns whether it was done
+    template <class Step>
+    bool try_here(Step step) noexcept
+    {
+        auto lock = try_lock_if_idle();
+        if (!lock)
+            return false;
+        turn_guard const guard{*this, std::move(lock)};
+        try {
+            if (!step())
+                return false;
+            end_turn_here();
+        } catch (std::exception const&) {  // Only allocations can fail here.
+            report_out_of_memory();
+        }
+        return true;
+    }
     /// Calls `run(connection_core&, State)` in a turn, or `refuse(State)` anywhere after the end.
     template <class State, class Run, class Refuse>
     bool submit(State state, Run run, Refuse refuse)
@@ -89,6 +106,8 @@ public:
     // ---- strand
 
     bool in_turn() const noexcept;
+    /// Keeps try_here() out, for a look at the connection from outside a turn.
+    std::unique_lock<std::mutex> lock_for_io_thread();
     clock_time now() const noexcept { return now_; }
     deadline_queue& deadlines() noexcept { return deadlines_; }
     void arm(timed& t, milliseconds after) { deadlines_.arm(t, after, now_); }
@@ -167,14 +186,15 @@ private:
         }
     }
     connection_core& connection() noexcept;
-    bool callers_may_write() noexcept;
-    std::unique_lock<std::mutex> lock_for_io_thread();
+    std::unique_lock<std::mutex> try_lock_if_idle() noexcept;
+    void end_turn_here();
+    void report_out_of_memory() noexcept;
     void on_exception(std::exception const& e);
     void wake() noexcept;
     void turn();
     void end_turn();
     bool run_commands();
-    void execute(command c);
+    void execute(command& c);
     void write_before_handlers();
     void flush_links();
     void flush_completions();
@@ -188,7 +208,7 @@ private:
     [[maybe_unused]] cache_gap before_mailbox_;
     mailbox<command> mailbox_;
     flow_stack flows_;
-    std::mutex turn_mutex_;  // held for a turn, if callers may write
+    std::mutex turn_mutex_;  // held for a turn, except in direct mode
     std::atomic<bool> scheduled_{false};
     std::atomic<bool> looks_soon_{false};  // changed on the strand
 
@@ -197,6 +217,7 @@ private:
     clock_time now_ = read_clock();
     deadline_queue deadlines_;
     wake_timer timer_;
+    clock_time next_turn_ = clock_time::max();  // the timer's, as of the last turn
     timer look_{[this] { looks_soon_.store(false, std::memory_order_seq_cst); }};
     std::vector<std::shared_ptr<completion_queue>> dirty_;
     std::vector<std::shared_ptr<link_core>> flushing_;

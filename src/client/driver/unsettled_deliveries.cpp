@@ -123,14 +123,44 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
 
 // ---- outcomes
 
+/// The short way for most deliveries: accepted or presettled, on a link that is open, with no call,
+/// transaction or log position to consider. It does what settle() would.
+[[gnu::always_inline]] inline bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
+{
+    auto* const incoming = d.incoming;
+    auto const presettled = d.settled.load(std::memory_order_relaxed);
+    if (!incoming || (d.outcome != outcome_kind::accepted && !presettled) || d.counted || d.awaited
+        || d.transaction || d.position || link_.streamed() || link_.abandoned())
+        return false;
+    auto& link = incoming->link();
+    if (link.over() || engine::receiver::outlasts_settle(*incoming))
+        return false;
+    if (!presettled)
+        link_.counted().add(tally::got_accepted);
+    d.counted = true;
+    d.incoming = nullptr;
+    incoming->context = nullptr;
+    ledger_.remove(d.key);
+    count_.store(ledger_.size(), std::memory_order_relaxed);
+    link_.core().note_settlement();
+    std::ignore = link.settle(*incoming, {encoded_accepted});
+    return true;
+}
+
 void unsettled_deliveries::on_outcome(delivery_ref const& d)
+{
+    if (d->incoming && !d->has_handles())
+        d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
+    if (d->failed) [[unlikely]]
+        hold_failed(d);
+    else if (!try_settle_plainly(*d))
+        settle(d);
+}
+
+void unsettled_deliveries::hold_failed(delivery_ref const& d)
 {
     constexpr milliseconds first_delay{10};
     constexpr milliseconds healthy_after{5'000};
-    if (d->incoming && !d->has_handles())
-        d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
-    if (!d->failed)
-        return settle(d);
     failed_.push_back(d);
     if (link_.abandoned() || link_.ended())
         return flush_failed();

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/threads/logger.hpp"
+#include "client/threads/short_mutex.hpp"
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -67,7 +68,7 @@ private:
     std::optional<boost::asio::io_context> context_;
     boost::asio::any_io_executor const executor_;
     std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> work_;
-    std::mutex spares_mutex_;
+    short_mutex spares_mutex_;
     std::vector<spare> spares_;
     std::atomic<bool> stopped_{false};
     std::mutex mutex_;       // of the next two

@@ -1,6 +1,7 @@
 // Reads and writes without blocking.
 #include "client/io/pump.hpp"
 
+#include <algorithm>
 #include <cstdio>
 
 namespace sluice::client::detail {
@@ -9,6 +10,29 @@ namespace {
 bool would_block(net::error_code const& ec) noexcept
 {
     return ec == boost::asio::error::would_block || ec == boost::asio::error::try_again;
+}
+
+/// Sends `output` with the payloads that belong in its gaps. What the socket does not take is
+/// copied into the gaps, so that no payload is needed afterwards.
+std::size_t send_with_gaps(net::plain_stream& stream, std::span<std::byte> output,
+                           engine::payload_gaps const& gaps, net::error_code& ec)
+{
+    auto const listed = std::span{gaps.all}.first(gaps.count);
+    std::array<boost::asio::const_buffer, 2 * std::tuple_size_v<decltype(gaps.all)> + 1> parts;
+    std::size_t count = 0;
+    std::size_t end = 0;
+    for (auto const& [offset, payload] : listed) {
+        parts[count++] = {output.data() + end, offset - end};
+        parts[count++] = {payload.data(), payload.size()};
+        end = offset + payload.size();
+    }
+    parts[count++] = {output.data() + end, output.size() - end};
+    auto const sent = stream.gather_write(std::span{parts}.first(count), ec);
+    for (auto const& [offset, payload] : listed) {
+        auto const done = std::min(sent - std::min(sent, offset), payload.size());
+        std::ranges::copy(payload.subspan(done), output.data() + offset + done);
+    }
+    return sent;
 }
 
 }  // namespace
@@ -20,6 +44,7 @@ pump::pump(io_thread& io, std::shared_ptr<owner> const& whose, settings const& s
       waiter_{whose},
       settings_{s},
       stream_{std::move(stream)},
+      plain_{dynamic_cast<net::plain_stream*>(stream_.get())},
       engine_{std::move(options)},
       traces_{s.trace ? std::make_unique<traces>() : nullptr}
 {
@@ -78,34 +103,43 @@ bool pump::feed_unread(clock_time now)
     return unread_.size() < waited.size();
 }
 
-void pump::fill_output(clock_time now)
+/// Writes what is left of the output buffer, or else fills it first.
+std::size_t pump::send(clock_time now, net::error_code& ec)
 {
-    if (!output_left_.empty() || !engine_.wants_write())
-        return;
-    output_size_ =
-        std::max<std::size_t>(settings_.output_buffer_size, engine_.outgoing_frame_max());
-    output_ = io_.borrow(output_size_);
-    output_left_ = {output_.get(), engine_.write({output_.get(), output_size_}, now)};
-    observe(false, output_left_);
+    if (output_left_.empty()) {
+        output_size_ =
+            std::max<std::size_t>(settings_.output_buffer_size, engine_.outgoing_frame_max());
+        output_ = io_.borrow(output_size_);
+        std::span const room{output_.get(), output_size_};
+        if (plain_ && !traces_ && !settings_.observed) {
+            engine::payload_gaps gaps;
+            auto const filled = room.first(engine_.write(room, now, gaps));
+            output_left_ = filled;
+            if (gaps.count > 0)
+                return on_sent(send_with_gaps(*plain_, filled, gaps, ec));
+        } else {
+            output_left_ = room.first(engine_.write(room, now));
+            observe(false, output_left_);
+        }
+    }
+    auto const left = boost::asio::buffer(output_left_.data(), output_left_.size());
+    return on_sent(output_left_.empty() ? 0 : stream_->write_some(left, ec));
 }
 
-std::size_t pump::send(net::error_code& ec)
+std::size_t pump::on_sent(std::size_t size) noexcept
 {
-    auto const left = boost::asio::buffer(output_left_.data(), output_left_.size());
-    auto const n = output_left_.empty() ? 0 : stream_->write_some(left, ec);
-    output_left_ = output_left_.subspan(n);
-    if (output_left_.empty() && output_)
+    output_left_ = output_left_.subspan(size);
+    if (output_left_.empty())
         io_.give_back(std::move(output_), output_size_);
-    return n;
+    return size;
 }
 
 bool pump::write(clock_time now)
 {
-    if (!stream_ || waits_to_write_ || write_shut_)
+    if (!stream_ || waits_to_write_ || write_shut_ || !output_pending())
         return false;
-    fill_output(now);
     net::error_code ec;
-    auto const n = send(ec);
+    auto const n = send(now, ec);
     if (ec && !would_block(ec)) {
         owner_.on_stream_error(ec, net::readiness::write);
         return true;
@@ -119,9 +153,8 @@ bool pump::write(clock_time now)
 
 void pump::write_without_waiting(clock_time now)
 {
-    fill_output(now);
-    net::error_code repeated_later;
-    send(repeated_later);
+    if (net::error_code repeated_later; output_pending())
+        send(now, repeated_later);
 }
 
 void pump::hold_input(bool held, clock_time now)
@@ -132,8 +165,12 @@ void pump::hold_input(bool held, clock_time now)
 
 void pump::wait_to_read(clock_time now)
 {
-    if (stream_ && !held_ && unread_.empty() && now >= brake_.rests_until()
-        && !std::exchange(waits_to_read_, true))
+    if (!stream_ || held_ || !unread_.empty() || now < brake_.rests_until()
+        || std::exchange(waits_to_read_, true))
+        return;
+    if (plain_)
+        plain_->async_wait_for_input(waiter_.lock());
+    else
         stream_->async_wait(net::readiness::read, waiter_.lock());
 }
 
@@ -162,6 +199,7 @@ void pump::close() noexcept
 {
     if (auto const stream = std::move(stream_))
         stream->close();
+    plain_ = nullptr;
     output_left_ = {};
     output_.reset();
     unread_ = bytes{};
@@ -175,7 +213,8 @@ void pump::observe(bool incoming, bytes_view data)
         (incoming ? traces_->in : traces_->out).feed(data, text);
         std::fwrite(text.data(), 1, text.size(), stderr);
     }
-    owner_.on_bytes(incoming, data);
+    if (settings_.observed)
+        owner_.on_bytes(incoming, data);
 }
 
 }  // namespace sluice::client::detail

@@ -3,6 +3,7 @@
 
 #include "client/io/flood_brake.hpp"
 #include "client/io/io_thread.hpp"
+#include "net/plain_stream.hpp"
 
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/frame_trace.hpp>
@@ -28,6 +29,7 @@ public:
         std::size_t input_buffer_size = 0;
         std::size_t output_buffer_size = 0;
         bool trace = false;
+        bool observed = false;  ///< by owner::on_bytes()
         bool brakes_floods = false;
         /// Reading stops while more responses than this wait for the peer to read.
         std::size_t answers_max = std::numeric_limits<std::size_t>::max();
@@ -41,6 +43,7 @@ public:
     engine::connection const& engine() const noexcept { return engine_; }
     /// Null once it is closed.
     net::byte_stream* stream() const noexcept { return stream_.get(); }
+    bool is_plain_tcp() const noexcept { return plain_ != nullptr; }
     bool output_blocked() const noexcept { return waits_to_write_; }
     bool output_pending() const noexcept { return !output_left_.empty() || engine_.wants_write(); }
 
@@ -55,7 +58,7 @@ public:
     /// Writes one buffer. @returns true if bytes moved
     bool write(clock_time now);
     /// As write(), but leaves an error or a full socket to the next write(). It may be called off
-    /// the strand, under the owner's lock, if the stream allows that.
+    /// the strand, under the owner's lock, if is_plain_tcp().
     void write_without_waiting(clock_time now);
     /// Offers the engine input that it could not take before. @returns true if it took some
     bool feed_unread(clock_time now);
@@ -72,8 +75,8 @@ private:
     void wait_to_read(clock_time now);
     void read(clock_time now);
     void feed(bytes_view input, clock_time now);
-    void fill_output(clock_time now);
-    std::size_t send(net::error_code& ec);
+    std::size_t send(clock_time now, net::error_code& ec);
+    std::size_t on_sent(std::size_t size) noexcept;
     void observe(bool incoming, bytes_view data);
 
     struct traces {
@@ -86,6 +89,7 @@ private:
     std::weak_ptr<owner> waiter_;
     settings const settings_;
     std::unique_ptr<net::byte_stream> stream_;
+    net::plain_stream* plain_;  // the stream, if it is one
     engine::connection engine_;
     std::unique_ptr<traces> traces_;
     flood_brake brake_;

@@ -12,6 +12,7 @@ class wake_timer {
 public:
     explicit wake_timer(boost::asio::any_io_executor const& on) : timer_{on} {}
 
+    clock_time due() const noexcept { return at_; }
     bool is_earlier(clock_time at) const noexcept { return at < at_; }
     /// @param f keeps this timer's owner alive. @pre is_earlier(at)
     template <class F>

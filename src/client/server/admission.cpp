@@ -364,6 +364,7 @@ void admission::check_buffers()
 
 bool admission::at_rest()
 {
+    auto const lock = owner_.lock_for_io_thread();
     if (!owner_.transport() || !owner_.engine().opened())
         return true;
     if (owner_.transport()->output_pending())

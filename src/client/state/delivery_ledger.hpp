@@ -54,7 +54,7 @@ public:
 
     key add(Ref delivery)
     {
-        entries_.append().delivery = std::move(delivery);
+        entries_.append(std::move(delivery));
         return entries_.end_key() - 1;
     }
     /// @returns an empty reference for one that is stale or settled
@@ -79,6 +79,8 @@ public:
             entries_.take(id);
         return next;
     }
+    /// As the event `settled`. @pre the ledger holds it, and the caller has another reference
+    void remove(key id) noexcept { entries_.erase(id); }
     /// Calls `f(Ref const&)` with a copy of each reference, so `f` may remove it.
     template <class F>
     void for_each(F f)

@@ -78,6 +78,7 @@ public:
     bool empty() const noexcept { return entries_.empty(); }
     key end_key() const noexcept { return entries_.end_key(); }
     entry* find(key id) noexcept { return entries_.find(id); }
+    entry const* peek(key id) const noexcept { return entries_.peek(id); }
     template <class F>
     void for_each(F f)
     {
@@ -85,14 +86,7 @@ public:
     }
 
     /// `call` is untouched if this throws.
-    entry& add(Call&& call)
-    {
-        auto const id = entries_.end_key();
-        auto& added = entries_.append();
-        added.call = std::move(call);
-        added.id = id;
-        return added;
-    }
+    entry& add(Call&& call) { return entries_.append(std::move(call), entries_.end_key()); }
 
     /// @returns false if the send is done, and `send` is destroyed
     bool apply(entry& send, send_event event) noexcept
@@ -107,6 +101,10 @@ public:
         entries_.take(send.id);
         return false;
     }
+
+    /// The usual end: `completed` and `released` at once.
+    /// @pre it does not wait for credit, and the destructor of its call does not use this ledger
+    void remove(entry& send) noexcept { entries_.erase(send.id); }
 
     std::size_t without_credit() const noexcept { return without_credit_; }
     /// @pre the engine has it

@@ -33,17 +33,17 @@ public:
     /// The key of the next value.
     key end_key() const noexcept { return end_; }
 
-    /// Appends a default value under end_key().
-    T& append()
+    /// Appends a value under end_key(). `members` are untouched if this throws.
+    template <class... Members>
+    T& append(Members&&... members)
     {
         auto* target = chunk_of(end_);
-        if (!target) {
-            target = &chunks_.try_emplace(chunks_.end(), end_ / chunk_size)->second;
-            cached_ = target;
-        }
+        if (!target) [[unlikely]]
+            target = add_chunk();
         target->live |= bit_of(end_);
         ++size_;
-        return *std::construct_at(&target->slots[end_++ % chunk_size].value);
+        return *::new (&target->slots[end_++ % chunk_size].value)
+            T{std::forward<Members>(members)...};
     }
 
     T* find(key k) noexcept
@@ -52,21 +52,31 @@ public:
         return c && (c->live & bit_of(k)) != 0 ? &c->slots[k % chunk_size].value : nullptr;
     }
 
+    /// As find(), but only among the neighbours of the last key used, so that it costs no search.
+    T const* peek(key k) const noexcept
+    {
+        auto const near = cached_ && k / chunk_size == cached_index_;
+        return near && (cached_->live & bit_of(k)) != 0 ? &cached_->slots[k % chunk_size].value
+                                                        : nullptr;
+    }
+
     /// Removes a value. It is destroyed only when the map is consistent again. @pre find(k)
     T take(key k) noexcept
     {
         auto& c = *chunk_of(k);
-        assert((c.live & bit_of(k)) != 0);
         auto& held = c.slots[k % chunk_size].value;
         T out = std::move(held);
         std::destroy_at(&held);
-        c.live &= ~bit_of(k);
-        --size_;
-        if (c.live == 0) {
-            chunks_.erase(k / chunk_size);
-            cached_ = nullptr;
-        }
+        release(c, k);
         return out;
+    }
+
+    /// As take(), for a value whose destructor does not use this map.
+    void erase(key k) noexcept
+    {
+        auto& c = *chunk_of(k);
+        std::destroy_at(&c.slots[k % chunk_size].value);
+        release(c, k);
     }
 
     /// The first key in use from `k` on, or end_key().
@@ -99,12 +109,32 @@ private:
     static std::uint32_t bit_of(key k) noexcept { return std::uint32_t{1} << k % chunk_size; }
     chunk* chunk_of(key k) noexcept
     {
-        if (k / chunk_size != cached_index_) {
-            cached_index_ = k / chunk_size;
-            auto const found = chunks_.find(cached_index_);
-            cached_ = found == chunks_.end() ? nullptr : &found->second;
-        }
+        if (k / chunk_size != cached_index_) [[unlikely]]
+            cache(k / chunk_size);
         return cached_;
+    }
+    void release(chunk& c, key k) noexcept
+    {
+        assert(&c == cached_ && (c.live & bit_of(k)) != 0);
+        c.live &= ~bit_of(k);
+        --size_;
+        if (c.live == 0) [[unlikely]]
+            erase_cached();
+    }
+    [[gnu::noinline]] void cache(key index) noexcept
+    {
+        cached_index_ = index;
+        auto const found = chunks_.find(index);
+        cached_ = found == chunks_.end() ? nullptr : &found->second;
+    }
+    [[gnu::noinline]] chunk* add_chunk()
+    {
+        return cached_ = &chunks_.try_emplace(chunks_.end(), cached_index_)->second;
+    }
+    [[gnu::noinline]] void erase_cached() noexcept
+    {
+        chunks_.erase(cached_index_);
+        cached_ = nullptr;
     }
 
     std::map<key, chunk> chunks_;

@@ -3,6 +3,7 @@
 
 #include "client/threads/handler_pool.hpp"
 #include "client/threads/handover_list.hpp"
+#include "client/threads/short_mutex.hpp"
 
 #include <sluice/client/detail/reply.hpp>
 
@@ -49,7 +50,7 @@ public:
     }
 
 private:
-    void schedule(std::unique_lock<std::mutex> lock, bool may_run_here);
+    void schedule(std::unique_lock<short_mutex> lock, bool may_run_here);
     class runner;
     void run();
     void run_gathered();
@@ -59,7 +60,7 @@ private:
     exception_sink sink_;
     handover_list<owned_reply> deferred_;
 
-    std::mutex mutex_;  // of what follows
+    short_mutex mutex_;  // of what follows
     handover_list<owned_reply> gathered_;
     bool scheduled_ = false;
 };

@@ -28,16 +28,15 @@ public:
 
     bool empty() const noexcept { return first_ == nullptr; }
 
-    /// `value` is untouched if this throws.
-    void push(T&& value)
+    /// The arguments are untouched if this throws.
+    template <class... Arguments>
+    void emplace(Arguments&&... arguments)
     {
-        if (!first_ || last_->end == capacity) {
-            auto* const added = ::new (recycle_allocate(sizeof(block))) block;
-            (first_ ? last_->next : first_) = added;
-            last_ = added;
-        }
-        ::new (&last_->slots[last_->end++].value) T{std::move(value)};
+        if (!first_ || last_->end == capacity) [[unlikely]]
+            add_block();
+        ::new (&last_->slots[last_->end++].value) T(std::forward<Arguments>(arguments)...);
     }
+    void push(T&& value) { emplace(std::move(value)); }
 
     /// Moves all of `other` to the end of this.
     void splice(handover_list& other) noexcept
@@ -50,19 +49,28 @@ public:
     }
 
     /// @pre !empty()
-    T pop() noexcept
+    T& front() noexcept
     {
         auto& b = *first_;
-        if (b.begin == 0 && b.next)
-            prefetch(b.next, sizeof(block));
-        auto const from = b.begin == 0 ? 0 : b.begin + ahead - 1;
-        for (auto i = from; i < std::min(b.begin + ahead, b.end); ++i)
+        if (b.begin == 0) [[unlikely]]
+            prefetch_start();
+        else if (auto const i = b.begin + ahead - 1; i < b.end)
             prefetch_target(b.slots[i].value);
-        auto& oldest = b.slots[b.begin++].value;
-        T out{std::move(oldest)};
-        std::destroy_at(&oldest);
-        if (b.begin == b.end)
+        return b.slots[b.begin].value;
+    }
+    /// @pre !empty(), and the destructor of front() does not use this list
+    void pop_front() noexcept
+    {
+        auto& b = *first_;
+        std::destroy_at(&b.slots[b.begin].value);
+        if (++b.begin == b.end) [[unlikely]]
             recycle_free(std::exchange(first_, b.next), sizeof(block));
+    }
+    /// @pre !empty()
+    T pop() noexcept
+    {
+        T out{std::move(front())};
+        pop_front();
         return out;
     }
 
@@ -82,6 +90,20 @@ private:
         unsigned end = 0;
         std::array<slot<T>, capacity> slots;
     };
+
+    [[gnu::noinline]] void add_block()
+    {
+        auto* const added = ::new (recycle_allocate(sizeof(block))) block;
+        (first_ ? last_->next : first_) = added;
+        last_ = added;
+    }
+    [[gnu::noinline]] void prefetch_start() const noexcept
+    {
+        if (first_->next)
+            prefetch(first_->next, sizeof(block));
+        for (unsigned i = 0; i < std::min(ahead, first_->end); ++i)
+            prefetch_target(first_->slots[i].value);
+    }
 
     block* first_ = nullptr;
     block* last_ = nullptr;  // while there is a first

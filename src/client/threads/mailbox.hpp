@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/threads/handover_list.hpp"
+#include "client/threads/short_mutex.hpp"
 
 #include <atomic>
 #include <cstdint>
@@ -13,15 +14,16 @@ template <class Command>
 class mailbox {
 public:
     /// Any thread. Destructors push too, so running out of memory here ends the process, as it does
-    /// in the wake-up that follows. @returns false, with `c` untouched, if the mailbox is closed
-    bool push(Command&& c) noexcept
+    /// in the wake-up that follows. @returns false, with `parts` untouched, if it is closed
+    template <class... Parts>
+    bool push(Parts&&... parts) noexcept
     {
         std::lock_guard const lock{mutex_};
         if (is_closed())
             return false;
         if (commands_.empty())
             state_.store(state::filled, std::memory_order_seq_cst);
-        commands_.push(std::move(c));
+        commands_.emplace(std::forward<Parts>(parts)...);
         return true;
     }
 
@@ -52,7 +54,7 @@ private:
         return std::move(commands_);
     }
 
-    std::mutex mutex_;
+    short_mutex mutex_;
     handover_list<Command> commands_;
     std::atomic<state> state_{state::empty};  // changed under the lock
 };

@@ -49,6 +49,16 @@ template <std::size_t Capacity>
 struct shelf {
     std::size_t size = 0;
     std::array<void*, Capacity> blocks;
+
+    bool needs_refill() const noexcept { return size == blocks_ahead || size == 0; }
+    /// @pre size > 0
+    void* take(std::size_t block_size) noexcept
+    {
+        auto const top = --size;
+        if (top >= blocks_ahead)
+            prefetch(blocks[top - blocks_ahead], block_size);
+        return blocks[top];
+    }
 };
 
 class depot {
@@ -114,9 +124,7 @@ struct cache_owner {
     return cache != nullptr;
 }
 
-}  // namespace
-
-void* recycle_allocate(std::size_t size)
+[[gnu::noinline]] void* allocate_slowly(std::size_t size)
 {
     auto const index = class_of(size);
     if (!recycles || index >= class_count)
@@ -124,24 +132,18 @@ void* recycle_allocate(std::size_t size)
     if (!cache && !make_cache())
         return new_block(index);
     auto& mine = (*cache)[index];
-    if (mine.size == blocks_ahead || mine.size == 0) {
+    if (mine.needs_refill()) {
         // New ones go below those that are prefetched already.
         auto* const first = mine.blocks.data();
         auto const added = the_depot().take(index, {first + mine.size, batch});
         std::rotate(first, first + mine.size, first + mine.size + added);
         mine.size += added;
-        if (mine.size == 0)
-            return new_block(index);
     }
-    auto* const block = mine.blocks[--mine.size];
-    if (mine.size >= blocks_ahead)
-        prefetch(mine.blocks[mine.size - blocks_ahead], size);
-    return block;
+    return mine.size == 0 ? new_block(index) : mine.take(size);
 }
 
-void recycle_free(void* memory, std::size_t size) noexcept
+[[gnu::noinline]] void free_slowly(void* memory, std::size_t index) noexcept
 {
-    auto const index = class_of(size);
     if (!recycles || index >= class_count)
         return ::operator delete(memory);
     if (!cache && !make_cache())
@@ -151,6 +153,27 @@ void recycle_free(void* memory, std::size_t size) noexcept
         mine.size -= batch;
         the_depot().give(index, std::span{mine.blocks}.last(batch));
     }
+    mine.blocks[mine.size++] = memory;
+}
+
+}  // namespace
+
+void* recycle_allocate(std::size_t size)
+{
+    auto const index = class_of(size);
+    auto* const shelves = cache;
+    if (!shelves || index >= class_count || (*shelves)[index].needs_refill()) [[unlikely]]
+        return allocate_slowly(size);
+    return (*shelves)[index].take(size);
+}
+
+void recycle_free(void* memory, std::size_t size) noexcept
+{
+    auto const index = class_of(size);
+    auto* const shelves = cache;
+    if (!shelves || index >= class_count || (*shelves)[index].size == 2 * batch) [[unlikely]]
+        return free_slowly(memory, index);
+    auto& mine = (*shelves)[index];
     mine.blocks[mine.size++] = memory;
 }
 

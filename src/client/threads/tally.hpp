@@ -53,9 +53,13 @@ public:
     /// On the strand: a plain addition, since nobody else writes.
     void add(what w, std::uint64_t n = 1) noexcept
     {
+        for (auto* t = this; t; t = t->above_) t->add_here(w, n);
+    }
+    void add(what first, std::uint64_t n, what second, std::uint64_t m) noexcept
+    {
         for (auto* t = this; t; t = t->above_) {
-            auto& value = t->values_[w];
-            value.store(value.load(std::memory_order_relaxed) + n, std::memory_order_relaxed);
+            t->add_here(first, n);
+            t->add_here(second, m);
         }
     }
     /// From any thread. @pre no add() of the same
@@ -69,6 +73,10 @@ public:
     receiving_counters received() const noexcept;
 
 private:
+    void add_here(what w, std::uint64_t n) noexcept
+    {
+        values_[w].store(at(w) + n, std::memory_order_relaxed);
+    }
     std::uint64_t at(what w) const noexcept { return values_[w].load(std::memory_order_relaxed); }
 
     tally* const above_;
