@@ -3,9 +3,9 @@
 
 #include "client/driver/connection_core.hpp"
 #include "client/server/listener_core.hpp"
+#include "net/platform/platform.hpp"
 
 #include <boost/asio/steady_timer.hpp>
-#include <unistd.h>
 
 #include <cstdio>
 #include <cstdlib>
@@ -54,7 +54,7 @@ std::function<void(std::exception_ptr)> exceptions_to(std::weak_ptr<logger> to)
 
 container_core::container_core(container_options options)
     : id_{options.id.empty() ? "sluice-" + random_name() : options.id},
-      process_{::getpid()},
+      process_{platform::process_id()},
       options_{std::move(options)},
       tracing_{trace_wanted()},
       log_{std::make_shared<logger>(std::move(options_.log), options_.log_threshold)},
@@ -170,7 +170,7 @@ void container_core::stop()
 {
     // In the child of a fork() there are none of its threads to join, and the sockets are the
     // parent's as well: the least that ends them here would end them there.
-    if (::getpid() != process_) {
+    if (platform::process_id() != process_) {
         std::ignore = new std::shared_ptr<container_core>{shared_from_this()};  // for good
         return;
     }

@@ -20,10 +20,10 @@ struct cache_gap {
 inline void prefetch(void const* from, std::size_t size) noexcept
 {
     for (std::size_t at = 0; at < size; at += cache_line) {
-        auto const line = reinterpret_cast<std::uintptr_t>(from) + at;
-#if defined(__x86_64__)
+        [[maybe_unused]] auto const line = reinterpret_cast<std::uintptr_t>(from) + at;
+#if defined(__GNUC__) && defined(__x86_64__)
         asm volatile("prefetchw (%0)" : : "r"(line));  // the builtin needs -mprfchw for this
-#else
+#elif defined(__GNUC__)
         __builtin_prefetch(reinterpret_cast<void const*>(line), 1);
 #endif
     }
