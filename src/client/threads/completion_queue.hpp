@@ -12,6 +12,7 @@
 #include <memory>
 #include <mutex>
 #include <tuple>
+#include <utility>
 
 namespace sluice::client::detail {
 
@@ -68,12 +69,14 @@ private:
 /// Users' objects end on no I/O thread: what they hold may call us when it goes, and wait.
 /// @param there the library's own, for a user's may be gone by now
 template <class... T>
-void let_go_at(boost::asio::any_io_executor const& there, T... what) noexcept
+void let_go_at(boost::asio::any_io_executor const& there, T&&... what) noexcept
 {
     if (!(static_cast<bool>(what) || ...))
         return;
     try {
-        boost::asio::post(there, [held = std::tuple{std::move(what)...}] {});
+        // libc++ copies a small std::function when it is moved. No copy may outlive the post.
+        auto held = std::make_unique<std::tuple<T...>>(std::exchange(what, {})...);
+        boost::asio::post(there, [held = std::move(held)] {});
     } catch (std::exception const&) {  // no memory, or no thread: then here
     }
 }
