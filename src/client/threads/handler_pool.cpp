@@ -1,6 +1,8 @@
 // The pool's threads, and the one that watches whether they are blocked.
 #include "client/threads/handler_pool.hpp"
 
+#include "net/platform/thread_instance.hpp"
+
 #include <sluice/client/detail/reply.hpp>
 #include <sluice/net/detail/thread.hpp>
 
@@ -260,9 +262,9 @@ std::shared_ptr<void const> work_on(executor const& handlers)
 {
     if (user_executors.load(std::memory_order_relaxed) == 0)
         return nullptr;
-    thread_local latest_work of_thread;
+    auto* const of_thread = latest_work_gone ? nullptr : platform::thread_instance<latest_work>();
     std::weak_ptr<shared_work const> none;  // for calls from destructors as the thread ends
-    auto& latest = latest_work_gone ? none : of_thread;
+    auto& latest = of_thread ? *of_thread : none;
     if (auto held = latest.lock(); held && held->strand == handlers)
         return held;
     auto const inner = handlers.get_inner_executor();

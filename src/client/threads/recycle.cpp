@@ -1,6 +1,7 @@
 // Per-thread caches of small blocks over a depot that all threads share. Both keep addresses and
 // never look into a block, which may lie in another processor's cache.
 #include "client/threads/prefetch.hpp"
+#include "net/platform/thread_instance.hpp"
 
 #include <sluice/client/detail/recycle.hpp>
 
@@ -119,8 +120,8 @@ struct cache_owner {
 {
     if (cache_gone)
         return false;
-    thread_local cache_owner const owner;
-    cache = owner.owned.get();
+    if (auto const* const owner = platform::thread_instance<cache_owner>())
+        cache = owner->owned.get();
     return cache != nullptr;
 }
 

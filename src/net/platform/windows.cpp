@@ -2,6 +2,7 @@
 #ifdef _WIN32
 
 #include "net/platform/platform.hpp"
+#include "net/platform/thread_instance.hpp"
 
 #include <sluice/net/detail/thread.hpp>
 
@@ -12,7 +13,9 @@
 #include <wincrypt.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cerrno>
+#include <cstdlib>
 #include <filesystem>
 #include <limits>
 #include <span>
@@ -81,7 +84,32 @@ unsigned transfer_size(std::size_t size) noexcept
     return static_cast<unsigned>(std::min<std::size_t>(size, std::numeric_limits<int>::max()));
 }
 
+std::atomic<bool> process_exiting{false};
+
+/// At exit, Windows has killed the other threads, and a destructor could wait for their locks.
+void WINAPI delete_entry(void* entry)
+{
+    if (!process_exiting)
+        delete static_cast<thread_slot::entry*>(entry);
+}
+
 }  // namespace
+
+thread_slot::thread_slot() noexcept : index_{::FlsAlloc(delete_entry)}
+{
+    std::atexit([] { process_exiting = true; });
+}
+
+thread_slot::entry* thread_slot::get() const noexcept
+{
+    return static_cast<entry*>(::FlsGetValue(index_));
+}
+
+void thread_slot::set(entry* owned) const noexcept
+{
+    if (!::FlsSetValue(index_, owned))
+        delete owned;
+}
 
 void prevent_inheritance(native_socket socket) noexcept
 {
