@@ -120,6 +120,8 @@ public:
     void close() noexcept override
     {
         error_code ignored;
+        if constexpr (platform::is_windows)  // or a wait may end with another error than "aborted"
+            socket_.cancel(ignored);
         socket_.close(ignored);
     }
 
@@ -127,7 +129,7 @@ public:
     {
         error_code ignored;
         socket_.set_option(asio::socket_base::linger{true, 0}, ignored);
-        socket_.close(ignored);
+        close();
     }
 
     std::string peer() const override { return peer_; }
