@@ -5,7 +5,6 @@
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
-#include <barrier>
 #include <thread>
 
 namespace sluice::test::stream_test {
@@ -70,19 +69,20 @@ TEST(Stream, WhatIsWrittenJustAsTheBufferRunsDryGoesOut)
     client_rig rig;
     auto const sender = rig.sender(1);
     auto const stream = sender.stream();
-    std::barrier together{writers + 1};
+    client::detail::waitable<int> started{0};  // rounds; std::barrier can hang with MinGW
     std::vector<std::jthread> threads;
     for (int t = 0; t < writers; ++t)
         threads.emplace_back([&, one = octets("x")] {
             for (int i = 0; i < rounds; ++i) {
-                together.arrive_and_wait();
+                started.wait(i, std::memory_order_acquire);
                 stream.write(one);
             }
         });
     std::uint32_t frames = 0;
     auto all_came = true;
     for (int i = 0; i < rounds; ++i) {
-        together.arrive_and_wait();
+        ++started;
+        started.notify_all();
         for (std::size_t size = 0; all_came && size < writers; ++frames) {
             try {
                 size += rig.peer.skip_to<transfer>().payload.size();

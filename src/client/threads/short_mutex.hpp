@@ -1,6 +1,8 @@
 // A mutex for the few instructions that pass a message between threads.
 #pragma once
 
+#include <sluice/client/detail/waitable.hpp>
+
 #include <atomic>
 #include <cstdint>
 
@@ -37,7 +39,7 @@ private:
     /// Uses only the address: another thread may have destroyed the mutex by now.
     [[gnu::noinline]] void notify() noexcept { state_.notify_one(); }
 
-    std::atomic<std::int32_t> state_{unlocked};
+    waitable<std::int32_t> state_{unlocked};
 };
 
 }  // namespace sluice::client::detail

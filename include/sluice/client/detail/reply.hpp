@@ -3,6 +3,7 @@
 
 #include <sluice/client/detail/context_watch.hpp>
 #include <sluice/client/detail/recycle.hpp>
+#include <sluice/client/detail/waitable.hpp>
 #include <sluice/client/error.hpp>
 #include <sluice/client/options.hpp>
 #include <sluice/export.hpp>
@@ -360,7 +361,7 @@ public:
 
 private:
     /// No mutex: held while waking, it would send the woken thread to sleep again.
-    std::atomic<std::uint32_t> done_ = 0;
+    waitable<std::uint32_t> done_{0};
 };
 
 /// A token that is its own handler: Asio has no special async_result for it.
