@@ -2,7 +2,9 @@
 #pragma once
 
 #include "channel_rig.hpp"
+#ifndef _WIN32  // Windows has no Redis server
 #include "support/redis_server.hpp"
+#endif
 
 #include <sluice/redis/connection.hpp>
 
@@ -19,7 +21,11 @@ inline std::ostream& operator<<(std::ostream& out, backend_kind kind)
 {
     return out << (kind == backend_kind::node ? "Node" : "Redis");
 }
+#ifdef _WIN32
+inline auto all_backends() { return testing::Values(backend_kind::node); }
+#else
 inline auto all_backends() { return testing::Values(backend_kind::node, backend_kind::redis); }
+#endif
 
 /// The only line in which the tests differ between back ends.
 inline store connect_to(client::container& container, [[maybe_unused]] backend_kind kind,
@@ -36,7 +42,9 @@ inline store connect_to(client::container& container, [[maybe_unused]] backend_k
 /// Starts nothing before it is needed, so a test may fork first.
 struct backend_test : testing::TestWithParam<backend_kind> {
     std::optional<node::node> node;
+#ifndef _WIN32
     std::optional<test::redis_server> redis;
+#endif
     std::optional<client::container> container;
 
     void SetUp() override
@@ -46,15 +54,19 @@ struct backend_test : testing::TestWithParam<backend_kind> {
 #ifndef SLUICE_HAVE_REDIS
         GTEST_SKIP() << "needs a build with SLUICE_REDIS";
 #endif
+#ifndef _WIN32
         if (test::redis_server::program().empty())
             GTEST_SKIP() << test::needs_redis;
+#endif
     }
     std::uint16_t port()
     {
         if (port_ == 0 && GetParam() == backend_kind::node)
             port_ = node.emplace().listen("127.0.0.1", 0).value();
+#ifndef _WIN32
         else if (port_ == 0)
             port_ = redis.emplace().port();
+#endif
         return port_;
     }
     store connect()
@@ -88,6 +100,7 @@ struct two_connections : backend_test {
     /// Takes the oldest letter of channel "c" from its dead-letter queue "dead".
     dead_letter next_dead_letter()
     {
+#ifndef _WIN32
         if (redis) {
             std::istringstream reply{
                 redis->command("XREAD COUNT 1 BLOCK 0 STREAMS sluice:{c}:dead:dead 0")};
@@ -98,6 +111,7 @@ struct two_connections : backend_test {
             redis->command("XDEL " + words.at(0) + " " + words.at(1));
             return {words.at(3), words.at(5), words.at(11)};
         }
+#endif
         if (!letters_) {
             reader_ = container->connect("amqp://127.0.0.1:" + std::to_string(port()));
             letters_ = reader_.open_receiver("dead");

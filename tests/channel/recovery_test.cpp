@@ -115,15 +115,15 @@ struct ChannelRecovery : testing::Test, channel_rig {
 TEST_F(ChannelRecovery, WhatWaitsSurvivesACut)
 {
     auto const direct = sluice::channel<int>::open(connect(), "c", {.capacity = 1});
-    auto const far = sluice::channel<int>::open(through(), "c", {.capacity = 1});
+    auto const remote = sluice::channel<int>::open(through(), "c", {.capacity = 1});
     direct.send(1);
-    auto parked = far.async_send(2, boost::asio::use_future);
+    auto parked = remote.async_send(2, boost::asio::use_future);
     wait_until(direct, [](auto const& s) { return s.waiting_senders == 1; });
     proxy.cut();
     EXPECT_EQ(direct.recv(), 1);
     EXPECT_EQ(direct.recv(), 2);
     parked.get();
-    auto waiting = far.async_recv(boost::asio::use_future);
+    auto waiting = remote.async_recv(boost::asio::use_future);
     wait_until(direct, [](auto const& s) { return s.waiting_receivers == 1; });
     proxy.cut();
     direct.send(3);
@@ -132,28 +132,29 @@ TEST_F(ChannelRecovery, WhatWaitsSurvivesACut)
 
 TEST_F(ChannelRecovery, WhatWasInHandComesAgain)
 {
-    auto const far = sluice::channel<int>::open(through(), "c", {.capacity = 4});
-    far.send(1);
-    auto const held = far.recv_ack();
+    auto const remote = sluice::channel<int>::open(through(), "c", {.capacity = 4});
+    remote.send(1);
+    auto const held = remote.recv_ack();
     proxy.cut();
-    auto again = far.recv_ack();
+    auto again = remote.recv_ack();
     EXPECT_EQ(**again, 1);
     EXPECT_EQ(again->tries(), 1U);
     again->ack();
-    EXPECT_EQ(far.size(), 0U);
+    EXPECT_EQ(remote.size(), 0U);
 }
 
 TEST_F(ChannelRecovery, ValuesThroughManyCutsComeOnceAndInTheirOrder)
 {
     constexpr int count = 500;
     auto const direct = sluice::channel<int>::open(connect(), "c", {.capacity = 8});
-    auto const far = sluice::channel<int>::open(through(), "c", {.capacity = 8});
+    auto const remote = sluice::channel<int>::open(through(), "c", {.capacity = 8});
     std::atomic<bool> over{false};
     std::jthread const sender{[&] {
         std::vector<std::future<void>> sent;
-        for (int i = 0; i < count; ++i) sent.push_back(far.async_send(i, boost::asio::use_future));
+        for (int i = 0; i < count; ++i)
+            sent.push_back(remote.async_send(i, boost::asio::use_future));
         for (auto& s : sent) s.get();
-        far.close();
+        remote.close();
         over = true;
     }};
     std::vector<int> got;
@@ -169,11 +170,11 @@ TEST_F(ChannelRecovery, ValuesThroughManyCutsComeOnceAndInTheirOrder)
 
 TEST_F(ChannelRecovery, WithoutReconnectACutEndsEverything)
 {
-    auto const far = sluice::channel<int>::open(through({}), "c", {.capacity = 1});
-    auto waiting = far.async_recv(boost::asio::use_future);
+    auto const remote = sluice::channel<int>::open(through({}), "c", {.capacity = 1});
+    auto waiting = remote.async_recv(boost::asio::use_future);
     proxy.cut();
     EXPECT_EQ(error_of([&] { waiting.get(); }), error::connection_lost);
-    EXPECT_EQ(error_of([&] { far.send(1); }), error::connection_lost);
+    EXPECT_EQ(error_of([&] { remote.send(1); }), error::connection_lost);
 }
 
 TEST(ChannelRestart, ARestartedNodeHasTheChannelsAnew)

@@ -388,10 +388,14 @@ TEST_P(Scorecard, AThousandChannelsShareOnePairOfLinks)
     for (int i = 0; i < 1000; ++i)
         all.push_back(sluice::channel<int>::open(left, "c" + std::to_string(i), {.capacity = 1}));
     for (auto const& c : all) c.send(1);
-    if (node)
+    if (node) {
         EXPECT_LE(node->stats().links, 4U);
-    else  // two for each connection, and the one that asks
+    }
+#ifndef _WIN32
+    if (redis) {  // two for each connection, and the one that asks
         EXPECT_LE(redis->statistic("connected_clients:"), 5);
+    }
+#endif
     for (auto const& c : all) EXPECT_EQ(c.recv(), 1);
 }
 

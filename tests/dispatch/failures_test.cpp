@@ -243,6 +243,7 @@ TEST(DispatcherOnTheIoExecutor, RefusesCallsThatWouldBlockIt)
 
 #ifndef SLUICE_SANITIZER_HEAP
 
+#ifdef __GLIBC__  // needs pthread_setattr_default_np
 TEST(DispatcherThread, ThatCannotStartFailsTheCallAndCanBeStartedLater)
 {
     rig r;
@@ -259,6 +260,7 @@ TEST(DispatcherThread, ThatCannotStartFailsTheCallAndCanBeStartedLater)
     d.start();
     EXPECT_EQ(take(d.register_consumer(r.filled(1)), 1), numbers{1});
 }
+#endif
 
 TEST(DispatcherThread, ThatRunsOutOfMemoryEndsItsSessionAndLosesNoMessage)
 {

@@ -114,8 +114,9 @@ NATIVE = 'googletest amqp-specs redis-server openssl'
 ROWS = {
     **{f'{make.__name__}-{standard}': Row(f'Linux x86-64, C++{standard}', partial(native, make, standard), NATIVE)
        for make in (toolchains.gcc, toolchains.clang) for standard in (20, 23)},
+    # Without the preloader, a program fails to start whenever Linux puts its heap at an address that Windows reserves.
     'windows': Row('Windows x86-64', windows,
-                   'googletest amqp-specs openssl g++-mingw-w64-x86-64-posix wine64 llvm-16 lld-16'),
+                   'googletest amqp-specs openssl g++-mingw-w64-x86-64-posix wine64 wine64-preloader llvm-16 lld-16'),
     'arm64': Row('Linux ARM64', arm64, 'googletest amqp-specs g++-aarch64-linux-gnu qemu-user'),
     'macos': Row('macOS ARM64', partial(compiled, 'Darwin', 'aarch64-macos', 'osx-arm64'), 'python3-venv'),
     'musl': Row('Linux x86-64, musl', partial(compiled, 'Linux', 'x86_64-linux-musl', 'linux-64'), 'python3-venv'),

@@ -59,7 +59,12 @@ TEST(TlsVerify, ADotAloneIsNoNameThatAnyCertificateHas)
 {
     tls_rig r{{.names = "DNS:localhost"}};
     r.host = ".";
-    EXPECT_THAT(refused_by_client(r), HasSubstr("is not for '.'"));
+    r.shake();
+    EXPECT_FALSE(r.at_client.stream);
+    EXPECT_EQ(r.at_client.code, error::tls_verify_failed);
+    // OpenSSL 4 rejects the name before the handshake.
+    EXPECT_THAT(r.at_client.text,
+                testing::AnyOf(HasSubstr("is not for '.'"), HasSubstr("not a valid host name")));
 }
 
 TEST(TlsVerify, AnAddressIsHeldAgainstAddressesAndNeverAgainstNames)

@@ -118,10 +118,13 @@ public:
     explicit capture_file(link l = link::raw, std::uint32_t snap_length = 262144)
         : link_{l}, snap_length_{snap_length}
     {
-        put(octets_, 0xa1b2c3d4'0002'0004, 8);
-        put(octets_, 0, 8);
-        put(octets_, snap_length, 4);
-        put(octets_, static_cast<std::uint32_t>(l), 4);
+        auto const type = static_cast<std::uint32_t>(l);
+        if (writes_pcapng) {  // a section header and one interface
+            put_words({0x0a0d0d0a, 28, 0x1a2b3c4d, 0x0001'0000, 0xffff'ffff, 0xffff'ffff, 28});
+            put_words({1, 20, type << 16, snap_length, 20});
+        } else {
+            put_words({0xa1b2c3d4, 0x0002'0004, 0, 0, snap_length, type});
+        }
     }
     /// One with this content.
     explicit capture_file(bytes content) : octets_{std::move(content)} {}
@@ -133,13 +136,20 @@ public:
     void add_raw(bytes const& packet)
     {
         now_us += 10;
-        put(octets_, 1'800'000'000 + now_us / 1'000'000, 4);
-        put(octets_, now_us % 1'000'000, 4);
+        auto const time_us = 1'800'000'000'000'000 + now_us;
         auto const kept = std::min<std::size_t>(packet.size(), snap_length_);
-        put(octets_, kept, 4);
-        put(octets_, packet.size(), 4);
+        auto const padding = (4 - kept % 4) % 4;
+        auto const block_size = 32 + kept + padding;
+        if (writes_pcapng)
+            put_words({6, block_size, 0, time_us >> 32, time_us, kept, packet.size()});
+        else
+            put_words({time_us / 1'000'000, time_us % 1'000'000, kept, packet.size()});
         octets_.insert(octets_.end(), packet.begin(),
                        packet.begin() + static_cast<std::ptrdiff_t>(kept));
+        if (writes_pcapng) {
+            octets_.resize(octets_.size() + padding);
+            put_words({block_size});
+        }
     }
     /// Leaves out the last so many octets, as a tcpdump that was killed does.
     void cut(std::size_t n) { octets_.resize(octets_.size() - n); }
@@ -157,6 +167,16 @@ public:
     std::uint64_t now_us = 0;
 
 private:
+#ifdef _WIN32  // the older format needs libpcap
+    static constexpr bool writes_pcapng = true;
+#else
+    static constexpr bool writes_pcapng = false;
+#endif
+
+    void put_words(std::initializer_list<std::uint64_t> words)
+    {
+        for (auto const word : words) put(octets_, word, 4);
+    }
     static std::string make_name()
     {
         auto name = (std::filesystem::temp_directory_path() / "sluice-capture.XXXXXX").string();

@@ -80,11 +80,11 @@ void __sanitizer_malloc_hook(void const volatile*, std::size_t size)
 
 #elif defined(_WIN32)
 
-void* __real_malloc(std::size_t);
-
+// lld also wraps the import behind __real_malloc, so calling that would recurse.
 void* __wrap_malloc(std::size_t size)
 {
-    return sluice::test::note_allocation(__real_malloc(size), size);
+    void* volatile none = nullptr;  // or the compiler turns the call into malloc
+    return sluice::test::note_allocation(std::realloc(none, size), size);
 }
 
 #else

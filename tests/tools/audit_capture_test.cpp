@@ -402,10 +402,15 @@ TEST(AuditCapture, SaysWhyAFileCannotBeRead)
     };
     EXPECT_THAT(fault("/nowhere/at.pcap"), HasSubstr("/nowhere/at.pcap"));
     EXPECT_THAT(fault("/nowhere/at.pcap"), HasSubstr("No such file"));
+#ifndef _WIN32  // these messages need libpcap
     capture_file const wireless{static_cast<test::link>(105)};
     EXPECT_THAT(fault(wireless.name()), HasSubstr("its link type is IEEE802_11; Ethernet"));
     capture_file const text{bytes(100, std::byte{'x'})};
     EXPECT_THAT(fault(text.name()), HasSubstr("unknown file format"));
+#else
+    capture_file const text{bytes(100, std::byte{'x'})};
+    EXPECT_THAT(fault(text.name()), HasSubstr("only pcapng is supported"));
+#endif
 }
 
 }  // namespace

@@ -1,9 +1,9 @@
 // Packets of every link type that can be read.
 #include "support/capture_file.hpp"
+#include "tools/platform/link_types.hpp"
 #include "tools/tcp_segment.hpp"
 
 #include <gtest/gtest.h>
-#include <pcap/dlt.h>
 
 namespace sluice::tools::tcp_segment_test {
 namespace {
@@ -61,7 +61,7 @@ TEST(TcpSegment, IsFoundBehindEachKindOfLinkHeader)
     }
     EXPECT_EQ(read(DLT_IPV4, ipv4_of(sample)), v4);
     EXPECT_EQ(read(DLT_IPV6, ipv6_of(sample)), v6);
-    EXPECT_FALSE(is_readable_link(DLT_IEEE802_11));
+    EXPECT_FALSE(is_readable_link(105));  // IEEE 802.11
 }
 
 TEST(TcpSegment, IsFoundBehindVlanTagsAndWithoutThePaddingOfEthernet)
