@@ -115,6 +115,10 @@ endif()
 if(tested_layers)
     sluice_need(GTest SLUICE_TESTS libgtest-dev)
     include(GoogleTest)
+    # Under Wine, GoogleTest takes the path for CMake's list of tests as relative and writes into the source folder.
+    if(WIN32 AND CMAKE_CROSSCOMPILING AND CMAKE_VERSION VERSION_GREATER_EQUAL 3.31)
+        set(discovery_options DISCOVERY_EXTRA_ARGS --gtest_output=)
+    endif()
 endif()
 foreach(layer IN LISTS tested_layers)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tests/${layer}/*.cpp)
@@ -168,6 +172,7 @@ foreach(layer IN LISTS tested_layers)
     # the project against the code needs no absolute path, which would defeat ccache.
     gtest_discover_tests(${target}
         TEST_PREFIX ${layer}.
+        ${discovery_options}
         DISCOVERY_MODE PRE_TEST
         DISCOVERY_TIMEOUT 60
         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
