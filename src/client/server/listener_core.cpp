@@ -1,6 +1,8 @@
 // Connections in, and the end of all of them.
 #include "client/server/listener_core.hpp"
 
+#include "client/server/admission.hpp"
+
 #include <sluice/net/never.hpp>
 
 #include <boost/asio/post.hpp>
