@@ -55,9 +55,9 @@ public:
     /// As find(), but only among the neighbours of the last key used, so that it costs no search.
     T const* peek(key k) const noexcept
     {
-        auto const near = cached_ && k / chunk_size == cached_index_;
-        return near && (cached_->live & bit_of(k)) != 0 ? &cached_->slots[k % chunk_size].value
-                                                        : nullptr;
+        auto const is_cached = cached_ && k / chunk_size == cached_index_;
+        return is_cached && (cached_->live & bit_of(k)) != 0 ? &cached_->slots[k % chunk_size].value
+                                                             : nullptr;
     }
 
     /// Removes a value. It is destroyed only when the map is consistent again. @pre find(k)
