@@ -8,6 +8,8 @@
 #include "node/outcomes.hpp"
 #include "node/transactions/transactions.hpp"
 
+#include <limits>
+
 namespace sluice::node::detail {
 
 namespace {
@@ -397,19 +399,20 @@ client::detail::clock_time peer::on_turn_end()
         for (std::size_t i = 0; i < links_.size(); ++i) links_[i]->on_room();
     }
     if (connected() && engine().counters().bytes_received - watched_at_ >= watch_every)
-        watch_buffers();
+        watch_buffers(core_.options().buffered_max);
     return late_.next();
 }
 
 void peer::update_accounts()
 {
     metadata_.recount(engine());
+    // The total is not checked here: an idle connection would be closed for another one's excess.
     if (buffered_ > 0)
-        watch_buffers();
+        watch_buffers(std::numeric_limits<std::size_t>::max());
 }
 
 /// Bodies that are half here are bounded for each link and session; of many sessions, here.
-void peer::watch_buffers()
+void peer::watch_buffers(std::size_t total_max)
 {
     watched_at_ = engine().counters().bytes_received;
     std::size_t held = 0;
@@ -421,10 +424,10 @@ void peer::watch_buffers()
         close(condition::resource_limit_exceeded,
               std::to_string(held) + " bytes of unfinished messages on this connection, more than "
                   + std::to_string(o.connection_buffered_max));
-    else if (in_all > o.buffered_max && held > watch_every)
+    else if (in_all > total_max && held > watch_every)
         close(condition::resource_limit_exceeded, "the node holds " + std::to_string(in_all)
                                                       + " bytes of unfinished messages, more than "
-                                                      + std::to_string(o.buffered_max));
+                                                      + std::to_string(total_max));
 }
 
 void peer::on_gone()

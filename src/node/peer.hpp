@@ -104,7 +104,7 @@ private:
     bool are_fields(raw_value properties, char const* whose);
     void on_session(engine::session& s);
     void end_session(engine::session& s, ending how);
-    void watch_buffers();
+    void watch_buffers(std::size_t total_max);
     void on_link(engine::link& l);
     void on_closed();
     void on_metadata_exceeded();
