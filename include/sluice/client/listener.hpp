@@ -48,7 +48,8 @@ struct listener_options {
     /// where handlers run; 64 at most wait for it, more are dropped.
     std::function<void(std::string const&)> on_handshake_failed{};
     /// Octets of messages that are unfinished or not taken yet, of one connection and of all:
-    /// amqp:resource-limit-exceeded closes the connection.
+    /// amqp:resource-limit-exceeded closes the connection. Above the first limit it stops reading
+    /// instead, for as long as the application takes something every two seconds.
     std::size_t connection_buffered_max = 64u << 20;
     std::size_t buffered_max = 512u << 20;
     milliseconds stop_timeout{5'000};  ///< see listener::stop()

@@ -159,8 +159,8 @@ struct connection_options {
     std::uint16_t channel_max = 255;           ///< highest channel; each session has one, from 0
     milliseconds idle_timeout{60'000};  ///< silence after which the peer is given up; 0: never
     std::size_t output_buffer_size =
-        std::size_t{256} * 1024;  ///< octets encoded ahead of the socket; 1 to 1 GiB
-    std::size_t input_buffer_size = std::size_t{128} * 1024;  ///< octets; 1 to 1 GiB
+        std::size_t{512} * 1024;  ///< octets encoded ahead of the socket; 1 to 1 GiB
+    std::size_t input_buffer_size = std::size_t{512} * 1024;  ///< octets; 1 to 1 GiB
     /// TCP_NODELAY: frames are batched already.
     bool no_delay = true;
     /// Unset: on in a build of the library with assertions, else off.

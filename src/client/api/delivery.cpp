@@ -8,10 +8,15 @@
 namespace sluice::client {
 namespace {
 
+[[gnu::noinline]] void throw_settle_error(std::error_code code)
+{
+    net::throw_error(code, "settling a delivery");
+}
+
 void check(std::error_code code)
 {
     if (code)
-        net::throw_error(code, "settling a delivery");
+        throw_settle_error(code);
 }
 
 }  // namespace
@@ -59,7 +64,10 @@ bool delivery::stale() const noexcept
 }
 bool delivery::answered() const noexcept { return core_->answered.load(std::memory_order_acquire); }
 
-std::error_code delivery::try_accept() const { return core_->answer(outcome_kind::accepted); }
+[[gnu::flatten]] std::error_code delivery::try_accept() const
+{
+    return core_->answer(outcome_kind::accepted);
+}
 std::error_code delivery::try_release() const { return core_->answer(outcome_kind::released); }
 
 std::error_code delivery::try_reject(amqp_error why) const
@@ -81,7 +89,7 @@ std::error_code delivery::try_modify(modification how) const
     return core_->answer(outcome_kind::modified, std::move(state));
 }
 
-void delivery::accept() const { check(try_accept()); }
+[[gnu::flatten]] void delivery::accept() const { check(try_accept()); }
 void delivery::release() const { check(try_release()); }
 void delivery::reject(amqp_error why) const { check(try_reject(std::move(why))); }
 void delivery::modify(modification how) const { check(try_modify(std::move(how))); }

@@ -157,8 +157,8 @@ executor const& sender::get_executor() const noexcept
     return core_->completions()->get_executor();
 }
 
-void sender::start_send(detail::prepared_message m, send_options const& options,
-                        bool only_with_credit, detail::reply_ptr<outcome> r) const
+[[gnu::flatten]] void sender::start_send(detail::prepared_message m, send_options const& options,
+                                         bool only_with_credit, detail::reply_ptr<outcome> r) const
 {
     auto const usual = !m.refusal && !detail::may_have_fault(options) && !core_->options().durable;
     if (usual || check_and_adapt(*core_, m, options, r))

@@ -241,7 +241,10 @@ bool connection_core::poll_events()
     auto any = false;
     while (pump_ && pump_->poll(e)) {
         any = true;
-        handle(e);
+        if (e.link && e.link->context && (e.outgoing || e.incoming)) [[likely]]
+            static_cast<link_core*>(e.link->context)->on_event(e);
+        else
+            handle(e);
     }
     return any;
 }
@@ -263,7 +266,7 @@ clock_time connection_core::end_turn()
         return clock_time::max();
     publish();
     if (server_)
-        server_->check_buffers();
+        server_->buffers().check();
     reports_.update_blocked(engine(), pump_->output_blocked());
     return pump_->wait(now());
 }

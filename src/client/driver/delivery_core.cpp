@@ -16,11 +16,17 @@ delivery_core::delivery_core(std::shared_ptr<receiver_core> const& of, engine::i
     tag.assign(d.tag());
 }
 
-/// A large buffer goes back to the engine, because a fresh one costs a page fault for every 4 KiB.
-delivery_core::~delivery_core()
+[[gnu::noinline]] delivery_core::~delivery_core()
 {
     constexpr std::size_t large = 32 * 1024;
-    if (body.capacity() >= large && !link->ended())
+    if (body.capacity() >= large) [[unlikely]]
+        return_body();
+}
+
+/// A large buffer goes back to the engine, because a fresh one costs a page fault for every 4 KiB.
+[[gnu::noinline]] void delivery_core::return_body()
+{
+    if (!link->ended())
         link->core().post([spent = std::move(body)](connection_core& on) mutable {
             if (on.has_transport())
                 on.engine().recycle(std::move(spent));

@@ -89,6 +89,7 @@ public:
     bool awaited = false;  ///< by a settle() call
 
 private:
+    void return_body();
     std::error_code queue_outcome() noexcept;
     friend void intrusive_ptr_add_ref(delivery_core* d) noexcept
     {

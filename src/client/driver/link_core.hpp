@@ -54,6 +54,8 @@ public:
     // ---- strand
 
     void handle(engine::event const& e);
+    /// The events that senders and receivers handle differently, such as those of a delivery.
+    virtual void on_event(engine::event const& e) = 0;
     /// The link is over, with everything that waits on it.
     void on_ended(failure_ptr why);
     /// Over for its users; the engine's link may still wait for the peer.
@@ -136,7 +138,6 @@ protected:
     virtual result<engine::link*> attach(engine::session& on) = 0;
     virtual engine::link_options to_engine() = 0;
     virtual std::string remote_address(engine::link const& l) const = 0;
-    virtual void on_event(engine::event const& e) = 0;
     /// Before each attach but the first. @returns why the link cannot go on, or null
     virtual failure_ptr prepare_reattach() { return nullptr; }
     virtual bool needs_private_session() const { return false; }

@@ -198,7 +198,7 @@ void receiver_core::apply(std::uint64_t what)
         engine()->request_flow((what & echo) != 0);
 }
 
-void receiver_core::grant(credit_order order)
+[[gnu::noinline]] void receiver_core::grant(credit_order order)
 {
     switch (order.what) {
     case credit_order::kind::none: return;
@@ -209,7 +209,7 @@ void receiver_core::grant(credit_order order)
 }
 
 /// A delivery that the application never sees costs none of its manual credit.
-void receiver_core::refund_credit()
+[[gnu::noinline]] void receiver_core::refund_credit()
 {
     if (plan_.refunds() && !ended() && !engine()->over())
         engine()->add_credit(1);
@@ -244,7 +244,7 @@ void receiver_core::give_up_drain(drain_call c, std::error_code why)
     grant(plan_.on_drain_end());
 }
 
-void receiver_core::complete_drains(failure_ptr const& why)
+[[gnu::noinline]] void receiver_core::complete_drains(failure_ptr const& why)
 {
     while (auto c = draining_.pop())
         complete(std::move(c->reply), why ? why->code : std::error_code{}, why);
@@ -256,9 +256,16 @@ void receiver_core::complete_drains(failure_ptr const& why)
 
 void receiver_core::on_event(engine::event const& e)
 {
+    if (e.kind == engine::event_kind::delivery)
+        on_delivery(*e.incoming);
+    else
+        on_rare_event(e);
+}
+
+[[gnu::noinline]] void receiver_core::on_rare_event(engine::event const& e)
+{
     using kind = engine::event_kind;
     switch (e.kind) {
-    case kind::delivery: return on_delivery(*e.incoming);
     case kind::delivery_aborted: return on_aborted(*e.incoming, e.final);
     case kind::delivery_part:
         if (auto const d = unsettled_.find(*e.incoming))
@@ -290,7 +297,7 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
 }
 
 /// @param unreported the engine never reported the delivery, and has dropped it
-void receiver_core::on_aborted(engine::incoming_delivery& d, bool unreported)
+[[gnu::noinline]] void receiver_core::on_aborted(engine::incoming_delivery& d, bool unreported)
 {
     tally_.add(tally::got_aborted);
     if (unreported)
@@ -312,8 +319,8 @@ void receiver_core::on_events_done()
 }
 
 /// @returns nothing for a replayed message that was settled before
-[[gnu::always_inline]] inline delivery_ref receiver_core::admit(
-    std::shared_ptr<receiver_core> const& link, engine::incoming_delivery& d)
+delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
+                                  engine::incoming_delivery& d)
 {
     std::optional<std::int64_t> position;
     if (!source_.admit(d, position)) {
@@ -332,7 +339,7 @@ void receiver_core::on_events_done()
     return made;
 }
 
-void receiver_core::fill_inbox(bool beyond_limits)
+[[gnu::flatten]] void receiver_core::fill_inbox(bool beyond_limits)
 {
     auto const link = self();
     auto const before = inbox_.filled();
@@ -370,8 +377,13 @@ client::delivery receiver_core::hand_out(inbox::taken taken)
     if (d && d->settled && !streamed() && !d->answered.exchange(true, std::memory_order_acq_rel))
         core().push_outcome(d);
     if (taken.needs_refill)
-        core().post([link = self()](connection_core&) { link->on_events_done(); });
+        request_refill();
     return delivery_core::make_handle(std::move(d));
+}
+
+[[gnu::noinline]] void receiver_core::request_refill()
+{
+    core().post([link = self()](connection_core&) { link->on_events_done(); });
 }
 
 client::delivery receiver_core::try_receive()
@@ -424,7 +436,7 @@ bool receiver_core::is_plainly_open() const noexcept
            && !streamed() && backlog_.empty() && !occupies_window();
 }
 
-bool receiver_core::try_settle_here(delivery_core& d) noexcept
+[[gnu::noinline]] bool receiver_core::try_settle_here(delivery_core& d) noexcept
 {
     return core().try_here([&] {
         if (!is_plainly_open() || d.is_transactional())
@@ -457,7 +469,7 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
 }
 
 /// Calls that wait come first, then the handler.
-void receiver_core::serve()
+[[gnu::noinline]] void receiver_core::serve()
 {
     while (!receiving_.empty()) {
         auto d = hand_out(inbox_.take_for_call());
@@ -489,7 +501,7 @@ owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> 
     return owned_reply{this};
 }
 
-void receiver_core::dispatch()
+[[gnu::flatten]] void receiver_core::dispatch()
 {
     constexpr int batch_max = 64;  // before the session's other handlers have their turn
     auto const continue_later = [&] { completions()->push(dispatcher_.for_queue(self())); };
@@ -585,7 +597,7 @@ void receiver_core::on_abandoned()
 void receiver_core::on_released()
 {
     if (core().is_server())
-        inbox_.count_in(core().server().detached_bytes());
+        inbox_.count_in(core().server().buffers().detached_bytes());
     backlog_.clear();
     unsettled_.forget_all();
 }

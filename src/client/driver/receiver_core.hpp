@@ -111,11 +111,13 @@ private:
     void give_up_drain(drain_call c, std::error_code why);
     void complete_drains(failure_ptr const& why);
 
+    void on_rare_event(engine::event const& e);
     void on_delivery(engine::incoming_delivery& d);
     void on_aborted(engine::incoming_delivery& d, bool unreported);
     delivery_ref admit(std::shared_ptr<receiver_core> const& link, engine::incoming_delivery& d);
     void fill_inbox(bool beyond_limits = false);
     client::delivery hand_out(inbox::taken taken);
+    void request_refill();
     bool is_plainly_open() const noexcept;
     void begin_receive(receive_call c);
     void give_up_receive(receive_call c, std::error_code why);

@@ -170,7 +170,7 @@ void sender_core::refuse_as_full(send_call& call, bool too_many)
     report(call, why->code, why, {});
 }
 
-void sender_core::refuse(send_call call) noexcept
+[[gnu::noinline]] void sender_core::refuse(send_call call) noexcept
 {
     auto const why = core().failure();
     report(call, why->code, why, {});
@@ -185,7 +185,8 @@ void sender_core::refuse(send_call call) noexcept
     bytes_.complete(call.counted_bytes);
 }
 
-void sender_core::report(send_call& call, std::error_code code, failure_ptr why, outcome o)
+[[gnu::noinline]] void sender_core::report(send_call& call, std::error_code code, failure_ptr why,
+                                           outcome o)
 {
     if (auto* const posts = call.posts())
         posts->end(code, why, o);
@@ -302,7 +303,7 @@ failure_ptr sender_core::why_refused(send_call const& call) const
                 : nullptr;
 }
 
-bool sender_core::waits_for_replies() const
+[[gnu::noinline]] bool sender_core::waits_for_replies() const
 {
     auto const from = options_.replies.lock();
     return from && from->away();
@@ -350,7 +351,7 @@ void sender_core::admit(send& s)
 }
 
 /// A dynamic node ends with its link, so a request must name the current one.
-void sender_core::renew_reply_address(send_call& call) const
+[[gnu::noinline]] void sender_core::renew_reply_address(send_call& call) const
 {
     auto const from = options_.replies.lock();
     if (!from || !from->reattached() || !from->remote().source.dynamic)
@@ -553,7 +554,7 @@ void sender_core::release(send& s)
     return true;
 }
 
-void sender_core::on_event(engine::event const& e)
+[[gnu::flatten]] void sender_core::on_event(engine::event const& e)
 {
     using kind = engine::event_kind;
     if (e.kind == kind::credit)

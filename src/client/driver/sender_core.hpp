@@ -90,7 +90,7 @@ private:
 
     void limit(send& s, clock_time due);
     void start_timeout(send& s);
-    [[gnu::noinline]] void on_credit();
+    [[gnu::noinline, gnu::flatten]] void on_credit();
     void on_due();
 
     bool try_complete_plainly(engine::event const& e, send& s);

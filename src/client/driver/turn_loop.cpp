@@ -80,7 +80,7 @@ turn_loop::handling_scope::~handling_scope()
 
 // ---- any thread
 
-bool turn_loop::push(command c) noexcept
+[[gnu::noinline]] bool turn_loop::push(command c) noexcept
 {
     if (!mailbox_.push(std::move(c))) {
         refuse_command(std::move(c));  // NOLINT(bugprone-use-after-move): a refusal leaves it
@@ -125,7 +125,7 @@ std::unique_lock<std::mutex> turn_loop::try_lock_if_idle() noexcept
     return lock;
 }
 
-void turn_loop::end_turn_here()
+[[gnu::noinline]] void turn_loop::end_turn_here()
 {
     auto const written = connection().write_for_caller();
     flush_completions();
@@ -147,7 +147,12 @@ void turn_loop::wake() noexcept
 {
     if (!scheduled_.load(std::memory_order_seq_cst)
         && !scheduled_.exchange(true, std::memory_order_seq_cst))
-        io_->post([self = shared_from_this()] { self->enter([] {}); });
+        post_turn();
+}
+
+[[gnu::noinline]] void turn_loop::post_turn() noexcept
+{
+    io_->post([self = shared_from_this()] { self->enter([] {}); });
 }
 
 void turn_loop::answer(completion_queue& queue, owned_reply r)
@@ -155,12 +160,17 @@ void turn_loop::answer(completion_queue& queue, owned_reply r)
     if (!r->batched() || !in_turn())
         queue.complete(std::move(r));
     else if (queue.defer(std::move(r)))
-        dirty_.push_back(queue.shared_from_this());
+        flush_after_turn(queue);
+}
+
+[[gnu::noinline]] void turn_loop::flush_after_turn(completion_queue& queue)
+{
+    dirty_.push_back(queue.shared_from_this());
 }
 
 // ---- strand
 
-void turn_loop::look_soon()
+[[gnu::noinline]] void turn_loop::look_soon()
 {
     if (!in_turn() || look_.armed() || io_->direct())
         return;
@@ -168,7 +178,10 @@ void turn_loop::look_soon()
     arm(look_, look_after);
 }
 
-void turn_loop::on_exception(std::exception const& e) { connection().on_exception(e); }
+[[gnu::noinline]] void turn_loop::on_exception(std::exception const& e)
+{
+    connection().on_exception(e);
+}
 
 void turn_loop::close_mailbox() noexcept
 {
@@ -216,7 +229,7 @@ void turn_loop::end_turn()
 /// Flows bypass the mailbox but keep their order with it. They are applied after a take, so that
 /// those requested before a command precede it. What was pushed before them is taken before
 /// anything is written, so that credit never overtakes an outcome.
-bool turn_loop::run_commands()
+[[gnu::flatten]] bool turn_loop::run_commands()
 {
     auto any = false;
     for (int pass = 0; pass < passes_max; ++pass) {

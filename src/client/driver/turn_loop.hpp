@@ -191,6 +191,8 @@ private:
     void report_out_of_memory() noexcept;
     void on_exception(std::exception const& e);
     void wake() noexcept;
+    void post_turn() noexcept;
+    void flush_after_turn(completion_queue& queue);
     void turn();
     void end_turn();
     bool run_commands();

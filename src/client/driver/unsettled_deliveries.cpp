@@ -125,7 +125,7 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
 
 /// The short way for most deliveries: accepted or presettled, on a link that is open, with no call,
 /// transaction or log position to consider. It does what settle() would.
-[[gnu::always_inline]] inline bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
+bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
 {
     auto* const incoming = d.incoming;
     auto const presettled = d.settled.load(std::memory_order_relaxed);
@@ -157,7 +157,7 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
         settle(d);
 }
 
-void unsettled_deliveries::hold_failed(delivery_ref const& d)
+[[gnu::noinline]] void unsettled_deliveries::hold_failed(delivery_ref const& d)
 {
     constexpr milliseconds first_delay{10};
     constexpr milliseconds healthy_after{5'000};
@@ -188,7 +188,7 @@ void unsettled_deliveries::flush_failed()
     }
 }
 
-void unsettled_deliveries::settle(delivery_ref const& d)
+[[gnu::noinline]] void unsettled_deliveries::settle(delivery_ref const& d)
 {
     suspend_if_unheard(d);
     auto* const incoming = d->incoming;

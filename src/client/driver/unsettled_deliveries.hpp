@@ -48,7 +48,7 @@ private:
     };
 
     bool try_settle_plainly(delivery_core& d);
-    [[gnu::cold]] void hold_failed(delivery_ref const& d);
+    void hold_failed(delivery_ref const& d);
     void apply(delivery_ref const& d, delivery_event event);
     void begin_settle(settle_call c);
     void complete_settle(delivery_ref const& d, failure_ptr const& why);

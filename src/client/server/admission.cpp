@@ -11,8 +11,6 @@ namespace sluice::client::detail {
 namespace {
 
 constexpr std::uint64_t coordinator_code = 0x30;
-/// Bytes received between two checks of what is held, which visit every session.
-constexpr std::uint64_t watch_every = 256 * 1024;
 
 amqp_error no_links()
 {
@@ -24,7 +22,7 @@ amqp_error no_links()
 }  // namespace
 
 admission::admission(connection_core& owner, std::shared_ptr<listener_core> listener)
-    : owner_{owner}, listener_{std::move(listener)}
+    : owner_{owner}, listener_{std::move(listener)}, buffers_{owner, *listener_}
 {
 }
 
@@ -333,35 +331,6 @@ void admission::refuse_forgotten()
 // ---- bounds, and the end
 
 /// Bodies that are half here are bounded for each link and session; of many sessions, here.
-void admission::check_buffers()
-{
-    if (owner_.ended())
-        return;
-    auto const grew = owner_.engine().counters().bytes_received - watched_at_ >= watch_every;
-    // What the application has taken since must stop counting against other connections.
-    if (!grew && buffered_ == 0)
-        return;
-    if (grew)
-        watched_at_ = owner_.engine().counters().bytes_received;
-    auto held = detached_bytes_.load();
-    for (auto const& s : owner_.sessions()) held += s->untaken_bytes();
-    auto const& o = listener_->options();
-    auto const in_all = listener_->on_buffered(buffered_, held);
-    buffered_ = held;
-    if (in_all > o.buffered_max / 2)
-        owner_.engine().free_spare();
-    auto const mine = held > o.connection_buffered_max;
-    if (!grew || (!mine && (in_all <= o.buffered_max || held < watch_every)))
-        return;
-    owner_.close_for(
-        {.condition = condition::resource_limit_exceeded,
-         .description =
-             "bytes of incomplete or unread messages: " + std::to_string(mine ? held : in_all)
-             + ", more than " + std::to_string(mine ? o.connection_buffered_max : o.buffered_max)
-             + (mine ? " on this connection" : " on all connections"),
-         .info = {}});
-}
-
 bool admission::at_rest()
 {
     auto const lock = owner_.lock_for_io_thread();
@@ -386,7 +355,7 @@ void admission::on_closed()
     sessions_.clear();
     links_.clear();
     auto const listener = listener_;
-    listener->on_buffered(std::exchange(buffered_, 0), 0);
+    buffers_.on_closed();
     listener->on_ended(owner_);
     if (!accepted_ || !listener->handlers().on_closed)
         return;

@@ -1,6 +1,7 @@
 // The server's half of a connection: the peer's login, and its requests for sessions and links.
 #pragma once
 
+#include "client/server/buffer_watch.hpp"
 #include "client/server/server_requests.hpp"
 
 #include <sluice/net/sasl_server.hpp>
@@ -18,8 +19,7 @@ public:
 
     /// The handle that the application has on the connection, or null.
     std::shared_ptr<connection_core> user_handle() const;
-    /// Bytes in the inboxes of detached receivers, which no session lists any more.
-    std::atomic<std::size_t>& detached_bytes() noexcept { return detached_bytes_; }
+    buffer_watch& buffers() noexcept { return buffers_; }
 
     // ---- strand
 
@@ -39,8 +39,6 @@ public:
     /// Refuses the requests that the application dropped without a decision.
     void refuse_forgotten();
 
-    /// Closes the connection if its unread messages exceed the listener's limits.
-    void check_buffers();
     /// No send is in flight.
     bool at_rest();
 
@@ -71,9 +69,7 @@ private:
     std::map<engine::session*, entry<session_asked>> sessions_;
     std::map<engine::link*, entry<link_asked>> links_;
     withdrawn_count withdrawn_ = std::make_shared<std::atomic<std::uint32_t>>(0);  // sessions
-    std::atomic<std::size_t> detached_bytes_{0};
-    std::size_t buffered_ = 0;      // as the listener knows it
-    std::uint64_t watched_at_ = 0;  // bytes received at the last check
+    buffer_watch buffers_;
 };
 
 }  // namespace sluice::client::detail

@@ -38,7 +38,7 @@ private:
     std::shared_ptr<completion_queue> queue_;
 };
 
-void completion_queue::push(owned_reply r)
+[[gnu::noinline]] void completion_queue::push(owned_reply r)
 {
     std::unique_lock lock{mutex_};
     gathered_.push(std::move(r));
@@ -94,7 +94,7 @@ void completion_queue::run()
     boost::asio::post(executor_, runner{shared_from_this()});
 }
 
-void completion_queue::run_gathered()
+[[gnu::flatten]] void completion_queue::run_gathered()
 {
     handover_list<owned_reply> taken;
     {

@@ -1,0 +1,135 @@
+// The short cuts on plain TCP, and backpressure, between a client and a listener.
+#include "client/threads/short_mutex.hpp"
+#include "support/client_rig.hpp"
+
+#include <gtest/gtest.h>
+
+#include <future>
+#include <thread>
+
+namespace sluice::test::plain_tcp_test {
+namespace {
+
+using namespace std::chrono_literals;
+
+bytes numbered_body(std::size_t number, std::size_t size)
+{
+    bytes made(size);
+    for (std::size_t i = 0; i < size; ++i) made[i] = static_cast<std::byte>((number + i) % 251);
+    return made;
+}
+
+/// One link from a client to a listener.
+struct PlainTcp : testing::Test {
+    void open(client::listener_options options = {}, bool streamed = false)
+    {
+        auto const accept = [this, streamed](client::link_request const& request) {
+            auto settings = request.receiver_defaults();
+            settings.streamed = streamed;
+            attached.set_value(request.accept_receiver(settings));
+        };
+        listener = server.listen("127.0.0.1", 0, std::move(options), {.on_link = accept});
+        connection = user.connect("amqp://" + listener.address());
+        out = connection.open_sender("q");
+        in = attached.get_future().get();
+    }
+    void expect_next(bytes const& body)
+    {
+        auto const d = in.receive(60s);
+        EXPECT_TRUE(std::get<data_body>(d.message().body).sections.at(0) == body) << body.size();
+        d.accept();
+    }
+
+    std::promise<client::receiver> attached;
+    client::container server;
+    client::container user;
+    client::listener listener;
+    client::connection connection;
+    client::sender out;
+    client::receiver in;
+};
+
+TEST_F(PlainTcp, MessagesAroundTheSizeThatAWaitReadsArriveIntact)
+{
+    open();
+    for (std::size_t size = 460; size < 520; ++size) {
+        for (auto const next : {std::size_t{1}, size}) {
+            auto sent = out.async_send(message{numbered_body(size, next)}, boost::asio::use_future);
+            expect_next(numbered_body(size, next));
+            EXPECT_TRUE(sent.get().accepted());
+        }
+    }
+}
+
+// The listener pauses, so the socket takes only parts of writes whose payloads are then freed.
+TEST_F(PlainTcp, LargePresettledMessagesSurvivePartialWrites)
+{
+    client::listener_options options;
+    options.connection_buffered_max = std::size_t{1} << 20;
+    open(std::move(options));
+    constexpr std::size_t count = 90;
+    constexpr std::size_t size = 200'000;
+    for (std::size_t i = 0; i < count; ++i)
+        out.async_send(message{numbered_body(i, size)}, {.settled = true},
+                       [](client::error_code ec, auto const&) { EXPECT_FALSE(ec); });
+    for (std::size_t i = 0; i < count; ++i) expect_next(numbered_body(i, size));
+    EXPECT_FALSE(connection.error());
+}
+
+TEST_F(PlainTcp, ASlowReaderSlowsAStreamDownAndKeepsItsConnection)
+{
+    client::listener_options options;
+    options.connection_buffered_max = std::size_t{2} << 20;
+    open(std::move(options), true);
+    bytes part(std::size_t{1} << 16);
+    constexpr std::size_t count = 300;
+    auto sent = std::async(std::launch::async, [this, part] {
+        auto const body = out.stream({.timeout = 120s});
+        for (std::size_t i = 0; i < count; ++i) body.write_data(part);
+        return body.finish();
+    });
+    auto const d = in.receive(60s);
+    std::size_t total = 0;
+    try {
+        for (;; std::this_thread::sleep_for(1ms)) total += d.read_some(part);
+    } catch (boost::system::system_error const& e) {
+        ASSERT_EQ(e.code(), boost::asio::error::eof) << e.what();
+    }
+    d.accept();
+    EXPECT_TRUE(sent.get().accepted());
+    EXPECT_GT(total, count * part.size());
+}
+
+TEST_F(PlainTcp, AReceiveOnAnIdleConnectionTimesOutEveryTime)
+{
+    client::listener_options options;
+    options.connection.idle_timeout = 0ms;
+    open(std::move(options));
+    auto const began = std::chrono::steady_clock::now();
+    for (auto i = 0; i < 10; ++i) {
+        EXPECT_THROW(std::ignore = in.receive(5ms), boost::system::system_error);
+        std::this_thread::sleep_for(5ms);
+    }
+    EXPECT_LT(std::chrono::steady_clock::now() - began, 25s);  // before the first heartbeat
+}
+
+TEST(ShortMutex, AdmitsOneThreadAtATimeAndWakesAllOthers)
+{
+    client::detail::short_mutex mutex;
+    int count = 0;
+    auto const add = [&] {
+        for (auto i = 0; i < 5'000; ++i) {
+            std::lock_guard const lock{mutex};
+            auto const before = count;
+            if (i % 500 == 0)
+                std::this_thread::sleep_for(1ms);
+            count = before + 1;
+        }
+    };
+    std::array threads{std::thread{add}, std::thread{add}, std::thread{add}, std::thread{add}};
+    for (auto& thread : threads) thread.join();
+    EXPECT_EQ(count, 20'000);
+}
+
+}  // namespace
+}  // namespace sluice::test::plain_tcp_test
