@@ -45,20 +45,25 @@ def protons(**tuning: int) -> tuple[Peer, ...]:
     return PROTON_40.tuned(**tuning), PROTON_37.tuned(**tuning), PROACTOR
 
 
-SMALL = Case("64 B", {"credit": 4000}, (ENGINE, CLIENT, DIRECT, *protons(batch=500)))
+def clients(in_flight: int) -> tuple[Peer, ...]:
+    """Both threading modes, with the number of sends that the application keeps pending."""
+    return CLIENT.tuned(in_flight=in_flight), DIRECT.tuned(in_flight=in_flight)
+
+
+SMALL = Case("64 B", {"credit": 4000}, (ENGINE, *clients(4000), *protons(batch=500)))
 MEDIUM = Case(
-    "1 KiB", {"size": KIB, "buffer": 256 * KIB}, (ENGINE, CLIENT, DIRECT, *protons(credit=4000, batch=50), BARE)
+    "1 KiB", {"size": KIB, "buffer": 256 * KIB}, (ENGINE, *clients(1000), *protons(credit=4000, batch=50), BARE)
 )
 LARGE = Case(
     "64 KiB",
     {"size": 64 * KIB, "credit": 32, "batch": 1, "buffer": MIB},
-    (ENGINE, CLIENT, DIRECT, *protons(), BARE),
+    (ENGINE, *clients(16), *protons(), BARE),
     count_min=500,
 )
 HUGE = Case(
     "1 MiB",
     {"size": MIB, "credit": 8, "batch": 1, "buffer": 256 * KIB},
-    (ENGINE, CLIENT, DIRECT, *protons(), BARE),
+    (ENGINE, *clients(4), *protons(), BARE),
     count_min=50,
 )
 
@@ -75,7 +80,7 @@ RATES = (
 )
 
 API = (
-    Case("64 B message objects", SMALL.options | {"message": True}, (CLIENT, DIRECT, *protons(batch=500), PROTON_CPP)),
+    Case("64 B message objects", SMALL.options | {"message": True}, (*clients(4000), *protons(batch=500), PROTON_CPP)),
     Case(
         "64 B message objects, presettled",
         SMALL.options | {"message": True, "presettled": True},

@@ -31,7 +31,7 @@ def effective_settings(context: Context, case: Case, peer: Peer) -> Sample:
         defaults = client.sample()
     given = case.settings(peer)
     if peer.name.startswith("Sluice client"):
-        return defaults | {"credit": given["credit"], "batch": 0}
+        return defaults | {"credit": given["credit"], "batch": given.get("in_flight", 0)}
     return {
         **dict.fromkeys(["frame", "input", "output"], given["buffer"]),
         "window": defaults["window"] if peer.name.startswith("Sluice") else given["window"],

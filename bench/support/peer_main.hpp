@@ -63,6 +63,7 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
                                                      {"--connections", &w.connections},
                                                      {"--rate", &w.rate},
                                                      {"--credit", &w.credit},
+                                                     {"--in_flight", &w.in_flight},
                                                      {"--batch", &w.batch},
                                                      {"--buffer", &w.buffer},
                                                      {"--window", &w.window},

@@ -196,9 +196,8 @@ public:
     {
         if (work_.rate > 0)
             return run_paced();
-        auto const window =
-            work_.serial ? 1
-                         : std::min<std::uint64_t>(2 * work_.credit, work_.count / lanes_.size());
+        auto const in_flight = work_.in_flight != 0 ? work_.in_flight : 2 * work_.credit;
+        auto const window = work_.serial ? 1 : std::min(in_flight, work_.count / lanes_.size());
         begun_ = window * lanes_.size();
         for (auto& lane : lanes_)
             boost::asio::post(lane.links[0].get_executor(), [this, &lane, window] {

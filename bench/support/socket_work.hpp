@@ -37,6 +37,7 @@ struct socket_work {
     bool message = false;      // encode each send from a message object and decode each delivery
     std::string tls;           // folder with cert.pem and key.pem; empty: plain TCP
     std::uint32_t credit = 1'000;
+    std::uint64_t in_flight = 0;  // our client's pending sends; 0: twice the credit
     // The client ignores the next three: it runs with its default options.
     std::uint64_t batch = 150;      // messages queued before a write
     std::uint32_t buffer = 65'536;  // maximum frame size and size of the I/O buffers, in bytes
