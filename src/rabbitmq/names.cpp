@@ -37,11 +37,13 @@ void check_name(std::string_view text, std::string const& part)
 void require_supported(client::remote_open const& peer)
 {
     if (!is_supported(peer))
-        net::throw_error(make_error_code(error::precondition_failed),
-                         "the peer is "
-                             + (peer.product.empty() ? "unidentified"
-                                                     : printable(peer.product + ' ' + peer.version))
-                             + "; this needs RabbitMQ 4 or later");
+        net::throw_error(
+            make_error_code(error::precondition_failed),
+            "the peer is "
+                + (peer.product.empty()
+                       ? "unidentified"
+                       : printable(peer.product + (peer.version.empty() ? "" : " ") + peer.version))
+                + "; this needs RabbitMQ 4 or later");
 }
 
 std::string percent_encoded(std::string_view text)

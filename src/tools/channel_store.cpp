@@ -4,6 +4,7 @@
 #include <sluice/redis/connection.hpp>
 
 #include <boost/beast/core/string.hpp>
+#include <fmt/core.h>
 
 #include <algorithm>
 #include <array>
@@ -18,8 +19,11 @@ channels::store connect_store(client::container& container, peer_options const& 
     constexpr std::array redis_schemes{"redis://", "rediss://", "valkey://", "valkeys://"};
     if (std::ranges::none_of(redis_schemes, [&](std::string_view scheme) {
             return boost::beast::iequals(peer.url.substr(0, scheme.size()), scheme);
-        }))
+        })) {
+        if (!peer.address.empty())
+            fmt::print(stderr, "warning: --address has no effect; NAME selects the channel\n");
         return container.connect(peer.url, peer.connection());
+    }
 #ifdef SLUICE_HAVE_REDIS
     if (!peer.sasl.empty() || !peer.mechanisms.empty() || !peer.address.empty()
         || !peer.container_id.empty() || !peer.link_name.empty() || peer.trace)
