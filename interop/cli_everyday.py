@@ -316,6 +316,11 @@ class Everyday(unittest.TestCase):
         self.assertEqual(p.returncode, status, (line, p.stderr))
         return p.stderr.decode()
 
+    def test_an_address_does_not_select_a_channel(self):
+        p = run('channel', 'stat', 'named', self.node.url(''), '--capacity', 1, '--address', 'other')
+        self.assertEqual(p.returncode, 0, p.stderr)
+        self.assertIn(b'warning: --address has no effect', p.stderr)
+
     def test_what_could_not_be_printed_is_no_success(self):
         self.assertEqual(run('channel', 'send', 'c', self.node.url(''), '--capacity', 4, '--body', 'v').returncode, 0)
         for command, status in (('--help', 1), ('send --help', 1), ('--version', 1), ('send $1 --body x --json', 1),

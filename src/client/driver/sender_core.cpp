@@ -13,7 +13,13 @@
 namespace sluice::client::detail {
 namespace {
 
-constexpr std::size_t spent_max = 4'096;  // bytes that go back with a reply: see reply_base::spent
+/// A small payload goes back with the reply: see reply_base::spent.
+void return_payload(send_call& call) noexcept
+{
+    constexpr std::size_t spent_max = 4'096;
+    if (call.payload.capacity() <= spent_max)
+        call.reply->spent.swap(call.payload);
+}
 
 failure_ptr as_unknown(failure_ptr const& cause)
 {
@@ -545,9 +551,8 @@ void sender_core::release(send& s)
         return false;
     count_outcome(s.call, accepted ? tally::sent_accepted : tally::sent_presettled,
                   s.call.counted_bytes);
+    return_payload(s.call);
     auto* const reply = s.call.reply.release();
-    if (s.call.payload.capacity() <= spent_max)
-        reply->spent.swap(s.call.payload);
     sends_.remove(s);
     reply->set({}, nullptr, outcome{kind});
     core().answer(*completions(), owned_reply{reply});
@@ -592,6 +597,8 @@ void sender_core::on_outcome(engine::event const& e, send& s)
         return;
     // The discharge decides a transactional outcome, so this side settles it. [4.4.1]
     auto const settles_here = !e.final && kind == outcome_kind::transactional;
+    if (e.final && s.call.reply)
+        return_payload(s.call);
     finish(s, nullptr,
            kind == outcome_kind::accepted
                ? outcome{kind, e.final}
