@@ -277,7 +277,10 @@ TEST(DispatcherThread, ThatRunsOutOfMemoryEndsItsSessionAndLosesNoMessage)
         auto const idle = d.register_consumer(r.filled(0, "empty"));
         d.start();
         EXPECT_EQ(code_of([&] { idle.receive(patience); }), error::out_of_resources) << failing;
-        EXPECT_EQ(number_of(r.connection.open_receiver("q").receive(patience)), 1) << failing;
+        // The failure also ends the connection if it strikes while this thread writes for it.
+        auto const other =
+            r.container.connect("amqp://127.0.0.1:" + std::to_string(r.proxy.port()));
+        EXPECT_EQ(number_of(other.open_receiver("q").receive(patience)), 1) << failing;
     }
 }
 
