@@ -98,6 +98,10 @@ get_property(layers GLOBAL PROPERTY SLUICE_LAYERS)
 # It wraps malloc, which must not be inlined into a test.
 set(heap_counter ${PROJECT_SOURCE_DIR}/tests/support/heap.cpp)
 set_source_files_properties(${heap_counter} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
+set(unit_timeout 120)
+if(CMAKE_CROSSCOMPILING_EMULATOR)  # under Wine, each wake-up of a thread is a call to its server
+    set(unit_timeout 600)
+endif()
 set(tested_layers "")
 if(SLUICE_TESTS)
     set(candidates ${layers})
@@ -176,7 +180,7 @@ foreach(layer IN LISTS tested_layers)
         DISCOVERY_MODE PRE_TEST
         DISCOVERY_TIMEOUT 60
         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
-        PROPERTIES LABELS ${labels} TIMEOUT 120)
+        PROPERTIES LABELS ${labels} TIMEOUT ${unit_timeout})
 endforeach()
 
 # An exhaustive search over a model.

@@ -75,8 +75,10 @@ def check_windows_certificate_store(sluice: list[str], environment: Environment)
         entry = rf'HKCU\Software\Microsoft\SystemCertificates\Root\Certificates\{hashlib.sha1(der).hexdigest().upper()}'
         blob = struct.pack('<III', 3, 1, 20) + hashlib.sha1(der).digest() + struct.pack('<III', 32, 1, len(der)) + der
         with server([*sluice, 'node', '--tls-cert', certificate, '--tls-key', key], environment) as node:
-            send = [*sluice, 'send', f'amqps://{node}/q', '--body', 'hello']
-            assert 'self-signed' in call(send, environment, status=1)
+            # Either variable would replace the system's store.
+            send = ['env', '-u', 'SSL_CERT_FILE', '-u', 'SSL_CERT_DIR',
+                    *sluice, 'send', f'amqps://{node}/q', '--body', 'hello']
+            assert 'self-signed' in call(send, environment, status=2)
             call([sluice[0], 'reg', 'add', entry, '/v', 'Blob', '/t', 'REG_BINARY', '/d', blob.hex(), '/f'], environment)
             try:
                 call(send, environment)

@@ -1,8 +1,10 @@
 """What each row of the matrix builds and runs. A row returns its toolchain and its result, or raises."""
 import os
 import shutil
+import subprocess
 import tempfile
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -29,12 +31,29 @@ def build_tests(toolchain: Toolchain, folder: Path, layers: list[str], **variabl
           **variables)
 
 
+def counted(total: int, skipped: int) -> str:
+    return f'{total - skipped:,} unit tests' + (f' ({skipped} more skipped)' if skipped else '')
+
+
 def run_tests(toolchain: Toolchain, folder: Path) -> str:
     run(toolchains.conda('cmake') / 'bin/ctest', '--test-dir', folder, '-L', '^unit', '-j', JOBS + 2,
         '--output-on-failure', '--no-tests=error', '--output-junit', 'junit.xml', environment=toolchain.environment)
     suite = ElementTree.parse(folder / 'junit.xml').getroot()
-    total, skipped = int(suite.attrib['tests']), int(suite.attrib['skipped'])
-    return f'{total - skipped:,} unit tests' + (f' ({skipped} more skipped)' if skipped else '')
+    return counted(int(suite.attrib['tests']), int(suite.attrib['skipped']))
+
+
+def run_programs(toolchain: Toolchain, folder: Path, layers: list[str]) -> str:
+    """Runs each layer's tests in one process. Under ctest, qemu would translate the same code for every test."""
+    def cases_of(layer: str) -> list[ElementTree.Element]:
+        report = folder / f'{layer}.xml'
+        subprocess.run([*toolchain.emulator, str(folder / f'tests/sluice_{layer}_tests'), '--gtest_brief=1',
+                        f'--gtest_output=xml:{report}'], cwd=ROOT, check=True, timeout=1800)
+        return list(ElementTree.parse(report).iter('testcase'))
+
+    with ThreadPoolExecutor(JOBS) as pool:
+        cases = [case for found in pool.map(cases_of, layers) for case in found]
+    assert cases, 'no tests ran'
+    return counted(len(cases), sum(case.attrib['result'] != 'completed' for case in cases))
 
 
 def layers_with_tests() -> list[str]:
@@ -63,8 +82,10 @@ def windows(folder: Path) -> Outcome:
 
 def arm64(folder: Path) -> Outcome:
     toolchain = toolchains.aarch64()
-    build_tests(toolchain, folder, ['codec', 'engine', 'client'])
-    return toolchain.description, f'Tested under qemu-user: {run_tests(toolchain, folder)} of codec, engine and client'
+    layers = ['client', 'engine', 'codec']
+    build_tests(toolchain, folder, layers)
+    tests = run_programs(toolchain, folder, layers)
+    return toolchain.description, f'Tested under qemu-user: {tests} of codec, engine and client'
 
 
 def compiled(system: str, target: str, platform: str, folder: Path) -> Outcome:

@@ -80,6 +80,10 @@ TEST(UserFile, IsReplacedInOneStepAndForItsOwnerOnly)
         file.write(with_user(file.text(), {.name = "ada", .keys = {}, .grants = {}}));
     }
     EXPECT_FALSE(is_open_to_others(path));
+#ifdef _WIN32  // it has no file modes, and MinGW has no symbolic links
+    user_file{path, false}.write("bob\n");
+    EXPECT_EQ(content(path), "bob\n");
+#else
     std::filesystem::permissions(path, std::filesystem::perms::all);
     EXPECT_TRUE(is_open_to_others(path));
     auto const link = f.path + "/link";
@@ -96,6 +100,7 @@ TEST(UserFile, IsReplacedInOneStepAndForItsOwnerOnly)
     EXPECT_TRUE(std::filesystem::is_symlink(link));
     EXPECT_EQ(std::distance(std::filesystem::directory_iterator{f.path}, {}), 2)
         << "nothing is left";
+#endif
 }
 
 TEST(UserFile, SaysWhatCannotBeReadOrWritten)
@@ -123,7 +128,7 @@ TEST(UserFile, SaysWhatCannotBeReadOrWritten)
     }
 }
 
-#ifndef _WIN32
+#ifndef _WIN32  // these need named pipes and symbolic links
 TEST(UserFile, WhatIsNoRegularFileIsNeitherReadNorReplaced)
 {
     folder const f;
@@ -142,7 +147,6 @@ TEST(UserFile, WhatIsNoRegularFileIsNeitherReadNorReplaced)
         }
     EXPECT_TRUE(std::filesystem::is_fifo(pipe));
 }
-#endif
 
 TEST(UserFile, ALinkToAFileThatIsNotThereYetStaysOne)
 {
@@ -156,6 +160,7 @@ TEST(UserFile, ALinkToAFileThatIsNotThereYetStaysOne)
     EXPECT_TRUE(std::filesystem::is_symlink(f.path + "/link"));
     EXPECT_EQ(content(f.path + "/users"), "ada\n");
 }
+#endif
 
 }  // namespace
 }  // namespace sluice::tools::user_file_test
