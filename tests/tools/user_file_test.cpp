@@ -83,6 +83,8 @@ TEST(UserFile, IsReplacedInOneStepAndForItsOwnerOnly)
 #ifdef _WIN32  // it has no file modes, and MinGW has no symbolic links
     user_file{path, false}.write("bob\n");
     EXPECT_EQ(content(path), "bob\n");
+    // Wine turns the owner-only access list into mode 0, and then refuses to delete the file.
+    std::filesystem::permissions(path, std::filesystem::perms::all);
 #else
     std::filesystem::permissions(path, std::filesystem::perms::all);
     EXPECT_TRUE(is_open_to_others(path));
