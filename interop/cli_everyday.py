@@ -317,9 +317,15 @@ class Everyday(unittest.TestCase):
         return p.stderr.decode()
 
     def test_an_address_does_not_select_a_channel(self):
-        p = run('channel', 'stat', 'named', self.node.url(''), '--capacity', 1, '--address', 'other')
+        p = run('channel', 'stat', 'named', self.node.url(''), '--capacity', 1, '--address', 'other',
+                '--link-name', 'mine')
         self.assertEqual(p.returncode, 0, p.stderr)
         self.assertIn(b'warning: --address has no effect', p.stderr)
+        self.assertIn(b'warning: --link-name has no effect', p.stderr)
+
+    def test_bench_warns_of_a_link_name(self):
+        p = run('bench', '--embedded', '--seconds', '200ms', '--rate', 100, '--link-name', 'mine')
+        self.assertIn(b'warning: --link-name has no effect', p.stderr)
 
     def test_what_could_not_be_printed_is_no_success(self):
         self.assertEqual(run('channel', 'send', 'c', self.node.url(''), '--capacity', 4, '--body', 'v').returncode, 0)

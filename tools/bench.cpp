@@ -3,6 +3,7 @@
 #include "tools/bench_pairs.hpp"
 #include "tools/option_text.hpp"
 
+#include <cstdio>
 #include <memory>
 
 namespace sluice::tools {
@@ -52,6 +53,8 @@ void add_bench(CLI::App& program, action& chosen)
             s->size = parse_size(*size);
             if (s->size > size_max)
                 throw std::invalid_argument{"bench: --size is limited to 64MiB"};
+            if (!s->peer.link_name.empty())
+                std::fputs("warning: --link-name has no effect; bench names its links\n", stderr);
             return run_bench(*s);
         };
     });

@@ -22,6 +22,8 @@ channels::store connect_store(client::container& container, peer_options const& 
         })) {
         if (!peer.address.empty())
             fmt::print(stderr, "warning: --address has no effect; NAME selects the channel\n");
+        if (!peer.link_name.empty())
+            fmt::print(stderr, "warning: --link-name has no effect on a channel\n");
         return container.connect(peer.url, peer.connection());
     }
 #ifdef SLUICE_HAVE_REDIS
