@@ -52,7 +52,9 @@ def clients(in_flight: int) -> tuple[Peer, ...]:
 
 SMALL = Case("64 B", {"credit": 4000}, (ENGINE, *clients(4000), *protons(batch=500)))
 MEDIUM = Case(
-    "1 KiB", {"size": KIB, "buffer": 256 * KIB}, (ENGINE, *clients(1000), *protons(credit=4000, batch=50), BARE)
+    "1 KiB",
+    {"size": KIB, "buffer": 256 * KIB},
+    (ENGINE, *clients(1000), *protons(credit=4000, batch=50, window=2048), BARE),
 )
 LARGE = Case(
     "64 KiB",
@@ -63,7 +65,7 @@ LARGE = Case(
 HUGE = Case(
     "1 MiB",
     {"size": MIB, "credit": 8, "batch": 1, "buffer": 256 * KIB},
-    (ENGINE, *clients(4), *protons(), BARE),
+    (ENGINE, *clients(4), *protons(buffer=MIB), BARE),
     count_min=50,
 )
 
