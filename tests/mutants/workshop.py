@@ -10,7 +10,8 @@ import time
 
 from mutant import PROGRAMS, layer_of
 
-COPIED = ('CMakeLists.txt', 'CMakePresets.json', 'LICENSE', 'cmake', 'include', 'src', 'tests', 'proptests', 'tools')
+COPIED = ('CMakeLists.txt', 'CMakePresets.json', 'LICENSE', 'cmake', 'include', 'interop', 'src', 'tests', 'proptests',
+          'tools')
 MEMORY_MAX = 3 << 30  # a mutant may ask for memory without end
 TEST_SECONDS_MAX = 30
 
