@@ -199,6 +199,16 @@ TEST_F(AuditProxy, PassesOnTheEndOfOneDirectionAndKeepsTheOther)
 
 TEST_F(AuditProxy, PassesOnAResetAsAReset)
 {
+#ifdef _WIN32
+    tcp::socket direct{sockets_};
+    direct.connect(broker_.local_endpoint());
+    auto accepted = broker_.accept();
+    direct.set_option(asio::socket_base::linger{true, 0});
+    direct.close();
+    if (end_of(accepted) == asio::error::eof)
+        GTEST_SKIP()
+            << "this system (Wine) turns a reset into an orderly close, even with no proxy";
+#endif
     start();
     for (bool const by_client : {true, false}) {
         auto b = connect();
