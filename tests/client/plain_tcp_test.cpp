@@ -61,6 +61,50 @@ TEST_F(PlainTcp, MessagesAroundTheSizeThatAWaitReadsArriveIntact)
     }
 }
 
+// A second connection's connector keeps the only I/O thread busy.
+TEST_F(PlainTcp, TheCallerWritesALoneAsynchronousSendButDoesNotRunItsHandler)
+{
+    open();
+    out.async_send("probe", {.settled = true}, boost::asio::use_future).get();
+    EXPECT_TRUE(in.receive(60s));
+    std::promise<void> busy;
+    std::promise<void> release;
+    client::connection_options options;
+    options.connector = [&busy, released = release.get_future().share()](auto&&...) {
+        busy.set_value();
+        released.wait();
+        return std::shared_ptr<net::tcp_connect>{};
+    };
+    auto refused = user.async_connect("amqp://127.0.0.1", options, boost::asio::use_future);
+    busy.get_future().wait();
+
+    std::promise<std::thread::id> handled;
+    out.async_send(message{numbered_body(0, 64)}, {.settled = true}, [&handled](auto, auto const&) {
+        handled.set_value(std::this_thread::get_id());
+    });
+    EXPECT_NO_THROW(expect_next(numbered_body(0, 64)));
+    release.set_value();
+    EXPECT_NE(handled.get_future().get(), std::this_thread::get_id());
+    EXPECT_THROW(refused.get(), boost::system::system_error);
+}
+
+TEST_F(PlainTcp, LoneSendsAndBurstsKeepTheirOrder)
+{
+    open();
+    std::size_t sent = 0;
+    std::size_t received = 0;
+    for (std::size_t round = 0; round < 400; ++round) {
+        std::vector<std::future<client::outcome>> outcomes(round % 10 == 9 ? 40 : 1);
+        for (auto& outcome : outcomes) {
+            outcome = out.async_send(message{numbered_body(sent, 64)}, {.settled = sent % 3 != 0},
+                                     boost::asio::use_future);
+            ++sent;
+        }
+        while (received < sent) expect_next(numbered_body(received++, 64));
+        for (auto& outcome : outcomes) EXPECT_FALSE(outcome.get().code());
+    }
+}
+
 // The listener pauses, so the socket takes only parts of writes whose payloads are then freed.
 TEST_F(PlainTcp, LargePresettledMessagesSurvivePartialWrites)
 {

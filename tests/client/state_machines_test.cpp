@@ -3,6 +3,7 @@
 #include "client/state/delivery_ledger.hpp"
 #include "client/state/host_list.hpp"
 #include "client/state/lifecycle.hpp"
+#include "client/state/lone_sends.hpp"
 #include "client/state/retry_schedule.hpp"
 #include "client/state/send_ledger.hpp"
 
@@ -288,6 +289,41 @@ TEST(RetrySchedule, OnlyWrongCredentialsRuleOutEveryHost)
         EXPECT_EQ(scope(code), fault_scope::moment);
     EXPECT_EQ(scope(error::tls_verify_failed), fault_scope::host);
     EXPECT_EQ(scope(error::sasl_auth_failed), fault_scope::all);
+}
+
+unsigned use_up(lone_sends& sends)
+{
+    unsigned count = 0;
+    while (sends.take()) ++count;
+    EXPECT_FALSE(sends.allowed());
+    return count;
+}
+
+TEST(LoneSends, TheAllowanceDoublesWhileProbesArriveAlone)
+{
+    lone_sends sends;
+    std::vector<unsigned> allowances;
+    for (int i = 0; i < 10; ++i) {
+        allowances.push_back(use_up(sends));
+        sends.on_turn(1);
+        sends.on_turn(0);
+    }
+    EXPECT_THAT(allowances, ElementsAre(0, 1, 3, 7, 15, 31, 63, 127, 255, 255));
+}
+
+TEST(LoneSends, ABatchEndsTheAllowanceAndASuspensionOnlyInterruptsIt)
+{
+    lone_sends sends;
+    sends.on_turn(1);
+    sends.suspend();
+    EXPECT_EQ(use_up(sends), 0u);
+    sends.on_turn(1);
+    EXPECT_EQ(use_up(sends), 3u);
+    sends.on_turn(1);
+    sends.on_turn(2);
+    EXPECT_EQ(use_up(sends), 0u);
+    sends.on_turn(1);
+    EXPECT_EQ(use_up(sends), 1u);
 }
 
 }  // namespace

@@ -202,6 +202,7 @@ bool send_pipeline::queue(detail::prepared_message& m, failure_ptr& refusal) con
             why = detail::make_failure(o.code(), o.to_string(), o.error());
         window->remove(index, size, std::move(why));
     };
+    link.core().lone().suspend();  // A pipeline is meant to batch its writes.
     shared_->to.start_send(std::move(m), shared_->window->send(), false,
                            detail::continue_with<outcome>(std::move(done)));
     return !full;

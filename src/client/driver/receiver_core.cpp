@@ -329,7 +329,8 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
         return nullptr;
     }
     delivery_ref made{new delivery_core{link, d}};
-    made->position = position;
+    if (position)
+        made->position = *position;
     unsettled_.add(made);
     tally_.add(tally::got_messages, 1, tally::got_octets, made->body.size());
     if (made->settled)

@@ -13,13 +13,8 @@
 namespace sluice::client::detail {
 namespace {
 
-/// A small payload goes back with the reply: see reply_base::spent.
-void return_payload(send_call& call) noexcept
-{
-    constexpr std::size_t spent_max = 4'096;
-    if (call.payload.capacity() <= spent_max)
-        call.reply->spent.swap(call.payload);
-}
+/// The payload goes back with the reply: see reply_base::spent and completion_queue::defer().
+void return_payload(send_call& call) noexcept { call.reply->spent.swap(call.payload); }
 
 failure_ptr as_unknown(failure_ptr const& cause)
 {
@@ -98,7 +93,7 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
         !bytes_.add(call.counted_bytes, options_.outstanding_bytes_max) && reply && !blocks;
     if (too_many || too_much) [[unlikely]]
         return refuse_as_full(call, too_many);
-    if (!blocks || !try_send_here(call))
+    if (!(blocks || core().lone().allowed()) || !try_send_here(call, blocks))
         core().push_send(*this, std::move(call));
 }
 
@@ -150,14 +145,18 @@ void sender_core::connect_extras(send_call& call)
         posts->begin();
 }
 
-/// A caller that is about to block writes its own message, if the engine would write it first.
-bool sender_core::try_send_here(send_call& call) noexcept
+/// A caller writes its own message if the engine would write it first, and if no others are likely
+/// to share the write: it is about to block, or sends have been coming one at a time.
+bool sender_core::try_send_here(send_call& call, bool blocks) noexcept
 {
+    if (!blocks
+        && (!call.reply || (call.extras && call.extras->timed_without_credit) || outstanding() > 1))
+        return false;
     return core().try_here([&] {
-        auto const at_once = phase() == detail::phase::open && !is_paused()
-                             && engine()->queued() == 0 && engine()->credit() > 0
-                             && engine()->session().remote_incoming_window() > 0
-                             && !(call.extras && call.extras->posts);
+        auto const at_once =
+            phase() == detail::phase::open && !is_paused() && engine()->queued() == 0
+            && engine()->credit() > 0 && engine()->session().remote_incoming_window() > 0
+            && !(call.extras && call.extras->posts) && (blocks || core().lone().take());
         if (at_once)
             queue(std::move(call));
         return at_once;

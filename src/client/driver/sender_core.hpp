@@ -76,7 +76,7 @@ private:
 
     void start(send_call&& call);
     [[gnu::noinline]] void connect_extras(send_call& call);
-    [[gnu::noinline]] bool try_send_here(send_call& call) noexcept;
+    [[gnu::noinline]] bool try_send_here(send_call& call, bool blocks) noexcept;
     [[gnu::cold]] void refuse_as_full(send_call& call, bool too_many);
     bool has_room() const noexcept;
     void serve_room_waiters();

@@ -214,6 +214,8 @@ void turn_loop::turn()
 
 void turn_loop::end_turn()
 {
+    if (!io_->direct())
+        lone_.on_turn(std::exchange(sends_in_turn_, 0));
     auto const due = connection().end_turn();
     flush_completions();
     if (auto const at = std::min(due, deadlines_.next()); timer_.is_earlier(at))
@@ -251,12 +253,14 @@ void turn_loop::end_turn()
 
 void turn_loop::execute(command& c)
 {
-    if (auto* const send = std::get_if<send_command>(&c))
+    if (auto* const send = std::get_if<send_command>(&c)) {
+        ++sends_in_turn_;
         send->link->queue(std::move(send->call));
-    else if (auto const* const d = std::get_if<delivery_ref>(&c))
+    } else if (auto const* const d = std::get_if<delivery_ref>(&c)) {
         (*d)->link->unsettled().on_outcome(*d);
-    else
+    } else {
         std::get<std::unique_ptr<task>>(c)->run(connection());
+    }
 }
 
 /// Sends that the read gave credit to go first, so that the peer works while the handlers run.

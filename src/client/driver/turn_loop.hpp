@@ -3,6 +3,7 @@
 
 #include "client/driver/command.hpp"
 #include "client/io/wake_timer.hpp"
+#include "client/state/lone_sends.hpp"
 #include "client/threads/container_core.hpp"
 #include "client/threads/flow_request.hpp"
 #include "client/threads/mailbox.hpp"
@@ -47,6 +48,7 @@ public:
         }
         return true;
     }
+    lone_sends& lone() noexcept { return lone_; }
     /// Calls `run(connection_core&, State)` in a turn, or `refuse(State)` anywhere after the end.
     template <class State, class Run, class Refuse>
     bool submit(State state, Run run, Refuse refuse)
@@ -213,10 +215,12 @@ private:
     std::mutex turn_mutex_;  // held for a turn, except in direct mode
     std::atomic<bool> scheduled_{false};
     std::atomic<bool> looks_soon_{false};  // changed on the strand
+    lone_sends lone_;
 
     // strand
     [[maybe_unused]] cache_gap after_mailbox_;
     clock_time now_ = read_clock();
+    std::size_t sends_in_turn_ = 0;
     deadline_queue deadlines_;
     wake_timer timer_;
     clock_time next_turn_ = clock_time::max();  // the timer's, as of the last turn

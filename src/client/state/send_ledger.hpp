@@ -60,8 +60,11 @@ public:
     using key = std::uint64_t;
 
     struct entry {
-        Call call{};
-        key id = 0;
+        /// An aggregate would be zeroed first, with a slow string instruction.
+        entry(Call&& owned, key number) noexcept : call{std::move(owned)}, id{number} {}
+
+        Call call;
+        key id;
         clock_time due = clock_time::max();
         send_state state = send_state::held;
         bool waits_for_credit = false;

@@ -14,6 +14,9 @@ namespace {
 // wake-up.
 constexpr std::chrono::microseconds stay_max{200};
 
+constexpr std::size_t small_spent_max = 4'096;
+constexpr std::uint64_t spent_bytes_max = std::uint64_t{8} << 20;  // for each batch of replies
+
 }  // namespace
 
 /// If the executor destroys it without running it, the replies are dropped: they may own the queue.
@@ -45,8 +48,20 @@ private:
     schedule(std::move(lock), false);
 }
 
+/// Large payloads are freed one before each handler, which usually allocates the next. Freed
+/// together, they would make the heap shrink and then grow again with a fault for every page.
+/// No sender's limit counts them any more, so few may wait for a blocked handler.
+[[gnu::noinline]] void completion_queue::limit_spent(bytes& spent) noexcept
+{
+    if (spent_bytes_.fetch_add(spent.capacity(), std::memory_order_relaxed) + spent.capacity()
+        > spent_bytes_max)
+        spent = bytes{};
+}
+
 bool completion_queue::defer(owned_reply r)
 {
+    if (r->spent.capacity() > small_spent_max) [[unlikely]]
+        limit_spent(r->spent);
     auto const is_first = deferred_.empty();
     deferred_.push(std::move(r));
     return is_first;
@@ -100,6 +115,7 @@ void completion_queue::run()
     {
         std::lock_guard const lock{mutex_};
         taken.splice(gathered_);
+        spent_bytes_.store(0, std::memory_order_relaxed);
     }
     while (!taken.empty()) {
         auto r = taken.pop();

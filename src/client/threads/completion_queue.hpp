@@ -52,6 +52,7 @@ public:
 
 private:
     void schedule(std::unique_lock<short_mutex> lock, bool may_run_here);
+    void limit_spent(bytes& spent) noexcept;
     class runner;
     void run();
     void run_gathered();
@@ -64,6 +65,7 @@ private:
     short_mutex mutex_;  // of what follows
     handover_list<owned_reply> gathered_;
     bool scheduled_ = false;
+    std::atomic<std::uint64_t> spent_bytes_{0};  // of large payloads since the last batch began
 };
 
 /// Users' objects end on no I/O thread: what they hold may call us when it goes, and wait.
