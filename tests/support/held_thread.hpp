@@ -49,8 +49,8 @@ void all_at_once_behind(client::container& c, F sends, G asks)
 {
     held_thread first{c};
     first.wait_until_held();
+    held_thread second{c};  // first: Windows queues a read as soon as it completes
     sends();
-    held_thread second{c};
     first.go_on();  // the octets are seen to be there, and their reader stands in line
     second.wait_until_held();
     asks();
