@@ -217,6 +217,18 @@ TEST(OddPeers, CreditThatIsTakenBackAsADrainEndsStaysTakenBack)
     EXPECT_EQ(late.receiver.credit(), 0u);
 }
 
+TEST(OddPeers, ACloseThatOvertakesASendInTheMailboxFailsIt)
+{
+    client_rig rig;
+    auto const sender = rig.sender();
+    std::future<client::outcome> sent;
+    all_at_once_behind(
+        rig.container, [&] { rig.peer.send(close{}); },
+        [&] { sent = sender.async_send("x", boost::asio::use_future); });
+    ASSERT_EQ(sent.wait_for(std::chrono::seconds{20}), std::future_status::ready);
+    EXPECT_THROW(sent.get(), boost::system::system_error);
+}
+
 TEST(OddPeers, CreditAfterADrainThatNobodyAnsweredIsNoDrain)
 {
     client_rig rig;
