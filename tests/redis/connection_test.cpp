@@ -21,6 +21,9 @@ using channels::errc;
 using numbers = channel<int>;
 using testing::HasSubstr;
 
+/// The configuration that docs/channels-redis.md recommends.
+constexpr char const* durable = "appendonly yes\nappendfsync always\naof-load-truncated no";
+
 /// Also checks that the text does not reveal the password of these tests.
 testing::AssertionResult fails(std::function<void()> const& call, std::error_code code,
                                std::string const& part = {})
@@ -65,6 +68,24 @@ struct Redis : testing::Test {  // NOLINT(readability-identifier-naming)
     {
         return connect(container, "redis://127.0.0.1:" + std::to_string(proxy->port()));
     }
+    /// A kill can interrupt a write, so the restart follows the documented procedure.
+    void crash_and_recover()
+    {
+        server->kill();
+        server->repair_append_only_file();
+        server->start();
+    }
+    /// Leaves value 1 in the append-only file of a stopped server, and value 2 half written.
+    void crash_while_writing()
+    {
+        auto const link = connect(container, server->url());
+        auto const c = numbers::open(link, "c", {.capacity = 4});
+        c.send(1);
+        c.send(2);
+        server->kill();
+        server->tear_append_only_file(20);  // after the XADD, before the EXEC
+        link.close();
+    }
     void add_replica()
     {
         replica.emplace("replicaof 127.0.0.1 " + std::to_string(server->port()));
@@ -74,22 +95,44 @@ struct Redis : testing::Test {  // NOLINT(readability-identifier-naming)
 
 TEST_F(Redis, AcknowledgedValuesSurviveAKillWithAppendfsyncAlways)
 {
-    server.emplace("appendonly yes\nappendfsync always");
+    server.emplace(durable);
     auto const c = open({.capacity = 1000});
     std::vector<int> all(600);
     std::iota(all.begin(), all.end(), 0);
     std::deque<std::future<void>> sent;
     for (auto const v : all) sent.push_back(c.async_send(v, use_future));
     sent[100].wait();
-    server->kill();
-    server->start();
+    crash_and_recover();
     for (auto& s : sent) s.get();
     c.close();
-    server->kill();
-    server->start();
+    crash_and_recover();
     auto const later = open({.create = false});
     EXPECT_EQ(later.recv_batch(1000), all);
     EXPECT_EQ(later.recv(), std::nullopt);
+}
+
+TEST_F(Redis, AHalfWrittenSendStaysOutWithTheRecommendedConfiguration)
+{
+    server.emplace(durable);
+    crash_while_writing();
+    EXPECT_THROW(server->start(), std::runtime_error);
+    crash_and_recover();
+    auto const c = open();
+    c.send(3);
+    crash_and_recover();
+    EXPECT_EQ(c.recv_batch(4), (std::vector{1, 3}));
+}
+
+TEST_F(Redis, AServerThatLoadsAHalfWrittenSendLosesNoConfirmedOne)
+{
+    server.emplace("appendonly yes\nappendfsync always");
+    crash_while_writing();
+    server->start();
+    auto const c = open();
+    c.send(3);
+    server->kill();
+    server->start();  // most versions now replay the half-written transaction
+    EXPECT_THAT(c.recv_batch(4), testing::AnyOf(std::vector{1, 2, 3}, std::vector{1, 3}));
 }
 
 TEST_F(Redis, AHeldValueCanBeAcknowledgedAfterAReconnect)

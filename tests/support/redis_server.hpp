@@ -1,6 +1,7 @@
 // A redis-server process of one test or benchmark, on a free loopback port.
 #pragma once
 
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -79,13 +80,14 @@ private:
 class redis_server {
 public:
     /// The path of the program; empty if it is not installed.
-    static std::string program()
+    static std::string program(std::string const& name = "redis-server")
     {
         auto const* const path = std::getenv("PATH");  // NOLINT(concurrency-mt-unsafe)
         std::istringstream folders{path ? path : ""};
         for (std::string folder; std::getline(folders, folder, ':');)
-            if (::access((folder + "/redis-server").c_str(), X_OK) == 0)
-                return folder + "/redis-server";
+            if (auto const file = std::filesystem::path{folder} / name;
+                ::access(file.c_str(), X_OK) == 0)
+                return file.string();
         return {};
     }
 
@@ -135,6 +137,28 @@ public:
         signal(SIGKILL);
         if (process_ > 0)
             ::waitpid(std::exchange(process_, 0), nullptr, 0);
+    }
+
+    /// Cuts the end off the append-only file, as a crash during a write does.
+    void tear_append_only_file(std::uintmax_t bytes) const
+    {
+        auto const file = folder_ + "/appendonlydir/appendonly.aof.1.incr.aof";
+        std::filesystem::resize_file(file, std::filesystem::file_size(file) - bytes);
+    }
+    /// Runs `redis-check-aof --fix`, which removes an incomplete transaction as a whole.
+    void repair_append_only_file() const
+    {
+        auto const path = program("redis-check-aof");
+        auto const manifest = folder_ + "/appendonlydir/appendonly.aof.manifest";
+        auto const answer = write_file("answer", "y\n");
+        auto const child = ::fork();
+        if (child == 0) {
+            ::dup2(::open(answer.c_str(), O_RDONLY | O_CLOEXEC), STDIN_FILENO);
+            ::execl(path.c_str(), path.c_str(), "--fix", manifest.c_str(), nullptr);
+            ::_exit(127);
+        }
+        if (int status = 0; child < 0 || ::waitpid(child, &status, 0) < 0 || status != 0)
+            throw std::runtime_error{"redis-check-aof did not repair " + manifest};
     }
 
     /// Runs inline commands, one per line. @returns the raw replies without the last line break
