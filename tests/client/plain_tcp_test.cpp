@@ -19,6 +19,32 @@ bytes numbered_body(std::size_t number, std::size_t size)
     return made;
 }
 
+/// Keeps a container's only I/O thread in the connector of a second connection.
+class busy_io_thread {
+public:
+    explicit busy_io_thread(client::container& container)
+    {
+        client::connection_options options;
+        options.connector = [this, released = release_.get_future().share()](auto&&...) {
+            busy_.set_value();
+            released.wait();
+            return std::shared_ptr<net::tcp_connect>{};
+        };
+        refused_ = container.async_connect("amqp://127.0.0.1", options, boost::asio::use_future);
+        busy_.get_future().wait();
+    }
+    void release()
+    {
+        release_.set_value();
+        EXPECT_THROW(refused_.get(), boost::system::system_error);
+    }
+
+private:
+    std::promise<void> busy_;
+    std::promise<void> release_;
+    std::future<client::connection> refused_;
+};
+
 /// One link from a client to a listener.
 struct PlainTcp : testing::Test {
     void open(client::listener_options options = {}, bool streamed = false)
@@ -32,6 +58,12 @@ struct PlainTcp : testing::Test {
         connection = user.connect("amqp://" + listener.address());
         out = connection.open_sender("q");
         in = attached.get_future().get();
+    }
+    /// After this, the caller may write its next asynchronous send itself.
+    void send_alone()
+    {
+        out.async_send("probe", {.settled = true}, boost::asio::use_future).get();
+        EXPECT_TRUE(in.receive(60s));
     }
     void expect_next(bytes const& body)
     {
@@ -61,31 +93,31 @@ TEST_F(PlainTcp, MessagesAroundTheSizeThatAWaitReadsArriveIntact)
     }
 }
 
-// A second connection's connector keeps the only I/O thread busy.
 TEST_F(PlainTcp, TheCallerWritesALoneAsynchronousSendButDoesNotRunItsHandler)
 {
     open();
-    out.async_send("probe", {.settled = true}, boost::asio::use_future).get();
-    EXPECT_TRUE(in.receive(60s));
-    std::promise<void> busy;
-    std::promise<void> release;
-    client::connection_options options;
-    options.connector = [&busy, released = release.get_future().share()](auto&&...) {
-        busy.set_value();
-        released.wait();
-        return std::shared_ptr<net::tcp_connect>{};
-    };
-    auto refused = user.async_connect("amqp://127.0.0.1", options, boost::asio::use_future);
-    busy.get_future().wait();
-
+    send_alone();
+    busy_io_thread busy{user};
     std::promise<std::thread::id> handled;
     out.async_send(message{numbered_body(0, 64)}, {.settled = true}, [&handled](auto, auto const&) {
         handled.set_value(std::this_thread::get_id());
     });
     EXPECT_NO_THROW(expect_next(numbered_body(0, 64)));
-    release.set_value();
+    busy.release();
     EXPECT_NE(handled.get_future().get(), std::this_thread::get_id());
-    EXPECT_THROW(refused.get(), boost::system::system_error);
+}
+
+TEST_F(PlainTcp, APipelineLeavesItsWritesToTheIoThreadAfterLoneSends)
+{
+    open();
+    send_alone();
+    client::send_pipeline const pipeline{out};
+    busy_io_thread busy{user};
+    pipeline.push(message{numbered_body(0, 64)});
+    EXPECT_THROW(std::ignore = in.receive(200ms), boost::system::system_error);
+    busy.release();
+    expect_next(numbered_body(0, 64));
+    EXPECT_NO_THROW(pipeline.flush().or_throw());
 }
 
 TEST_F(PlainTcp, LoneSendsAndBurstsKeepTheirOrder)
