@@ -35,11 +35,7 @@ public:
                 self.start_write(data, false, std::move(r));
             });
     }
-    std::size_t write(bytes_view data) const
-    {
-        return detail::wait_for<std::size_t>(
-            [&](detail::reply_ptr<std::size_t> r) { start_write(data, false, std::move(r)); });
-    }
+    std::size_t write(bytes_view data) const;
 
     /// The same for the content of one more data section [3.2.6]: a body of such sections needs no
     /// length beforehand. Content of 4 GiB or more is error::invalid_argument. Cancelling it when a
@@ -53,11 +49,7 @@ public:
                 self.start_write(content, true, std::move(r));
             });
     }
-    std::size_t write_data(bytes_view content) const
-    {
-        return detail::wait_for<std::size_t>(
-            [&](detail::reply_ptr<std::size_t> r) { start_write(content, true, std::move(r)); });
-    }
+    std::size_t write_data(bytes_view content) const;
 
     /// Says that nothing more comes; completes with the outcome, as sender::async_send does.
     /// A send_options::timeout is for the whole message; without one the link's counts from here.
@@ -68,11 +60,7 @@ public:
             get_executor(), std::forward<Token>(token),
             [self = *this](detail::reply_ptr<outcome> r) { self.start_finish(std::move(r)); });
     }
-    outcome finish() const
-    {
-        return detail::wait_for<outcome>(
-            [&](detail::reply_ptr<outcome> r) { start_finish(std::move(r)); });
-    }
+    outcome finish() const;
 
     /// Gives the message up: nothing of it will be delivered. Harmless after finish() completed.
     void abort() const noexcept;

@@ -22,3 +22,5 @@
 #include <sluice/net/sasl_users.hpp>
 #include <sluice/net/tcp.hpp>
 #include <sluice/net/tcp_listener.hpp>
+
+#include <boost/asio/use_future.hpp>

@@ -37,24 +37,14 @@ public:
     {
         return async_begin(session_options{}, std::forward<Token>(token));
     }
-    session begin(session_options options = {}) const
-    {
-        return detail::wait_for<session>(
-            [&](detail::reply_ptr<session> r) { start_begin(std::move(options), std::move(r)); });
-    }
+    session begin(session_options options = {}) const;
 
     /// A session of the connection's own, begun at the first call; it ends with the connection.
     /// Should it end before, the next call begins another one.
     session default_session() const;
     /// Links on the default session.
-    sender open_sender(std::string address, sender_options options = {}) const
-    {
-        return default_session().open_sender(std::move(address), std::move(options));
-    }
-    receiver open_receiver(std::string address, receiver_options options = {}) const
-    {
-        return default_session().open_receiver(std::move(address), std::move(options));
-    }
+    sender open_sender(std::string address, sender_options options = {}) const;
+    receiver open_receiver(std::string address, receiver_options options = {}) const;
     template <detail::token Token = default_token>
     auto async_open_sender(std::string address, sender_options options, Token&& token = {}) const
     {
@@ -69,10 +59,7 @@ public:
                                                      std::forward<Token>(token));
     }
 
-    sender open_sender(typed_address address, sender_options options = {}) const
-    {
-        return default_session().open_sender(std::move(address), std::move(options));
-    }
+    sender open_sender(typed_address address, sender_options options = {}) const;
     template <detail::token Token = default_token>
     auto async_open_sender(typed_address address, sender_options options, Token&& token = {}) const
     {
@@ -85,10 +72,7 @@ public:
         return default_session().async_open_sender(std::forward<Address>(address),
                                                    std::forward<Token>(token));
     }
-    receiver open_receiver(typed_address address, receiver_options options = {}) const
-    {
-        return default_session().open_receiver(std::move(address), std::move(options));
-    }
+    receiver open_receiver(typed_address address, receiver_options options = {}) const;
     template <detail::token Token = default_token>
     auto async_open_receiver(typed_address address, receiver_options options,
                              Token&& token = {}) const
@@ -114,10 +98,7 @@ public:
             get_executor(), std::forward<Token>(token),
             [self = *this](detail::reply_ptr<> r) { self.start_close({}, std::move(r)); });
     }
-    void close() const
-    {
-        detail::wait_for<>([&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
-    }
+    void close() const;
     /// The same at once, telling the peer why; what is queued is dropped.
     template <detail::token Token = default_token>
     auto async_close(amqp_error why, Token&& token = {}) const
@@ -128,11 +109,7 @@ public:
                 self.start_close(std::move(why), std::move(r));
             });
     }
-    void close(amqp_error why) const
-    {
-        detail::wait_for<>(
-            [&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
-    }
+    void close(amqp_error why) const;
 
     /// What the peer's open said: its container-id; empty before.
     std::string remote_container_id() const;

@@ -69,12 +69,7 @@ public:
         return async_connect(std::move(url), connection_options{}, std::forward<Token>(token));
     }
     /// Blocking. @throws boost::system::system_error
-    connection connect(std::string url, connection_options options = {})
-    {
-        return detail::wait_for<connection>([&](detail::reply_ptr<connection> r) {
-            start_connect(core_, std::move(url), std::move(options), std::move(r));
-        });
-    }
+    connection connect(std::string url, connection_options options = {});
 
     /// Takes connections in at `host`:`port` (0: any port that is free) until the listener's last
     /// handle goes or it is closed. See listener.hpp.

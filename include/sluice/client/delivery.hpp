@@ -89,11 +89,7 @@ public:
                 self.start_settle(std::move(state), std::move(r));
             });
     }
-    void settle(bytes encoded_state = accepted_state()) const
-    {
-        detail::wait_for<>(
-            [&](detail::reply_ptr<> r) { start_settle(std::move(encoded_state), std::move(r)); });
-    }
+    void settle(bytes encoded_state = accepted_state()) const;
 
     /// Streamed deliveries: reads the next octets of the encoded message into `into`, at least one.
     /// Completes with asio::error::eof after the last, error::delivery_aborted if the sender gave
@@ -110,11 +106,7 @@ public:
                 self.start_read(into, std::move(r));
             });
     }
-    std::size_t read_some(std::span<std::byte> into) const
-    {
-        return detail::wait_for<std::size_t>(
-            [&](detail::reply_ptr<std::size_t> r) { start_read(into, std::move(r)); });
-    }
+    std::size_t read_some(std::span<std::byte> into) const;
 
     executor const& get_executor() const noexcept;
     static bytes accepted_state();

@@ -211,11 +211,7 @@ public:
     }
     void stop(amqp_error why = {.condition = condition::connection_forced,
                                 .description = "the server is stopping",
-                                .info = {}}) const
-    {
-        detail::wait_for<>(
-            [&](detail::reply_ptr<> r) { start_stop(std::move(why), std::move(r)); });
-    }
+                                .info = {}}) const;
     executor get_executor() const;
 
 private:

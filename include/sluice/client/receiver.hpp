@@ -47,11 +47,7 @@ public:
         return async_receive(no_timeout, std::forward<Token>(token));
     }
     /// Blocking. @throws boost::system::system_error
-    delivery receive(milliseconds timeout = no_timeout) const
-    {
-        return detail::wait_for<delivery>(
-            [&](detail::reply_ptr<delivery> r) { start_receive(timeout, std::move(r)); });
-    }
+    delivery receive(milliseconds timeout = no_timeout) const;
     /// The next delivery if one is here, else an invalid one.
     delivery try_receive() const;
 
@@ -103,10 +99,7 @@ public:
             get_executor(), std::forward<Token>(token),
             [self = *this](detail::reply_ptr<> r) { self.start_drain(std::move(r)); });
     }
-    void drain() const
-    {
-        detail::wait_for<>([&](detail::reply_ptr<> r) { start_drain(std::move(r)); });
-    }
+    void drain() const;
 
     /// Graceful shutdown: stops delivering, releases prefetched messages, waits until the
     /// deliveries that you hold are settled, and detaches. A durable subscription is kept.
@@ -131,10 +124,7 @@ public:
             get_executor(), std::forward<Token>(token),
             [self = *this](detail::reply_ptr<> r) { self.start_close({}, std::move(r)); });
     }
-    void close() const
-    {
-        detail::wait_for<>([&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
-    }
+    void close() const;
     template <detail::token Token = default_token>
     auto async_close(amqp_error why, Token&& token = {}) const
     {
@@ -144,11 +134,7 @@ public:
                 self.start_close(std::move(why), std::move(r));
             });
     }
-    void close(amqp_error why) const
-    {
-        detail::wait_for<>(
-            [&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
-    }
+    void close(amqp_error why) const;
 
     std::string const& name() const noexcept;
     /// The source's address: for a dynamic one as the peer named it. Empty before the attach.

@@ -157,10 +157,7 @@ public:
             get_executor(), std::forward<Token>(token),
             [self = *this](detail::reply_ptr<> r) { self.start_close({}, std::move(r)); });
     }
-    void close() const
-    {
-        detail::wait_for<>([&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
-    }
+    void close() const;
     /// The same, telling the peer why.
     template <detail::token Token = default_token>
     auto async_close(amqp_error why, Token&& token = {}) const
@@ -171,11 +168,7 @@ public:
                 self.start_close(std::move(why), std::move(r));
             });
     }
-    void close(amqp_error why) const
-    {
-        detail::wait_for<>(
-            [&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
-    }
+    void close(amqp_error why) const;
 
     std::string const& name() const noexcept;
     /// The target's address: for a dynamic one as the peer named it. Empty before the attach.

@@ -45,12 +45,7 @@ public:
     {
         return async_open_sender(std::move(address), sender_options{}, std::forward<Token>(token));
     }
-    sender open_sender(std::string address, sender_options options = {}) const
-    {
-        options.target.address = std::move(address);
-        return detail::wait_for<sender>(
-            [&](detail::reply_ptr<sender> r) { start_sender(std::move(options), std::move(r)); });
-    }
+    sender open_sender(std::string address, sender_options options = {}) const;
 
     /// Attaches a link that receives from `address`.
     template <detail::token Token = default_token>
@@ -70,13 +65,7 @@ public:
         return async_open_receiver(std::move(address), receiver_options{},
                                    std::forward<Token>(token));
     }
-    receiver open_receiver(std::string address, receiver_options options = {}) const
-    {
-        options.source.address = std::move(address);
-        return detail::wait_for<receiver>([&](detail::reply_ptr<receiver> r) {
-            start_receiver(std::move(options), std::move(r));
-        });
-    }
+    receiver open_receiver(std::string address, receiver_options options = {}) const;
 
     /// The same for queue_address() and topic_address().
     template <detail::token Token = default_token>
@@ -91,11 +80,7 @@ public:
     {
         return async_open_sender(std::move(address), sender_options{}, std::forward<Token>(token));
     }
-    sender open_sender(typed_address address, sender_options options = {}) const
-    {
-        address.apply_to(options.target);
-        return open_sender(std::move(address.name), std::move(options));
-    }
+    sender open_sender(typed_address address, sender_options options = {}) const;
     template <detail::token Token = default_token>
     auto async_open_receiver(typed_address address, receiver_options options,
                              Token&& token = {}) const
@@ -110,11 +95,7 @@ public:
         return async_open_receiver(std::move(address), receiver_options{},
                                    std::forward<Token>(token));
     }
-    receiver open_receiver(typed_address address, receiver_options options = {}) const
-    {
-        address.apply_to(options.source);
-        return open_receiver(std::move(address.name), std::move(options));
-    }
+    receiver open_receiver(typed_address address, receiver_options options = {}) const;
 
     /// Declares a transaction, over a link to the peer's coordinator that is opened with the first.
     /// Errors: error::link_refused with the peer's condition where it has no transactions,
@@ -128,11 +109,7 @@ public:
                                                  self.start_transaction(std::move(r));
                                              });
     }
-    transaction begin_transaction() const
-    {
-        return detail::wait_for<transaction>(
-            [&](detail::reply_ptr<transaction> r) { start_transaction(std::move(r)); });
-    }
+    transaction begin_transaction() const;
 
     /// Has a flow of the session sent; with `echo`, the peer answers it with one. Returns at once.
     void request_flow(bool echo = false) const;
@@ -147,10 +124,7 @@ public:
             get_executor(), std::forward<Token>(token),
             [self = *this](detail::reply_ptr<> r) { self.start_end({}, std::move(r)); });
     }
-    void end() const
-    {
-        detail::wait_for<>([&](detail::reply_ptr<> r) { start_end({}, std::move(r)); });
-    }
+    void end() const;
     template <detail::token Token = default_token>
     auto async_end(amqp_error why, Token&& token = {}) const
     {
@@ -160,10 +134,7 @@ public:
                 self.start_end(std::move(why), std::move(r));
             });
     }
-    void end(amqp_error why) const
-    {
-        detail::wait_for<>([&](detail::reply_ptr<> r) { start_end(std::move(why), std::move(r)); });
-    }
+    void end(amqp_error why) const;
 
     /// What it and its links have counted so far; after the end, the last values.
     session_counters counters() const noexcept;

@@ -66,10 +66,7 @@ public:
             get_executor(), std::forward<Token>(token),
             [self = *this](detail::reply_ptr<> r) { self.start_discharge(false, std::move(r)); });
     }
-    void commit() const
-    {
-        detail::wait_for<>([&](detail::reply_ptr<> r) { start_discharge(false, std::move(r)); });
-    }
+    void commit() const;
     /// Takes back sends that have not begun, and completes when the peer has undone it.
     template <detail::token Token = default_token>
     auto async_rollback(Token&& token = {}) const
@@ -78,10 +75,7 @@ public:
             get_executor(), std::forward<Token>(token),
             [self = *this](detail::reply_ptr<> r) { self.start_discharge(true, std::move(r)); });
     }
-    void rollback() const
-    {
-        detail::wait_for<>([&](detail::reply_ptr<> r) { start_discharge(true, std::move(r)); });
-    }
+    void rollback() const;
 
     /// Why it was rolled back or is in doubt; null before.
     failure_ptr error() const;

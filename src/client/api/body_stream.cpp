@@ -19,4 +19,22 @@ void body_stream::start_finish(detail::reply_ptr<outcome> r) const
     core_->start_finish(std::move(r));
 }
 
+std::size_t body_stream::write(bytes_view data) const
+{
+    return detail::wait_for<std::size_t>(
+        [&](detail::reply_ptr<std::size_t> r) { start_write(data, false, std::move(r)); });
+}
+
+std::size_t body_stream::write_data(bytes_view content) const
+{
+    return detail::wait_for<std::size_t>(
+        [&](detail::reply_ptr<std::size_t> r) { start_write(content, true, std::move(r)); });
+}
+
+outcome body_stream::finish() const
+{
+    return detail::wait_for<outcome>(
+        [&](detail::reply_ptr<outcome> r) { start_finish(std::move(r)); });
+}
+
 }  // namespace sluice::client

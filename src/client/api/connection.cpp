@@ -61,4 +61,40 @@ void connection::start_close(amqp_error why, detail::reply_ptr<> r) const
     core_->start_close(std::move(why), std::move(r));
 }
 
+session connection::begin(session_options options) const
+{
+    return detail::wait_for<session>(
+        [&](detail::reply_ptr<session> r) { start_begin(std::move(options), std::move(r)); });
+}
+
+sender connection::open_sender(std::string address, sender_options options) const
+{
+    return default_session().open_sender(std::move(address), std::move(options));
+}
+
+receiver connection::open_receiver(std::string address, receiver_options options) const
+{
+    return default_session().open_receiver(std::move(address), std::move(options));
+}
+
+sender connection::open_sender(typed_address address, sender_options options) const
+{
+    return default_session().open_sender(std::move(address), std::move(options));
+}
+
+receiver connection::open_receiver(typed_address address, receiver_options options) const
+{
+    return default_session().open_receiver(std::move(address), std::move(options));
+}
+
+void connection::close() const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
+}
+
+void connection::close(amqp_error why) const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
+}
+
 }  // namespace sluice::client

@@ -58,4 +58,11 @@ void container::start_connect(std::shared_ptr<detail::container_core> const& cor
     made->start(std::move(r));
 }
 
+connection container::connect(std::string url, connection_options options)
+{
+    return detail::wait_for<connection>([&](detail::reply_ptr<connection> r) {
+        start_connect(core_, std::move(url), std::move(options), std::move(r));
+    });
+}
+
 }  // namespace sluice::client

@@ -127,4 +127,16 @@ executor const& delivery::get_executor() const noexcept
     return core_->link->completions()->get_executor();
 }
 
+void delivery::settle(bytes encoded_state) const
+{
+    detail::wait_for<>(
+        [&](detail::reply_ptr<> r) { start_settle(std::move(encoded_state), std::move(r)); });
+}
+
+std::size_t delivery::read_some(std::span<std::byte> into) const
+{
+    return detail::wait_for<std::size_t>(
+        [&](detail::reply_ptr<std::size_t> r) { start_read(into, std::move(r)); });
+}
+
 }  // namespace sluice::client

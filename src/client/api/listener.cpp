@@ -253,4 +253,9 @@ listener container::listen(std::string const& host, std::uint16_t port, listener
     return listener{detail::make_user_pointer(std::move(made))};
 }
 
+void listener::stop(amqp_error why) const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_stop(std::move(why), std::move(r)); });
+}
+
 }  // namespace sluice::client

@@ -100,4 +100,25 @@ void receiver::start_batch(std::size_t count_max, milliseconds timeout,
                          detail::continue_with<delivery>(std::move(fill), std::move(cancelling)));
 }
 
+delivery receiver::receive(milliseconds timeout) const
+{
+    return detail::wait_for<delivery>(
+        [&](detail::reply_ptr<delivery> r) { start_receive(timeout, std::move(r)); });
+}
+
+void receiver::drain() const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_drain(std::move(r)); });
+}
+
+void receiver::close() const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
+}
+
+void receiver::close(amqp_error why) const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
+}
+
 }  // namespace sluice::client

@@ -172,4 +172,14 @@ void sender::start_close(amqp_error why, detail::reply_ptr<> r) const
     core_->start_close(std::move(why), std::move(r));
 }
 
+void sender::close() const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
+}
+
+void sender::close(amqp_error why) const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
+}
+
 }  // namespace sluice::client

@@ -66,4 +66,46 @@ answers_together::answers_together(session const& of)
 }
 answers_together::~answers_together() = default;
 
+sender session::open_sender(std::string address, sender_options options) const
+{
+    options.target.address = std::move(address);
+    return detail::wait_for<sender>(
+        [&](detail::reply_ptr<sender> r) { start_sender(std::move(options), std::move(r)); });
+}
+
+receiver session::open_receiver(std::string address, receiver_options options) const
+{
+    options.source.address = std::move(address);
+    return detail::wait_for<receiver>(
+        [&](detail::reply_ptr<receiver> r) { start_receiver(std::move(options), std::move(r)); });
+}
+
+sender session::open_sender(typed_address address, sender_options options) const
+{
+    address.apply_to(options.target);
+    return open_sender(std::move(address.name), std::move(options));
+}
+
+receiver session::open_receiver(typed_address address, receiver_options options) const
+{
+    address.apply_to(options.source);
+    return open_receiver(std::move(address.name), std::move(options));
+}
+
+transaction session::begin_transaction() const
+{
+    return detail::wait_for<transaction>(
+        [&](detail::reply_ptr<transaction> r) { start_transaction(std::move(r)); });
+}
+
+void session::end() const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_end({}, std::move(r)); });
+}
+
+void session::end(amqp_error why) const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_end(std::move(why), std::move(r)); });
+}
+
 }  // namespace sluice::client

@@ -99,4 +99,14 @@ void session::start_transaction(detail::reply_ptr<transaction> r) const
     core_->transactions()->begin(core_, std::move(r));
 }
 
+void transaction::commit() const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_discharge(false, std::move(r)); });
+}
+
+void transaction::rollback() const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_discharge(true, std::move(r)); });
+}
+
 }  // namespace sluice::client

@@ -6,7 +6,9 @@
 #include <sluice/export.hpp>
 #include <sluice/net/never.hpp>
 
+#include <condition_variable>
 #include <deque>
+#include <mutex>
 
 namespace sluice::client::detail {
 

@@ -18,13 +18,26 @@
 #include <boost/asio/prefer.hpp>
 #include <boost/asio/strand.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/asio/use_future.hpp>
 
 #include <atomic>
 #include <cstdint>
 #include <optional>
 #include <tuple>
 #include <utility>
+
+// Declarations of Asio's own classes would miss its optional version namespace.
+#if !defined(SLUICE_DETAIL_LEAN) || defined(BOOST_ASIO_VERSION_NAMESPACE)  // see lean.hpp
+#include <boost/asio/use_future.hpp>
+#else
+namespace boost::asio {
+template <class Allocator>
+class use_future_t;
+namespace detail {
+template <class Signature, class Allocator>
+class promise_handler;
+}
+}  // namespace boost::asio
+#endif
 
 namespace sluice::client {
 
