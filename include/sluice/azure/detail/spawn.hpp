@@ -4,6 +4,7 @@
 #include <sluice/client/lean.hpp>
 
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/use_future.hpp>
 
 namespace sluice::azure::detail {
 
