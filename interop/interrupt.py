@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Ctrl-C during a run beside a broker: the table still comes, and broker, processes and files are gone.
 
-    interrupt.py REPRODUCER [BROKER]
+    interrupt.py REPRODUCER [BROKER [backlog]]
 
 Starts `with-broker BROKER -- REPRODUCER` (broker-j unless it is said) as `./dev demo` does, in a process group and a scratch folder of its own, sends
 SIGINT to the whole group as a terminal does, and looks for what is left.
+With `backlog`, the receiver is too far behind to catch up, and the rest must be reported as unread.
 """
 import os
 import signal
@@ -15,6 +16,7 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROWS = ('sent', 'received', 'accepted', 'flows', 'deferred flows', 'stale flows', 'session errors')
+BACKLOG = ('--backlog', '500000', '--in-flight', '2000', '--credit', '1')
 
 
 def processes_with(text):
@@ -42,10 +44,10 @@ def wait_until_gone(folder, seconds):
         time.sleep(0.2)
 
 
-def run(reproducer, broker_name, folder):
+def run(reproducer, broker_name, folder, backlog):
     p = subprocess.Popen(
         [os.path.join(HERE, 'with-broker'), broker_name, '--', reproducer,
-         '--url', 'amqp://guest:guest@127.0.0.1:{port}', '--seconds', '300'],
+         '--url', 'amqp://guest:guest@127.0.0.1:{port}', '--seconds', '300', *(BACKLOG if backlog else ())],
         env=dict(os.environ, TMPDIR=folder), stdout=subprocess.PIPE, text=True, start_new_session=True)
     text = ''
     live = 0
@@ -65,7 +67,7 @@ def run(reproducer, broker_name, folder):
         faults.append('found no broker while it ran: this test sees nothing')
     if p.returncode != 130:
         faults.append('exit status %d instead of 130' % p.returncode)
-    for row in ROWS:
+    for row in ROWS + (('unread',) if backlog else ()):
         if not any(line.strip().startswith(row) for line in rest.splitlines()):
             faults.append("no row '%s' after the interrupt" % row)
     if 'WRONG' in text or 'interrupted' not in rest:
@@ -78,10 +80,10 @@ def run(reproducer, broker_name, folder):
 
 
 def main():
-    if len(sys.argv) not in (2, 3):
+    if len(sys.argv) not in (2, 3, 4) or sys.argv[3:] not in ([], ['backlog']):
         raise SystemExit(__doc__)
     with tempfile.TemporaryDirectory(prefix='sluice-interrupt.') as folder:
-        faults = run(sys.argv[1], (sys.argv[2:] or ['broker-j'])[0], folder)
+        faults = run(sys.argv[1], (sys.argv[2:] or ['broker-j'])[0], folder, len(sys.argv) == 4)
     for f in faults:
         print('WRONG: ' + f)
     return 1 if faults else 0

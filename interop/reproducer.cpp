@@ -88,7 +88,7 @@ std::vector<std::string> faults(report const& r, demands const& d)
     };
     auto const& w = r.wire;
     want(r.sent > 0, "nothing was sent");
-    want(r.received == r.sent,
+    want(r.received + r.unread == r.sent,
          fmt::format("{} of {} messages were not received", r.sent - r.received, r.sent));
     want(r.accepted == r.sent,
          fmt::format("{} of {} sends were not accepted", r.sent - r.accepted, r.sent));
@@ -117,9 +117,10 @@ std::vector<std::string> faults(report const& r, demands const& d)
 
 void add(report& sum, report const& r)
 {
-    for (auto const field : {&report::sent, &report::received, &report::accepted, &report::twice,
-                             &report::damaged, &report::foreign, &report::transfers, &report::flows,
-                             &report::deferred, &report::wraps, &report::session_errors})
+    for (auto const field :
+         {&report::sent, &report::received, &report::accepted, &report::twice, &report::damaged,
+          &report::foreign, &report::transfers, &report::flows, &report::deferred, &report::wraps,
+          &report::session_errors, &report::unread})
         sum.*field += r.*field;
     sum.seconds += r.seconds;
     for (auto const field :
@@ -142,6 +143,8 @@ void print_table(report const& r)
     row("received", r.received,
         r.twice + r.damaged == 0 ? "each of them once"
                                  : fmt::format("{} twice, {} damaged", r.twice, r.damaged));
+    if (r.unread > 0)
+        row("unread", r.unread, "not waited for after the interrupt");
     row("accepted", r.accepted);
     row("transfer frames", r.transfers);
     row("flows", r.flows);
@@ -195,8 +198,12 @@ int run_all(plan const& p, demands const& d, unsigned runs)
     print_table(sum);
     if (stop)
         fmt::print("\ninterrupted\n");
-    fmt::print("\n{}\n", good ? "every message was received once, every flow was exact"
-                              : "FAILED: see above");
+    if (!good)
+        fmt::print("\nFAILED: see above\n");
+    else if (sum.unread > 0)
+        fmt::print("\nno message was received twice, every flow was exact\n");
+    else
+        fmt::print("\nevery message was received once, every flow was exact\n");
     return good ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
@@ -221,6 +228,8 @@ int main(int argc, char** argv)
     app.add_option("--in-flight", p.in_flight, "sends without an outcome, each sender")
         ->check(CLI::Range(1, 100000));
     app.add_option("--credit", p.credit, "of each receiver")->check(CLI::Range(1, 100000));
+    app.add_option("--backlog", p.backlog_max, "messages by which the senders may be ahead")
+        ->check(CLI::Range(1, 10'000'000));
     app.add_option("--first-id", p.first_id, "next-outgoing-id of begin");
     app.add_option("--sessions", sessions, "one, or separate ones for senders and receivers")
         ->check(CLI::IsMember({"one", "separate"}));

@@ -37,6 +37,7 @@ struct report {
     double seconds = 0;
     std::uint64_t sent = 0;
     std::uint64_t received = 0;  ///< each counted once
+    std::uint64_t unread = 0;    ///< not waited for, because of an interrupt
     std::uint64_t accepted = 0;
     std::uint64_t twice = 0;
     std::uint64_t damaged = 0;

@@ -66,12 +66,15 @@ public:
 
         watch(relay, live);
         sending_ = false;
+        auto const sending_ended = clock::now();
         for (auto& t : threads) t.join();
-        await_the_rest(relay, live);
+        await_the_rest(relay, live, sending_ended);
         receiving_ = false;
         for (auto& t : takers) t.join();
 
         auto out = snapshot(relay);
+        if (stop_ && !failed_)
+            out.unread = out.sent - out.received;
         close_all(out);
         out.wire = relay.stop();
         out.errors = std::move(errors_);
@@ -154,7 +157,7 @@ private:
             fail(fmt::format("sending: {}", e.what()));
         }
         // Every outcome, or the deadline; later ones are not waited for and make the run fail.
-        auto const end = deadline();
+        auto const end = deadline(clock::now());
         for (unsigned i = 0; i < plan_.in_flight; ++i)
             if (!mine->free.try_acquire_until(end))
                 return fail(fmt::format("{} sends have no outcome in time", plan_.in_flight - i));
@@ -271,11 +274,10 @@ private:
                || (now < plan_.seconds + plan_.patience && !enough_(snapshot(relay)));
     }
 
-    void await_the_rest(audited_relay const& relay, live_line const& live)
+    void await_the_rest(audited_relay const& relay, live_line const& live, clock::time_point since)
     {
-        auto const end = deadline();
         auto next = clock::now() + std::chrono::seconds{1};
-        while (!failed_ && received_ < sent_ && clock::now() < end) {
+        while (!failed_ && received_ < sent_ && clock::now() < deadline(since)) {
             std::this_thread::sleep_for(std::chrono::milliseconds{5});
             if (clock::now() < next)
                 continue;
@@ -285,9 +287,9 @@ private:
     }
 
     /// Until when the end may take: short after Ctrl-C or a failure.
-    clock::time_point deadline() const
+    clock::time_point deadline(clock::time_point since) const
     {
-        return clock::now() + std::chrono::seconds{stop_ || failed_ ? 3 : 30};
+        return since + std::chrono::seconds{stop_ || failed_ ? 3 : 30};
     }
 
     double elapsed() const { return std::chrono::duration<double>(clock::now() - began_).count(); }

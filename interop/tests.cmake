@@ -93,9 +93,11 @@ if(TARGET sluice_command)
         COMMAND ${reproducer} --runs 1 --seconds 5 --min-transfers 20000 --min-flows 2000 --expect-wrap)
     sluice_add_interop_test(interrupt.node SERIAL
         COMMAND python3 ${PROJECT_SOURCE_DIR}/interop/interrupt.py {program:reproducer} sluice)
+    sluice_add_interop_test(interrupt.backlog SERIAL
+        COMMAND python3 ${PROJECT_SOURCE_DIR}/interop/interrupt.py {program:reproducer} sluice backlog)
     # The README's first example with the peer as an argument.
     sluice_add_interop_test(example.hello BROKER sluice COMMAND hello "amqp://guest:guest@127.0.0.1:{port}" q)
-    set_tests_properties(interop.reproducer.node interop.interrupt.node interop.example.hello
+    set_tests_properties(interop.reproducer.node interop.interrupt.node interop.interrupt.backlog interop.example.hello
         PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)
 endif()
 
