@@ -143,12 +143,13 @@ TEST_F(PlainTcp, LargePresettledMessagesSurvivePartialWrites)
     client::listener_options options;
     options.connection_buffered_max = std::size_t{1} << 20;
     open(std::move(options));
-    constexpr std::size_t count = 90;
-    constexpr std::size_t size = 200'000;
-    for (std::size_t i = 0; i < count; ++i)
-        out.async_send(message{numbered_body(i, size)}, {.settled = true},
+    // Made in advance, because the listener closes if nothing is taken for two seconds.
+    std::vector<message> messages;
+    while (messages.size() < 90) messages.emplace_back(numbered_body(messages.size(), 200'000));
+    for (auto const& m : messages)
+        out.async_send(m, {.settled = true},
                        [](client::error_code ec, auto const&) { EXPECT_FALSE(ec); });
-    for (std::size_t i = 0; i < count; ++i) expect_next(numbered_body(i, size));
+    for (auto const& m : messages) expect_next(std::get<data_body>(m.body).sections.at(0));
     EXPECT_FALSE(connection.error());
 }
 
