@@ -89,13 +89,12 @@ std::vector<std::pair<int, int>> carry(rig& r, int count, receiver_settle_mode m
     });
     std::vector<std::pair<int, int>> seen;
     std::map<int, std::size_t> at;
-    auto const all_sent = [&] {
-        return sends.wait_for(milliseconds{0}) == std::future_status::ready;
-    };
     while (true) {
-        auto const done = seen.size() == static_cast<std::size_t>(count) && all_sent();
-        if (done)
+        auto const done = seen.size() == static_cast<std::size_t>(count);
+        if (done) {
+            sends.wait();  // The last outcomes can come after the last message.
             r.proxy.set_faults(false);
+        }
         client::delivery d;
         try {
             d = receiver.receive(done ? milliseconds{300} : patience);
