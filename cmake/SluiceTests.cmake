@@ -98,7 +98,7 @@ get_property(layers GLOBAL PROPERTY SLUICE_LAYERS)
 # It wraps malloc, which must not be inlined into a test.
 set(heap_counter ${PROJECT_SOURCE_DIR}/tests/support/heap.cpp)
 set_source_files_properties(${heap_counter} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
-set(unit_timeout 120)
+set(unit_timeout 300)  # the endurance tests take most of a minute under a sanitizer
 if(CMAKE_CROSSCOMPILING_EMULATOR)  # under Wine, each wake-up of a thread is a call to its server
     set(unit_timeout 600)
 endif()
