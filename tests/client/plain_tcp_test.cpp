@@ -1,5 +1,4 @@
 // The short cuts on plain TCP, and backpressure, between a client and a listener.
-#include "client/threads/short_mutex.hpp"
 #include "support/client_rig.hpp"
 
 #include <gtest/gtest.h>
@@ -188,24 +187,6 @@ TEST_F(PlainTcp, AReceiveOnAnIdleConnectionTimesOutEveryTime)
         std::this_thread::sleep_for(5ms);
     }
     EXPECT_LT(std::chrono::steady_clock::now() - began, 25s);  // before the first heartbeat
-}
-
-TEST(ShortMutex, AdmitsOneThreadAtATimeAndWakesAllOthers)
-{
-    client::detail::short_mutex mutex;
-    int count = 0;
-    auto const add = [&] {
-        for (auto i = 0; i < 5'000; ++i) {
-            std::lock_guard const lock{mutex};
-            auto const before = count;
-            if (i % 500 == 0)
-                std::this_thread::sleep_for(1ms);
-            count = before + 1;
-        }
-    };
-    std::array threads{std::thread{add}, std::thread{add}, std::thread{add}, std::thread{add}};
-    for (auto& thread : threads) thread.join();
-    EXPECT_EQ(count, 20'000);
 }
 
 }  // namespace

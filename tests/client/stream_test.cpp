@@ -5,6 +5,8 @@
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
+#include <condition_variable>
+#include <mutex>
 #include <thread>
 
 namespace sluice::test::stream_test {
@@ -69,20 +71,26 @@ TEST(Stream, WhatIsWrittenJustAsTheBufferRunsDryGoesOut)
     client_rig rig;
     auto const sender = rig.sender(1);
     auto const stream = sender.stream();
-    client::detail::waitable<int> started{0};  // rounds; std::barrier can hang with MinGW
+    std::mutex mutex;  // std::barrier can hang with MinGW
+    std::condition_variable changed;
+    int started = 0;  // rounds
     std::vector<std::jthread> threads;
     for (int t = 0; t < writers; ++t)
         threads.emplace_back([&, one = octets("x")] {
             for (int i = 0; i < rounds; ++i) {
-                started.wait(i, std::memory_order_acquire);
+                std::unique_lock lock{mutex};
+                changed.wait(lock, [&] { return started > i; });
+                lock.unlock();
                 stream.write(one);
             }
         });
     std::uint32_t frames = 0;
     auto all_came = true;
     for (int i = 0; i < rounds; ++i) {
+        std::unique_lock lock{mutex};
         ++started;
-        started.notify_all();
+        lock.unlock();
+        changed.notify_all();
         for (std::size_t size = 0; all_came && size < writers; ++frames) {
             try {
                 size += rig.peer.skip_to<transfer>().payload.size();

@@ -1,7 +1,8 @@
 // A mutex for the few instructions that pass a message between threads.
 #pragma once
 
-#include <sluice/client/detail/waitable.hpp>
+#include "client/threads/brief_wait.hpp"
+#include "net/platform/futex.hpp"
 
 #include <atomic>
 #include <cstdint>
@@ -14,32 +15,38 @@ class short_mutex {
 public:
     void lock() noexcept
     {
-        if (auto expected = unlocked;
-            !state_.compare_exchange_strong(expected, locked, std::memory_order_acquire,
-                                            std::memory_order_relaxed)) [[unlikely]]
+        if (!try_lock()) [[unlikely]]
             wait();
     }
     void unlock() noexcept
     {
-        // Sequentially consistent, or notify_one() could look for waiters before the store.
-        if (state_.exchange(unlocked, std::memory_order_seq_cst) == contended) [[unlikely]]
-            notify();
+        platform::futex const waiters{state_};  // the next owner may destroy the mutex
+        if (state_.exchange(unlocked, std::memory_order_release) == contended) [[unlikely]]
+            waiters.wake();
     }
 
 private:
-    static constexpr std::int32_t unlocked = 0;
-    static constexpr std::int32_t locked = 1;
-    static constexpr std::int32_t contended = 2;
+    static constexpr std::uint32_t unlocked = 0;
+    static constexpr std::uint32_t locked = 1;
+    static constexpr std::uint32_t contended = 2;
 
+    bool try_lock() noexcept
+    {
+        auto expected = unlocked;
+        return state_.compare_exchange_strong(expected, locked, std::memory_order_acquire,
+                                              std::memory_order_relaxed);
+    }
     [[gnu::noinline]] void wait() noexcept
     {
+        if (wait_briefly([this] {
+                return state_.load(std::memory_order_relaxed) == unlocked && try_lock();
+            }))
+            return;
         while (state_.exchange(contended, std::memory_order_acquire) != unlocked)
-            state_.wait(contended, std::memory_order_relaxed);
+            platform::futex::wait(state_, contended);
     }
-    /// Uses only the address: another thread may have destroyed the mutex by now.
-    [[gnu::noinline]] void notify() noexcept { state_.notify_one(); }
 
-    waitable<std::int32_t> state_{unlocked};
+    std::atomic<std::uint32_t> state_{unlocked};
 };
 
 }  // namespace sluice::client::detail

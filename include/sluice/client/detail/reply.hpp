@@ -3,7 +3,6 @@
 
 #include <sluice/client/detail/context_watch.hpp>
 #include <sluice/client/detail/recycle.hpp>
-#include <sluice/client/detail/waitable.hpp>
 #include <sluice/client/error.hpp>
 #include <sluice/client/options.hpp>
 #include <sluice/export.hpp>
@@ -340,6 +339,11 @@ private:
 template <class Handler, class... Results>
 using handler_reply = basic_handler_reply<error_code, Handler, Results...>;
 
+/// Sets a flag that starts as 0. Its waiter may destroy it before this returns.
+SLUICE_EXPORT void set_flag(std::atomic<std::uint32_t>& flag) noexcept;
+/// Blocks until set_flag(). @pre no other thread waits
+SLUICE_EXPORT void wait_for_flag(std::atomic<std::uint32_t>& flag) noexcept;
+
 /// For the blocking forms: lives on the waiting thread's stack.
 template <class... Results>
 class sync_reply final : public reply<Results...> {
@@ -349,13 +353,7 @@ public:
 
     bool blocks() const noexcept override { return true; }
     void run() override { deliver(); }
-    void deliver() noexcept override
-    {
-        // In sequence with notify_one()'s look for waiters, which would else overtake it. That uses
-        // the address alone: the waiter may have freed this already.
-        done_.store(1, std::memory_order_seq_cst);
-        done_.notify_one();
-    }
+    void deliver() noexcept override { set_flag(done_); }
     void discard() noexcept override
     {
         this->code_ = make_error_code(sluice::error::operation_aborted);
@@ -365,7 +363,7 @@ public:
     /// Waits. @throws boost::system::system_error
     auto get()
     {
-        done_.wait(0, std::memory_order_acquire);
+        wait_for_flag(done_);
         if (this->code_)
             net::throw_error(this->code_, this->why_ ? this->why_->text : std::string{});
         if constexpr (sizeof...(Results) == 1)
@@ -374,7 +372,7 @@ public:
 
 private:
     /// No mutex: held while waking, it would send the woken thread to sleep again.
-    waitable<std::uint32_t> done_{0};
+    std::atomic<std::uint32_t> done_{0};
 };
 
 /// A token that is its own handler: Asio has no special async_result for it.
