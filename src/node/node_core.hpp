@@ -195,7 +195,8 @@ T node_core::ask(F f, T otherwise)
         std::lock_guard const lock{stop_mutex_};  // so that what is posted runs
         if (stopped_)
             return otherwise;
-        boost::asio::post(io_->context(), [&] {
+        // The handler owns the promise: this call may return before set_value() does.
+        boost::asio::post(io_->context(), [this, &f, answer = std::move(answer)]() mutable {
             try {
                 answer.set_value(f(*this));
             } catch (std::bad_alloc const&) {
