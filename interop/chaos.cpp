@@ -91,7 +91,7 @@ int run(settings s)
         told = clock_type::now();
         fmt::print("{:4.0f} s: {} broken; {}\n",
                    std::chrono::duration<double>{told - begun}.count(), proxy.counts().broken(),
-                   interop::text_of(load.counts()));
+                   interop::text_of(load.counts(), "not yet received"));
         std::fflush(stdout);
     }
     proxy.set_faults(false);

@@ -261,12 +261,12 @@ private:
     sluice::client::connection receiving_;
 };
 
-inline std::string text_of(load_counts const& c)
+inline std::string text_of(load_counts const& c, char const* missing = "lost")
 {
     auto out = fmt::format("accepted {} (told as possibly twice {}), failed {}, received {}, "
-                           "repeated {}, out of order {}, lost {}",
+                           "repeated {}, out of order {}, {} {}",
                            c.accepted, c.told_twice, c.failed, c.received, c.repeated,
-                           c.out_of_order, c.lost);
+                           c.out_of_order, missing, c.lost);
     for (auto const& [text, n] : c.failures) out += fmt::format("\n  {} x {}", n, text);
     return out;
 }
