@@ -146,8 +146,8 @@ void handler(client::session const& session)
     auto receiver = session.open_receiver(client::queue_address("orders"));
     receiver.on_message([&](client::delivery d) {
         d.accept();
-        done.set_value();
         receiver.on_message({});
+        done.set_value();
     });
     done.get_future().wait();
     // [handler]

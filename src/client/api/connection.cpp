@@ -1,4 +1,5 @@
 // Connection handles.
+#include "client/api/blocking_close.hpp"
 #include "client/api/user_values.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/session_core.hpp"
@@ -89,12 +90,15 @@ receiver connection::open_receiver(typed_address address, receiver_options optio
 
 void connection::close() const
 {
-    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
+    detail::wait_for_close(core_->container(), core_.get(),
+                           [&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
 }
 
 void connection::close(amqp_error why) const
 {
-    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
+    detail::wait_for_close(core_->container(), core_.get(), [&](detail::reply_ptr<> r) {
+        start_close(std::move(why), std::move(r));
+    });
 }
 
 }  // namespace sluice::client

@@ -1,4 +1,5 @@
 // Listeners and requests as users see them.
+#include "client/api/blocking_close.hpp"
 #include "client/api/user_values.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
@@ -255,7 +256,9 @@ listener container::listen(std::string const& host, std::uint16_t port, listener
 
 void listener::stop(amqp_error why) const
 {
-    detail::wait_for<>([&](detail::reply_ptr<> r) { start_stop(std::move(why), std::move(r)); });
+    detail::wait_for_close(core_->container(), core_.get(), [&](detail::reply_ptr<> r) {
+        start_stop(std::move(why), std::move(r));
+    });
 }
 
 }  // namespace sluice::client

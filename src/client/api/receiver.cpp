@@ -1,4 +1,5 @@
 // Receiver handles.
+#include "client/api/blocking_close.hpp"
 #include "client/api/library_reply.hpp"
 #include "client/api/user_values.hpp"
 #include "client/driver/receiver_core.hpp"
@@ -113,12 +114,15 @@ void receiver::drain() const
 
 void receiver::close() const
 {
-    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
+    detail::wait_for_close(core_->core().container(), core_.get(),
+                           [&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
 }
 
 void receiver::close(amqp_error why) const
 {
-    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
+    detail::wait_for_close(core_->core().container(), core_.get(), [&](detail::reply_ptr<> r) {
+        start_close(std::move(why), std::move(r));
+    });
 }
 
 }  // namespace sluice::client

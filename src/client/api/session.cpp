@@ -1,4 +1,5 @@
 // Session handles.
+#include "client/api/blocking_close.hpp"
 #include "client/api/user_values.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/receiver_core.hpp"
@@ -100,12 +101,14 @@ transaction session::begin_transaction() const
 
 void session::end() const
 {
-    detail::wait_for<>([&](detail::reply_ptr<> r) { start_end({}, std::move(r)); });
+    detail::wait_for_close(core_->connection()->container(), core_.get(),
+                           [&](detail::reply_ptr<> r) { start_end({}, std::move(r)); });
 }
 
 void session::end(amqp_error why) const
 {
-    detail::wait_for<>([&](detail::reply_ptr<> r) { start_end(std::move(why), std::move(r)); });
+    detail::wait_for_close(core_->connection()->container(), core_.get(),
+                           [&](detail::reply_ptr<> r) { start_end(std::move(why), std::move(r)); });
 }
 
 }  // namespace sluice::client

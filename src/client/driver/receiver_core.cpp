@@ -506,6 +506,10 @@ owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> 
 {
     constexpr int batch_max = 64;  // before the session's other handlers have their turn
     auto const continue_later = [&] { completions()->push(dispatcher_.for_queue(self())); };
+    running_handlers::scope const running{
+        core().container().handlers_running(),
+        {this, session().get(), &core(),
+         core().is_server() ? &core().server().listener() : nullptr}};
     connection_core::handling_scope const scope{core()};
     inbox::handler handler;
     for (int i = 0;; ++i) {

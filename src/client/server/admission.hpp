@@ -19,6 +19,7 @@ public:
 
     /// The handle that the application has on the connection, or null.
     std::shared_ptr<connection_core> user_handle() const;
+    listener_core const& listener() const noexcept { return *listener_; }
     buffer_watch& buffers() noexcept { return buffers_; }
 
     // ---- strand

@@ -5,6 +5,7 @@
 #include "client/threads/completion_queue.hpp"
 #include "client/threads/handler_pool.hpp"
 #include "client/threads/logger.hpp"
+#include "client/threads/running_handlers.hpp"
 
 #include <sluice/client/options.hpp>
 
@@ -37,6 +38,7 @@ public:
     bool tracing() const noexcept { return tracing_; }
     completion_queue& completions() noexcept { return *completions_; }
     std::shared_ptr<client::observer> const& observer() const noexcept { return options_.observer; }
+    running_handlers& handlers_running() noexcept { return running_; }
     /// A queue whose handlers run one after the other.
     std::shared_ptr<completion_queue> make_completions() const;
 
@@ -71,6 +73,7 @@ private:
     bool tracing_ = false;
     std::shared_ptr<logger> const log_;
     exception_sink sink_;
+    running_handlers running_;
     std::shared_ptr<handler_pool> pool_;
     std::shared_ptr<handler_pool> const
         own_pool_;  // no handlers; no thread while it has nothing to do
