@@ -337,7 +337,7 @@ inline void delivery_inbox::finish(receiver& link, incoming_delivery& d)
     } else if (d.dropped_) [[unlikely]] {  // answered in mode second, and not settled yet
         d.state_ = *incoming_table.next(d.state_, incoming_event::answer);
     } else {
-        d.noted_ = announced;
+        d.noted_ |= announced;
         session_.emit({.kind = announced ? event_kind::delivery_part : event_kind::delivery,
                        .session = &session_,
                        .link = &link,
@@ -360,7 +360,7 @@ void delivery_inbox::abort(receiver& link, incoming_delivery& d)
     --partial_;
     auto const announced = link.streamed_begun_ == &d;
     link.streamed_begun_ = nullptr;
-    d.noted_ = announced;
+    d.noted_ |= announced;
     if (d.dropped_) {
         link.let_go(d);
     } else {

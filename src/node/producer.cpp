@@ -156,7 +156,7 @@ void producer::give_up(engine::incoming_delivery& d, amqp_error why)
 
 void producer::before_discharge(transaction& in, bytes const& id)
 {
-    receiver_.for_each_delivery([&](engine::incoming_delivery const& d) {
+    std::as_const(receiver_).for_each_delivery([&](engine::incoming_delivery const& d) {
         // A complete one that still has its body was completed after the discharge.
         auto const state = as_transactional(d.remote_state());
         if (state && same_bytes(state->txn_id, id) && (!d.complete() || !d.body().empty()))

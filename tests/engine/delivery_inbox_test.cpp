@@ -515,6 +515,19 @@ TEST_F(SettledBeforePolled, AStreamHasNoPartsLeftToTell) { check({.more = true})
 TEST_F(SettledBeforePolled, AStreamThatHasEndedHasNothingLeftToTell) { check({}); }
 TEST_F(SettledBeforePolled, AStreamThatWasAbortedHasNothingLeftToTell) { check({.aborted = true}); }
 
+TEST_F(Inbox, ADeliveryThatIsSettledBeforeItsFirstEventIsNotReported)
+{
+    open(8, 10);
+    first(*a, "0123456789");
+    first(*a, "waits");
+    EXPECT_EQ(peer.events(), "delivery(A 0 '0123456789')");
+    EXPECT_FALSE(a->settle(*peer.deliveries.back()));  // makes room for the second
+    EXPECT_EQ(a->held(), 1u);
+    a->for_each_delivery([&](e::incoming_delivery& d) { EXPECT_FALSE(a->settle(d)); });
+    first(*a, "third");
+    EXPECT_EQ(peer.events(), "delivery(A 2 'third')");
+}
+
 TEST_F(InboundStream, ThatIsAbortedIsReported)
 {
     open_stream();

@@ -61,14 +61,22 @@ public:
     std::size_t waiting_frames() const noexcept { return waiting_frames_; }
 
     /// Calls `f(incoming_delivery&)` for each delivery that is here, in order of arrival.
+    /// Settling one discards its events that have not been polled.
     template <class F>
     void for_each_delivery(F f)
     {
         for (auto* d = here_.front(); d;) {
             auto* const n = incoming_delivery::list::after(d);
+            d->noted_ = true;
             f(*d);
             d = n;
         }
+    }
+    template <class F>
+    void for_each_delivery(F f) const
+    {
+        for (auto* d = here_.front(); d; d = incoming_delivery::list::after(d))
+            f(static_cast<incoming_delivery const&>(*d));
     }
 
 private:
