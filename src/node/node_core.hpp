@@ -1,7 +1,7 @@
 // The node on its thread: queues by name, connections, links that are away, and the clock.
 #pragma once
 
-#include "client/threads/container_core.hpp"
+#include "client/driver/container_core.hpp"
 #include "node/address_space.hpp"
 #include "node/channels/channel_link.hpp"
 #include "node/container_registry.hpp"

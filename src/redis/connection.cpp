@@ -1,6 +1,6 @@
 // The Redis back end of channel<T>: passes requests to the driver's thread, and results back.
 #include "channel/backend.hpp"
-#include "client/threads/container_core.hpp"
+#include "client/driver/container_core.hpp"
 #include "redis/driver.hpp"
 
 #include <sluice/redis/connection.hpp>

@@ -1,7 +1,7 @@
 // The body of the blocking forms of close(), end() and stop().
 #pragma once
 
-#include "client/threads/container_core.hpp"
+#include "client/driver/container_core.hpp"
 
 #include <sluice/client/detail/reply.hpp>
 

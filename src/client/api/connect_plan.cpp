@@ -1,7 +1,7 @@
 // Combines the URL and the options of a connect call, and checks them.
 #include "client/api/connect_plan.hpp"
 
-#include "client/api/user_values.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/codec/printable.hpp>
 #include <sluice/net/sasl.hpp>

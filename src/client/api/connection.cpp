@@ -1,8 +1,8 @@
 // Connection handles.
 #include "client/api/blocking_close.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/session_core.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/client/connection.hpp>
 

@@ -1,7 +1,7 @@
 // The container: URLs become connections.
 #include "client/api/connect_plan.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/connection_core.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/client/container.hpp>
 

@@ -1,6 +1,6 @@
 // Delivery handles.
-#include "client/api/user_values.hpp"
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/client/delivery.hpp>
 #include <sluice/codec/codec.hpp>

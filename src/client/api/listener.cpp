@@ -1,8 +1,8 @@
 // Listeners and requests as users see them.
 #include "client/api/blocking_close.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
+#include "client/driver/user_values.hpp"
 #include "client/server/admission.hpp"
 #include "client/server/listener_core.hpp"
 

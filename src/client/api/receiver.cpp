@@ -1,8 +1,8 @@
 // Receiver handles.
 #include "client/api/blocking_close.hpp"
-#include "client/api/library_reply.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/user_values.hpp"
+#include "client/threads/library_reply.hpp"
 
 #include <sluice/client/receiver.hpp>
 

@@ -1,8 +1,8 @@
 // Requests: sent, answered, given up.
-#include "client/api/library_reply.hpp"
 #include "client/api/requester_core.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/session_core.hpp"
+#include "client/driver/user_values.hpp"
+#include "client/threads/library_reply.hpp"
 
 #include <sluice/codec/validation.hpp>
 #include <sluice/net/never.hpp>

@@ -1,8 +1,8 @@
 // A requester's links: the receiver first, then the sender.
 #include "client/api/requester_core.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/peer_quirks.hpp"
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/bind_executor.hpp>

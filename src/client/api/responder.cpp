@@ -1,7 +1,7 @@
 // Requests in, replies out.
-#include "client/api/library_reply.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/session_core.hpp"
+#include "client/driver/user_values.hpp"
+#include "client/threads/library_reply.hpp"
 
 #include <sluice/client/responder.hpp>
 #include <sluice/codec/validation.hpp>

@@ -1,7 +1,7 @@
 // The window of a send pipeline, and the calls that wait on it.
-#include "client/api/library_reply.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/sender_core.hpp"
+#include "client/driver/user_values.hpp"
+#include "client/threads/library_reply.hpp"
 #include "client/threads/short_mutex.hpp"
 
 #include <sluice/client/send_pipeline.hpp>

@@ -1,7 +1,7 @@
 // Sender handles.
-#include "client/api/transaction_posts.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/sender_core.hpp"
+#include "client/driver/transaction_posts.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/client/sender.hpp>
 #include <sluice/codec/message_writer.hpp>

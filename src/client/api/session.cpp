@@ -1,9 +1,9 @@
 // Session handles.
 #include "client/api/blocking_close.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/client/session.hpp>
 

@@ -1,7 +1,7 @@
 // Transactions as users see them.
-#include "client/api/transaction_core.hpp"
-#include "client/api/user_values.hpp"
 #include "client/driver/delivery_core.hpp"
+#include "client/driver/transaction_core.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/client/session.hpp>
 #include <sluice/codec/codec.hpp>

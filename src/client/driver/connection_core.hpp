@@ -1,7 +1,6 @@
 // A connection on its strand: routes the engine's events, and opens, recovers and closes.
 #pragma once
 
-#include "client/api/library_reply.hpp"
 #include "client/driver/connection_reports.hpp"
 #include "client/driver/dialer.hpp"
 #include "client/driver/login.hpp"
@@ -10,6 +9,7 @@
 #include "client/driver/turn_loop.hpp"
 #include "client/io/pump.hpp"
 #include "client/threads/endpoint.hpp"
+#include "client/threads/library_reply.hpp"
 
 #include <sluice/client/connection.hpp>
 

@@ -2,8 +2,8 @@
 #include "client/driver/receiver_core.hpp"
 
 #include "client/api/memory_limit.hpp"
-#include "client/api/stream_probe.hpp"
 #include "client/driver/peer_quirks.hpp"
+#include "client/driver/stream_probe.hpp"
 #include "client/server/admission.hpp"
 
 #include <sluice/codec/reader.hpp>

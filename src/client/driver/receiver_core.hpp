@@ -1,11 +1,11 @@
 // A receiver on its strand: grants credit, and moves deliveries from the engine to the application.
 #pragma once
 
+#include "client/driver/inbox.hpp"
 #include "client/driver/link_core.hpp"
 #include "client/driver/source_tracker.hpp"
 #include "client/driver/streamed_reads.hpp"
 #include "client/driver/unsettled_deliveries.hpp"
-#include "client/threads/inbox.hpp"
 
 #include <sluice/client/receiver.hpp>
 

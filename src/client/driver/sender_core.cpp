@@ -2,8 +2,8 @@
 #include "client/driver/sender_core.hpp"
 
 #include "client/api/memory_limit.hpp"
-#include "client/api/transaction_posts.hpp"
 #include "client/driver/stream_core.hpp"
+#include "client/driver/transaction_posts.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>

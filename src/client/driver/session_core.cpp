@@ -1,9 +1,9 @@
 // Sessions: begin, end, and what ends with them.
 #include "client/driver/session_core.hpp"
 
-#include "client/api/transaction_core.hpp"
 #include "client/driver/link_core.hpp"
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/transaction_core.hpp"
 
 #include <cstring>
 

@@ -1,9 +1,9 @@
 // Resumes logs, and reports where messages may have been missed.
 #include "client/driver/source_tracker.hpp"
 
-#include "client/api/user_values.hpp"
 #include "client/driver/link_core.hpp"
 #include "client/driver/peer_quirks.hpp"
+#include "client/driver/user_values.hpp"
 
 namespace sluice::client::detail {
 namespace {

@@ -1,7 +1,7 @@
 // Encodes sources and targets.
 #include "client/driver/termini.hpp"
 
-#include "client/api/user_values.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/scalars.hpp>

@@ -2,9 +2,9 @@
 #pragma once
 
 #include "client/driver/command.hpp"
+#include "client/driver/container_core.hpp"
 #include "client/io/wake_timer.hpp"
 #include "client/state/lone_sends.hpp"
-#include "client/threads/container_core.hpp"
 #include "client/threads/flow_request.hpp"
 #include "client/threads/mailbox.hpp"
 

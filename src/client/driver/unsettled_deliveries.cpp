@@ -1,9 +1,9 @@
 // Outcomes, settlement and resumption.
 #include "client/driver/unsettled_deliveries.hpp"
 
-#include "client/api/transaction_posts.hpp"
 #include "client/driver/peer_quirks.hpp"
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/transaction_posts.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/writer.hpp>

@@ -1,9 +1,9 @@
 // An engine and the stream that it speaks over, on one strand: octets in, octets out, the clock.
 #pragma once
 
+#include "client/driver/container_core.hpp"
 #include "client/io/pump.hpp"
 #include "client/io/wake_timer.hpp"
-#include "client/threads/container_core.hpp"
 
 namespace sluice::client::detail {
 

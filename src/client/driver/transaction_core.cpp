@@ -1,5 +1,5 @@
 // Declaring and discharging. [4.3]
-#include "client/api/transaction_core.hpp"
+#include "client/driver/transaction_core.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/message_writer.hpp>

@@ -1,7 +1,7 @@
 // Asks RabbitMQ 4 whether a queue is a stream. Its attach is the same for every queue type.
 #pragma once
 
-#include "client/api/library_reply.hpp"
+#include "client/threads/library_reply.hpp"
 
 #include <string>
 

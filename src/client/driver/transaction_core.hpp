@@ -1,9 +1,9 @@
 // Transactions over a controller link: one for each session, opened with the first of them. [4.2]
 #pragma once
 
-#include "client/api/library_reply.hpp"
-#include "client/api/transaction_posts.hpp"
 #include "client/driver/sender_core.hpp"
+#include "client/driver/transaction_posts.hpp"
+#include "client/threads/library_reply.hpp"
 
 #include <sluice/client/transaction.hpp>
 

@@ -1,5 +1,5 @@
 // I/O threads, the handler pool, and the end of both.
-#include "client/threads/container_core.hpp"
+#include "client/driver/container_core.hpp"
 
 #include "client/driver/connection_core.hpp"
 #include "client/server/listener_core.hpp"

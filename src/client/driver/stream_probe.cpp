@@ -1,5 +1,5 @@
 // One management request: GET /queues/NAME.
-#include "client/api/stream_probe.hpp"
+#include "client/driver/stream_probe.hpp"
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"

@@ -1,5 +1,5 @@
 // The inbox's operations, each under its lock.
-#include "client/threads/inbox.hpp"
+#include "client/driver/inbox.hpp"
 
 namespace sluice::client::detail {
 

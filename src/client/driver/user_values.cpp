@@ -1,5 +1,5 @@
 // Checks of options, states and errors that come from users.
-#include "client/api/user_values.hpp"
+#include "client/driver/user_values.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/scalars.hpp>

@@ -1,6 +1,6 @@
 // A commit that is held back until the sends before it have their outcomes: what overtook them
 // would leave them out.
-#include "client/api/transaction_posts.hpp"
+#include "client/driver/transaction_posts.hpp"
 
 #include "client/threads/endpoint.hpp"
 
