@@ -66,8 +66,8 @@ class Measuring(unittest.TestCase):
 class Publishing(unittest.TestCase):
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        (self.root / "docs").mkdir()
-        for page in "README.md", "docs/performance.md":
+        (self.root / "docs/reference").mkdir(parents=True)
+        for page in "README.md", "docs/reference/performance.md":
             shutil.copy(ROOT / page, self.root / page)
         for part in "rates", "api", "latency":
             self.save(part, "won", 1, 1, 1)
@@ -87,7 +87,7 @@ class Publishing(unittest.TestCase):
     def test_a_lost_case_is_shown_against_the_fastest_opponent(self):
         self.save("rates", "a <minor> case", 200, 100, 400)
         self.assertIn("| 200/s | 400/s (Proton-C 0.40) | 0.50 **slower** |", self.published())
-        chart = ElementTree.fromstring(self.published("docs/performance.svg"))
+        chart = ElementTree.fromstring(self.published("docs/reference/performance.svg"))
         self.assertIn("Client: a <minor> case", list(chart.itertext()))
 
     def test_higher_latency_is_slower(self):
@@ -96,14 +96,14 @@ class Publishing(unittest.TestCase):
 
     def test_there_is_no_ratio_when_an_opponent_failed(self):
         self.save("rates", "case", 200, 100, None)
-        self.assertIn(f"| {CLIENT.name} | 200 | failed |", self.published("docs/performance.md"))
+        self.assertIn(f"| {CLIENT.name} | 200 | failed |", self.published("docs/reference/performance.md"))
 
     def test_a_missed_target_is_marked(self):
         self.save("rates", cases.SMALL.name, 130, 50, 100)
-        self.assertIn("| 1.30 | ≥ 1.2 | ≥ 1.5 (missed) |", self.published("docs/performance.md"))
+        self.assertIn("| 1.30 | ≥ 1.2 | ≥ 1.5 (missed) |", self.published("docs/reference/performance.md"))
 
     def test_publishing_again_changes_nothing(self):
-        self.assertEqual(self.published("docs/performance.md"), self.published("docs/performance.md"))
+        self.assertEqual(self.published("docs/reference/performance.md"), self.published("docs/reference/performance.md"))
 
     def test_results_of_two_machines_are_refused(self):
         self.save("api", "case", 1, 1, 1, machine="another")

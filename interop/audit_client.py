@@ -3,7 +3,7 @@
 
     audit_client.py --sluice PROGRAM --port P --build FOLDER LANGUAGE
 
-Each finding has to be one of KNOWN, which docs/auditing.md lists with the frames: whoever adds one has read the
+Each finding has to be one of KNOWN, which docs/guides/auditing.md lists with the frames: whoever adds one has read the
 standard and the trace. A capture of the same run gives the same findings.
 """
 import argparse

@@ -12,7 +12,7 @@ from node_process import running_node
 SOURCES = Path(__file__).resolve().parent / 'clients' / 'java'
 QUICK_JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC']
 
-# (scenario, broker): what it observes instead of the expected result. docs/node.md gives the reasons.
+# (scenario, broker): what it observes instead of the expected result. docs/reference/node.md gives the reasons.
 SCENARIO_DIFFERENCES = {
     ('delivery delay', 'node'): 'refused',
     ('wildcard subscription', 'node'): 'refused',

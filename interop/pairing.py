@@ -6,7 +6,7 @@
     pairing.py stop PEER
     pairing.py all PEER...      all of these for some peers, or for every one, by hand
     pairing.py expect           pairing_expected.json from what was seen: read what it changes before you keep it
-    pairing.py table [--write]  docs/interop.md from what was seen; without --write it is only compared
+    pairing.py table [--write]  docs/reference/interop.md from what was seen; without --write it is only compared
 
 Peers are listed in PEERS, cells in CELLS. What a peer does otherwise than one may hope for stands in
 pairing_expected.json, word for word: a cell fails when anything else is seen, better or worse.
@@ -594,7 +594,7 @@ def main():
     a.add_argument('--sluice', help='the sluice command')
     a.add_argument('--clients', help='where the other clients are built')
     a.add_argument('--state', required=True, help='where what was seen is kept')
-    a.add_argument('--docs', default=os.path.join(HERE, '..', 'docs', 'interop.md'))
+    a.add_argument('--docs', default=os.path.join(HERE, '..', 'docs', 'reference', 'interop.md'))
     a.add_argument('--write', action='store_true')
     a.add_argument('command', choices=('start', 'cell', 'stop', 'all', 'expect', 'table'))
     a.add_argument('words', nargs='*')

@@ -1,4 +1,4 @@
-"""docs/interop.md from what the pairings have seen."""
+"""docs/reference/interop.md from what the pairings have seen."""
 import json
 import os
 
@@ -30,16 +30,16 @@ CELLS = '''
 
 ## Other tests and broker notes
 
-[Not losing messages](guides/reliability.md#broker-settings) has the settings for each broker. There are guides for
-[RabbitMQ 4](guides/rabbitmq.md), [ActiveMQ Classic](guides/activemq-classic.md), [Artemis](guides/artemis.md) and
-[Broker-J](guides/broker-j.md).
+[Not losing messages](../guides/reliability.md#broker-settings) has the settings for each broker. There are guides for
+[RabbitMQ 4](../guides/rabbitmq.md), [ActiveMQ Classic](../guides/activemq-classic.md), [Artemis](../guides/artemis.md) and
+[Broker-J](../guides/broker-j.md).
 
 | Peer | Notes |
 |---|---|
-| [RabbitMQ 4.2.5](../interop/brokers/rabbitmq4/README.md) | Tested outside the matrix: classic queues, quorum queues, streams across 100 lost connections, topology, expiring tokens, and a rolling restart of three nodes. |
-| [RabbitMQ 3.10](../interop/brokers/rabbitmq/README.md) | Does not list the `modified` outcome. The auditor reports `outcome-not-listed` for a client that uses it. |
-| [Artemis 2.40](../interop/brokers/artemis/README.md) | Runs with the address settings of `artemis create`, except that `test.*` addresses are queues. It refuses a message in a transaction with a bare `rejected`, which the auditor reports as `transactional-outcome`. |
-| [ActiveMQ Classic 6.1.7](guides/activemq-classic.md) | Tested outside the matrix, with the client and the command. It completes a drain early, and each connection needs its own container id. |
+| [RabbitMQ 4.2.5](../../interop/brokers/rabbitmq4/README.md) | Tested outside the matrix: classic queues, quorum queues, streams across 100 lost connections, topology, expiring tokens, and a rolling restart of three nodes. |
+| [RabbitMQ 3.10](../../interop/brokers/rabbitmq/README.md) | Does not list the `modified` outcome. The auditor reports `outcome-not-listed` for a client that uses it. |
+| [Artemis 2.40](../../interop/brokers/artemis/README.md) | Runs with the address settings of `artemis create`, except that `test.*` addresses are queues. It refuses a message in a transaction with a bare `rejected`, which the auditor reports as `transactional-outcome`. |
+| [ActiveMQ Classic 6.1.7](../guides/activemq-classic.md) | Tested outside the matrix, with the client and the command. It completes a drain early, and each connection needs its own container id. |
 | Qpid JMS 2.7.0 | `interop/jms.py` runs the same scenarios and generated selectors on the embedded broker and Artemis. See the [differences](node.md#differences-from-artemis). |
 | uamqp 1.6 | Requests `rcv-settle-mode` `second` and never settles. Start the embedded broker with `--settle-first`. |
 '''
@@ -120,10 +120,10 @@ def run(o, peers, cells, cells_of, known):
     with open(o.docs) as f:
         committed = f.read()
     if committed == text:
-        print('docs/interop.md is what was seen')
+        print('docs/reference/interop.md is what was seen')
         return 0
     import difflib
-    print(''.join(difflib.unified_diff(committed.splitlines(True), text.splitlines(True), 'docs/interop.md', 'seen')))
-    print('docs/interop.md is not what was seen; if what was seen is right: '
+    print(''.join(difflib.unified_diff(committed.splitlines(True), text.splitlines(True), 'docs/reference/interop.md', 'seen')))
+    print('docs/reference/interop.md is not what was seen; if what was seen is right: '
           'python3 interop/pairing.py --state build/release/pairings --write table')
     return 1

@@ -1,5 +1,5 @@
 // The broker's process is killed (SIGKILL) in the middle of traffic and started again on its port:
-// everything comes back by itself in time, and what docs/recovery.md guarantees is counted.
+// everything comes back by itself in time, and what docs/guides/recovery.md guarantees is counted.
 #include "load_run.hpp"
 
 #include <CLI/CLI.hpp>

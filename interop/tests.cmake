@@ -149,7 +149,7 @@ sluice_add_interop_test(rollback.rabbitmq BROKER rabbitmq
     COMMAND rollback --refuses --url "amqp://guest:guest@127.0.0.1:{port}")
 
 # Pairings: this project with other people's clients, brokers and a server of Proton's, a cell at a time. A broker is
-# started once for all of its cells. The last test holds docs/interop.md against what they saw.
+# started once for all of its cells. The last test holds docs/reference/interop.md against what they saw.
 if(TARGET sluice_command AND TARGET interop_pairing)
     set(pairing python3 -B ${PROJECT_SOURCE_DIR}/interop/pairing.py
         --state ${PROJECT_BINARY_DIR}/pairings --program $<TARGET_FILE:interop_pairing>

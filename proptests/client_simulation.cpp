@@ -332,7 +332,7 @@ private:
             maybe_inflict_fault();
         }
     }
-    /// By what sender.hpp and docs/recovery.md promise.
+    /// By what sender.hpp and docs/guides/recovery.md promise.
     void judge(bool survives)
     {
         expect(restless_.not_completed().empty(), "these complete: " + restless_.not_completed());
@@ -478,7 +478,7 @@ private:
         }
     }
 
-    /// By what transaction.hpp and docs/recovery.md promise.
+    /// By what transaction.hpp and docs/guides/recovery.md promise.
     void judge(bool exactly_once)
     {
         for (auto const& [id, reported] : reported_committed_)

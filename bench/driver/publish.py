@@ -67,7 +67,7 @@ def publish(folder: Path, root: Path) -> None:
     if others:
         raise BenchError(f"the results in {folder} come from different machines; delete them and measure again")
 
-    page = fill((root / "docs/performance.md").read_text("utf-8"), "machine", f"Measured on {machine}.")
+    page = fill((root / "docs/reference/performance.md").read_text("utf-8"), "machine", f"Measured on {machine}.")
     for part in paths:
         content = f"Run `./dev bench {part}` for these figures."
         if record := records.get(part):
@@ -77,11 +77,11 @@ def publish(folder: Path, root: Path) -> None:
         page = fill(page, part, content)
     page = fill(page, "targets", targets.markdown({part: record.results for part, record in records.items()}))
     lines = headlines.select({part: r.results for part, r in records.items() if not isinstance(r.results, str)})
-    summary = f"{headlines.markdown(lines)}\n\n![Chart of the relative speeds](docs/performance.svg)\n\nMeasured on {machine}."
+    summary = f"{headlines.markdown(lines)}\n\n![Chart of the relative speeds](docs/reference/performance.svg)\n\nMeasured on {machine}."
     readme = fill((root / "README.md").read_text("utf-8"), "headlines", summary)
     for name, text in (
-        ("docs/performance.md", page),
-        ("docs/performance.svg", headlines.chart(lines)),
+        ("docs/reference/performance.md", page),
+        ("docs/reference/performance.svg", headlines.chart(lines)),
         ("README.md", readme),
     ):
         (root / name).write_text(text, "utf-8")

@@ -138,7 +138,7 @@ std::size_t resident_bytes()
     return resident * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
 }
 
-/// The bound of docs/bounds.md: the window, the two buffers, and three messages.
+/// The bound of docs/reference/bounds.md: the window, the two buffers, and three messages.
 void expect_documented_bound(std::size_t message_size)
 {
     LimitedMemory::SetUpTestSuite();

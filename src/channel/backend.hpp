@@ -10,9 +10,9 @@
 
 namespace sluice::channels::detail {
 
-/// A back end carries out the requests of docs/channel-protocol.md and passes the replies to its
-/// port_core. Call order, backpressure, timeouts and cancellation are thus the same on every back
-/// end. The implementations are `port` (a node) and the Redis component.
+/// A back end carries out the requests of docs/internals/channel-protocol.md and passes the replies
+/// to its port_core. Call order, backpressure, timeouts and cancellation are thus the same on every
+/// back end. The implementations are `port` (a node) and the Redis component.
 ///
 /// Thread-safe. No user code runs under its lock.
 class backend : public timed {

@@ -1,4 +1,4 @@
-// The key names and scripts of docs/redis-layout.md.
+// The key names and scripts of docs/internals/redis-layout.md.
 #pragma once
 
 #include <cstdint>

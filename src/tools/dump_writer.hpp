@@ -1,4 +1,4 @@
-// The JSON dump of a message, as `sluice recv` writes it. docs/cli.md defines the format.
+// The JSON dump of a message, as `sluice recv` writes it. docs/reference/cli.md defines the format.
 #pragma once
 
 #include "tools/json_text.hpp"

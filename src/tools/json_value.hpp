@@ -1,4 +1,4 @@
-// An AMQP value restored from its JSON form and its type hint. docs/cli.md defines both.
+// An AMQP value restored from its JSON form and its type hint. docs/reference/cli.md defines both.
 #pragma once
 
 #include "tools/json_tree.hpp"

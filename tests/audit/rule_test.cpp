@@ -20,7 +20,7 @@ TEST(Rule, HasANameOfItsOwn)
 
 TEST(Rule, StandsInTheDocumentation)
 {
-    std::ifstream in{"docs/auditing.md"};
+    std::ifstream in{"docs/guides/auditing.md"};
     std::stringstream text;
     text << in.rdbuf();
     auto const document = text.str();
@@ -32,7 +32,7 @@ TEST(Rule, StandsInTheDocumentation)
         expected.append(name(r.severity)).append(" | ").append(r.says).append(" |\n");
     }
     EXPECT_NE(table.find(expected), std::string::npos)
-        << "docs/auditing.md should have these lines:\n"
+        << "docs/guides/auditing.md should have these lines:\n"
         << expected;
 }
 

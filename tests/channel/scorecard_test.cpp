@@ -1,4 +1,4 @@
-// docs/channels.md line by line, between two connections to each back end.
+// docs/guides/channels.md line by line, between two connections to each back end.
 #include "backend_rig.hpp"
 
 #include <gtest/gtest.h>

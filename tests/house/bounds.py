@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Holds docs/bounds.md against the sources.
+"""Holds bounds_index.md against the sources.
 
     bounds.py PROJECT_FOLDER
 
-Each container that is a member of something in client, node or engine has to stand in the page, as `layer/file.hpp:member`,
-for each of them can grow: the page says by what, up to where, and what happens then. What the page names has to be there,
+Each container that is a member of something in client, node or engine has to stand in the index, as `layer/file.hpp:member`,
+for each of them can grow: the index names its limit in docs/reference/bounds.md. What the index names has to be there,
 and so have the tests that it refers to. Prints each breach; exit status 1 if there is one.
 """
 import pathlib
@@ -47,16 +47,16 @@ def tests(project):
 
 
 def check(project):
-    page = (project / 'docs' / 'bounds.md').read_text()
+    page = (project / 'tests/house/bounds_index.md').read_text()
     named = set(re.findall(r'`((?:%s)/[\w/.]+:\w+)`' % '|'.join(LAYERS), page))
     there = members(project)
-    breaches = [f'{place}: `{name}` can grow, and docs/bounds.md does not say up to where'
+    breaches = [f'{place}: `{name}` can grow, and tests/house/bounds_index.md names no limit for it'
                 for name, place in there.items() if name not in named]
     files = {name.split(':')[0] for name in there}
-    breaches += [f'docs/bounds.md: there is no container {name}' for name in sorted(named - set(there))
+    breaches += [f'tests/house/bounds_index.md: there is no container {name}' for name in sorted(named - set(there))
                  if name.split(':')[0] in files]
     known = tests(project)
-    breaches += [f'docs/bounds.md: there is no test {name}'
+    breaches += [f'tests/house/bounds_index.md: there is no test {name}'
                  for name in sorted(set(re.findall(r'`([A-Z]\w+\.[A-Z]\w+)`', page)) - known)]
     if len(there) < LEAST:
         breaches.append(f'tests/house/bounds.py: only {len(there)} containers found: has the layout of the sources changed?')

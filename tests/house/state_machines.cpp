@@ -1,5 +1,5 @@
-// Writes docs/state-machines.md and docs/state-machines.json from the tables that the engine runs
-// on, or (--check) says whether they are what the tables say.
+// Writes docs/internals/state-machines.md and docs/internals/state-machines.json from the tables
+// that the engine runs on, or (--check) says whether they are what the tables say.
 #include "state_machines_dispatch_text.hpp"
 #include "state_machines_text.hpp"
 

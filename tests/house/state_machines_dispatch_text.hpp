@@ -1,5 +1,5 @@
-// What docs/state-machines says of the dispatcher's machines, in the order of the enumerations of
-// sluice/dispatch/states.hpp.
+// What docs/internals/state-machines says of the dispatcher's machines, in the order of the
+// enumerations of sluice/dispatch/states.hpp.
 #pragma once
 
 #include "state_machines_text.hpp"

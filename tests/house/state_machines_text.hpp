@@ -1,5 +1,5 @@
-// What docs/state-machines says beside the tables: what each state and event means, in the order of
-// the enumerations of sluice/engine/states.hpp.
+// What docs/internals/state-machines says beside the tables: what each state and event means, in
+// the order of the enumerations of sluice/engine/states.hpp.
 #pragma once
 
 #include <span>

@@ -27,9 +27,14 @@ if(TARGET sluice_engine AND SLUICE_TESTS)
     sluice_add_program(state_machines NAME state_machines FOLDER house SOURCES ${house}/state_machines.cpp
         LIBRARIES sluice_engine)
     sluice_compile_quickly(state_machines)
-    add_test(NAME house.state_machines COMMAND state_machines --check ${PROJECT_SOURCE_DIR}/docs)
+    add_test(NAME house.state_machines COMMAND state_machines --check ${PROJECT_SOURCE_DIR}/docs/internals)
     set_tests_properties(house.state_machines PROPERTIES LABELS house TIMEOUT 60)
 endif()
+
+add_test(NAME house.links COMMAND Python3::Interpreter -B ${house}/links.py ${PROJECT_SOURCE_DIR})
+add_test(NAME house.links_finds_each_fault
+    COMMAND Python3::Interpreter -B -m unittest links_test WORKING_DIRECTORY ${house})
+set_tests_properties(house.links house.links_finds_each_fault PROPERTIES LABELS house TIMEOUT 60)
 
 # C++ in README and docs is what lies in examples/. All of them are compiled; these are run, each with a node of its own,
 # `sluice node` or a broker.

@@ -21,7 +21,7 @@ using channels::errc;
 using numbers = channel<int>;
 using testing::HasSubstr;
 
-/// The configuration that docs/channels-redis.md recommends.
+/// The configuration that docs/guides/channels-redis.md recommends.
 constexpr char const* durable = "appendonly yes\nappendfsync always\naof-load-truncated no";
 
 /// Also checks that the text does not reveal the password of these tests.

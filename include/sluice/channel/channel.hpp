@@ -19,8 +19,8 @@ struct tried {
     T const& operator*() const { return *value; }
 };
 
-/// A handle on a channel of a node; copies refer to the same one. Thread-safe. docs/channels.md
-/// holds it against Go's channels and says what is guaranteed.
+/// A handle on a channel of a node; copies refer to the same one. Thread-safe.
+/// docs/guides/channels.md holds it against Go's channels and says what is guaranteed.
 ///
 ///     auto jobs = sluice::channel<job>::open(connection, "jobs", {.capacity = 16});
 ///     jobs.send(job{1});

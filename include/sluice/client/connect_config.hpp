@@ -1,4 +1,4 @@
-// Connection settings from Qpid's connect.json; see docs/connecting.md.
+// Connection settings from Qpid's connect.json; see docs/guides/connecting.md.
 #pragma once
 
 #include <sluice/client/options.hpp>

@@ -84,8 +84,8 @@ enum class audit_mode : std::uint8_t {
     fatal,
 };
 
-/// How a lost connection comes back by itself. docs/recovery.md says what comes back and what is
-/// guaranteed.
+/// How a lost connection comes back by itself. docs/guides/recovery.md says what comes back and
+/// what is guaranteed.
 ///
 /// Each delay, the first one too, is drawn at random between (1 - jitter) of it and the whole of
 /// it, so that the clients of a server that has died do not come back all at once.
@@ -195,7 +195,7 @@ struct session_options {
     /// Octets of deliveries that you have not taken yet. Beyond, the window shuts.
     std::size_t buffered_bytes_max = 8u << 20;
     /// Of a server: requests for links that the peer has taken back and whose handler has not run;
-    /// one more ends the session, amqp:resource-limit-exceeded. docs/bounds.md
+    /// one more ends the session, amqp:resource-limit-exceeded. docs/reference/bounds.md
     std::uint32_t events_max = 64;
     /// What to do about a peer whose flow is wrong.
     engine::flow_policy policy = engine::flow_policy::tolerant;

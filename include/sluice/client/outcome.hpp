@@ -44,7 +44,7 @@ public:
     /// settles [2.6.12]: nothing is left for you to do.
     bool settled() const noexcept { return settled_; }
     /// The message was sent again after a lost connection, and the peer may have had it before: see
-    /// docs/recovery.md.
+    /// docs/guides/recovery.md.
     bool possible_duplicate() const noexcept { return possible_duplicate_; }
     void set_possible_duplicate(bool is) noexcept { possible_duplicate_ = is; }
 

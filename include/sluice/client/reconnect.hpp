@@ -1,4 +1,4 @@
-// What an application sees of a recovery, and where it can take part. See docs/recovery.md.
+// What an application sees of a recovery, and where it can take part. See docs/guides/recovery.md.
 #pragma once
 
 #include <sluice/client/error.hpp>

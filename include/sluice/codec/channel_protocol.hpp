@@ -1,6 +1,6 @@
 // What the two halves of remote channels say to each other: requests of a client to the node, and
 // the node's replies. Each is a list, named by its first field, and goes alone as an amqp-value or
-// with others as amqp-sequences. docs/channel-protocol.md is the specification.
+// with others as amqp-sequences. docs/internals/channel-protocol.md is the specification.
 #pragma once
 
 #include <sluice/codec/types.hpp>

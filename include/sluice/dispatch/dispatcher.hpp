@@ -50,8 +50,8 @@ private:
 };
 
 /// Delivers the messages of one session to its consumers on a thread of its own: to listeners one
-/// after the other, consumers in turn; to others when they call receive(). docs/dispatcher.md tells
-/// when to use it and what rollback guarantees.
+/// after the other, consumers in turn; to others when they call receive().
+/// docs/guides/dispatcher.md tells when to use it and what rollback guarantees.
 ///
 ///     dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
 ///     client::receiver_options from;

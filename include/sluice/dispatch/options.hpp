@@ -21,7 +21,8 @@ enum class acknowledge : std::uint8_t {
 
 /// Who delivers a message again after a rollback, or after its listener has thrown.
 enum class redelivery : std::uint8_t {
-    automatic,  ///< the peer, except where RabbitMQ would lose messages: see docs/dispatcher.md
+    automatic,  ///< the peer, except where RabbitMQ would lose messages: see
+                ///< docs/guides/dispatcher.md
     by_peer,    ///< the message is returned to the peer
     local,      ///< the dispatcher keeps the message unsettled; its delivery-count does not rise
 };

@@ -36,7 +36,7 @@ SLUICE_EXPORT std::string sasl_user_line(sasl_user const& u);
 /// `scram-sha-256=ITERATIONS:SALT:STORED-KEY:SERVER-KEY` (base64), and grants as `read=ADDRESS`,
 /// `write=` and `manage=`, where '*' at the end stands for any ending. What is a blank, '%', or a
 /// leading '#' or '@' in a name or address is written as % and two hexadecimal digits. Empty lines
-/// and those that begin with '#' say nothing. docs/security.md has more.
+/// and those that begin with '#' say nothing. docs/guides/security.md has more.
 class SLUICE_EXPORT sasl_users {
 public:
     /// @param name of where `text` comes from, for the fault

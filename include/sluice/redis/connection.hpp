@@ -1,4 +1,4 @@
-// Channels on Redis or Valkey. See docs/channels-redis.md.
+// Channels on Redis or Valkey. See docs/guides/channels-redis.md.
 #pragma once
 
 #include <sluice/channel/store.hpp>

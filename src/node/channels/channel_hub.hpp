@@ -1,5 +1,5 @@
-// The judge of every race between the users of channels. docs/channel-protocol.md says what it
-// does. Sans-I/O: requests and the time go in, replies come out through interfaces.
+// The judge of every race between the users of channels. docs/internals/channel-protocol.md says
+// what it does. Sans-I/O: requests and the time go in, replies come out through interfaces.
 #pragma once
 
 #include "node/channels/channel_state.hpp"

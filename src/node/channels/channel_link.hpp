@@ -1,5 +1,5 @@
 // Remote channels at the node: the hub with its surroundings, and the pairs of links that are its
-// ports. docs/channel-protocol.md
+// ports. docs/internals/channel-protocol.md
 #pragma once
 
 #include "node/channels/channel_hub.hpp"

@@ -1,4 +1,4 @@
--- The start of every script. docs/redis-layout.md describes the stored data.
+-- The start of every script. docs/internals/redis-layout.md describes the stored data.
 
 local call, find, sub = redis.call, string.find, string.sub
 local VERSION, GROUP, RETURNED, LARGE_BYTES = '1', 'sluice', 'returned', 16384

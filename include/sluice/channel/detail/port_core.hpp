@@ -1,5 +1,5 @@
 // The client's end of a port, without threads, sockets and clocks: calls, replies and the time go
-// in, requests and answers come out. docs/channel-protocol.md says what it has to do.
+// in, requests and answers come out. docs/internals/channel-protocol.md says what it has to do.
 #pragma once
 
 #include <sluice/channel/detail/operation.hpp>
