@@ -10,7 +10,8 @@ import subprocess
 import sys
 import tempfile
 
-from audit_traffic import SERVER, Connection, Link, Session, pcap
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'interop' / 'audit'))
+from traffic import SERVER, Connection, Link, Session, pcap
 
 
 def measure(sluice: str, frames: int, report: pathlib.Path) -> None:

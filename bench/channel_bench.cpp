@@ -6,7 +6,7 @@
 // Exit status 1 if a promise is broken: a send with its receive in at most 3 round trips, at
 // capacity 1 and at rendezvous; 40 % of the plain pair's rate in batches of 64. On Redis, the floor
 // is a PING and the limits are 3, 3.8 and 0.4 round trips. The output is Markdown.
-#include "../tests/support/redis_server.hpp"
+#include "support/redis_server.hpp"
 
 #include <sluice/channel/channel.hpp>
 #include <sluice/client/client.hpp>

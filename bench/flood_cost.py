@@ -21,7 +21,7 @@ import tempfile
 import time
 
 here = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [here, os.path.join(here, 'judges')]
+sys.path[:0] = [here, os.path.join(here, '..', 'interop', 'judges')]
 from connect_rate import processor_seconds  # noqa: E402
 from hostile_peers import Node  # noqa: E402
 from stale_flow import Described, encode, performative, sym, uint  # noqa: E402

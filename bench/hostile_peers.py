@@ -15,7 +15,7 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), 'judges'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'interop', 'judges'))
 from stale_flow import Peer, uint  # noqa: E402
 
 HELD = 200000  # messages of 100 octets that wait in the queue of the receivers

@@ -51,7 +51,7 @@ set_source_files_properties(${PROJECT_SOURCE_DIR}/src/net/platform/windows.cpp P
 
 # Without inlining, Beast's names overflow the string table of MinGW's object files.
 if(MINGW)
-    set_source_files_properties(${PROJECT_SOURCE_DIR}/src/tools/http_metrics.cpp
+    set_source_files_properties(${PROJECT_SOURCE_DIR}/tools/node/http_metrics.cpp
         PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS -O1)
 endif()
 

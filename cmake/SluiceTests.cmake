@@ -73,7 +73,7 @@ endif()
 if(SLUICE_TESTS AND TARGET sluice_command AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
     sluice_compile_quickly(sluice_command codec engine audit client net node channel tools)
     set_source_files_properties(
-        ${PROJECT_SOURCE_DIR}/src/tools/http_metrics.cpp ${PROJECT_SOURCE_DIR}/src/tools/peer_options.cpp
+        ${PROJECT_SOURCE_DIR}/tools/node/http_metrics.cpp ${PROJECT_SOURCE_DIR}/tools/common/peer_options.cpp
         PROPERTIES COMPILE_OPTIONS -O0)
 endif()
 
@@ -187,7 +187,7 @@ endforeach()
 set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/dispatch/interleavings_test.cpp
     PROPERTIES COMPILE_OPTIONS -O1 SKIP_PRECOMPILE_HEADERS ON)
 
-# ---- property tests: proptests/*.cpp ------------------------------------------------------------
+# ---- property tests: proptests/**.cpp -----------------------------------------------------------
 
 if(SLUICE_PROPTESTS AND layers)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/proptests/*.cpp)
@@ -289,7 +289,7 @@ endif()
 # interop/with-broker, which starts that broker for it, replaces {port} and the like in the arguments
 # and gives the same as BROKER_PORT and so on. {program:<name>} in an argument is the path of that
 # program. A SERIAL test needs a minimum throughput and runs alone. A SOAK test has the label soak
-# only. Tests are registered in interop/tests.cmake and interop/suites/.
+# only. Each folder of interop/ registers its tests in its own tests.cmake.
 function(sluice_add_interop_test name)
     cmake_parse_arguments(PARSE_ARGV 1 test "SERIAL;SOAK" "BROKER;TIMEOUT" "COMMAND")
     if(NOT test_TIMEOUT)
@@ -320,24 +320,27 @@ function(sluice_add_interop_test name)
         LABELS "${labels}" TIMEOUT ${ctest_timeout} RUN_SERIAL ${test_SERIAL} SKIP_RETURN_CODE 77)
 endfunction()
 
-if(SLUICE_INTEROP AND layers)
-    file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/*.cpp)
-    if(sources)
-        sluice_need(fmt SLUICE_INTEROP libfmt-dev)
-        sluice_need(CLI11 SLUICE_INTEROP libcli11-dev)
-    endif()
+# Builds each file that matches a pattern, relative to interop/, as a program in interop/ of the build folder.
+function(sluice_add_interop_programs)
+    list(TRANSFORM ARGN PREPEND ${PROJECT_SOURCE_DIR}/interop/ OUTPUT_VARIABLE patterns)
+    file(GLOB sources CONFIGURE_DEPENDS ${patterns})
     foreach(source IN LISTS sources)
         cmake_path(GET source STEM name)
         sluice_add_program(interop_${name} NAME ${name} FOLDER interop SOURCES ${source}
             LIBRARIES sluice_sluice fmt::fmt CLI11::CLI11)
+        target_include_directories(interop_${name} PRIVATE ${PROJECT_SOURCE_DIR}/interop ${PROJECT_SOURCE_DIR}/tests)
         sluice_link_proton(interop_${name})
         if(NOT name MATCHES "^(reproducer|chaos)$")  # these have to be fast to show anything
             sluice_compile_quickly(interop_${name})
         endif()
     endforeach()
-    include(${PROJECT_SOURCE_DIR}/interop/tests.cmake OPTIONAL)
-    file(GLOB suites CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/suites/*.cmake)
-    foreach(suite IN LISTS suites)
+endfunction()
+
+if(SLUICE_INTEROP AND layers)
+    sluice_need(fmt SLUICE_INTEROP libfmt-dev)
+    sluice_need(CLI11 SLUICE_INTEROP libcli11-dev)
+    file(GLOB suites CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/*/tests.cmake)
+    foreach(suite IN LISTS suites ITEMS ${PROJECT_SOURCE_DIR}/bench/tests.cmake)
         include(${suite})
     endforeach()
 endif()

@@ -1,5 +1,5 @@
-# The `sluice` command: tools/*.cpp, one file for each subcommand, over src/tools/, which is a library
-# of the command and its tests alone and is not installed.
+# The `sluice` command: tools/*.cpp and each subcommand's *_command.cpp, which read the command line. The rest of
+# tools/ is a library for the command and its tests, and is not installed.
 include_guard(GLOBAL)
 include(SluiceLayer)
 
@@ -7,9 +7,11 @@ sluice_need(fmt SLUICE_TOOLS libfmt-dev)
 sluice_need(CLI11 SLUICE_TOOLS libcli11-dev)
 sluice_need(ZLIB SLUICE_TOOLS zlib1g-dev)
 
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/src/tools/*.cpp)
+file(GLOB command_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tools/*.cpp ${PROJECT_SOURCE_DIR}/tools/*/*_command.cpp)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tools/*.cpp)
+list(REMOVE_ITEM sources ${command_sources})
 add_library(sluice_tools STATIC ${sources})
-target_include_directories(sluice_tools PUBLIC ${PROJECT_SOURCE_DIR}/src)
+target_include_directories(sluice_tools PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
 target_link_libraries(sluice_tools PUBLIC
     sluice_client sluice_node sluice_channel sluice_rabbitmq Boost::headers Threads::Threads fmt::fmt CLI11::CLI11
     ZLIB::ZLIB)
@@ -18,8 +20,7 @@ set_target_properties(sluice_tools PROPERTIES CXX_EXTENSIONS OFF)
 sluice_unite(sluice_tools 0)
 sluice_set_warnings(sluice_tools)
 
-file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tools/*.cpp)
-add_executable(sluice_command ${sources})
+add_executable(sluice_command ${command_sources})
 target_link_libraries(sluice_command PRIVATE sluice_tools)
 target_compile_definitions(sluice_command PRIVATE SLUICE_VERSION="${PROJECT_VERSION}")
 set_target_properties(sluice_command PROPERTIES
@@ -30,9 +31,9 @@ sluice_unite(sluice_command 0)
 sluice_set_warnings(sluice_command)
 
 if(MSVC)
-    target_sources(sluice_command PRIVATE ${PROJECT_SOURCE_DIR}/src/tools/platform/windows.manifest)
+    target_sources(sluice_command PRIVATE ${PROJECT_SOURCE_DIR}/tools/platform/windows.manifest)
 elseif(WIN32)
-    target_sources(sluice_command PRIVATE ${PROJECT_SOURCE_DIR}/src/tools/platform/windows.rc)
+    target_sources(sluice_command PRIVATE ${PROJECT_SOURCE_DIR}/tools/platform/windows.rc)
 else()
     sluice_need(Pcap SLUICE_TOOLS libpcap-dev)
     target_link_libraries(sluice_tools PUBLIC Pcap::pcap)
@@ -40,7 +41,8 @@ endif()
 
 # The program of `./dev demo`, for a build without the other interop programs.
 if(NOT SLUICE_INTEROP AND NOT WIN32)
-    add_executable(interop_reproducer EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/interop/reproducer.cpp)
+    add_executable(interop_reproducer EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/interop/flow/reproducer.cpp)
+    target_include_directories(interop_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/interop)
     target_link_libraries(interop_reproducer PRIVATE sluice_client fmt::fmt CLI11::CLI11)
     set_target_properties(interop_reproducer PROPERTIES
         CXX_EXTENSIONS OFF

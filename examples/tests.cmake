@@ -1,5 +1,5 @@
 # The examples of channels, which start a node of their own. Other examples that are run stand in
-# tests/house/tests.cmake and interop/tests.cmake.
+# tests/house/tests.cmake and interop/client/tests.cmake.
 foreach(name IN ITEMS select produce_consume work_queue graceful_drain load_shedding pipeline)
     if(TARGET example_channel_${name})
         add_test(NAME example.channel_${name} COMMAND example_channel_${name})

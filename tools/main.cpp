@@ -1,12 +1,12 @@
 // The `sluice` command.
 #include "command.hpp"
 #include "help.hpp"
-#include "tools/nearest_word.hpp"
-#include "tools/option_text.hpp"
-#include "tools/plain_text.hpp"
+#include "tools/common/nearest_word.hpp"
+#include "tools/common/option_text.hpp"
+#include "tools/common/plain_text.hpp"
+#include "tools/common/safe_text.hpp"
+#include "tools/common/standard_streams.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/safe_text.hpp"
-#include "tools/standard_streams.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -87,7 +87,7 @@ def program_table(program: str, smoke_arguments: Sequence[str], context: Context
 
 
 def node_script_table(script: str, arguments: Sequence[str], context: Context) -> str:
-    return own_table(context, ["python3", ROOT / "interop" / script, context.sluice, *arguments])
+    return own_table(context, ["python3", ROOT / "bench" / script, context.sluice, *arguments])
 
 
 def count_instructions(context: Context) -> str:

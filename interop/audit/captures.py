@@ -1,6 +1,6 @@
 """`sluice audit` on incomplete, rotated, compressed and WebSocket captures.
 
-Usage: audit_captures.py SLUICE [TEST...]. SLUICE_SEED and SLUICE_CASES vary the property test.
+Usage: captures.py SLUICE [TEST...]. SLUICE_SEED and SLUICE_CASES vary the property test.
 """
 
 import bz2
@@ -11,7 +11,7 @@ import random
 import re
 import sys
 
-from audit_traffic import BODY, CLIENT, SERVER, AuditTest, Connection, Link, Session, frame, pcap, pcapng, run_tests, websocket_frame
+from traffic import BODY, CLIENT, SERVER, AuditTest, Connection, Link, Session, frame, pcap, pcapng, run_tests, websocket_frame
 
 
 def conversation(off_by=-1, address='orders', body=BODY, **options):

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Somebody else's client against a broker, through `sluice audit`: nothing is held against it that is not true.
 
-    audit_client.py --sluice PROGRAM --port P --build FOLDER LANGUAGE
+    client.py --sluice PROGRAM --port P --build FOLDER LANGUAGE
 
 Each finding has to be one of KNOWN, which docs/guides/auditing.md lists with the frames: whoever adds one has read the
 standard and the trace. A capture of the same run gives the same findings.
@@ -12,8 +12,8 @@ import os
 import subprocess
 import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, 'clients'))
+INTEROP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [os.path.join(INTEROP, 'clients'), os.path.join(INTEROP, 'support')]
 import audit_support  # noqa: E402
 import build  # noqa: E402
 

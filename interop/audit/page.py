@@ -1,4 +1,4 @@
-"""The HTML report of `sluice audit`. Usage: audit_page.py SLUICE [TEST...]"""
+"""The HTML report of `sluice audit`. Usage: page.py SLUICE [TEST...]"""
 
 import html
 import json
@@ -8,8 +8,7 @@ import subprocess
 import sys
 import unittest
 
-from audit_traffic import CLIENT, SERVER, AuditTest, Connection, Link, Session, frame, pcap, run_tests
-from judges.stale_flow import Described, sym
+from traffic import CLIENT, SERVER, AuditTest, Connection, Described, Link, Session, frame, pcap, run_tests, sym
 
 MARKUP = '"\'></q></svg><img src=x><script>document.title=1</script>'
 

@@ -1,7 +1,33 @@
 # `sluice audit` on generated captures, and its HTML report in headless Chromium.
 if(TARGET sluice_command)
-    foreach(name IN ITEMS audit_captures audit_page)
-        sluice_add_interop_test(${name} TIMEOUT 300
-            COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/${name}.py $<TARGET_FILE:sluice_command>)
+    foreach(name IN ITEMS captures page)
+        sluice_add_interop_test(audit_${name} TIMEOUT 300
+            COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/audit/${name}.py $<TARGET_FILE:sluice_command>)
+    endforeach()
+endif()
+
+# The auditor for anyone's traffic. Captures of the same runs have to give the same findings.
+if(TARGET sluice_command)
+    # The reproducer on an engine with the fault that this project is about.
+    set(mutant flow_between_bytes_and_count)
+    set(original ${PROJECT_SOURCE_DIR}/src/engine/write_queue_transfers.cpp)
+    add_custom_command(OUTPUT ${mutant}.cpp
+        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/tests/mutants/apply.py ${mutant} ${mutant}.cpp
+        DEPENDS ${original} ${PROJECT_SOURCE_DIR}/tests/mutants/${mutant}.mutant)
+    get_target_property(sources sluice_engine SOURCES)
+    list(REMOVE_ITEM sources ${original})
+    sluice_add_program(interop_wrong_reproducer NAME wrong_reproducer FOLDER interop
+        SOURCES $<TARGET_OBJECTS:interop_reproducer> ${sources} ${PROJECT_BINARY_DIR}/${mutant}.cpp
+        LIBRARIES sluice_sluice fmt::fmt)
+    sluice_unite(interop_wrong_reproducer 0)
+    sluice_compile_quickly(interop_wrong_reproducer)
+    sluice_add_interop_test(audit_wrong_client SERIAL BROKER broker-j
+        COMMAND python3 ${PROJECT_SOURCE_DIR}/interop/audit/wrong_client.py
+            --sluice $<TARGET_FILE:sluice_command> --mutant {program:wrong_reproducer} --port {port})
+    foreach(language IN ITEMS c cpp python javascript go)
+        sluice_add_interop_test(audit_client.${language} SERIAL BROKER broker-j TIMEOUT 300
+            COMMAND python3 ${PROJECT_SOURCE_DIR}/interop/audit/client.py
+                --sluice $<TARGET_FILE:sluice_command> --port {port}
+                --build ${PROJECT_BINARY_DIR}/clients ${language})
     endforeach()
 endif()

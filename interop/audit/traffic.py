@@ -10,6 +10,7 @@ import unittest
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from judges.stale_flow import Described, encode, performative, sym, ubyte, uint, ushort
 
 CLIENT, SERVER = 0, 1

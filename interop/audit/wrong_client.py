@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A client that states a wrong next-outgoing-id, through `sluice audit`, to a broker that ends its session for it.
 
-    audit_wrong_client.py --sluice PROGRAM --mutant PROGRAM --port P
+    wrong_client.py --sluice PROGRAM --mutant PROGRAM --port P
 
 The clients are a scripted one, whose numbers are known, and the reproducer on an engine with the fault in it.
 The auditor names the flow, its frame and its numbers, at or before the broker's end: with --until-violation it stops
@@ -13,7 +13,8 @@ import re
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), 'judges'))
+INTEROP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [os.path.join(INTEROP, 'judges'), os.path.join(INTEROP, 'support')]
 import audit_support  # noqa: E402
 import stale_flow  # noqa: E402
 

@@ -1,4 +1,5 @@
 # sluice::azure against a stand-in for the service, and compared with Microsoft's Python SDK.
+sluice_add_interop_programs(azure/azure_client.cpp)
 set(run python3 -B ${PROJECT_SOURCE_DIR}/interop/azure/run.py)
 sluice_add_interop_test(azure.sdk TIMEOUT 600
     COMMAND ${run} sdk {program:azure_client} ${PROJECT_BINARY_DIR}/azure-sdk)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`sluice node`, `sluice send` and `sluice recv` as people use them, through pipes and signals.
 
-    cli_everyday.py SLUICE [--messages N] [TEST...]
+    everyday.py SLUICE [--messages N] [TEST...]
 
 SLUICE is the program. N (100000) is how many messages the long run moves. TEST... are names of the tests below.
 """
@@ -598,7 +598,7 @@ def main():
         MESSAGES = int(arguments[at + 1])
         del arguments[at:at + 2]
     names = ['Everyday.' + name for name in arguments] or None
-    unittest.main(argv=['cli_everyday'], defaultTest=names, verbosity=2)
+    unittest.main(argv=['everyday'], defaultTest=names, verbosity=2)
 
 
 if __name__ == '__main__':

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The `sluice` command with RabbitMQ 4's addresses, streams and topology. Runs under with-broker.
 
-    cli_rabbitmq.py SLUICE
+    rabbitmq.py SLUICE
 """
 
 import json
@@ -9,8 +9,8 @@ import os
 import sys
 import unittest
 
-import cli_everyday
-from cli_safety import Shell
+import everyday
+from safety import Shell
 
 
 class RabbitMQ(Shell):
@@ -78,12 +78,12 @@ class RabbitMQ(Shell):
         for option in ("--offset first", "--sql 'n = 1'"):
             self.sh(f"sluice recv $Q {option} --drain", 2, "stream")
         self.assertEqual(self.values(), ["kept"])
-        node = cli_everyday.Node()
+        node = everyday.Node()
         self.addCleanup(node.kill)
         self.sh(f"sluice recv {node.url('q')} --offset first", 2, "RabbitMQ 4")
         self.sh(f"sluice rabbitmq declare {node.url('queues/q')}", 2, "RabbitMQ 4")
 
 
 if __name__ == "__main__":
-    cli_everyday.SLUICE = os.path.abspath(sys.argv.pop(1))
+    everyday.SLUICE = os.path.abspath(sys.argv.pop(1))
     unittest.main(verbosity=2)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The `sluice` command loses no message and drops no protection.
 
-    cli_safety.py SLUICE CLASS[.TEST]...
+    safety.py SLUICE CLASS[.TEST]...
 
 Embedded starts its own broker. The other classes run under with-broker.
 """
@@ -23,10 +23,10 @@ import unittest
 import uuid
 from pathlib import Path
 
-import cli_everyday
-from cli_everyday import PATIENCE, Node
+import everyday
+from everyday import PATIENCE, Node
 
-COMPLETION = Path(__file__).resolve().parents[1] / "tools/completion/sluice.bash"
+COMPLETION = Path(__file__).resolve().parents[2] / "tools/completion/sluice.bash"
 
 
 def described(code, *fields):
@@ -85,7 +85,7 @@ class Shell(unittest.TestCase):
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="sluice-cli.")))
         host, queue = self.broker()
-        path = f"{Path(cli_everyday.SLUICE).parent}:{os.environ['PATH']}"
+        path = f"{Path(everyday.SLUICE).parent}:{os.environ['PATH']}"
         self.environment = {**os.environ, "PATH": path, "H": host, "Q": f"{host}/{queue}"}
 
     def broker(self):
@@ -333,7 +333,7 @@ class Embedded(Shell):
 class RabbitMQ4(Shell):
     @classmethod
     def setUpClass(cls):
-        script = Path(__file__).resolve().parent / "brokers/rabbitmq4/rabbitmq4"
+        script = Path(__file__).resolve().parents[1] / "brokers/rabbitmq4/rabbitmq4"
         queues = [f"{kind}:cli.{kind}" for kind in ("classic", "quorum", "stream")]
         subprocess.run([script, "declare", "--dir", os.environ["BROKER_DIR"], "--", *queues], check=True)
 
@@ -387,5 +387,5 @@ class BrokerJ(Shell):
 
 
 if __name__ == "__main__":
-    cli_everyday.SLUICE = os.path.abspath(sys.argv.pop(1))
+    everyday.SLUICE = os.path.abspath(sys.argv.pop(1))
     unittest.main(verbosity=2)

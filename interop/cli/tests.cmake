@@ -1,6 +1,8 @@
 # The `sluice` command loses no message and drops no protection, on the embedded broker and on real ones.
 if(TARGET sluice_command)
-    set(cli_safety python3 -B ${PROJECT_SOURCE_DIR}/interop/cli_safety.py $<TARGET_FILE:sluice_command>)
+    sluice_add_interop_test(cli.everyday TIMEOUT 300
+        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/cli/everyday.py $<TARGET_FILE:sluice_command>)
+    set(cli_safety python3 -B ${PROJECT_SOURCE_DIR}/interop/cli/safety.py $<TARGET_FILE:sluice_command>)
     sluice_add_interop_test(cli.safety TIMEOUT 300 COMMAND ${cli_safety} Embedded)
     sluice_add_interop_test(cli.rabbitmq4 BROKER rabbitmq4 COMMAND ${cli_safety} RabbitMQ4)
     sluice_add_interop_test(cli.artemis BROKER artemis COMMAND ${cli_safety} StockArtemis)

@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 from node_process import running_node
 
 SLUICE, EXAMPLE = (str(Path(name).resolve()) for name in sys.argv[1:3])

@@ -1,4 +1,5 @@
-# The client on brokers with stock settings, and under a memory limit.
+# The client on real brokers: stock settings, a memory limit, broken connections, transports and proxies.
+sluice_add_interop_programs(client/programs/*.cpp)
 sluice_need(GTest SLUICE_INTEROP libgtest-dev)
 include(GoogleTest)
 file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/client/*.cpp)
@@ -20,4 +21,77 @@ if(TARGET example_ten_lines AND TARGET sluice_command)
         set_property(TEST interop.client.${broker} APPEND PROPERTY ENVIRONMENT
             SLUICE=$<TARGET_FILE:sluice_command> BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers)
     endforeach()
+endif()
+
+if(TARGET example_ten_lines AND TARGET sluice_command)
+    sluice_add_interop_test(client.activemq BROKER activemq TIMEOUT 300
+        COMMAND $<TARGET_FILE:interop_client> --gtest_filter=AnyBroker.*:ActiveMqClassic.*)
+    sluice_add_interop_test(example.artemis BROKER artemis COMMAND artemis "amqp://guest:guest@127.0.0.1:{port}")
+    sluice_add_interop_test(example.broker_j BROKER broker-j
+        COMMAND broker_j "amqp://guest:guest@127.0.0.1:{port}" default q)
+endif()
+
+if(TARGET sluice_command)
+    # The README's first example with the peer as an argument.
+    sluice_add_interop_test(example.hello BROKER sluice COMMAND hello "amqp://guest:guest@127.0.0.1:{port}" q)
+    set_tests_properties(interop.example.hello PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)
+endif()
+
+sluice_add_interop_test(broker_basics BROKER broker-j
+    COMMAND broker_basics --port {port} --anonymous-port {anonymous_port})
+
+# Connections that break all the time: a proxy resets, cuts, half-closes and delays at random octets.
+# By hand, as long as you like: ./dev chaos 600
+sluice_add_interop_test(chaos.node SERIAL TIMEOUT 180
+    COMMAND chaos --seconds 12 --exactly-once --octets-max 200000 --min-messages 500 --min-cuts 5)
+sluice_add_interop_test(chaos.node_in_mode_first SERIAL TIMEOUT 180
+    COMMAND chaos --seconds 10 --first --octets-max 200000 --min-messages 1000 --min-cuts 5)
+sluice_add_interop_test(chaos.broker-j SERIAL BROKER broker-j TIMEOUT 180
+    COMMAND chaos --seconds 12 --port {port} --credentials guest:guest@ --octets-max 200000
+        --min-messages 500 --min-cuts 5)
+sluice_add_interop_test(soak.chaos.node SOAK TIMEOUT 900
+    COMMAND chaos --seconds 600 --exactly-once --octets-max 200000 --min-messages 20000 --min-cuts 200)
+sluice_add_interop_test(soak.chaos.broker-j SOAK BROKER broker-j TIMEOUT 600
+    COMMAND chaos --seconds 300 --port {port} --credentials guest:guest@ --octets-max 200000
+        --min-messages 10000 --min-cuts 100)
+# The process itself is killed, in the middle of traffic, and started again.
+set(restart_scripts ${PROJECT_SOURCE_DIR}/interop/brokers)
+if(TARGET sluice_command)
+    sluice_add_interop_test(restart.node TIMEOUT 240 COMMAND restart ${restart_scripts}/sluice/sluice)
+    set_tests_properties(interop.restart.node PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)
+endif()
+sluice_add_interop_test(restart.broker-j TIMEOUT 300
+    COMMAND restart ${restart_scripts}/broker-j/broker-j --credentials guest:guest@)
+
+# TLS, WebSocket and logging in: each scheme, passwords and client certificates (SASL EXTERNAL), and what is said to those
+# who may not; at our node also a certificate that changes, and the auditor in between.
+if(TARGET sluice_command)
+    set(transports python3 -B ${PROJECT_SOURCE_DIR}/interop/client/transports.py $<TARGET_FILE:sluice_command>)
+    sluice_add_interop_test(transports.node TIMEOUT 300 COMMAND ${transports} node)
+    sluice_add_interop_test(transports.broker-j BROKER broker-j TIMEOUT 300
+        COMMAND ${transports} broker-j {port} {tls_port} {external_port} {dir})
+    sluice_add_interop_test(transports.artemis BROKER artemis TIMEOUT 300
+        COMMAND ${transports} artemis {port} {tls_port} {external_port} {dir})
+    # SCRAM, judged by two brokers.
+    sluice_add_interop_test(scram.broker-j BROKER broker-j
+        COMMAND ${PROJECT_SOURCE_DIR}/interop/client/scram $<TARGET_FILE:sluice_command> {port} SCRAM-SHA-1 SCRAM-SHA-256)
+    sluice_add_interop_test(scram.artemis BROKER artemis
+        COMMAND ${PROJECT_SOURCE_DIR}/interop/client/scram $<TARGET_FILE:sluice_command> {port} SCRAM-SHA-256 SCRAM-SHA-512)
+endif()
+
+# The dispatcher: what a rollback gives back comes again in its order; work in transactions.
+sluice_add_interop_test(rollback.node COMMAND rollback)
+foreach(broker IN ITEMS broker-j artemis)
+    sluice_add_interop_test(rollback.${broker} BROKER ${broker}
+        COMMAND rollback --url "amqp://guest:guest@127.0.0.1:{port}")
+endforeach()
+# It has no transactions and has to say so.
+sluice_add_interop_test(rollback.rabbitmq BROKER rabbitmq
+    COMMAND rollback --refuses --url "amqp://guest:guest@127.0.0.1:{port}")
+
+# Connections through tinyproxy, and settings from connect.json.
+if(TARGET sluice_command AND TARGET example_connecting)
+    sluice_add_interop_test(connecting TIMEOUT 300
+        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/client/connecting.py
+            $<TARGET_FILE:sluice_command> $<TARGET_FILE:example_connecting>)
 endif()

@@ -14,7 +14,7 @@ import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+INTEROP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 ROWS = ('sent', 'received', 'accepted', 'flows', 'deferred flows', 'stale flows', 'session errors')
 BACKLOG = ('--backlog', '500000', '--in-flight', '2000', '--credit', '1')
 
@@ -46,7 +46,7 @@ def wait_until_gone(folder, seconds):
 
 def run(reproducer, broker_name, folder, backlog):
     p = subprocess.Popen(
-        [os.path.join(HERE, 'with-broker'), broker_name, '--', reproducer,
+        [os.path.join(INTEROP, 'with-broker'), broker_name, '--', reproducer,
          '--url', 'amqp://guest:guest@127.0.0.1:{port}', '--seconds', '300', *(BACKLOG if backlog else ())],
         env=dict(os.environ, TMPDIR=folder), stdout=subprocess.PIPE, text=True, start_new_session=True)
     text = ''

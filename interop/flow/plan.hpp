@@ -1,7 +1,7 @@
 // What the reproducer is asked to do, and what came of it.
 #pragma once
 
-#include "audited_relay.hpp"
+#include "support/audited_relay.hpp"
 
 #include <cstdint>
 #include <string>

@@ -1,7 +1,7 @@
 // The case that ends other clients' sessions within a second: a sender with many sends in flight
 // and a receiver with little credit share one session with a broker that checks every flow. `./dev
 // demo` runs it.
-#include "reproducer_run.hpp"
+#include "run.hpp"
 
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>

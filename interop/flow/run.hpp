@@ -2,9 +2,9 @@
 // thread of its own.
 #pragma once
 
-#include "audited_relay.hpp"
 #include "numbered_message.hpp"
-#include "reproducer_plan.hpp"
+#include "plan.hpp"
+#include "support/audited_relay.hpp"
 
 #include <sluice/client/client.hpp>
 #include <sluice/net/url.hpp>

@@ -9,8 +9,8 @@ import re
 import subprocess
 import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE / 'judges'))
+INTEROP = pathlib.Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(INTEROP / 'judges'))
 import stale_flow  # noqa: E402
 
 
@@ -49,7 +49,7 @@ def main():
     node = subprocess.Popen([sys.argv[1]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     try:
         port = node.stdout.readline().strip()
-        run = subprocess.run([sys.executable, str(HERE / 'judges' / 'stale_flow.py'), '--port', port],
+        run = subprocess.run([sys.executable, str(INTEROP / 'judges' / 'stale_flow.py'), '--port', port],
                              capture_output=True, text=True, timeout=300, check=True)
     finally:
         node.stdin.close()

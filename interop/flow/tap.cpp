@@ -2,7 +2,7 @@
 //
 // Prints `port=N`, relays until its standard input ends, then prints the totals in one line and
 // each finding in one.
-#include "audited_relay.hpp"
+#include "support/audited_relay.hpp"
 
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>

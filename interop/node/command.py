@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`sluice node` as a process: memory limits and protection options. Usage: node_command.py SLUICE"""
+"""`sluice node` as a process: memory limits and protection options. Usage: command.py SLUICE"""
 import contextlib
 import socket
 import struct
@@ -9,6 +9,7 @@ import time
 import unittest
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 from node_process import running_node
 
 SLUICE = sys.argv.pop(1)

@@ -7,9 +7,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
 from node_process import running_node
 
-SOURCES = Path(__file__).resolve().parent / 'clients' / 'java'
+SOURCES = Path(__file__).resolve().parents[1] / 'clients' / 'java'
 QUICK_JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC']
 
 # (scenario, broker): what it observes instead of the expected result. docs/reference/node.md gives the reasons.

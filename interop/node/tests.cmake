@@ -1,8 +1,8 @@
 # The embedded broker as a process, and beside Artemis under Qpid JMS.
 if(TARGET sluice_command)
     sluice_add_interop_test(node.command TIMEOUT 300
-        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/node_command.py $<TARGET_FILE:sluice_command>)
-    set(jms python3 -B ${PROJECT_SOURCE_DIR}/interop/jms.py --sluice $<TARGET_FILE:sluice_command> --port {port})
+        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/node/command.py $<TARGET_FILE:sluice_command>)
+    set(jms python3 -B ${PROJECT_SOURCE_DIR}/interop/node/jms.py --sluice $<TARGET_FILE:sluice_command> --port {port})
     sluice_add_interop_test(node.jms BROKER artemis TIMEOUT 600
         COMMAND ${jms} --build ${PROJECT_BINARY_DIR}/jms)
     sluice_add_interop_test(node.jms_many_selectors SOAK BROKER artemis TIMEOUT 1800

@@ -1,6 +1,7 @@
 // One cell of an interop pairing: this project's client against a peer. It says what it saw, a line
-// for each fact with what the standard lets one hope for beside it; interop/pairing.py decides.
-#include "pairing_samples.hpp"
+// for each fact with what the standard lets one hope for beside it; interop/pairing/pairing.py
+// decides.
+#include "samples.hpp"
 
 #include <sluice/client/client.hpp>
 
@@ -740,7 +741,8 @@ int main(int argc, char** argv)
 {
     settings s;
     std::string cell;
-    CLI::App app{"One cell of an interop pairing; interop/pairing.py knows which there are."};
+    CLI::App app{
+        "One cell of an interop pairing; interop/pairing/pairing.py knows which there are."};
     app.add_option("CELL", cell)->required();
     app.add_option("--url", s.url)->required();
     app.add_option("--to", s.to, "where messages are sent to; default: a new address");

@@ -5,11 +5,11 @@
     pairing.py cell PEER CELL   looks, compares with what is expected, and keeps what was seen
     pairing.py stop PEER
     pairing.py all PEER...      all of these for some peers, or for every one, by hand
-    pairing.py expect           pairing_expected.json from what was seen: read what it changes before you keep it
+    pairing.py expect           expected.json from what was seen: read what it changes before you keep it
     pairing.py table [--write]  docs/reference/interop.md from what was seen; without --write it is only compared
 
 Peers are listed in PEERS, cells in CELLS. What a peer does otherwise than one may hope for stands in
-pairing_expected.json, word for word: a cell fails when anything else is seen, better or worse.
+expected.json, word for word: a cell fails when anything else is seen, better or worse.
 """
 import argparse
 import collections
@@ -24,11 +24,12 @@ import threading
 import time
 import zlib
 
-import audit_support
-import pairing_net as net
+import net
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, 'clients'))
+INTEROP = os.path.dirname(HERE)
+sys.path[:0] = [os.path.join(INTEROP, 'clients'), os.path.join(INTEROP, 'support')]
+import audit_support  # noqa: E402
 import build  # noqa: E402
 
 PATIENCE = 150
@@ -53,7 +54,7 @@ def debian(package):
 
 
 def text_of(*path):
-    with open(os.path.join(HERE, *path)) as f:
+    with open(os.path.join(INTEROP, *path)) as f:
         return f.read()
 
 
@@ -493,7 +494,7 @@ def start(o, peer):
             os.remove(os.path.join(state_folder(o, peer), name))
     state = {}
     if PEERS[peer].kind == 'broker':
-        script = os.path.join(HERE, 'brokers', peer, peer)
+        script = os.path.join(INTEROP, 'brokers', peer, peer)
         for attempt in range(3):  # somebody else may take a free port between the look and the start
             done = subprocess.run([script, 'start', '--port', '0', '--dir', broker_folder(o, peer)], text=True,
                                   capture_output=True, timeout=400)
@@ -522,14 +523,14 @@ def broker_folder(o, peer):
 
 def stop(o, peer):
     if PEERS[peer].kind == 'broker':
-        script = os.path.join(HERE, 'brokers', peer, peer)
+        script = os.path.join(INTEROP, 'brokers', peer, peer)
         subprocess.run([script, 'stop', '--dir', broker_folder(o, peer)], capture_output=True)
         subprocess.run(['rm', '-rf', broker_folder(o, peer)])
     return 0
 
 
 def expected():
-    with open(os.path.join(HERE, 'pairing_expected.json')) as f:
+    with open(os.path.join(HERE, 'expected.json')) as f:
         return json.load(f)
 
 
@@ -554,7 +555,7 @@ def cell(o, peer, name):
                                '' if good else '\n      expected: ' + want))
     missing = set(known) - {f[0] for f in c.facts}
     for fact in missing:
-        print('WRONG %s: not looked at, though pairing_expected.json names it' % fact)
+        print('WRONG %s: not looked at, though expected.json names it' % fact)
     if problem:
         print('WRONG ' + problem)
     print('%s, %s: %.1f s' % (peer, name, time.monotonic() - began))
@@ -582,7 +583,7 @@ def expect(o):
             known.get(peer, {}).pop(name, None)
             if facts:
                 known.setdefault(peer, {})[name] = facts
-    with open(os.path.join(HERE, 'pairing_expected.json'), 'w') as f:
+    with open(os.path.join(HERE, 'expected.json'), 'w') as f:
         json.dump(known, f, indent=1, ensure_ascii=False, sort_keys=True)
         f.write('\n')
     return 0
@@ -594,7 +595,7 @@ def main():
     a.add_argument('--sluice', help='the sluice command')
     a.add_argument('--clients', help='where the other clients are built')
     a.add_argument('--state', required=True, help='where what was seen is kept')
-    a.add_argument('--docs', default=os.path.join(HERE, '..', 'docs', 'reference', 'interop.md'))
+    a.add_argument('--docs', default=os.path.join(INTEROP, '..', 'docs', 'reference', 'interop.md'))
     a.add_argument('--write', action='store_true')
     a.add_argument('command', choices=('start', 'cell', 'stop', 'all', 'expect', 'table'))
     a.add_argument('words', nargs='*')
@@ -608,8 +609,8 @@ def main():
     if o.command == 'expect':
         return expect(o)
     if o.command == 'table':
-        import pairing_table
-        return pairing_table.run(o, PEERS, CELLS, cells_of, expected())
+        import table
+        return table.run(o, PEERS, CELLS, cells_of, expected())
     failed = []
     for peer in o.words or PEERS:
         try:

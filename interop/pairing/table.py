@@ -4,7 +4,7 @@ import os
 
 HEAD = '''# Interoperability
 
-`./dev interop` tests Sluice with the clients and brokers below. `interop/pairing.py table --write` generates this page from
+`./dev interop` tests Sluice with the clients and brokers below. `interop/pairing/pairing.py table --write` generates this page from
 the results, and the test `interop.pairing.table` checks that it is current. Clients run against the embedded broker with
 `flow_policy::strict`. Traffic passes through `sluice audit`, except in tests that kill a process.
 
@@ -40,7 +40,7 @@ CELLS = '''
 | [RabbitMQ 3.10](../../interop/brokers/rabbitmq/README.md) | Does not list the `modified` outcome. The auditor reports `outcome-not-listed` for a client that uses it. |
 | [Artemis 2.40](../../interop/brokers/artemis/README.md) | Runs with the address settings of `artemis create`, except that `test.*` addresses are queues. It refuses a message in a transaction with a bare `rejected`, which the auditor reports as `transactional-outcome`. |
 | [ActiveMQ Classic 6.1.7](../guides/activemq-classic.md) | Tested outside the matrix, with the client and the command. It completes a drain early, and each connection needs its own container id. |
-| Qpid JMS 2.7.0 | `interop/jms.py` runs the same scenarios and generated selectors on the embedded broker and Artemis. See the [differences](node.md#differences-from-artemis). |
+| Qpid JMS 2.7.0 | `interop/node/jms.py` runs the same scenarios and generated selectors on the embedded broker and Artemis. See the [differences](node.md#differences-from-artemis). |
 | uamqp 1.6 | Requests `rcv-settle-mode` `second` and never settles. Start the embedded broker with `--settle-first`. |
 '''
 
@@ -125,5 +125,5 @@ def run(o, peers, cells, cells_of, known):
     import difflib
     print(''.join(difflib.unified_diff(committed.splitlines(True), text.splitlines(True), 'docs/reference/interop.md', 'seen')))
     print('docs/reference/interop.md is not what was seen; if what was seen is right: '
-          'python3 interop/pairing.py --state build/release/pairings --write table')
+          'python3 interop/pairing/pairing.py --state build/release/pairings --write table')
     return 1

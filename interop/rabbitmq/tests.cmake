@@ -1,4 +1,4 @@
-# sluice::rabbitmq on one node and on a cluster, ActiveMQ Classic, and the examples of the broker guides.
+# sluice::rabbitmq on one node and on a cluster.
 sluice_need(GTest SLUICE_INTEROP libgtest-dev)
 file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/rabbitmq/*.cpp)
 sluice_add_program(interop_rabbitmq NAME rabbitmq FOLDER interop SOURCES ${sources}
@@ -23,9 +23,4 @@ add_rabbitmq_test(soak.rabbitmq4.tokens "*.FiveSecondTokens*" "RABBITMQ4_OAUTH=1
 if(TARGET example_rabbitmq AND TARGET sluice_command)
     add_rabbitmq_test(rabbitmq4.node "RabbitMqNode*" "RABBITMQ4_OAUTH=1;SLUICE=$<TARGET_FILE:sluice_command>"
         TIMEOUT 600)
-    sluice_add_interop_test(client.activemq BROKER activemq TIMEOUT 300
-        COMMAND $<TARGET_FILE:interop_client> --gtest_filter=AnyBroker.*:ActiveMqClassic.*)
-    sluice_add_interop_test(example.artemis BROKER artemis COMMAND artemis "amqp://guest:guest@127.0.0.1:{port}")
-    sluice_add_interop_test(example.broker_j BROKER broker-j
-        COMMAND broker_j "amqp://guest:guest@127.0.0.1:{port}" default q)
 endif()

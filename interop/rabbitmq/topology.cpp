@@ -19,7 +19,7 @@ TEST_F(RabbitMqNode, RunsTheExampleOfTheGuide)
 
 TEST_F(RabbitMqNode, PassesTheTestsOfTheCommand)
 {
-    EXPECT_TRUE(succeeds(R"(python3 -B "$BROKERS/../cli_rabbitmq.py" "$SLUICE")"));
+    EXPECT_TRUE(succeeds(R"(python3 -B "$BROKERS/../cli/rabbitmq.py" "$SLUICE")"));
 }
 
 TEST_F(RabbitMqNode, DeclaresBindsPurgesAndDeletesWithAnyName)

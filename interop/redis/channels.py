@@ -1,6 +1,6 @@
 """Runs `sluice channel` against Redis while primaries fail and a slot migrates.
 
-Usage: redis_channels.py SLUICE command|cluster|sentinel VALUES
+Usage: channels.py SLUICE command|cluster|sentinel VALUES
 """
 
 import contextlib

@@ -1,5 +1,5 @@
 // How clients ask, hear and are lost.
-#include "channels_clients.hpp"
+#include "clients.hpp"
 
 namespace sluice::test {
 namespace {

@@ -2,7 +2,7 @@
 // is recorded, as they see it.
 #pragma once
 
-#include "channels_model.hpp"
+#include "model.hpp"
 #include "support/channel_rig.hpp"
 
 #include <deque>

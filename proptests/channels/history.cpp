@@ -1,7 +1,7 @@
 // Six handles of three clients, whose requests and answers take their time: what they recorded has
 // to be what channels of one process could have done, a whole step at a time. The search that says
 // so has tests of its own here, for it must be able to say no.
-#include "channels_clients.hpp"
+#include "clients.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>

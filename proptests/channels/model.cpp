@@ -1,5 +1,5 @@
 // What each call does to channels of one process, and whether it can have been answered so.
-#include "channels_model.hpp"
+#include "model.hpp"
 
 namespace sluice::test {
 

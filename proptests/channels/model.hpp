@@ -2,7 +2,7 @@
 // is held against.
 #pragma once
 
-#include "channels_linear.hpp"
+#include "linear.hpp"
 
 #include <sluice/codec/channel_protocol.hpp>
 

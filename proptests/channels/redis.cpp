@@ -1,6 +1,6 @@
 // Histories of three clients of a real Redis server, checked against the model of the node's tests.
 // Polling is off, so a missed notification shows as a call that waits although it could complete.
-#include "channels_model.hpp"
+#include "model.hpp"
 #include "support/redis_server.hpp"
 
 #include <sluice/channel/channel.hpp>

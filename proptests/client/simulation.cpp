@@ -2,11 +2,11 @@
 // time. The container's I/O thread is held, and the test's thread does its work, the handlers' and
 // the network's. So one seed decides everything: SLUICE_SEED=n replays a run, and
 // SLUICE_TRACE=frames shows it.
-#include "support_broker.hpp"
-#include "support_network.hpp"
-#include "support_restless_user.hpp"
-#include "support_shares.hpp"
-#include "support_virtual_time.hpp"
+#include "support/broker.hpp"
+#include "support/network.hpp"
+#include "support/restless_user.hpp"
+#include "support/shares.hpp"
+#include "support/virtual_time.hpp"
 
 #include <sluice/client/client.hpp>
 

@@ -1,7 +1,7 @@
 // Proton-C and we decode each other's output to the same value, for any value.
 #ifdef SLUICE_HAVE_PROTON
 
-#include "codec_generators.hpp"
+#include "generators.hpp"
 #include "support/codec_proton.hpp"
 
 #include <gtest/gtest.h>

@@ -2,7 +2,7 @@
 // reason. What both accept is the same value and the same octets.
 #ifdef SLUICE_HAVE_PROTON
 
-#include "codec_generators.hpp"
+#include "generators.hpp"
 #include "support/codec_proton.hpp"
 
 #include <gtest/gtest.h>

@@ -1,6 +1,6 @@
 // What is encoded is decoded to the same, in every legal encoding; anything else is an error or a
 // value, never a crash. The oracle is equality of fields and of values, which knows no encoding.
-#include "codec_generators.hpp"
+#include "generators.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

@@ -1,6 +1,6 @@
 // However a consumer holds and settles deliveries, its peer has credit while the window has room.
 #include "support/engine_peer.hpp"
-#include "support_shares.hpp"
+#include "support/shares.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>

@@ -1,6 +1,6 @@
 // Detaches, ends and closes that cross, with deliveries on their way: everything ends once, at both
 // ends, and what has ended can begin again.
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 namespace sluice::prop::crossing_test {
 namespace {

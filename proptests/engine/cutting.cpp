@@ -1,6 +1,6 @@
 // Where octets are cut changes nothing: neither what an engine reports, nor what it writes, nor
 // what an auditor finds.
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 namespace sluice::prop::cutting_test {
 namespace {

@@ -1,6 +1,6 @@
 // A flow that was asked for goes out after one transfer frame at most, whatever else waits: the
 // rest of a delivery, other links, other sessions.
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 namespace sluice::prop::deferral_test {
 namespace {

@@ -1,6 +1,6 @@
 // Links and sessions take turns, frame by frame: whoever may send waits for one frame of each
 // other.
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 namespace sluice::prop::fairness_test {
 namespace {

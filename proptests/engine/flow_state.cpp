@@ -1,7 +1,7 @@
 // Flow state between two engines under any interleaving: sends, multi-frame and streamed bodies,
 // credit, windows, drains, echoes, aborts, failed sources, detaches, ends, and octets that move in
 // pieces. The judges are an auditor at either end and the books of what was sent.
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 namespace sluice::prop::flow_state_test {
 namespace {

@@ -1,7 +1,7 @@
 // Octets that were changed, cut, doubled or made up: an engine and an auditor answer with an error
 // or take them for what they say, in bounded time and memory, and never write half a frame.
 #include "support/heap.hpp"
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 namespace sluice::prop::hostile_bytes_test {
 namespace {

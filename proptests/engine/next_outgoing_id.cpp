@@ -5,8 +5,8 @@
 // that moves windows and credit at will. A step is one command, one frame of the peer, or one pull
 // of the engine's output.
 #include "support/engine_pair.hpp"
-#include "support_shares.hpp"
-#include "support_wire.hpp"
+#include "support/shares.hpp"
+#include "support/wire.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

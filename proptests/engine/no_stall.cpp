@@ -1,6 +1,6 @@
 // Two ends that keep granting never stand still: whatever was sent arrives, within a number of
 // round trips that its frames and the windows set, and without any help of time.
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 namespace sluice::prop::no_stall_test {
 namespace {

@@ -1,8 +1,8 @@
 // Settlement against a model of ten lines: who settles when, for each settle mode of the sender and
 // of the receiver. [2.6.12, 2.8.2, 2.8.3]
 #include "support/engine_pair.hpp"
-#include "support_shares.hpp"
-#include "support_wire.hpp"
+#include "support/shares.hpp"
+#include "support/wire.hpp"
 
 #include <rapidcheck/gtest.h>
 

@@ -3,7 +3,7 @@
 // SLUICE_TRACE shows its frames.
 //
 // This is the depth of the engine; client_simulation.cpp does the same to whole clients.
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 #include <cstdlib>
 

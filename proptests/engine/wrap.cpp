@@ -1,6 +1,6 @@
 // Every serial number passes 2^32: transfer-ids, delivery-ids and delivery-counts start at 2^32 - 3
 // at both ends, and nothing changes. [2.8.10, RFC 1982]
-#include "support_steps.hpp"
+#include "support/steps.hpp"
 
 namespace sluice::prop::wrap_test {
 namespace {

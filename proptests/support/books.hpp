@@ -3,7 +3,7 @@
 // a flow was asked for, and which hard cases a run has met.
 #pragma once
 
-#include "support_wire.hpp"
+#include "wire.hpp"
 
 #include <array>
 #include <deque>

@@ -1,5 +1,5 @@
 // The simulated broker: transport, links, deliveries and transactions.
-#include "support_broker.hpp"
+#include "broker.hpp"
 
 #include <sluice/codec/fields.hpp>
 #include <sluice/codec/message.hpp>

@@ -1,5 +1,5 @@
 // The streams of the simulated network.
-#include "support_network.hpp"
+#include "network.hpp"
 
 #include <boost/container_hash/hash.hpp>
 

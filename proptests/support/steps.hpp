@@ -1,8 +1,8 @@
 // Sequences of steps with weights of a family's own, and the loop that runs it.
 #pragma once
 
-#include "support_shares.hpp"
-#include "support_world.hpp"
+#include "shares.hpp"
+#include "world.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

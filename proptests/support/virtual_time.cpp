@@ -1,6 +1,6 @@
 // Two functions of the system's libraries are replaced in this program, so that the library under
 // test needs no hook and is the one that users get.
-#include "support_virtual_time.hpp"
+#include "virtual_time.hpp"
 
 #include <sys/timerfd.h>
 

@@ -1,5 +1,5 @@
 // The wire between two engines, and what has to be true in the end.
-#include "support_world.hpp"
+#include "world.hpp"
 
 #include <cstdio>
 #include <cstdlib>

@@ -2,9 +2,9 @@
 // auditor at either end. Everything follows from the steps and one seed.
 #pragma once
 
+#include "books.hpp"
+#include "parcels.hpp"
 #include "support/engine_pair.hpp"
-#include "support_books.hpp"
-#include "support_parcels.hpp"
 
 #include <sluice/audit/checker.hpp>
 #include <sluice/engine/frame_trace.hpp>

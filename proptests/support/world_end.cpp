@@ -1,5 +1,5 @@
 // One end's user: what it does by itself, and what it makes of events.
-#include "support_world.hpp"
+#include "world.hpp"
 
 namespace sluice::prop {
 

@@ -1,4 +1,4 @@
-// The keys of connect.json. interop/connecting.py tests the lookup order.
+// The keys of connect.json. interop/client/connecting.py tests the lookup order.
 #include <sluice/client/connect_config.hpp>
 
 #include <gmock/gmock.h>

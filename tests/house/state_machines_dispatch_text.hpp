@@ -14,7 +14,7 @@ inline constexpr heading about_lifecycle{
     "requests (rollback, commit, close) in every state except `closed`. It delivers only in "
     "`running`, while the next machine is `idle` and no request is waiting. The tables are in "
     "`include/sluice/dispatch/states.hpp`; `tests/dispatch/interleavings_test.cpp` and "
-    "`proptests/dispatcher.cpp` test them.",
+    "`proptests/dispatch/dispatcher.cpp` test them.",
     "the call is refused: the dispatcher is closed.",
     "none, because these states are local."};
 inline constexpr named lifecycle_states[] = {

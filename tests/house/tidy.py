@@ -111,6 +111,8 @@ def layer_included(name):
 
 def layer_quoted(path, name):
     """The same for an include in quotes, which stands relative to its file or to src/."""
+    if name.startswith('tools/'):
+        return 'tools'
     if name.split('/')[0] in USES or name.startswith('sluice/'):
         return layer_of(pathlib.PurePath('src', name)) or layer_included(name)
     return layer_of(pathlib.PurePath(os.path.normpath(path.parent / name)))
@@ -171,7 +173,7 @@ def long_functions(code):
 def check_code(path, text):
     """Yields (line number, what is wrong) for a C++ file."""
     layer = layer_of(path)
-    if path.parts[0] in ('include', 'src'):
+    if path.parts[0] in ('include', 'src') or layer == 'tools' and len(path.parts) > 2 and not path.stem.endswith('_command'):
         for number, length in long_functions(without_comments(text)):
             yield number, 'a function of %d lines, more than %d; split it' % (length, FUNCTION_LINES_MAX)
     if path.suffix == '.hpp' and not re.search(r'^#pragma once$', text, re.M):

@@ -1,7 +1,7 @@
 // The output of a command, kept.
 #pragma once
 
-#include "tools/terminal.hpp"
+#include "tools/common/terminal.hpp"
 
 #include <algorithm>
 #include <mutex>

@@ -1,5 +1,5 @@
 // HOST:PORT as people type it.
-#include "tools/address.hpp"
+#include "tools/common/address.hpp"
 
 #include <gtest/gtest.h>
 

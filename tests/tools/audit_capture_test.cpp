@@ -2,7 +2,7 @@
 #include "support/audit_conversation.hpp"
 #include "support/capture_file.hpp"
 #include "support/recorded_lines.hpp"
-#include "tools/audit_capture.hpp"
+#include "tools/audit/capture/capture.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,7 +1,7 @@
 // The proxy between two real sockets.
 #include "support/audit_conversation.hpp"
 #include "support/recorded_lines.hpp"
-#include "tools/audit_proxy.hpp"
+#include "tools/audit/proxy.hpp"
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/read.hpp>

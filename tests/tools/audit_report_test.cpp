@@ -1,7 +1,7 @@
 // What `sluice audit` prints, and how it ends.
 #include "support/audit_conversation.hpp"
 #include "support/recorded_lines.hpp"
-#include "tools/audit_report.hpp"
+#include "tools/audit/report/report.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

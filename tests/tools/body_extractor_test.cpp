@@ -1,6 +1,6 @@
 // Bodies taken out of messages that come in parts.
-#include "tools/body_extractor.hpp"
-#include "tools/outgoing_message.hpp"
+#include "tools/messages/body_extractor.hpp"
+#include "tools/messages/outgoing_message.hpp"
 
 #include <sluice/codec/message_writer.hpp>
 

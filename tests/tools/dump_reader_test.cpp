@@ -1,6 +1,6 @@
 // A dumped message reads back as the same message.
-#include "tools/dump_reader.hpp"
-#include "tools/dump_writer.hpp"
+#include "tools/json/dump_reader.hpp"
+#include "tools/json/dump_writer.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The page for whoever collects metrics, when the machine runs short.
-#include "tools/http_metrics.hpp"
+#include "tools/node/http_metrics.hpp"
 
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>

@@ -1,5 +1,5 @@
 // JSON that machines can read whatever is in it.
-#include "tools/json_text.hpp"
+#include "tools/json/text.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Lines out of a pipe, however they are cut.
-#include "tools/line_reader.hpp"
+#include "tools/common/line_reader.hpp"
 #include "tools/platform/platform.hpp"
 
 #include <gtest/gtest.h>

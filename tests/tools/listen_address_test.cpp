@@ -1,5 +1,5 @@
 // Addresses to listen on.
-#include "tools/listen_address.hpp"
+#include "tools/node/listen_address.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Values of every type and messages of every kind as JSON.
-#include "tools/message_json.hpp"
+#include "tools/json/message_json.hpp"
 
 #include <gtest/gtest.h>
 

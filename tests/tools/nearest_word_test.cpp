@@ -1,5 +1,5 @@
 // Which word is suggested for a mistyped one.
-#include "tools/nearest_word.hpp"
+#include "tools/common/nearest_word.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 // Numbers for machines and people: metrics, histograms, progress, passwords.
-#include "tools/histogram.hpp"
-#include "tools/node_metrics.hpp"
-#include "tools/progress.hpp"
+#include "tools/bench/histogram.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/node/metrics.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // What people write after options, and what they are told when it is wrong.
-#include "tools/option_text.hpp"
+#include "tools/common/option_text.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // What exceptions say, without numbers.
-#include "tools/plain_text.hpp"
+#include "tools/common/plain_text.hpp"
 
 #include <boost/system/system_error.hpp>
 #include <gtest/gtest.h>

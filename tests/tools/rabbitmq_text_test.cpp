@@ -1,4 +1,4 @@
-#include "tools/rabbitmq_text.hpp"
+#include "tools/common/rabbitmq_text.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // Segments that come late, twice, in pieces, or never.
-#include "tools/tcp_reassembly.hpp"
+#include "tools/audit/capture/tcp_reassembly.hpp"
 
 #include <gtest/gtest.h>
 

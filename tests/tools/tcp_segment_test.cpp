@@ -1,7 +1,7 @@
 // Packets of every link type that can be read.
 #include "support/capture_file.hpp"
+#include "tools/audit/capture/tcp_segment.hpp"
 #include "tools/platform/link_types.hpp"
-#include "tools/tcp_segment.hpp"
 
 #include <gtest/gtest.h>
 

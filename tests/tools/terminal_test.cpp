@@ -1,6 +1,6 @@
 // Lines through a thread of their own.
+#include "tools/common/terminal.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/terminal.hpp"
 
 #include <gtest/gtest.h>
 #include <unistd.h>

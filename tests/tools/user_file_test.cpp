@@ -1,5 +1,5 @@
 // The file of users as `sluice passwd` changes it.
-#include "tools/user_file.hpp"
+#include "tools/node/user_file.hpp"
 
 #include <gmock/gmock.h>
 #include <sys/stat.h>

@@ -1,13 +1,13 @@
 // `sluice audit`: a proxy under any client and broker, or a recording of what they said.
-#include "command.hpp"
-#include "tools/address.hpp"
-#include "tools/audit_capture.hpp"
-#include "tools/audit_page.hpp"
-#include "tools/audit_proxy.hpp"
-#include "tools/audit_report.hpp"
-#include "tools/audit_text.hpp"
-#include "tools/capture_reader.hpp"
-#include "tools/terminal.hpp"
+#include "tools/audit/capture/capture.hpp"
+#include "tools/audit/capture/reader.hpp"
+#include "tools/audit/proxy.hpp"
+#include "tools/audit/report/page.hpp"
+#include "tools/audit/report/report.hpp"
+#include "tools/audit/report/text.hpp"
+#include "tools/command.hpp"
+#include "tools/common/address.hpp"
+#include "tools/common/terminal.hpp"
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/signal_set.hpp>

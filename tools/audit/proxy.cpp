@@ -1,10 +1,10 @@
 // The relay.
-#include "tools/audit_proxy.hpp"
+#include "tools/audit/proxy.hpp"
 
 #include "net/platform/platform.hpp"
-#include "tools/audit_stream.hpp"
-#include "tools/audit_text.hpp"
-#include "tools/progress.hpp"
+#include "tools/audit/report/text.hpp"
+#include "tools/audit/stream.hpp"
+#include "tools/common/progress.hpp"
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>

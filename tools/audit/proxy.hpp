@@ -1,7 +1,7 @@
 // The auditor as a TCP proxy: everything is passed on at once and unchanged, and looked at.
 #pragma once
 
-#include "tools/audit_report.hpp"
+#include "tools/audit/report/report.hpp"
 
 #include <sluice/net/transport.hpp>
 

@@ -1,7 +1,7 @@
 // Framing, gaps and the checker.
-#include "tools/audit_stream.hpp"
+#include "tools/audit/stream.hpp"
 
-#include "tools/progress.hpp"
+#include "tools/common/progress.hpp"
 
 #include <fmt/format.h>
 

@@ -1,10 +1,10 @@
 // One connection under audit: takes its TCP bytes, from the proxy or a capture, to the checker.
 #pragma once
 
-#include "tools/audit_flows.hpp"
-#include "tools/audit_report.hpp"
-#include "tools/tcp_reassembly.hpp"
-#include "tools/websocket_decoder.hpp"
+#include "tools/audit/capture/tcp_reassembly.hpp"
+#include "tools/audit/report/flows.hpp"
+#include "tools/audit/report/report.hpp"
+#include "tools/audit/websocket_decoder.hpp"
 
 #include <array>
 #include <memory>

@@ -1,5 +1,5 @@
 // The opening handshake and the frames.
-#include "tools/websocket_decoder.hpp"
+#include "tools/audit/websocket_decoder.hpp"
 
 #include <algorithm>
 #include <cctype>

@@ -1,7 +1,7 @@
 // `sluice bench`: how fast a peer is, with this client on both sides of it.
-#include "command.hpp"
-#include "tools/bench_pairs.hpp"
-#include "tools/option_text.hpp"
+#include "tools/bench/pairs.hpp"
+#include "tools/command.hpp"
+#include "tools/common/option_text.hpp"
 
 #include <cstdio>
 #include <memory>

@@ -1,5 +1,5 @@
 // Percentiles.
-#include "tools/histogram.hpp"
+#include "tools/bench/histogram.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -1,9 +1,9 @@
 // Connections that do nothing but be there: how fast they come, what the node keeps for each.
-#include "tools/bench_pairs.hpp"
-#include "tools/json_text.hpp"
-#include "tools/plain_text.hpp"
+#include "tools/bench/pairs.hpp"
+#include "tools/common/plain_text.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/json/text.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/progress.hpp"
 
 #include <sluice/node/node.hpp>
 

@@ -1,10 +1,10 @@
 // A pair: a sender that keeps a window of sends under way and a receiver of the same queue.
-#include "tools/bench_pairs.hpp"
+#include "tools/bench/pairs.hpp"
 
-#include "tools/interrupt.hpp"
+#include "tools/common/interrupt.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/common/send_window.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/progress.hpp"
-#include "tools/send_window.hpp"
 
 #include <sluice/codec/message_writer.hpp>
 

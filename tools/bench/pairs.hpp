@@ -1,9 +1,9 @@
 // `sluice bench`: senders and receivers in pairs, as fast as they go.
 #pragma once
 
-#include "tools/histogram.hpp"
-#include "tools/peer_options.hpp"
-#include "tools/terminal.hpp"
+#include "tools/bench/histogram.hpp"
+#include "tools/common/peer_options.hpp"
+#include "tools/common/terminal.hpp"
 
 #include <cstdint>
 #include <string>

@@ -1,7 +1,7 @@
 // `sluice bench`: the node beside it if one is wanted, and the table.
-#include "tools/bench_pairs.hpp"
-#include "tools/json_text.hpp"
-#include "tools/progress.hpp"
+#include "tools/bench/pairs.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/json/text.hpp"
 
 #include <sluice/node/node.hpp>
 

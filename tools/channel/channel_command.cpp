@@ -1,6 +1,6 @@
 // `sluice channel`: send, recv, close, destroy, stat.
-#include "command.hpp"
-#include "tools/channeling.hpp"
+#include "tools/channel/channeling.hpp"
+#include "tools/command.hpp"
 
 #include <cmath>
 #include <memory>

@@ -1,12 +1,12 @@
 // `sluice channel`: values as lines.
-#include "tools/channeling.hpp"
+#include "tools/channel/channeling.hpp"
 
-#include "tools/channel_store.hpp"
-#include "tools/interrupt.hpp"
-#include "tools/line_reader.hpp"
-#include "tools/message_output.hpp"
+#include "tools/channel/store.hpp"
+#include "tools/common/interrupt.hpp"
+#include "tools/common/line_reader.hpp"
+#include "tools/common/safe_text.hpp"
+#include "tools/messages/message_output.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/safe_text.hpp"
 
 #include <sluice/channel/channel.hpp>
 #include <sluice/codec/printable.hpp>

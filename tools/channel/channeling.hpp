@@ -1,7 +1,7 @@
 // What `sluice channel` does once its command line is read.
 #pragma once
 
-#include "tools/peer_options.hpp"
+#include "tools/common/peer_options.hpp"
 
 #include <sluice/channel/options.hpp>
 

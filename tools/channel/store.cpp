@@ -1,5 +1,5 @@
 // Chooses between a node and Redis.
-#include "tools/channel_store.hpp"
+#include "tools/channel/store.hpp"
 
 #include <sluice/redis/connection.hpp>
 

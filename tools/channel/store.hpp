@@ -1,7 +1,7 @@
 // Connects `sluice channel` to the back end that its URL names.
 #pragma once
 
-#include "tools/peer_options.hpp"
+#include "tools/common/peer_options.hpp"
 
 #include <sluice/channel/store.hpp>
 

@@ -1,5 +1,5 @@
 // Reading "HOST:PORT".
-#include "tools/address.hpp"
+#include "tools/common/address.hpp"
 
 #include <charconv>
 

@@ -1,7 +1,7 @@
 // The end of a connection, which a peer that says nothing must not hold up.
 #pragma once
 
-#include "tools/interrupt.hpp"
+#include "tools/common/interrupt.hpp"
 
 #include <boost/asio/use_future.hpp>
 

@@ -1,5 +1,5 @@
 // The thread that waits for SIGHUP.
-#include "tools/hangup.hpp"
+#include "tools/common/hangup.hpp"
 
 #include <csignal>
 

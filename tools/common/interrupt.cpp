@@ -1,5 +1,5 @@
 // The thread that waits for signals.
-#include "tools/interrupt.hpp"
+#include "tools/common/interrupt.hpp"
 
 #include "tools/platform/platform.hpp"
 

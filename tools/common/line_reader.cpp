@@ -1,5 +1,5 @@
 // Reading lines.
-#include "tools/line_reader.hpp"
+#include "tools/common/line_reader.hpp"
 
 #include "tools/platform/platform.hpp"
 

@@ -1,8 +1,8 @@
 // Lines of a pipe, a file or a terminal, with an ear for Ctrl-C.
 #pragma once
 
-#include "tools/interrupt.hpp"
-#include "tools/text_decoder.hpp"
+#include "tools/common/interrupt.hpp"
+#include "tools/common/text_decoder.hpp"
 
 #include <cstdint>
 #include <string>

@@ -1,5 +1,5 @@
 // Optimal string alignment, row by row.
-#include "tools/nearest_word.hpp"
+#include "tools/common/nearest_word.hpp"
 
 #include <algorithm>
 #include <utility>

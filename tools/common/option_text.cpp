@@ -1,8 +1,8 @@
 // Reading what stands after options.
-#include "tools/option_text.hpp"
+#include "tools/common/option_text.hpp"
 
-#include "tools/json_text.hpp"
-#include "tools/scalar_text.hpp"
+#include "tools/json/scalar_text.hpp"
+#include "tools/json/text.hpp"
 
 #include <fmt/format.h>
 

@@ -1,9 +1,9 @@
 // Options of every subcommand that connects.
-#include "tools/peer_options.hpp"
+#include "tools/common/peer_options.hpp"
 
-#include "tools/option_text.hpp"
+#include "tools/common/option_text.hpp"
+#include "tools/common/rabbitmq_text.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/rabbitmq_text.hpp"
 
 #include <sluice/net/sasl.hpp>
 #include <sluice/net/url.hpp>

@@ -1,7 +1,7 @@
 // Leaves the number of a code out.
-#include "tools/plain_text.hpp"
+#include "tools/common/plain_text.hpp"
 
-#include "tools/safe_text.hpp"
+#include "tools/common/safe_text.hpp"
 
 #include <boost/system/system_error.hpp>
 

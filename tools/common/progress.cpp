@@ -1,5 +1,5 @@
 // How many, how fast, how long still.
-#include "tools/progress.hpp"
+#include "tools/common/progress.hpp"
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 // The live line of a long run: how many, how fast, how long still.
 #pragma once
 
-#include "tools/terminal.hpp"
+#include "tools/common/terminal.hpp"
 
 #include <chrono>
 #include <optional>

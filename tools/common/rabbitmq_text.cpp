@@ -1,7 +1,7 @@
 // RabbitMQ's addresses and stream offsets as people type them.
-#include "tools/rabbitmq_text.hpp"
+#include "tools/common/rabbitmq_text.hpp"
 
-#include "tools/option_text.hpp"
+#include "tools/common/option_text.hpp"
 
 #include <sluice/rabbitmq/address.hpp>
 

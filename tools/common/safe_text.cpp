@@ -1,5 +1,5 @@
 // Any error can quote an argument, so credentials are removed where diagnostics are printed.
-#include "tools/safe_text.hpp"
+#include "tools/common/safe_text.hpp"
 
 #include <sluice/codec/printable.hpp>
 #include <sluice/net/redact.hpp>

@@ -1,5 +1,5 @@
 // Sends in flight.
-#include "tools/send_window.hpp"
+#include "tools/common/send_window.hpp"
 
 namespace sluice::tools {
 

@@ -1,5 +1,5 @@
 // What was wrong with standard output is found out once, at the end.
-#include "tools/standard_streams.hpp"
+#include "tools/common/standard_streams.hpp"
 
 #include <atomic>
 #include <cerrno>

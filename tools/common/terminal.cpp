@@ -1,9 +1,9 @@
 // The thread that writes lines.
-#include "tools/terminal.hpp"
+#include "tools/common/terminal.hpp"
 
+#include "tools/common/safe_text.hpp"
+#include "tools/common/standard_streams.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/safe_text.hpp"
-#include "tools/standard_streams.hpp"
 
 #include <utility>
 

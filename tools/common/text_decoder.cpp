@@ -1,5 +1,5 @@
 // Detects the encoding from the first bytes and converts with Boost.Locale.
-#include "tools/text_decoder.hpp"
+#include "tools/common/text_decoder.hpp"
 
 #include <boost/locale/utf.hpp>
 #include <fmt/format.h>

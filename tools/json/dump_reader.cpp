@@ -1,9 +1,9 @@
 // The sections of a message from the members of a JSON object. Unknown members are errors, because
 // ignoring one would drop data.
-#include "tools/dump_reader.hpp"
+#include "tools/json/dump_reader.hpp"
 
-#include "tools/json_value.hpp"
-#include "tools/scalar_text.hpp"
+#include "tools/json/scalar_text.hpp"
+#include "tools/json/value.hpp"
 
 #include <set>
 

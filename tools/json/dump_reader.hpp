@@ -1,7 +1,7 @@
 // Messages read back from the JSON dump that `sluice recv` writes.
 #pragma once
 
-#include "tools/json_tree.hpp"
+#include "tools/json/tree.hpp"
 
 #include <sluice/codec/message.hpp>
 

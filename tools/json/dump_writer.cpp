@@ -1,8 +1,8 @@
 // Type hints and embedded JSON bodies. An empty hint means that the JSON alone is unambiguous.
-#include "tools/dump_writer.hpp"
+#include "tools/json/dump_writer.hpp"
 
-#include "tools/json_tree.hpp"
-#include "tools/message_json.hpp"
+#include "tools/json/message_json.hpp"
+#include "tools/json/tree.hpp"
 
 #include <boost/algorithm/string/predicate.hpp>
 #include <fmt/format.h>

@@ -1,7 +1,7 @@
 // The JSON dump of a message, as `sluice recv` writes it. docs/reference/cli.md defines the format.
 #pragma once
 
-#include "tools/json_text.hpp"
+#include "tools/json/text.hpp"
 
 #include <sluice/codec/message.hpp>
 

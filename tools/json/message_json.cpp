@@ -1,5 +1,5 @@
 // Messages and AMQP values as JSON.
-#include "tools/message_json.hpp"
+#include "tools/json/message_json.hpp"
 
 #include <fmt/format.h>
 

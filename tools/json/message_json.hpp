@@ -1,7 +1,7 @@
 // A message as one JSON object.
 #pragma once
 
-#include "tools/json_text.hpp"
+#include "tools/json/text.hpp"
 
 #include <sluice/codec/message.hpp>
 

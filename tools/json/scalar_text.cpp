@@ -1,7 +1,7 @@
 // AMQP scalar values read from text.
-#include "tools/scalar_text.hpp"
+#include "tools/json/scalar_text.hpp"
 
-#include "tools/json_text.hpp"
+#include "tools/json/text.hpp"
 
 #include <fmt/format.h>
 #include <openssl/evp.h>

@@ -1,5 +1,5 @@
 // JSON as text.
-#include "tools/json_text.hpp"
+#include "tools/json/text.hpp"
 
 #include "net/base64.hpp"
 

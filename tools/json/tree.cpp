@@ -1,8 +1,8 @@
 // A handler for the event parser of Boost.JSON.
-#include "tools/json_tree.hpp"
+#include "tools/json/tree.hpp"
 
-#include "tools/json_text.hpp"
-#include "tools/scalar_text.hpp"
+#include "tools/json/scalar_text.hpp"
+#include "tools/json/text.hpp"
 
 #include <boost/json/basic_parser_impl.hpp>
 #include <fmt/format.h>

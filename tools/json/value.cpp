@@ -1,7 +1,7 @@
 // The inverse of append_json() and of the hints that dump_line() writes.
-#include "tools/json_value.hpp"
+#include "tools/json/value.hpp"
 
-#include "tools/scalar_text.hpp"
+#include "tools/json/scalar_text.hpp"
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 // An AMQP value restored from its JSON form and its type hint. docs/reference/cli.md defines both.
 #pragma once
 
-#include "tools/json_tree.hpp"
+#include "tools/json/tree.hpp"
 
 #include <sluice/codec/value.hpp>
 

@@ -1,5 +1,5 @@
 // Sections, one after the other: those before the body are skipped by their size. [3.2]
-#include "tools/body_extractor.hpp"
+#include "tools/messages/body_extractor.hpp"
 
 #include <fmt/format.h>
 

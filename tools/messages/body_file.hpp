@@ -2,7 +2,7 @@
 #pragma once
 
 #include "net/platform/platform.hpp"
-#include "tools/interrupt.hpp"
+#include "tools/common/interrupt.hpp"
 
 #include <sluice/codec/types.hpp>
 

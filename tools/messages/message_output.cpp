@@ -1,9 +1,9 @@
 // Bodies as text, messages as JSON lines.
-#include "tools/message_output.hpp"
+#include "tools/messages/message_output.hpp"
 
-#include "tools/dump_writer.hpp"
+#include "tools/common/safe_text.hpp"
+#include "tools/json/dump_writer.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/safe_text.hpp"
 
 #include <cerrno>
 #include <system_error>

@@ -1,7 +1,7 @@
 // Encoding what is sent: the sections that all messages share, then a body.
-#include "tools/outgoing_message.hpp"
+#include "tools/messages/outgoing_message.hpp"
 
-#include "tools/json_text.hpp"
+#include "tools/json/text.hpp"
 
 #include <sluice/codec/message_writer.hpp>
 

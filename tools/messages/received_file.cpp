@@ -1,10 +1,10 @@
 // Bodies on their way into files.
-#include "tools/received_file.hpp"
+#include "tools/messages/received_file.hpp"
 
-#include "tools/body_extractor.hpp"
-#include "tools/message_output.hpp"
+#include "tools/common/safe_text.hpp"
+#include "tools/messages/body_extractor.hpp"
+#include "tools/messages/message_output.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/safe_text.hpp"
 
 #include <boost/asio/error.hpp>
 

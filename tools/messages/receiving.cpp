@@ -1,16 +1,16 @@
 // `sluice recv`: one loop that takes, writes and then answers, so that nothing is answered that was
 // not written.
-#include "tools/receiving.hpp"
+#include "tools/messages/receiving.hpp"
 
-#include "tools/closing.hpp"
-#include "tools/interrupt.hpp"
-#include "tools/json_text.hpp"
-#include "tools/plain_text.hpp"
+#include "tools/common/closing.hpp"
+#include "tools/common/interrupt.hpp"
+#include "tools/common/plain_text.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/common/rabbitmq_text.hpp"
+#include "tools/common/terminal.hpp"
+#include "tools/json/text.hpp"
+#include "tools/messages/received_file.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/progress.hpp"
-#include "tools/rabbitmq_text.hpp"
-#include "tools/received_file.hpp"
-#include "tools/terminal.hpp"
 
 #include <sluice/client/source_filters.hpp>
 #include <sluice/rabbitmq/address.hpp>

@@ -1,10 +1,10 @@
 // What `sluice recv` does once its command line is read.
 #pragma once
 
-#include "tools/message_output.hpp"
-#include "tools/peer_options.hpp"
-#include "tools/received_file.hpp"
-#include "tools/settlements.hpp"
+#include "tools/common/peer_options.hpp"
+#include "tools/messages/message_output.hpp"
+#include "tools/messages/received_file.hpp"
+#include "tools/messages/settlements.hpp"
 
 #include <sluice/rabbitmq/stream.hpp>
 

@@ -1,10 +1,10 @@
 // `sluice recv`: messages to standard output or files.
-#include "command.hpp"
-#include "tools/nearest_word.hpp"
-#include "tools/option_text.hpp"
-#include "tools/rabbitmq_text.hpp"
-#include "tools/receiving.hpp"
-#include "tools/safe_text.hpp"
+#include "tools/command.hpp"
+#include "tools/common/nearest_word.hpp"
+#include "tools/common/option_text.hpp"
+#include "tools/common/rabbitmq_text.hpp"
+#include "tools/common/safe_text.hpp"
+#include "tools/messages/receiving.hpp"
 
 #include <fmt/format.h>
 

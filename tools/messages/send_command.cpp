@@ -1,9 +1,9 @@
 // `sluice send`: messages from the command line, standard input or a file.
-#include "command.hpp"
-#include "tools/nearest_word.hpp"
-#include "tools/option_text.hpp"
-#include "tools/safe_text.hpp"
-#include "tools/sending.hpp"
+#include "tools/command.hpp"
+#include "tools/common/nearest_word.hpp"
+#include "tools/common/option_text.hpp"
+#include "tools/common/safe_text.hpp"
+#include "tools/messages/sending.hpp"
 
 #include <fmt/format.h>
 

@@ -1,15 +1,15 @@
 // `sluice send`: one loop that gives messages to a window, and a summary.
-#include "tools/sending.hpp"
+#include "tools/messages/sending.hpp"
 
-#include "tools/body_file.hpp"
-#include "tools/closing.hpp"
-#include "tools/dump_reader.hpp"
-#include "tools/interrupt.hpp"
-#include "tools/json_text.hpp"
-#include "tools/line_reader.hpp"
-#include "tools/plain_text.hpp"
+#include "tools/common/closing.hpp"
+#include "tools/common/interrupt.hpp"
+#include "tools/common/line_reader.hpp"
+#include "tools/common/plain_text.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/json/dump_reader.hpp"
+#include "tools/json/text.hpp"
+#include "tools/messages/body_file.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/progress.hpp"
 
 #include <sluice/codec/validation.hpp>
 

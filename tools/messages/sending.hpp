@@ -1,10 +1,10 @@
 // What `sluice send` does once its command line is read.
 #pragma once
 
-#include "tools/outgoing_message.hpp"
-#include "tools/peer_options.hpp"
-#include "tools/send_window.hpp"
-#include "tools/terminal.hpp"
+#include "tools/common/peer_options.hpp"
+#include "tools/common/send_window.hpp"
+#include "tools/common/terminal.hpp"
+#include "tools/messages/outgoing_message.hpp"
 
 #include <optional>
 

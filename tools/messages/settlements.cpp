@@ -1,5 +1,5 @@
 // Settling deliveries at once, or when the run ends.
-#include "tools/settlements.hpp"
+#include "tools/messages/settlements.hpp"
 
 #include "client/api/memory_limit.hpp"
 

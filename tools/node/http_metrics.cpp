@@ -1,5 +1,5 @@
 // A small HTTP server on Boost.Beast.
-#include "tools/http_metrics.hpp"
+#include "tools/node/http_metrics.hpp"
 
 #include "net/platform/platform.hpp"
 

@@ -1,5 +1,5 @@
 // Reading an address to listen on, and what lies under AMQP there.
-#include "tools/listen_address.hpp"
+#include "tools/node/listen_address.hpp"
 
 namespace sluice::tools {
 

@@ -1,7 +1,7 @@
 // "amqps://HOST:PORT" for those who listen.
 #pragma once
 
-#include "tools/address.hpp"
+#include "tools/common/address.hpp"
 
 #include <sluice/node/options.hpp>
 

@@ -1,8 +1,8 @@
 // The node's counters as text.
-#include "tools/node_metrics.hpp"
+#include "tools/node/metrics.hpp"
 
-#include "tools/json_text.hpp"
-#include "tools/progress.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/json/text.hpp"
 
 #include <fmt/format.h>
 

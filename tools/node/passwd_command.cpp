@@ -1,9 +1,9 @@
 // `sluice passwd`: the users of a node.
-#include "command.hpp"
-#include "tools/line_reader.hpp"
+#include "tools/command.hpp"
+#include "tools/common/line_reader.hpp"
+#include "tools/common/safe_text.hpp"
+#include "tools/node/user_file.hpp"
 #include "tools/platform/platform.hpp"
-#include "tools/safe_text.hpp"
-#include "tools/user_file.hpp"
 
 #include <fmt/format.h>
 #include <openssl/crypto.h>

@@ -1,5 +1,5 @@
 // Lines in, lines out, and the file replaced in one step.
-#include "tools/user_file.hpp"
+#include "tools/node/user_file.hpp"
 
 #include "net/base64.hpp"
 #include "net/small_file.hpp"

@@ -1,6 +1,6 @@
 // `sluice rabbitmq`: declare, bind, unbind, purge, delete, stat.
-#include "command.hpp"
-#include "tools/rabbitmq_topology.hpp"
+#include "tools/command.hpp"
+#include "tools/rabbitmq/topology.hpp"
 
 #include <memory>
 

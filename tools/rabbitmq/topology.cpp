@@ -1,11 +1,11 @@
 // `sluice rabbitmq`: one management request and its result.
-#include "tools/rabbitmq_topology.hpp"
+#include "tools/rabbitmq/topology.hpp"
 
-#include "tools/json_text.hpp"
-#include "tools/message_json.hpp"
-#include "tools/option_text.hpp"
-#include "tools/progress.hpp"
-#include "tools/rabbitmq_text.hpp"
+#include "tools/common/option_text.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/common/rabbitmq_text.hpp"
+#include "tools/json/message_json.hpp"
+#include "tools/json/text.hpp"
 
 #include <sluice/codec/printable.hpp>
 #include <sluice/rabbitmq/management.hpp>

@@ -1,7 +1,7 @@
 // Messages through a proxy that resets, cuts, half-closes and delays at random octets: what was
 // accepted has to be received, in the order of its link, and no call may hang. The seed is printed.
-#include "../tests/support/chaos_proxy.hpp"
 #include "load_run.hpp"
+#include "support/chaos_proxy.hpp"
 
 #include <sluice/node/node.hpp>
 

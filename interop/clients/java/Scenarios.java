@@ -1,4 +1,4 @@
-// JMS scenarios. Each returns what it observed; interop/jms.py compares the observations.
+// JMS scenarios. Each returns what it observed; interop/node/jms.py compares the observations.
 import jakarta.jms.*;
 import java.util.ArrayList;
 import java.util.Arrays;

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Lists the jars of the Qpid JMS client for interop/jms.py. Builds nothing. -->
+<!-- Lists the jars of the Qpid JMS client for interop/node/jms.py. Builds nothing. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>interop</groupId>

@@ -1,9 +1,9 @@
 // Packets of a file, sorted into connections.
-#include "tools/audit_capture.hpp"
+#include "tools/audit/capture/capture.hpp"
 
-#include "tools/capture_reader.hpp"
-#include "tools/captured_connection.hpp"
-#include "tools/progress.hpp"
+#include "tools/audit/capture/captured_connection.hpp"
+#include "tools/audit/capture/reader.hpp"
+#include "tools/common/progress.hpp"
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>

@@ -1,7 +1,7 @@
 // The auditor on what tcpdump and the like have recorded.
 #pragma once
 
-#include "tools/audit_report.hpp"
+#include "tools/audit/report/report.hpp"
 
 #include <cstdint>
 #include <span>

@@ -1,5 +1,5 @@
 // Recognising AMQP, and feeding the checker.
-#include "tools/captured_connection.hpp"
+#include "tools/audit/capture/captured_connection.hpp"
 
 #include <fmt/format.h>
 

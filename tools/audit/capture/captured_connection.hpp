@@ -1,8 +1,8 @@
 // One TCP connection of a capture: is it AMQP, and if so, what does the checker say?
 #pragma once
 
-#include "tools/audit_stream.hpp"
-#include "tools/tcp_reassembly.hpp"
+#include "tools/audit/capture/tcp_reassembly.hpp"
+#include "tools/audit/stream.hpp"
 
 #include <memory>
 #include <optional>

@@ -1,5 +1,5 @@
 // Buffered reading and gzip.
-#include "tools/capture_input.hpp"
+#include "tools/audit/capture/input.hpp"
 
 #include "tools/platform/platform.hpp"
 

@@ -1,5 +1,5 @@
 // The blocks of pcapng. Offsets count from the start of a block. [draft-ietf-opsawg-pcapng]
-#include "tools/pcapng_reader.hpp"
+#include "tools/audit/capture/pcapng_reader.hpp"
 
 #include "tools/platform/link_types.hpp"
 

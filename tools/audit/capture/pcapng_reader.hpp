@@ -2,8 +2,8 @@
 // which is what mergecap and Wireshark write for several interfaces.
 #pragma once
 
-#include "tools/capture_input.hpp"
-#include "tools/capture_reader.hpp"
+#include "tools/audit/capture/input.hpp"
+#include "tools/audit/capture/reader.hpp"
 
 #include <utility>
 #include <vector>

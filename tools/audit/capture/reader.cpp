@@ -1,9 +1,9 @@
 // Format detection, and pcap files through libpcap.
-#include "tools/capture_reader.hpp"
+#include "tools/audit/capture/reader.hpp"
 
-#include "tools/capture_input.hpp"
-#include "tools/pcapng_reader.hpp"
-#include "tools/tcp_segment.hpp"
+#include "tools/audit/capture/input.hpp"
+#include "tools/audit/capture/pcapng_reader.hpp"
+#include "tools/audit/capture/tcp_segment.hpp"
 
 #include <fmt/format.h>
 #ifndef _WIN32

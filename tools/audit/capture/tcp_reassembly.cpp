@@ -1,5 +1,5 @@
 // Reassembly: late, again, or never.
-#include "tools/tcp_reassembly.hpp"
+#include "tools/audit/capture/tcp_reassembly.hpp"
 
 #include <algorithm>
 

@@ -1,7 +1,7 @@
 // The two octet streams of one TCP connection, out of segments as a capture has them.
 #pragma once
 
-#include "tools/tcp_segment.hpp"
+#include "tools/audit/capture/tcp_segment.hpp"
 
 #include <sluice/audit/checker.hpp>
 

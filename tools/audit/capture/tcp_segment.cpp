@@ -1,5 +1,5 @@
 // Ethernet (VLANs too), loopback, Linux "cooked" and raw IP; IPv4 and IPv6; TCP.
-#include "tools/tcp_segment.hpp"
+#include "tools/audit/capture/tcp_segment.hpp"
 
 #include "tools/platform/link_types.hpp"
 

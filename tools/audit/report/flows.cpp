@@ -1,7 +1,7 @@
 // Sessions and links as their frames describe them. Arrays are indexed by direction.
-#include "tools/audit_flows.hpp"
+#include "tools/audit/report/flows.hpp"
 
-#include "tools/audit_page.hpp"
+#include "tools/audit/report/page.hpp"
 
 #include <fmt/format.h>
 

@@ -4,7 +4,7 @@
 // because it must prove a violation. A plot needs the most likely value instead.
 #pragma once
 
-#include "tools/audit_timeline.hpp"
+#include "tools/audit/report/timeline.hpp"
 
 #include <array>
 #include <map>

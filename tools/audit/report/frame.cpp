@@ -1,5 +1,5 @@
 // Decoding and describing frames.
-#include "tools/audit_frame.hpp"
+#include "tools/audit/report/frame.hpp"
 
 #include <sluice/codec/printable.hpp>
 #include <sluice/codec/reader.hpp>

@@ -1,5 +1,5 @@
 // Recording frames and choosing those of a diagram.
-#include "tools/audit_history.hpp"
+#include "tools/audit/report/history.hpp"
 
 #include <fmt/format.h>
 

@@ -1,7 +1,7 @@
 // The latest frames of a connection or link, from which sequence diagrams are drawn.
 #pragma once
 
-#include "tools/audit_frame.hpp"
+#include "tools/audit/report/frame.hpp"
 
 #include <array>
 #include <deque>

@@ -1,7 +1,7 @@
 // Escaping, sequence diagrams and the style sheet.
-#include "tools/audit_html.hpp"
+#include "tools/audit/report/html.hpp"
 
-#include "tools/audit_text.hpp"
+#include "tools/audit/report/text.hpp"
 
 #include <sluice/codec/printable.hpp>
 

@@ -1,7 +1,7 @@
 // HTML that is safe by construction, and the parts that sections of the report share.
 #pragma once
 
-#include "tools/audit_history.hpp"
+#include "tools/audit/report/history.hpp"
 
 #include <fmt/format.h>
 

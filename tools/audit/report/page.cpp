@@ -1,10 +1,10 @@
 // The sections of the page.
-#include "tools/audit_page.hpp"
+#include "tools/audit/report/page.hpp"
 
-#include "tools/audit_plot.hpp"
-#include "tools/audit_stall_text.hpp"
-#include "tools/audit_text.hpp"
-#include "tools/progress.hpp"
+#include "tools/audit/report/plot.hpp"
+#include "tools/audit/report/stall_text.hpp"
+#include "tools/audit/report/text.hpp"
+#include "tools/common/progress.hpp"
 
 #include <algorithm>
 #include <iterator>

@@ -1,8 +1,8 @@
 // The HTML report of `sluice audit --html`.
 #pragma once
 
-#include "tools/audit_html.hpp"
-#include "tools/audit_timeline.hpp"
+#include "tools/audit/report/html.hpp"
+#include "tools/audit/report/timeline.hpp"
 
 #include <sluice/audit/checker.hpp>
 

@@ -1,9 +1,9 @@
 // Axes, curves and stall bands.
-#include "tools/audit_plot.hpp"
+#include "tools/audit/report/plot.hpp"
 
-#include "tools/audit_stall_text.hpp"
-#include "tools/audit_text.hpp"
-#include "tools/progress.hpp"
+#include "tools/audit/report/stall_text.hpp"
+#include "tools/audit/report/text.hpp"
+#include "tools/common/progress.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -1,8 +1,8 @@
 // The plots of one link as inline SVG.
 #pragma once
 
-#include "tools/audit_html.hpp"
-#include "tools/audit_timeline.hpp"
+#include "tools/audit/report/html.hpp"
+#include "tools/audit/report/timeline.hpp"
 
 namespace sluice::tools {
 

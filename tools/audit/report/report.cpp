@@ -1,10 +1,10 @@
 // Findings as lines, tables for a bug report, and the verdict.
-#include "tools/audit_report.hpp"
+#include "tools/audit/report/report.hpp"
 
-#include "tools/audit_page.hpp"
-#include "tools/audit_text.hpp"
-#include "tools/json_text.hpp"
-#include "tools/progress.hpp"
+#include "tools/audit/report/page.hpp"
+#include "tools/audit/report/text.hpp"
+#include "tools/common/progress.hpp"
+#include "tools/json/text.hpp"
 
 #include <sluice/codec/printable.hpp>
 

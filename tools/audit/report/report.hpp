@@ -1,7 +1,7 @@
 // What an audit of several connections tells: each finding as it comes, tables at the end.
 #pragma once
 
-#include "tools/terminal.hpp"
+#include "tools/common/terminal.hpp"
 
 #include <sluice/audit/checker.hpp>
 

@@ -1,7 +1,7 @@
 // One text for each cause.
-#include "tools/audit_stall_text.hpp"
+#include "tools/audit/report/stall_text.hpp"
 
-#include "tools/progress.hpp"
+#include "tools/common/progress.hpp"
 
 #include <fmt/format.h>
 

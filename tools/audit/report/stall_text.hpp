@@ -1,7 +1,7 @@
 // Names and explanations of stalls.
 #pragma once
 
-#include "tools/audit_timeline.hpp"
+#include "tools/audit/report/timeline.hpp"
 
 #include <string>
 #include <string_view>

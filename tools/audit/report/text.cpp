@@ -1,5 +1,5 @@
 // Wrapping and sequence diagrams.
-#include "tools/audit_text.hpp"
+#include "tools/audit/report/text.hpp"
 
 #include <sluice/codec/printable.hpp>
 

@@ -1,8 +1,8 @@
 // The auditor's text layout for a terminal of 80 columns.
 #pragma once
 
-#include "tools/audit_history.hpp"
-#include "tools/terminal.hpp"
+#include "tools/audit/report/history.hpp"
+#include "tools/common/terminal.hpp"
 
 #include <string>
 #include <string_view>

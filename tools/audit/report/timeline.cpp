@@ -1,5 +1,5 @@
 // Stall detection.
-#include "tools/audit_timeline.hpp"
+#include "tools/audit/report/timeline.hpp"
 
 #include <algorithm>
 #include <tuple>

@@ -1,8 +1,8 @@
 // The flow control history of one link, and the periods in which it transferred nothing.
 #pragma once
 
-#include "tools/audit_history.hpp"
-#include "tools/audit_series.hpp"
+#include "tools/audit/report/history.hpp"
+#include "tools/audit/report/series.hpp"
 
 #include <string>
 #include <vector>

@@ -111,7 +111,8 @@ struct seat {
 /// Pure state machine: no thread, no clock, no link. The same calls in the same order do the same.
 /// One object: unsafe to use concurrently.
 ///
-/// Invariants, tested in proptests/dispatcher.cpp and tests/dispatch/interleavings_test.cpp:
+/// Invariants, tested in proptests/dispatch/dispatcher.cpp and
+/// tests/dispatch/interleavings_test.cpp:
 ///  1. Each message that arrived is answered once, is still held, or was settled by its sender.
 ///  2. Messages of one consumer are delivered in their order of arrival.
 ///  3. What a rollback releases, it releases in the order of arrival over all consumers.
