@@ -1,20 +1,12 @@
-// Decides from the peer's product whether returning a message to it is safe.
+// Decides from the peer's profile whether returning a message to it is safe.
 #include "dispatch/redelivery_policy.hpp"
-
-#include "client/driver/peer_quirks.hpp"
 
 namespace sluice::dispatch::detail {
 
-redelivery_policy::redelivery_policy(client::remote_open const& peer)
-    : is_rabbitmq_{peer.product == "RabbitMQ"},
-      supports_modified_{client::detail::supports_modified({}, peer)}
-{
-}
-
 bool redelivery_policy::keeps_after_rollback(redelivery choice, client::delivery const& d) const
 {
-    auto const local =
-        choice == redelivery::local || (choice == redelivery::automatic && is_rabbitmq_);
+    auto const local = choice == redelivery::local
+                       || (choice == redelivery::automatic && peer_.counts_returned_messages);
     // A queue has taken a stale delivery back already, so keeping it would duplicate it.
     return local && (!d.stale() || stream_offset(d));
 }
@@ -27,7 +19,7 @@ bool redelivery_policy::keeps_after_failure(redelivery choice, client::delivery 
 std::optional<std::int64_t> redelivery_policy::stream_offset(client::delivery const& d) const
 {
     message_view sections;
-    if (!is_rabbitmq_ || decode(d.body(), sections))
+    if (!peer_.annotates_stream_offsets || decode(d.body(), sections))
         return std::nullopt;
     auto encoding = map_reader{sections.message_annotations}.find("x-stream-offset").encoded;
     value offset;

@@ -1,7 +1,8 @@
-// Decides from the peer's product whether returning a message to it is safe.
+// Decides from the peer's profile whether returning a message to it is safe.
 #pragma once
 
-#include <sluice/client/remote.hpp>
+#include "client/state/peer_profile.hpp"
+
 #include <sluice/dispatch/options.hpp>
 
 #include <cstdint>
@@ -14,9 +15,12 @@ namespace sluice::dispatch::detail {
 /// type, so redelivery::automatic keeps the messages of every RabbitMQ source.
 class redelivery_policy {
 public:
-    explicit redelivery_policy(client::remote_open const& peer);
+    explicit redelivery_policy(client::remote_open const& peer)
+        : peer_{client::detail::profile_of(peer)}
+    {
+    }
 
-    bool supports_modified() const noexcept { return supports_modified_; }
+    bool supports_modified() const noexcept { return !peer_.refuses_modified; }
     bool keeps_after_rollback(redelivery choice, client::delivery const& d) const;
     /// A queue gets a failed message back, so that its delivery limit and dead-lettering apply.
     bool keeps_after_failure(redelivery choice, client::delivery const& d) const;
@@ -24,8 +28,7 @@ public:
     std::optional<std::int64_t> stream_offset(client::delivery const& d) const;
 
 private:
-    bool is_rabbitmq_;
-    bool supports_modified_;
+    client::detail::peer_profile peer_;
 };
 
 }  // namespace sluice::dispatch::detail

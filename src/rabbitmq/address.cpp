@@ -1,4 +1,5 @@
 // RabbitMQ's address format, version 2.
+#include "client/state/peer_profile.hpp"
 #include "rabbitmq/names.hpp"
 
 #include <sluice/rabbitmq/address.hpp>
@@ -29,7 +30,7 @@ std::string virtual_host(std::string_view name)
 
 bool is_supported(client::remote_open const& peer) noexcept
 {
-    return peer.product == "RabbitMQ" && !peer.version.starts_with("3.");
+    return client::detail::profile_of(peer).has_management_node;
 }
 
 }  // namespace sluice::rabbitmq

@@ -1,6 +1,5 @@
 // A requester's links: the receiver first, then the sender.
 #include "client/api/requester_core.hpp"
-#include "client/driver/peer_quirks.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
 
@@ -41,8 +40,8 @@ void pair_links(requester_options& o, std::string const& address, std::string co
 void choose_reply_route(requester_options& o, std::string const& address, connection_core& on)
 {
     auto& source = o.receiver.source;
-    auto const rabbitmq = is_rabbitmq4(on.remote());
-    if (o.reply_to.empty() && rabbitmq && address == "/management")
+    auto const peer = profile_of(on.remote());
+    if (o.reply_to.empty() && peer.has_management_node && address == "/management")
         return pair_links(o, address, on.container().unique_name("management"));
     if (o.reply_to.empty() && (address == "$cbs" || address.ends_with("/$management"))) {
         source.address = address;  // These nodes reply on the link whose target is the reply-to.
@@ -54,7 +53,7 @@ void choose_reply_route(requester_options& o, std::string const& address, connec
         source.address = o.reply_to;
     else if (o.receiver.target.address.empty())
         o.receiver.target.address = o.reply_to;
-    if (source.dynamic && rabbitmq && source.capabilities.empty())
+    if (source.dynamic && peer.needs_temporary_queue_capability && source.capabilities.empty())
         source.capabilities.emplace_back("temporary-queue");
 }
 

@@ -2,7 +2,6 @@
 #include "client/driver/connection_core.hpp"
 
 #include "client/driver/link_core.hpp"
-#include "client/driver/peer_quirks.hpp"
 #include "client/server/admission.hpp"
 #include "client/server/listener_core.hpp"
 
@@ -194,6 +193,7 @@ void connection_core::on_dialed(net::connect_result r)
 void connection_core::note_remote_open()
 {
     set_shared(remote_open_, std::make_shared<bytes const>(encoded(engine().remote_open())));
+    profile_ = profile_of(remote());
 }
 
 void connection_core::on_opened()
@@ -202,7 +202,7 @@ void connection_core::on_opened()
     if (ended() || (!reconnected && engine().closed_by_peer()))
         return;  // The next event says why.
     note_remote_open();
-    if (dialer_ && announces_close(remote()))
+    if (dialer_ && profile_.announces_close)
         return arm(patience_, dialer_->time_left());
     advance(life_event::opened);
     if (!reconnected)

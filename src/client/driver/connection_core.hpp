@@ -8,6 +8,7 @@
 #include "client/driver/reconnect_steps.hpp"
 #include "client/driver/turn_loop.hpp"
 #include "client/io/pump.hpp"
+#include "client/state/peer_profile.hpp"
 #include "client/threads/endpoint.hpp"
 #include "client/threads/library_reply.hpp"
 
@@ -92,6 +93,8 @@ public:
         assert(in_turn() || io().direct() || io().runs_here());
         return pump_->engine();
     }
+    /// Of the peer's latest open. Other threads use `profile_of(remote())`.
+    peer_profile const& profile() const noexcept { return profile_; }
     /// Null between attempts.
     pump* transport() noexcept { return pump_ ? &*pump_ : nullptr; }
     bool has_transport() const noexcept { return pump_ && pump_->stream(); }
@@ -198,6 +201,7 @@ private:
     std::optional<pump> pump_;  // a new one for each attempt
     std::unique_ptr<audit_watch> audit_;
     std::vector<std::shared_ptr<session_core>> sessions_;
+    peer_profile profile_;
     ending ending_;
     abort_need abort_ = abort_need::nothing;
     std::uint32_t asked_while_blocked_ = 0;

@@ -1,8 +1,6 @@
 // Links: attach, detach, and why a link ended.
 #include "client/driver/link_core.hpp"
 
-#include "client/driver/peer_quirks.hpp"
-
 #include <sluice/codec/codec.hpp>
 
 namespace sluice::client::detail {
@@ -361,7 +359,8 @@ bool link_core::is_transient(amqp_error const& why)
     if (away() && !without_map_ && why.condition == condition::not_implemented)
         return without_map_ = true;
     return is_transient_detach(why, engine_link_->closed_by_peer())
-           || means_queue_is_down(why, core().remote());
+           || (core().profile().illegal_state_is_transient
+               && why.condition == condition::illegal_state);
 }
 
 std::optional<milliseconds> link_core::schedule_retry(failure_ptr why, bool transient)
@@ -463,7 +462,7 @@ void link_core::attach_again()
         return;
     if (auto const failed = comes_back() ? prepare_reattach() : nullptr)
         return on_ended(failed);
-    without_map_ = without_map_ || is_rabbitmq4(core().remote());  // It refuses unsettled maps.
+    without_map_ = without_map_ || core().profile().refuses_unsettled_maps;
     auto* const on = session_for_reattach();
     auto const is_private = on && on != session_->engine();
     auto made = on ? attach(*on) : unexpected{sluice::error::channel_max_exceeded};
@@ -522,7 +521,7 @@ void link_core::on_unanswered()
         lose(false);
         if (!ended())
             try_later(make_failure(code, text));
-    } else if (has_attached_link(core()) && !silence_needs_new_connection(core().remote())) {
+    } else if (has_attached_link(core()) && !core().profile().silence_needs_new_connection) {
         // The name stays in use until the peer answers, so the next attempt is a further wait.
         if (auto const delay = schedule_retry(make_failure(code, text), true))
             return core().arm(again_, std::max(*delay, timeout_));

@@ -2,7 +2,6 @@
 #include "client/driver/receiver_core.hpp"
 
 #include "client/api/memory_limit.hpp"
-#include "client/driver/peer_quirks.hpp"
 #include "client/driver/stream_probe.hpp"
 #include "client/server/admission.hpp"
 
@@ -96,7 +95,8 @@ bool receiver_core::outlives_link() const
 
 bool receiver_core::needs_private_session() const
 {
-    return attach_can_stall_session(options_.source, core().remote());
+    return core().profile().attach_can_stall_session && !options_.source.dynamic
+           && options_.source.address != "/management";
 }
 
 engine::link_options receiver_core::to_engine()
@@ -122,11 +122,11 @@ result<engine::link*> receiver_core::attach(engine::session& on)
 std::string receiver_core::left_out(engine::link const& l) const
 {
     if (!options_.source.capabilities.empty()
-        && ignores_subscription(options_.source, source_of(l.remote_attach()), core().remote()))
+        && core().profile().ignores_subscription(options_.source, source_of(l.remote_attach())))
         return "the peer did not grant the subscription; it would treat the topic as a queue";
     if (!options_.source.distribution_mode.empty() && !source_.is_rabbitmq_stream())
-        if (auto why = why_browsing_consumes(options_.source, source_of(l.remote_attach()),
-                                             core().remote());
+        if (auto why = core().profile().why_browsing_consumes(options_.source,
+                                                              source_of(l.remote_attach()));
             !why.empty())
             return why;
     auto in = l.remote_attach().source.encoded;

@@ -2,7 +2,6 @@
 #include "client/driver/source_tracker.hpp"
 
 #include "client/driver/link_core.hpp"
-#include "client/driver/peer_quirks.hpp"
 #include "client/driver/user_values.hpp"
 
 namespace sluice::client::detail {
@@ -66,7 +65,7 @@ bool source_tracker::needs_probe() const
         && (source.address.starts_with("/queues/") || !source.address.starts_with('/'));
     return (source.distribution_mode == "copy"
             || (link_.connection()->recovers() && names_queue && !rabbitmq_stream_))
-           && is_rabbitmq4(link_.connection()->remote());
+           && profile_of(link_.connection()->remote()).has_management_node;
 }
 
 void source_tracker::on_probed(std::error_code code, bool is_stream)

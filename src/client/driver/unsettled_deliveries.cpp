@@ -1,7 +1,6 @@
 // Outcomes, settlement and resumption.
 #include "client/driver/unsettled_deliveries.hpp"
 
-#include "client/driver/peer_quirks.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 
@@ -178,7 +177,7 @@ void unsettled_deliveries::flush_failed()
         return;
     link_.core().disarm(failure_backoff_);
     flushed_at_ = link_.core().now();
-    auto const modifies = supports_modified(link_.remote().source, link_.core().remote());
+    auto const modifies = link_.core().profile().supports_modified(link_.remote().source);
     for (auto const& d : std::exchange(failed_, {})) {
         if (modifies) {  // A failed attempt counts towards the broker's redelivery limit. [3.4.5]
             d->outcome = outcome_kind::modified;

@@ -1,0 +1,78 @@
+// The only place in the library that recognises a broker by name.
+#include "client/state/peer_profile.hpp"
+
+#include <algorithm>
+
+namespace sluice::client::detail {
+namespace {
+
+bool has_capability(terminus const& t, std::string_view name)
+{
+    return std::ranges::count(t.capabilities, name) > 0;
+}
+
+/// A receiver from a RabbitMQ exchange has a private queue.
+bool is_exchange(terminus const& t)
+{
+    return t.address.starts_with("/exchange/") || t.address.starts_with("/topic/");
+}
+
+}  // namespace
+
+peer_profile profile_of(remote_open const& peer) noexcept
+{
+    auto const rabbitmq = peer.product == "RabbitMQ";
+    auto const rabbitmq3 = rabbitmq && peer.version.starts_with("3.");  // seen with 3.10
+    auto const rabbitmq4 = rabbitmq && !rabbitmq3;                      // seen with 4.2
+    auto const broker_j = peer.product == "qpid";                       // seen with 10.1
+    auto const* const failed = peer.properties.find("amqp:connection-establishment-failed");
+
+    peer_profile p;
+    p.announces_close = failed && *failed == value{true};
+    p.has_management_node = rabbitmq4;
+    p.offers_shared_subscriptions = peer.offers("SHARED-SUBS");
+    p.consumes_when_browsing = rabbitmq;
+    p.needs_temporary_queue_capability = rabbitmq4;
+    p.annotates_stream_offsets = rabbitmq;
+    p.refuses_modified = rabbitmq3;
+    p.counts_returned_messages = rabbitmq;
+    p.omits_modified_from_outcomes = rabbitmq4;
+    p.refuses_unsettled_maps = rabbitmq4;
+    p.attach_can_stall_session = rabbitmq4;
+    p.illegal_state_is_transient = rabbitmq4;
+    p.silence_needs_new_connection = broker_j;
+    return p;
+}
+
+std::string peer_profile::why_browsing_consumes(terminus const& asked,
+                                                terminus const& granted) const
+{
+    if (asked.distribution_mode != "copy" || asked.dynamic)
+        return {};
+    if (consumes_when_browsing) {
+        if (is_exchange(asked))
+            return {};
+        return "RabbitMQ cannot browse a queue and would delete its messages; only a stream can be "
+               "browsed";
+    }
+    if (granted.distribution_mode == "copy" || has_capability(granted, "topic"))
+        return {};
+    return "the peer did not grant distribution-mode copy; browsing would delete the messages";
+}
+
+bool peer_profile::ignores_subscription(terminus const& asked, terminus const& granted) const
+{
+    auto const named =
+        asked.durable != terminus_durability::none || has_capability(asked, "shared");
+    return named && has_capability(asked, "topic") && !has_capability(granted, "topic")
+           && !offers_shared_subscriptions && !is_exchange(asked);
+}
+
+bool peer_profile::supports_modified(terminus const& granted) const
+{
+    return !refuses_modified
+           && (omits_modified_from_outcomes || granted.outcomes.empty()
+               || std::ranges::count(granted.outcomes, "amqp:modified:list") > 0);
+}
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,59 @@
+// What the client knows about a peer's behaviour, computed from its open.
+#pragma once
+
+#include <sluice/client/remote.hpp>
+
+#include <string>
+
+namespace sluice::client::detail {
+
+/// The default describes a peer that follows the standard. Members are named for a behaviour, and
+/// only profile_of() knows which product has it.
+struct peer_profile {
+    // ---- connections
+
+    /// The open is only a prelude to a close with the reason.
+    bool announces_close = false;
+    /// It answers HTTP-like requests on a link pair to `/management`, and has native streams.
+    bool has_management_node = false;
+
+    // ---- sources
+
+    bool offers_shared_subscriptions = false;
+    /// It echoes the distribution mode `copy` and still removes the messages from a queue.
+    bool consumes_when_browsing = false;
+    /// It creates a dynamic source only with the capability `temporary-queue`.
+    bool needs_temporary_queue_capability = false;
+    /// A message from a stream has the annotation `x-stream-offset`.
+    bool annotates_stream_offsets = false;
+
+    // ---- outcomes
+
+    /// It ends the session for the outcome `modified`.
+    bool refuses_modified = false;
+    /// It takes `modified` whatever outcomes its source lists.
+    bool omits_modified_from_outcomes = false;
+    /// Every returned message counts against a delivery limit, even one that was only prefetched.
+    bool counts_returned_messages = false;
+
+    // ---- link recovery
+
+    bool refuses_unsettled_maps = false;
+    /// It serves nothing else on a session while an attach waits for a queue whose node is down.
+    bool attach_can_stall_session = false;
+    /// It detaches with `amqp:illegal-state` while a queue is unavailable.
+    bool illegal_state_is_transient = false;
+    /// It never answers an attach that crosses the end of the link's previous connection.
+    bool silence_needs_new_connection = false;
+
+    /// Why a receiver that asked to browse would consume instead; empty if it would not.
+    std::string why_browsing_consumes(terminus const& asked, terminus const& granted) const;
+    /// Whether it answered a durable or shared subscription with a plain queue.
+    bool ignores_subscription(terminus const& asked, terminus const& granted) const;
+    /// Whether it takes the outcome `modified` on a link with this source.
+    bool supports_modified(terminus const& granted) const;
+};
+
+peer_profile profile_of(remote_open const& peer) noexcept;
+
+}  // namespace sluice::client::detail
