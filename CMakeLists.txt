@@ -55,7 +55,7 @@ if(SLUICE_HAS_NETWORK)
     sluice_add_layer(net DEPENDS codec PACKAGES Threads OpenSSL
         LIBRARIES Boost::headers Threads::Threads OpenSSL::SSL OpenSSL::Crypto ${SLUICE_SYSTEM_LIBRARIES})
     target_compile_definitions(sluice_net INTERFACE ${SLUICE_ASIO_DEFINITIONS})
-    sluice_add_layer(client DEPENDS engine net audit)
+    sluice_add_layer(client DEPENDS engine net audit CONTAINS io)
     # Separate objects, so that a static program has the JSON parser only if it reads connect.json.
     set_source_files_properties(src/client/api/connect_config.cpp src/client/api/json_settings.cpp
         PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

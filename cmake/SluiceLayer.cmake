@@ -1,11 +1,13 @@
 # How a layer of the library becomes a target, and how all of them are installed.
 #
-#   sluice_add_layer(<name> [DEPENDS <layer>...] [PACKAGES <package>...] [LIBRARIES <target>...])
+#   sluice_add_layer(<name> [DEPENDS <layer>...] [PACKAGES <package>...] [LIBRARIES <target>...]
+#                    [CONTAINS <private layer>...])
 #
 # makes the static library sluice_<name> of src/<name>/**.cpp and include/sluice/<name>/**.hpp; codec
 # has the headers directly in include/sluice/ as well. DEPENDS names layers below it: one that does
 # not exist (yet) is left out. PACKAGES are found here and by whoever finds the installed package;
-# LIBRARIES are the targets that come from them.
+# LIBRARIES are the targets that come from them. CONTAINS names layers without public headers, which
+# are compiled into this archive and have no target of their own.
 #
 #   sluice_finish_layers()
 #
@@ -46,7 +48,7 @@ function(sluice_unite target files_max)
 endfunction()
 
 function(sluice_add_layer name)
-    cmake_parse_arguments(PARSE_ARGV 1 layer "" "" "DEPENDS;PACKAGES;LIBRARIES")
+    cmake_parse_arguments(PARSE_ARGV 1 layer "" "" "DEPENDS;PACKAGES;LIBRARIES;CONTAINS")
 
     # Globbing, because the tree is the list: there is one .cpp per header, at the same place below
     # src/ as the header has below include/sluice/, and a file that is there is meant to be built.
@@ -56,6 +58,10 @@ function(sluice_add_layer name)
     if(NOT sources)
         return()
     endif()
+    foreach(part IN LISTS layer_CONTAINS)
+        file(GLOB_RECURSE part_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/src/${part}/*.cpp)
+        list(APPEND sources ${part_sources})
+    endforeach()
     if(name STREQUAL "codec")
         file(GLOB root_headers CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/include/sluice/*.hpp)
         list(APPEND headers ${root_headers})

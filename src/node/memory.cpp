@@ -1,7 +1,7 @@
 // Default limits that follow the memory of the process.
 #include "node/memory.hpp"
 
-#include "client/api/memory_limit.hpp"
+#include "io/memory_limit.hpp"
 
 #include <algorithm>
 
@@ -19,8 +19,7 @@ T fitted(T configured, T by_default, std::size_t share) noexcept
 
 }  // namespace
 
-memory_budget::memory_budget(node_options& options)
-    : process_limit_{client::detail::process_memory_limit()}
+memory_budget::memory_budget(node_options& options) : process_limit_{io::process_memory_limit()}
 {
     node_options const defaults;
     options.stored_max = fitted(options.stored_max, defaults.stored_max, process_limit_ / 2);

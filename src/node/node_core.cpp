@@ -32,7 +32,7 @@ node_core::node_core(node_options options)
     : options_{std::move(options)},
       memory_{options_},
       properties_{product()},
-      io_{std::make_shared<client::detail::io_thread>()},
+      io_{std::make_shared<io::io_thread>()},
       timer_{io_->context()},
       stop_timer_{io_->context()},
       away_{options_.suspended_max}

@@ -146,9 +146,9 @@ private:
     node_options options_;
     memory_budget memory_;
     bytes properties_;
-    std::shared_ptr<client::detail::io_thread> io_;
-    client::detail::io_thread callbacks_;  // runs password checks and the user's callbacks
-    std::size_t checks_waiting_ = 0;       // the node's thread
+    std::shared_ptr<io::io_thread> io_;
+    io::io_thread callbacks_;         // runs password checks and the user's callbacks
+    std::size_t checks_waiting_ = 0;  // the node's thread
     std::shared_ptr<net::sasl_users const> users_;
     std::mutex stop_mutex_;
     bool stopped_ = false;  // guarded by it

@@ -55,7 +55,7 @@ void node_link::detach(amqp_error why, bool overtake)
     peer_.touch();
 }
 
-peer::peer(node_core& core, std::shared_ptr<client::detail::io_thread> io, settings const& s)
+peer::peer(node_core& core, std::shared_ptr<io::io_thread> io, settings const& s)
     : engine_stream{std::move(io), s},
       core_{core},
       id_{core.next_id()},
@@ -392,7 +392,7 @@ bool peer::has_room() noexcept
     return room;
 }
 
-client::detail::clock_time peer::on_turn_end()
+io::clock_time peer::on_turn_end()
 {
     if (starved_ && unsettled_ <= core_.options().connection_unsettled_max / 4 * 3) {
         starved_ = false;

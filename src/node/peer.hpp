@@ -1,8 +1,8 @@
 // A connection of the node: SASL, open, sessions, and the links that it owns.
 #pragma once
 
-#include "client/io/engine_stream.hpp"
 #include "node/connection_metadata.hpp"
+#include "node/engine_stream.hpp"
 #include "node/late_outcomes.hpp"
 #include "node/node_link.hpp"
 
@@ -18,13 +18,13 @@ namespace sluice::node::detail {
 class node_core;
 class reply_link;
 
-class peer final : public client::detail::engine_stream {
+class peer final : public io::engine_stream {
 public:
-    peer(node_core& core, std::shared_ptr<client::detail::io_thread> io, settings const& s);
+    peer(node_core& core, std::shared_ptr<io::io_thread> io, settings const& s);
     ~peer() override;
 
     /// @param spent of the time to the peer's open
-    void begin(std::unique_ptr<net::byte_stream> stream, client::detail::clock_time spent);
+    void begin(std::unique_ptr<net::byte_stream> stream, io::clock_time spent);
 
     node_core& core() const noexcept { return core_; }
     std::uint64_t id() const noexcept { return id_; }
@@ -92,7 +92,7 @@ private:
     void on_event(engine::event const& e) override;
     void on_written() override;
     void on_events_done() override;
-    client::detail::clock_time on_turn_end() override;
+    io::clock_time on_turn_end() override;
     void on_gone() override;
     void on_out_of_memory() override;
 

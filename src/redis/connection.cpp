@@ -170,7 +170,7 @@ private:
     }
 
     client::executor const executor_;
-    std::shared_ptr<client::detail::io_thread> const io_;  // outlives the driver's timers
+    std::shared_ptr<io::io_thread> const io_;  // outlives the driver's timers
     std::shared_ptr<request_mailbox> const mailbox_ = std::make_shared<request_mailbox>();
     std::shared_ptr<driver> driver_;
     std::function<void()> on_container_stop_;

@@ -11,7 +11,7 @@ import pathlib
 import re
 import sys
 
-LAYERS = ('client', 'node', 'engine')
+LAYERS = ('io', 'client', 'node', 'engine')
 CONTAINER = re.compile(
     r'^\s+(?:mutable\s+)?(?:std::|detail::)?'
     r'(?:deque|vector|map|multimap|set|multiset|list|forward_list|queue|priority_queue|unordered_\w+|ring|number_map)'

@@ -1,16 +1,13 @@
 // Settling deliveries at once, or when the run ends.
 #include "tools/messages/settlements.hpp"
 
-#include "client/api/memory_limit.hpp"
+#include "io/memory_limit.hpp"
 
 #include <utility>
 
 namespace sluice::tools {
 
-settlements::settlements(answer how)
-    : how_{how}, held_bytes_max_{client::detail::process_memory_limit() / 4}
-{
-}
+settlements::settlements(answer how) : how_{how}, held_bytes_max_{io::process_memory_limit() / 4} {}
 
 void settlements::written(client::delivery d)
 {

@@ -1,7 +1,8 @@
 // An application's call on its way to the strand, and the list that owns it while it waits there.
 #pragma once
 
-#include "client/io/deadline_queue.hpp"
+#include "client/state/io_names.hpp"
+#include "io/deadline_queue.hpp"
 
 #include <sluice/client/detail/reply.hpp>
 

@@ -7,10 +7,10 @@
 #include "client/driver/peer_frames.hpp"
 #include "client/driver/reconnect_steps.hpp"
 #include "client/driver/turn_loop.hpp"
-#include "client/io/pump.hpp"
 #include "client/state/peer_profile.hpp"
 #include "client/threads/endpoint.hpp"
 #include "client/threads/library_reply.hpp"
+#include "io/pump.hpp"
 
 #include <sluice/client/connection.hpp>
 

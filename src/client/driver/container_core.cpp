@@ -73,7 +73,9 @@ container_core::container_core(container_options options)
     if (options_.io_executor)
         io_.push_back(std::make_shared<io_thread>(*options_.io_executor));
     while (io_.size() < std::max(options_.io_threads, 1u))
-        io_.push_back(std::make_shared<io_thread>(log_));
+        io_.push_back(std::make_shared<io_thread>([log = log_](std::exception const& e) {
+            log->write(log_level::error, "I/O thread exceptions", e.what());
+        }));
     if (options_.handler_executor)
         ++user_executors;
 }

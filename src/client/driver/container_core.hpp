@@ -1,11 +1,12 @@
 // The threads of a container and what they share.
 #pragma once
 
-#include "client/io/io_thread.hpp"
+#include "client/state/io_names.hpp"
 #include "client/threads/completion_queue.hpp"
 #include "client/threads/handler_pool.hpp"
 #include "client/threads/logger.hpp"
 #include "client/threads/running_handlers.hpp"
+#include "io/io_thread.hpp"
 
 #include <sluice/client/options.hpp>
 

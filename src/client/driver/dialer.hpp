@@ -1,9 +1,10 @@
 // Reaches a host, and decides what follows a failure.
 #pragma once
 
-#include "client/io/deadline_queue.hpp"
 #include "client/state/host_list.hpp"
+#include "client/state/io_names.hpp"
 #include "client/state/retry_schedule.hpp"
+#include "io/deadline_queue.hpp"
 
 namespace sluice::client::detail {
 

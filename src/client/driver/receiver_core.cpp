@@ -1,9 +1,9 @@
 // Receivers: attaching, credit, and the way of a delivery to a call or a handler.
 #include "client/driver/receiver_core.hpp"
 
-#include "client/api/memory_limit.hpp"
 #include "client/driver/stream_probe.hpp"
 #include "client/server/admission.hpp"
+#include "io/memory_limit.hpp"
 
 #include <sluice/codec/reader.hpp>
 

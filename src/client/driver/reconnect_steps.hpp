@@ -1,7 +1,8 @@
 // The application's steps between a reconnect and the return of its links.
 #pragma once
 
-#include "client/io/deadline_queue.hpp"
+#include "client/state/io_names.hpp"
+#include "io/deadline_queue.hpp"
 
 #include <sluice/client/reconnect.hpp>
 

@@ -1,9 +1,9 @@
 // Sends: queued, timed, completed, and sent again after a loss.
 #include "client/driver/sender_core.hpp"
 
-#include "client/api/memory_limit.hpp"
 #include "client/driver/stream_core.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "io/memory_limit.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>

@@ -3,10 +3,11 @@
 
 #include "client/driver/command.hpp"
 #include "client/driver/container_core.hpp"
-#include "client/io/wake_timer.hpp"
+#include "client/state/io_names.hpp"
 #include "client/state/lone_sends.hpp"
 #include "client/threads/flow_request.hpp"
 #include "client/threads/mailbox.hpp"
+#include "io/wake_timer.hpp"
 
 namespace sluice::client::detail {
 

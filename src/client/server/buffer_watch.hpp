@@ -1,7 +1,8 @@
 // Limits the incomplete and unread messages of one of a listener's connections.
 #pragma once
 
-#include "client/io/deadline_queue.hpp"
+#include "client/state/io_names.hpp"
+#include "io/deadline_queue.hpp"
 
 #include <atomic>
 #include <cstdint>

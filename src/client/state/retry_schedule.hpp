@@ -1,7 +1,7 @@
 // Whether and when a lost connection or link is tried again.
 #pragma once
 
-#include "client/state/clock_time.hpp"
+#include "client/state/io_names.hpp"
 
 #include <sluice/client/reconnect.hpp>
 

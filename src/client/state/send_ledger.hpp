@@ -1,7 +1,7 @@
 // Owns a sender's sends, in order, until each has its result and the engine is done with it.
 #pragma once
 
-#include "client/state/clock_time.hpp"
+#include "client/state/io_names.hpp"
 #include "client/state/sequence_map.hpp"
 
 #include <algorithm>

@@ -1,5 +1,6 @@
 // The flag that a blocking call waits on.
 #include "client/threads/brief_wait.hpp"
+#include "io/io_thread.hpp"
 #include "net/platform/futex.hpp"
 
 #include <sluice/client/detail/reply.hpp>
@@ -12,6 +13,14 @@ constexpr std::uint32_t flag_set = 1;
 constexpr std::uint32_t flag_slept_on = 2;
 
 }  // namespace
+
+void require_blocking_allowed()
+{
+    if (io::io_thread::any_direct_runs_here())
+        net::throw_error(make_error_code(error::invalid_state),
+                         "a blocking call would stall container_options::io_executor; use its "
+                         "asynchronous form");
+}
 
 void set_flag(std::atomic<std::uint32_t>& flag) noexcept
 {

@@ -1,7 +1,8 @@
 // What links count, in a form that every thread may read while the strand goes on.
 #pragma once
 
-#include "client/io/deadline_queue.hpp"
+#include "client/state/io_names.hpp"
+#include "io/deadline_queue.hpp"
 
 #include <sluice/client/counters.hpp>
 #include <sluice/client/outcome.hpp>

@@ -1,15 +1,15 @@
 // Moves bytes between one stream and one engine. The client, the listener and the node all use it.
 #pragma once
 
-#include "client/io/flood_brake.hpp"
-#include "client/io/io_thread.hpp"
+#include "io/flood_brake.hpp"
+#include "io/io_thread.hpp"
 #include "net/plain_stream.hpp"
 
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/frame_trace.hpp>
 #include <sluice/net/byte_stream.hpp>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 /// It never blocks and has no timer: its owner calls it in turns. The engine outlives the stream,
 /// so that its last events can be read. Strand only.
@@ -103,4 +103,4 @@ private:
     bool write_shut_ = false;
 };
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

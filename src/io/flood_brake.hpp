@@ -2,14 +2,14 @@
 // theirs between them.
 #pragma once
 
-#include "client/io/deadline_queue.hpp"
+#include "io/deadline_queue.hpp"
 
 #include <sluice/engine/event.hpp>
 
 #include <algorithm>
 #include <cstdint>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 /// Of one connection; on its strand. A turn is one read and what it causes.
 class flood_brake {
@@ -51,4 +51,4 @@ private:
     clock_time rests_until_{0};
 };
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

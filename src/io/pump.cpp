@@ -1,10 +1,10 @@
 // Reads and writes without blocking.
-#include "client/io/pump.hpp"
+#include "io/pump.hpp"
 
 #include <algorithm>
 #include <cstdio>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 namespace {
 
 bool would_block(net::error_code const& ec) noexcept
@@ -217,4 +217,4 @@ void pump::observe(bool incoming, bytes_view data)
         owner_.on_bytes(incoming, data);
 }
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

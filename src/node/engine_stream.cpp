@@ -1,7 +1,7 @@
 // Octets between an engine and its stream.
-#include "client/io/engine_stream.hpp"
+#include "node/engine_stream.hpp"
 
-namespace sluice::client::detail {
+namespace sluice::io {
 namespace {
 
 constexpr int stream_rounds_max = 32;  // of events and output a turn, before others have theirs
@@ -75,7 +75,7 @@ void engine_stream::take_turn()
     arm_timer(at);
 }
 
-void engine_stream::on_ready(net::readiness which, error_code ec)
+void engine_stream::on_ready(net::readiness which, net::error_code ec)
 {
     auto const self = shared_from_this();
     if (!connected())
@@ -89,7 +89,7 @@ void engine_stream::on_ready(net::readiness which, error_code ec)
     run();
 }
 
-void engine_stream::on_stream_error(error_code, net::readiness)
+void engine_stream::on_stream_error(net::error_code, net::readiness)
 {
     lose(make_error_code(sluice::error::connection_lost));
 }
@@ -169,4 +169,4 @@ void engine_stream::arm_timer(clock_time at)
     });
 }
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

@@ -1,12 +1,12 @@
 // Deadlines: lists by duration, and a sorted rest.
-#include "client/io/deadline_queue.hpp"
+#include "io/deadline_queue.hpp"
 
 #include <sluice/net/never.hpp>
 
 #include <algorithm>
 #include <utility>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 timed::list* deadline_queue::list_for(std::chrono::milliseconds duration)
 {
@@ -84,4 +84,4 @@ clock_time deadline_queue::next() const noexcept
     return at;
 }
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

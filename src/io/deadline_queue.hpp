@@ -2,7 +2,7 @@
 // sorted as it grows.
 #pragma once
 
-#include "client/state/clock_time.hpp"
+#include "io/clock_time.hpp"
 
 #include <chrono>
 #include <cstddef>
@@ -11,7 +11,7 @@
 #include <memory>
 #include <vector>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 inline clock_time read_clock() noexcept
 {
@@ -82,4 +82,4 @@ private:
     timed::list in_sorted_;  // marks those
 };
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

@@ -1,14 +1,14 @@
 // The I/O loop, its buffers, and the check that nothing blocks it.
-#include "client/io/io_thread.hpp"
+#include "io/io_thread.hpp"
 
-#include <sluice/client/detail/reply.hpp>
 #include <sluice/net/detail/thread.hpp>
 
 #include <boost/asio/dispatch.hpp>
 
+#include <algorithm>
 #include <future>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 namespace {
 
 constexpr std::size_t spares_max = 4;
@@ -28,17 +28,13 @@ direct_loops& the_direct_loops()
 
 }  // namespace
 
-void require_blocking_allowed()
+bool io_thread::any_direct_runs_here()
 {
     auto& loops = the_direct_loops();
     if (!loops.any.load(std::memory_order_relaxed))
-        return;
+        return false;
     std::lock_guard const lock{loops.mutex};
-    for (auto const* const loop : loops.all)
-        if (loop->runs_here())
-            net::throw_error(make_error_code(error::invalid_state),
-                             "a blocking call would stall container_options::io_executor; use its "
-                             "asynchronous form");
+    return std::ranges::any_of(loops.all, &io_thread::runs_here);
 }
 
 io_thread::io_thread(boost::asio::any_io_executor users) : executor_{std::move(users)}
@@ -78,11 +74,11 @@ void io_thread::leave_executor()
     closed_ = true;
 }
 
-io_thread::io_thread(std::shared_ptr<logger> log)
+io_thread::io_thread(exception_sink report)
     : context_{std::in_place, 1},
       executor_{context_->get_executor()},
       work_{context_->get_executor()},
-      log_{std::move(log)}
+      report_{std::move(report)}
 {
     spares_.reserve(spares_max);  // give_back() must not allocate
     thread_ = net::detail::start_thread([this] { run(); });
@@ -94,8 +90,8 @@ void io_thread::run()
         try {
             context_->run();
         } catch (std::exception const& e) {  // The thread's other connections go on.
-            if (log_)
-                log_->write(log_level::error, "I/O thread exceptions", e.what());
+            if (report_)
+                report_(e);
             continue;
         }
         std::lock_guard const lock{mutex_};
@@ -146,4 +142,4 @@ void io_thread::give_back(std::unique_ptr<std::byte[]> buffer, std::size_t size)
         spares_.push_back({size, std::move(buffer)});
 }
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

@@ -1,11 +1,11 @@
 // One system timer for all of a connection's deadlines.
 #pragma once
 
-#include "client/state/clock_time.hpp"
+#include "io/clock_time.hpp"
 
 #include <boost/asio/steady_timer.hpp>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 /// It is set again only when it has to expire earlier, so most turns make no system call for it.
 class wake_timer {
@@ -38,4 +38,4 @@ private:
     clock_time at_ = clock_time::max();
 };
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

@@ -1,26 +1,29 @@
 // Where connections run: a thread of the library's, or an executor of the user's.
 #pragma once
 
-#include "client/threads/logger.hpp"
-#include "client/threads/short_mutex.hpp"
-
+#include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 
 #include <atomic>
+#include <functional>
+#include <memory>
+#include <mutex>
 #include <optional>
 #include <thread>
 #include <vector>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 /// One I/O thread. Everything on it runs one after the other, so it is the strand of each of its
 /// connections.
 class io_thread {
 public:
-    /// @param log receives exceptions that belong to no connection
-    explicit io_thread(std::shared_ptr<logger> log = nullptr);
+    using exception_sink = std::function<void(std::exception const&)>;
+
+    /// @param report receives exceptions that belong to no connection
+    explicit io_thread(exception_sink report = {});
     /// Runs on `users` and starts no thread.
     explicit io_thread(boost::asio::any_io_executor users);
     ~io_thread();
@@ -30,6 +33,8 @@ public:
 
     bool direct() const noexcept { return !context_; }
     bool runs_here() const;
+    /// Whether the calling thread runs the user's executor of any io_thread.
+    static bool any_direct_runs_here();
     bool responds_within(std::chrono::milliseconds time);
     /// The user's context is shutting down: nothing more is posted.
     void leave_executor();
@@ -68,14 +73,14 @@ private:
     std::optional<boost::asio::io_context> context_;
     boost::asio::any_io_executor const executor_;
     std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> work_;
-    short_mutex spares_mutex_;
+    std::mutex spares_mutex_;
     std::vector<spare> spares_;
     std::atomic<bool> stopped_{false};
     std::mutex mutex_;       // of the next two
     bool admitted_ = false;  // something, since the context was last run
     bool closed_ = false;
-    std::shared_ptr<logger> const log_;
+    exception_sink const report_;
     std::thread thread_;
 };
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

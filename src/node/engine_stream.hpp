@@ -1,11 +1,10 @@
 // An engine and the stream that it speaks over, on one strand: octets in, octets out, the clock.
 #pragma once
 
-#include "client/driver/container_core.hpp"
-#include "client/io/pump.hpp"
-#include "client/io/wake_timer.hpp"
+#include "io/pump.hpp"
+#include "io/wake_timer.hpp"
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 /// For those who drive an engine on an I/O thread of theirs, without handles and commands: the
 /// node. All on the strand.
@@ -41,7 +40,7 @@ public:
     /// Reading stops, so that the peer has to wait, until the next call with false.
     void hold_input(bool held);
 
-    void on_ready(net::readiness which, error_code ec) final;
+    void on_ready(net::readiness which, net::error_code ec) final;
 
 protected:
     virtual void on_event(engine::event const& e) = 0;
@@ -62,7 +61,7 @@ private:
     void take_turn();
     void abandon();
     bool poll_events() final;
-    void on_stream_error(error_code ec, net::readiness during) final;
+    void on_stream_error(net::error_code ec, net::readiness during) final;
     bool write();
     void arm_timer(clock_time at);
     void end_stream();
@@ -78,4 +77,4 @@ private:
     bool in_events_ = false;
 };
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

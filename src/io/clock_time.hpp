@@ -3,8 +3,8 @@
 
 #include <chrono>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 using clock_time = std::chrono::milliseconds;  // of the steady clock
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io

@@ -5,7 +5,7 @@
 
 #include <cstddef>
 
-namespace sluice::client::detail {
+namespace sluice::io {
 
 /// The smallest of physical memory, the address space and data limits, and the limits of the
 /// process's control groups, in bytes. Control groups are read once.
@@ -14,4 +14,4 @@ inline std::size_t process_memory_limit()
     return static_cast<std::size_t>(platform::memory_limit());
 }
 
-}  // namespace sluice::client::detail
+}  // namespace sluice::io
