@@ -1,16 +1,12 @@
-// The objects that one thread waits on and another wakes: blocking replies and short mutexes.
-#include "client/threads/short_mutex.hpp"
-
+// The objects that one thread waits on and another wakes: blocking replies.
 #include <sluice/client/detail/reply.hpp>
 
 #include <gtest/gtest.h>
 
-#include <array>
 #include <chrono>
 #include <csignal>
 #include <ctime>
 #include <memory>
-#include <mutex>
 #include <thread>
 #include <vector>
 
@@ -18,26 +14,7 @@ namespace sluice::test::wake_up_test {
 namespace {
 
 using namespace std::chrono_literals;
-using client::detail::short_mutex;
 using number_reply = client::detail::sync_reply<std::size_t>;
-
-TEST(ShortMutex, AdmitsOneThreadAtATimeAndWakesAllOthers)
-{
-    short_mutex mutex;
-    int count = 0;
-    auto const add = [&] {
-        for (auto i = 0; i < 5'000; ++i) {
-            std::lock_guard const lock{mutex};
-            auto const before = count;
-            if (i % 500 == 0)
-                std::this_thread::sleep_for(1ms);
-            count = before + 1;
-        }
-    };
-    std::array threads{std::thread{add}, std::thread{add}, std::thread{add}, std::thread{add}};
-    for (auto& thread : threads) thread.join();
-    EXPECT_EQ(count, 20'000);
-}
 
 TEST(BlockingReply, WakesACallerThatHasGoneToSleep)
 {

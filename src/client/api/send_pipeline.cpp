@@ -2,7 +2,6 @@
 #include "client/driver/sender_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
-#include "client/threads/short_mutex.hpp"
 
 #include <sluice/client/send_pipeline.hpp>
 
@@ -112,7 +111,7 @@ private:
         lock.unlock();
         complete(std::move(w), make_error_code(error::operation_aborted));
     }
-    void wake(std::unique_lock<short_mutex>& lock)
+    void wake(std::unique_lock<std::mutex>& lock)
     {
         while (messages_ <= options_.messages_max / 2 && bytes_ <= options_.bytes_max / 2) {
             auto const due = std::ranges::find_if(
@@ -131,7 +130,7 @@ private:
 
     std::shared_ptr<session_core> const session_;
     pipeline_options const options_;
-    short_mutex mutex_;  // guards the members below
+    std::mutex mutex_;  // guards the members below
     std::size_t messages_ = 0;
     std::size_t bytes_ = 0;
     std::uint64_t next_index_ = 0;

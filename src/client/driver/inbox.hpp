@@ -3,7 +3,6 @@
 
 #include "client/driver/delivery_core.hpp"
 #include "client/threads/handover_list.hpp"
-#include "client/threads/short_mutex.hpp"
 
 #include <functional>
 #include <mutex>
@@ -79,7 +78,7 @@ private:
     void subtract(delivery_core const& d) noexcept;
 
     std::size_t const refill_at_;
-    mutable short_mutex mutex_;  // guards the members below
+    mutable std::mutex mutex_;  // guards the members below
     handover_list<delivery_ref> deliveries_;
     level level_;
     handler handler_;

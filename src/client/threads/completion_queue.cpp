@@ -76,7 +76,7 @@ void completion_queue::flush(bool may_run_here)
     schedule(std::move(lock), may_run_here);
 }
 
-void completion_queue::schedule(std::unique_lock<short_mutex> lock, bool may_run_here)
+void completion_queue::schedule(std::unique_lock<std::mutex> lock, bool may_run_here)
 {
     if (std::exchange(scheduled_, true))
         return;

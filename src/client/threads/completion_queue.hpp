@@ -3,7 +3,6 @@
 
 #include "client/threads/handler_pool.hpp"
 #include "client/threads/handover_list.hpp"
-#include "client/threads/short_mutex.hpp"
 
 #include <sluice/client/detail/reply.hpp>
 
@@ -51,7 +50,7 @@ public:
     }
 
 private:
-    void schedule(std::unique_lock<short_mutex> lock, bool may_run_here);
+    void schedule(std::unique_lock<std::mutex> lock, bool may_run_here);
     void limit_spent(bytes& spent) noexcept;
     class runner;
     void run();
@@ -62,7 +61,7 @@ private:
     exception_sink sink_;
     handover_list<owned_reply> deferred_;
 
-    short_mutex mutex_;  // of what follows
+    std::mutex mutex_;  // of what follows
     handover_list<owned_reply> gathered_;
     bool scheduled_ = false;
     std::atomic<std::uint64_t> spent_bytes_{0};  // of large payloads since the last batch began

@@ -2,7 +2,6 @@
 #pragma once
 
 #include "client/threads/handover_list.hpp"
-#include "client/threads/short_mutex.hpp"
 
 #include <atomic>
 #include <cstdint>
@@ -54,7 +53,7 @@ private:
         return std::move(commands_);
     }
 
-    short_mutex mutex_;
+    std::mutex mutex_;
     handover_list<Command> commands_;
     std::atomic<state> state_{state::empty};  // changed under the lock
 };

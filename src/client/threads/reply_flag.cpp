@@ -1,5 +1,4 @@
 // The flag that a blocking call waits on.
-#include "client/threads/brief_wait.hpp"
 #include "io/io_thread.hpp"
 #include "net/platform/futex.hpp"
 
@@ -32,8 +31,6 @@ void set_flag(std::atomic<std::uint32_t>& flag) noexcept
 void wait_for_flag(std::atomic<std::uint32_t>& flag) noexcept
 {
     auto const is_set = [&] { return flag.load(std::memory_order_acquire) == flag_set; };
-    if (wait_briefly(is_set))
-        return;
     auto expected = flag_clear;
     flag.compare_exchange_strong(expected, flag_slept_on, std::memory_order_relaxed);
     while (!is_set()) platform::futex::wait(flag, flag_slept_on);

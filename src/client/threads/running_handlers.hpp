@@ -1,10 +1,9 @@
 // The message handlers that are running, so that a blocking close can wait for them.
 #pragma once
 
-#include "client/threads/short_mutex.hpp"
-
 #include <array>
 #include <condition_variable>
+#include <mutex>
 #include <thread>
 
 namespace sluice::client::detail {
@@ -36,7 +35,7 @@ public:
     void wait_for(void const* owner);
 
 private:
-    short_mutex mutex_;  // guards the members below
+    std::mutex mutex_;  // guards the members below
     scope* first_ = nullptr;
     unsigned waiting_ = 0;
     std::condition_variable_any finished_;
