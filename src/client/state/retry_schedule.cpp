@@ -1,20 +1,14 @@
 // The default retry policy: which failures are transient, and exponential backoff with jitter.
 #include "client/state/retry_schedule.hpp"
 
+#include "io/backoff.hpp"
+
 #include <sluice/net/never.hpp>
 
 #include <algorithm>
-#include <cmath>
-#include <random>
 
 namespace sluice::client::detail {
 namespace {
-
-double random_fraction()
-{
-    thread_local std::minstd_rand source{std::random_device{}()};
-    return std::uniform_real_distribution<double>{0.0, 1.0}(source);
-}
 
 bool is_transient_condition(amqp_error const& why) noexcept
 {
@@ -62,13 +56,11 @@ bool is_transient_detach(amqp_error const& why, bool closed) noexcept
 
 milliseconds retry_schedule::backoff(reconnect_options const& options, std::size_t hosts) const
 {
-    auto const round = failures_ / std::max<std::size_t>(hosts, 1);
-    auto const first = std::clamp(options.initial_delay, milliseconds{1}, net::never);
-    auto const grown = static_cast<double>(first.count())
-                       * std::pow(std::max(options.factor, 1.0), static_cast<double>(round));
-    auto const most = static_cast<double>(std::min(options.max_delay, net::never).count());
-    auto const share = 1.0 - std::clamp(options.jitter, 0.0, 1.0) * random_fraction();
-    return milliseconds{static_cast<std::int64_t>(std::min(most, grown) * share)};
+    io::backoff const delays{.first = options.initial_delay,
+                             .max = std::min(options.max_delay, net::never),
+                             .factor = options.factor,
+                             .jitter = options.jitter};
+    return delays.delay(failures_ / std::max<std::size_t>(hosts, 1));
 }
 
 void retry_schedule::decide(reconnect_options const& options, failed_attempt& attempt,
