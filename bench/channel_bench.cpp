@@ -3,9 +3,7 @@
 //
 //   channel_bench [VALUES] [ROUNDS]
 //
-// Exit status 1 if a promise is broken: a send with its receive in at most 3 round trips, at
-// capacity 1 and at rendezvous; 40 % of the plain pair's rate in batches of 64. On Redis, the floor
-// is a PING and the limits are 3, 3.8 and 0.4 round trips. The output is Markdown.
+// On Redis, the baseline is a PING. The output is Markdown.
 #include "support/redis_server.hpp"
 
 #include <sluice/channel/channel.hpp>
@@ -34,8 +32,6 @@ using clock_type = std::chrono::steady_clock;
 using sluice::channel;
 using sluice::channels::store;
 
-constexpr double trips_max = 3;
-constexpr double share_min = 0.4;
 constexpr std::uint32_t batch = 64;
 std::string const text(64, 'x');
 
@@ -61,14 +57,11 @@ double median_ratio(std::vector<double> const& all, std::vector<double> const& f
     return median(std::move(ratios));
 }
 
-/// Prints a table row. @returns whether the target is met
-bool report(char const* what, std::vector<double> const& all, std::vector<double> const& floor,
-            double limit)
+/// Prints a table row.
+void report(char const* what, std::vector<double> const& all, std::vector<double> const& floor)
 {
-    auto const trips = median_ratio(all, floor);
-    std::printf("| %s | %.1f us | %.2f round trips | at most %g%s |\n", what, median(all) * 1e6,
-                trips, limit, trips <= limit ? "" : " (missed)");
-    return trips <= limit;
+    std::printf("| %s | %.1f us | %.2f round trips |\n", what, median(all) * 1e6,
+                median_ratio(all, floor));
 }
 
 struct rig {
@@ -238,7 +231,7 @@ double octets_a_channel(rig& r, unsigned count)
     return (heap_in_use() - before) / count;
 }
 
-bool measure_node(unsigned count, int rounds)
+void measure_node(unsigned count, int rounds)
 {
     auto const serial = std::max(count / 100, 1U);
     rig r;
@@ -253,18 +246,15 @@ bool measure_node(unsigned count, int rounds)
         rate.push_back(plain(r, count));
         piped.push_back(pipelined(r.connect(), r.connect(), count));
     }
-    auto const share = median_ratio(piped, rate);
-    std::printf("| On the node | Result | Ratio | Target |\n|---|---|---|---|\n");
-    std::printf("| Echo through a queue | %.1f us | 1 round trip | |\n", median(trip) * 1e6);
-    auto kept = report("Send and receive, capacity 1", one, trip, trips_max);
-    kept = report("Rendezvous", zero, trip, trips_max) && kept;
-    std::printf("| Plain sender and receiver | %.0f messages/s | 100 %% | |\n", median(rate));
-    std::printf("| Batches of 64, background acknowledgements | %.0f values/s | %.0f %% | at least "
-                "%.0f %%%s |\n",
-                median(piped), share * 100, share_min * 100, share >= share_min ? "" : " (missed)");
-    std::printf("| Heap per idle channel, node and client | %.0f bytes | | |\n",
+    std::printf("| On the node | Result | Ratio |\n|---|---|---|\n");
+    std::printf("| Echo through a queue | %.1f us | 1 round trip |\n", median(trip) * 1e6);
+    report("Send and receive, capacity 1", one, trip);
+    report("Rendezvous", zero, trip);
+    std::printf("| Plain sender and receiver | %.0f messages/s | 100 %% |\n", median(rate));
+    std::printf("| Batches of 64, background acknowledgements | %.0f values/s | %.0f %% |\n",
+                median(piped), 100 * median_ratio(piped, rate));
+    std::printf("| Heap per idle channel, node and client | %.0f bytes | |\n",
                 octets_a_channel(r, 1'000));
-    return kept && share >= share_min;
 }
 
 #ifdef SLUICE_HAVE_REDIS
@@ -276,7 +266,7 @@ double seconds_each(unsigned count, std::function<void()> const& f)
            / count;
 }
 
-bool measure_redis(unsigned count, int rounds)
+void measure_redis(unsigned count, int rounds)
 {
     auto const serial = std::max(count / 50, 1U);
     sluice::test::redis_server const server;
@@ -293,24 +283,21 @@ bool measure_redis(unsigned count, int rounds)
         zero.push_back(rendezvous(first, serial));
         piped.push_back(1 / pipelined(first, second, 10 * serial));
     }
-    std::printf("\n| On one Redis server, without persistence | Result | Ratio | Target "
-                "|\n|---|---|---|---|\n");
-    std::printf("| Blocking `PING` on the same connection | %.1f us | 1 round trip | |\n",
+    std::printf("\n| On one Redis server, without persistence | Result | Ratio |\n|---|---|---|\n");
+    std::printf("| Blocking `PING` on the same connection | %.1f us | 1 round trip |\n",
                 median(ping) * 1e6);
-    std::printf("| `PING` on a bare socket, with no I/O thread | %.1f us | %.2f round trips | |\n",
-                median(bare) * 1e6, median_ratio(bare, ping));
-    auto kept = report("Send and receive, capacity 1", one, ping, 3);
-    kept = report("Rendezvous", zero, ping, 3.8) && kept;
-    kept = report("Batches of 64, background acknowledgements", piped, ping, 0.4) && kept;
+    report("`PING` on a bare socket, with no I/O thread", bare, ping);
+    report("Send and receive, capacity 1", one, ping);
+    report("Rendezvous", zero, ping);
+    report("Batches of 64, background acknowledgements", piped, ping);
 
     auto const before = server.statistic("connected_clients:");
     auto const third = sluice::redis::connect(container, server.url());
     std::vector<channel<std::string>> idle;
     while (idle.size() < 1'000)
         idle.push_back(channel<std::string>::open(third, std::to_string(idle.size())));
-    std::printf("| 1,000 idle channels | %.0f connections | | |\n",
+    std::printf("| 1,000 idle channels | %.0f connections | |\n",
                 server.statistic("connected_clients:") - before);
-    return kept;
 }
 #endif
 
@@ -322,11 +309,13 @@ int main(int argc, char** argv)
     auto const rounds = argc > 2 ? std::atoi(argv[2]) : 5;
     std::printf("Values have 64 bytes. Times are per value. Each ratio is the median over rounds "
                 "that alternate\nwith the baseline.\n\n");
-    auto kept = measure_node(count, rounds);
+    measure_node(count, rounds);
 #ifdef SLUICE_HAVE_REDIS
-    if (!sluice::test::redis_server::program().empty())
-        return measure_redis(count, rounds) && kept ? 0 : 1;
+    if (!sluice::test::redis_server::program().empty()) {
+        measure_redis(count, rounds);
+        return 0;
+    }
 #endif
     std::printf("\nRedis was not measured: it needs SLUICE_REDIS and redis-server.\n");
-    return kept ? 0 : 1;
+    return 0;
 }

@@ -7,7 +7,6 @@ import unittest
 from dataclasses import replace
 from pathlib import Path
 from unittest import mock
-from xml.etree import ElementTree
 
 from driver import cases, tcp
 from driver.main import main
@@ -67,7 +66,8 @@ class Publishing(unittest.TestCase):
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.root / "docs/reference").mkdir(parents=True)
-        for page in "README.md", "docs/reference/performance.md":
+        (self.root / "bench").mkdir()
+        for page in "README.md", "bench/README.md", "docs/reference/performance.md":
             shutil.copy(ROOT / page, self.root / page)
         for part in "rates", "api", "latency":
             self.save(part, "won", 1, 1, 1)
@@ -84,23 +84,29 @@ class Publishing(unittest.TestCase):
         publish(self.root, self.root)
         return (self.root / page).read_text("utf-8")
 
-    def test_a_lost_case_is_shown_against_the_fastest_opponent(self):
-        self.save("rates", "a <minor> case", 200, 100, 400)
-        self.assertIn("| 200/s | 400/s (Proton-C 0.40) | 0.50 **slower** |", self.published())
-        chart = ElementTree.fromstring(self.published("docs/reference/performance.svg"))
-        self.assertIn("Client: a <minor> case", list(chart.itertext()))
+    def test_the_clearest_loss_is_shown_against_the_fastest_opponent(self):
+        self.save("rates", "a minor case", 200, 100, 400)
+        self.save("api", "a smaller loss", 300, 100, 400)
+        self.assertIn("| Client: a minor case | 200/s | 400/s (Proton-C 0.40) | 0.50, **slower** |", self.published())
+        self.assertNotIn("a smaller loss", self.published())
 
     def test_higher_latency_is_slower(self):
-        self.save("latency", "case", 400, 100, 200)
-        self.assertIn("| 400 µs | 100 µs (Proton-C 0.37) | 0.25 **slower** |", self.published())
+        self.save("latency", cases.FIXED_RATE.name, 400, 100, 200)
+        self.assertIn("| 400 µs | 100 µs (Proton-C 0.37) | 4.00, **slower** |", self.published())
+
+    def test_a_tie_has_no_winner(self):
+        self.save("rates", cases.SMALL.name, 100, 100, 50)
+        self.assertIn("| 1.00, no clear winner |", self.published())
 
     def test_there_is_no_ratio_when_an_opponent_failed(self):
         self.save("rates", "case", 200, 100, None)
         self.assertIn(f"| {CLIENT.name} | 200 | failed |", self.published("docs/reference/performance.md"))
 
-    def test_a_missed_target_is_marked(self):
-        self.save("rates", cases.SMALL.name, 130, 50, 100)
-        self.assertIn("| 1.30 | ≥ 1.2 | ≥ 1.5 (missed) |", self.published("docs/reference/performance.md"))
+    def test_the_manual_shows_only_the_fastest_opponent(self):
+        self.save("rates", "case", 130, 57, 108)
+        page = self.published("docs/reference/performance.md")
+        self.assertIn(f"| {PROTON_40.name} | 108 | 1 |", page)
+        self.assertNotIn(f"| {PROTON_37.name} | 57.0 |", page)
 
     def test_publishing_again_changes_nothing(self):
         self.assertEqual(self.published("docs/reference/performance.md"), self.published("docs/reference/performance.md"))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What floods cost `sluice node`: the round trips of an honest client alone and beside each, and the node's processor time.
+"""What floods cost `sluice node`: the round trips of an honest client beside each, and the node's processor time.
 
     flood_cost.py SLUICE [--seconds N] [--rounds N] [--check] [KIND...]
 
@@ -105,10 +105,9 @@ def round_trips(sluice, port, seconds):
 
 def measure(o, users, flood, *arguments):
     node = Node(o.sluice, '--users', users)
-    alone, beside, cost = [], [], []
+    beside, cost = [], []
     try:
         for _ in range(1 if o.check else o.rounds):
-            alone.append(0 if o.check else round_trips(o.sluice, node.port, o.seconds))
             flooding = multiprocessing.Process(target=flood, args=(node.port, *arguments), daemon=True)
             flooding.start()
             try:
@@ -124,7 +123,7 @@ def measure(o, users, flood, *arguments):
                 flooding.join()
     finally:
         node.stop()
-    return [statistics.median(x) for x in (alone, beside, cost)]
+    return [statistics.median(x) for x in (beside, cost)]
 
 
 def main():
@@ -142,13 +141,13 @@ def main():
                            capture_output=True)
         if o.check:
             for kind in o.kinds or KINDS:
-                if measure(o, users, *KINDS[kind])[1] <= 0:
+                if measure(o, users, *KINDS[kind])[0] <= 0:
                     sys.exit('flood_cost.py: no round trip completed during a flood of %s' % kind)
             return
-        print('| flood | round trips/s alone | beside it | processor time of the node, of a second |\n|---|---|---|---|')
+        print('| flood | another client, round trips/s | CPU share of the node |\n|---|---|---|')
         for kind in o.kinds or KINDS:
-            alone, beside, cost = measure(o, users, *KINDS[kind])
-            print('| %s | %d | %d (%d %%) | %.2f |' % (kind, alone, beside, 100 * beside / alone, cost), flush=True)
+            beside, cost = measure(o, users, *KINDS[kind])
+            print('| %s | %d | %.2f |' % (kind, beside, cost), flush=True)
 
 
 if __name__ == '__main__':

@@ -68,6 +68,10 @@ HUGE = Case(
     (ENGINE, *clients(4), *protons(buffer=MIB), BARE),
     count_min=50,
 )
+MANY_CONNECTIONS = Case(
+    "64 B, 256 connections", {"connections": 256, "credit": 50}, (CLIENT, *protons()), count_min=130_000
+)
+FIXED_RATE = Case("10,000 a second", {"rate": 10_000}, (ENGINE, CLIENT, PROTON_40, PROTON_CPP), count_min=1000)
 
 RATES = (
     SMALL,
@@ -78,7 +82,7 @@ RATES = (
     Case("64 B, TLS", SMALL.options, (CLIENT, *protons(batch=500)), tls=True),
     Case("64 KiB, TLS", LARGE.options, (CLIENT, *protons()), count_min=500, tls=True),
     Case("64 B, 8 links", {"links": 8, "credit": 500}, SMALL.peers),
-    Case("64 B, 256 connections", {"connections": 256, "credit": 50}, (CLIENT, *protons()), count_min=130_000),
+    MANY_CONNECTIONS,
 )
 
 API = (
@@ -101,7 +105,7 @@ LATENCY = (
         against="Proton C++",
         count_min=1000,
     ),
-    Case("10,000 a second", {"rate": 10_000}, (ENGINE, CLIENT, PROTON_40, PROTON_CPP), count_min=1000),
+    FIXED_RATE,
     # With a window of a few frames the bodies take all of it, and Proton never sends the small message.
     Case(
         "Beside streamed 100 MiB bodies",

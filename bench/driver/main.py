@@ -21,7 +21,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     listing = [f" {' ' if part.default else '*'}{name:14}{part.summary}" for name, part in PARTS.items()]
     parser = argparse.ArgumentParser(
         prog="./dev bench",
-        description="Builds and runs the benchmarks. docs/reference/performance.md describes the method.",
+        description="Builds and runs the benchmarks. bench/README.md describes the method.",
         epilog="\n".join(["parts (* runs only when named):", *listing]),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )

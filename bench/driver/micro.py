@@ -72,13 +72,13 @@ def render(results: Results) -> str:
 
 
 def own_table(context: Context, command: Command) -> str:
-    """The output of a program that prints Markdown. Exit status 1 with a table means a missed target."""
+    """The output of a program that prints Markdown. Exit status 1 with a table means that a client was not served."""
     with Process(command, 300) as process:
         status, text = process.finish()
         if status not in {0, 1} or "|" not in text:
             raise process.failure()
         if status == 1 and not context.smoke:
-            context.fail("a missed target", process.failure())
+            context.fail("a client was not served", process.failure())
         return text.strip()
 
 

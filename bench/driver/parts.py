@@ -1,4 +1,4 @@
-"""The parts of the benchmark. Each fills the block of the same name in docs/reference/performance.md."""
+"""The parts of the benchmark. Each fills the block of the same name on one of the pages in publish.py."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -7,10 +7,14 @@ import time
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from . import headlines, targets
+from . import headlines, tcp
 from .parts import PARTS, markdown
 from .process import BenchError, output_of, proc_field
 from .rounds import Results
+
+MANUAL, BENCH_PAGE = "docs/reference/performance.md", "bench/README.md"
+ON_BENCH_PAGE = {"tuning", "instructions", "hostile", "floods"}
+COMPARED_BY = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us"]}
 
 
 @dataclass(frozen=True)
@@ -57,32 +61,34 @@ def fill(page: str, block: str, content: str) -> str:
     return f"{head}{begin}\n{content}\n\n{end}{tail}"
 
 
+def block(part: str, record: Record | None) -> str:
+    if not record:
+        return f"Run `./dev bench {part}` for these figures."
+    busy = record.busy_percent > 20 and part not in {"instructions", "hostile"}
+    warning = f" (other programs were using {record.busy_percent} % of the CPUs)" if busy else ""
+    results = record.results
+    if part in COMPARED_BY and not isinstance(results, str):
+        results = tcp.fastest_opponents(results, *COMPARED_BY[part])
+    return f"`{record.command}`{warning}:\n\n{markdown(part, results)}"
+
+
 def publish(folder: Path, root: Path) -> None:
     """Rewrites every block, so that figures from different machines never stand on one page."""
     paths = {part: folder / f"{part}.json" for part in PARTS if part != "compare"}
     records = {part: Record(**json.loads(path.read_text())) for part, path in paths.items() if path.exists()}
-    if missing := [part for part in ("rates", "api", "latency") if part not in records]:
+    if missing := [part for part in COMPARED_BY if part not in records]:
         raise BenchError(f"the README needs more results; run ./dev bench {' '.join(missing)}")
     machine, *others = {record.machine for record in records.values()}
     if others:
         raise BenchError(f"the results in {folder} come from different machines; delete them and measure again")
 
-    page = fill((root / "docs/reference/performance.md").read_text("utf-8"), "machine", f"Measured on {machine}.")
+    pages = {name: (root / name).read_text("utf-8") for name in (MANUAL, BENCH_PAGE, "README.md")}
     for part in paths:
-        content = f"Run `./dev bench {part}` for these figures."
-        if record := records.get(part):
-            busy = record.busy_percent > 20 and part not in {"instructions", "hostile"}
-            warning = f" (other programs were using {record.busy_percent} % of the CPUs)" if busy else ""
-            content = f"`{record.command}`{warning}:\n\n{markdown(part, record.results)}"
-        page = fill(page, part, content)
-    page = fill(page, "targets", targets.markdown({part: record.results for part, record in records.items()}))
-    lines = headlines.select({part: r.results for part, r in records.items() if not isinstance(r.results, str)})
-    summary = f"{headlines.markdown(lines)}\n\n![Chart of the relative speeds](docs/reference/performance.svg)\n\nMeasured on {machine}."
-    readme = fill((root / "README.md").read_text("utf-8"), "headlines", summary)
-    for name, text in (
-        ("docs/reference/performance.md", page),
-        ("docs/reference/performance.svg", headlines.chart(lines)),
-        ("README.md", readme),
-    ):
-        (root / name).write_text(text, "utf-8")
+        name = BENCH_PAGE if part in ON_BENCH_PAGE else MANUAL
+        pages[name] = fill(pages[name], part, block(part, records.get(part)))
+    samples = {part: record.results for part, record in records.items() if not isinstance(record.results, str)}
+    pages["README.md"] = fill(pages["README.md"], "headlines", headlines.markdown(samples))
+    pages = {name: fill(page, "machine", f"Measured on {machine}.") for name, page in pages.items()}
+    for name, page in pages.items():
+        (root / name).write_text(page, "utf-8")
         print(f"wrote {name}")

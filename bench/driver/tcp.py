@@ -71,6 +71,20 @@ def opponent(case: str, rounds: Rounds, key: str) -> list[Sample]:
     return best(rounds, [name for name in rounds if name.startswith(against(case))], key)
 
 
+def fastest_opponents(results: Results, *keys: str) -> Results:
+    """Drops the opponents that are the best in none of `keys`. A case with a failed opponent stays whole."""
+
+    def shown(case: str, rounds: Rounds) -> Rounds:
+        winners = [opponent(case, rounds, key) for key in keys]
+        return {
+            name: samples
+            for name, samples in rounds.items()
+            if not name.startswith(against(case)) or any(samples is winner or not winner for winner in winners)
+        }
+
+    return {case: shown(case, rounds) for case, rounds in results.items()}
+
+
 def settings_cell(name: str, samples: Sequence[Sample]) -> str:
     if not samples:
         return ""
