@@ -13,7 +13,7 @@ from .process import BenchError, output_of, proc_field
 from .rounds import Results
 
 MANUAL, BENCH_PAGE = "docs/reference/performance.md", "bench/README.md"
-ON_BENCH_PAGE = {"tuning", "instructions", "hostile", "floods"}
+ON_BENCH_PAGE = {"tuning", "engine", "codec", "audit", "dispatcher", "instructions", "hostile", "floods"}
 COMPARED_BY = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us"]}
 
 

@@ -24,16 +24,16 @@ TEST(Rule, StandsInTheDocumentation)
     std::stringstream text;
     text << in.rdbuf();
     auto const document = text.str();
-    auto const table = document.substr(document.find("## The rules"));
-    std::string expected;
+    auto const suspicious = document.find("### Suspicious behaviour");
     for (auto const& r : rules()) {
-        expected += "| `";
-        expected.append(r.name).append("` | ").append(r.section).append(" | ");
-        expected.append(name(r.severity)).append(" | ").append(r.says).append(" |\n");
+        std::string line = "| `";
+        line.append(r.name).append("` | ").append(r.section).append(" | ").append(r.says).append(
+            " |\n");
+        auto const at = document.find(line);
+        EXPECT_NE(at, std::string::npos) << "docs/guides/auditing.md should have this line:\n"
+                                         << line;
+        EXPECT_EQ(name(r.severity), at < suspicious ? "violation" : "suspicious") << line;
     }
-    EXPECT_NE(table.find(expected), std::string::npos)
-        << "docs/guides/auditing.md should have these lines:\n"
-        << expected;
 }
 
 }  // namespace

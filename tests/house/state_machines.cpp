@@ -67,28 +67,46 @@ struct machine {
         return out + "```\n";
     }
 
+    /// The transitions of an event that would clutter the diagram, grouped by the next state.
+    std::string not_drawn(std::size_t event) const
+    {
+        std::string out;
+        for (std::size_t to = 0; to < states.size(); ++to) {
+            std::string from;
+            std::size_t count = 0;
+            for (auto const& row : table.rows()) {
+                if (index(row.on) != event || index(row.to) != to || row.from == row.to)
+                    continue;
+                from +=
+                    (from.empty() ? "`" : ", `") + std::string{states[index(row.from)].name} + '`';
+                ++count;
+            }
+            if (count == states.size() - 1)
+                from = "every other state";
+            if (!from.empty())
+                out += (out.empty() ? "" : ", and ") + ("to `" + std::string{states[to].name})
+                       + "` from " + from;
+        }
+        return "Not drawn: `" + std::string{events[event].name} + "` leads " + out + ".\n\n";
+    }
+
     std::string markdown() const
     {
         std::string out = "## " + std::string{about.title} + "\n\n" + std::string{about.text}
                           + "\n\n" + diagram() + '\n';
-        for (auto const& e : events)
-            if (!e.in_diagram)
-                out += "Not drawn: `" + std::string{e.name} + "`, in the states that the table "
-                       + "names.\n\n";
+        for (std::size_t i = 0; i < events.size(); ++i)
+            if (!events[i].in_diagram)
+                out += not_drawn(i);
         out += "| State | Meaning |\n|---|---|\n";
         for (std::size_t i = 0; i < states.size(); ++i)
             out += "| `" + std::string{states[i].name} + "`" + (i == 0 ? " (initial)" : "")
                    + (is_final(i) ? " (final)" : "") + " | " + std::string{states[i].text} + " |\n";
         out += "\n| Event | Meaning |\n|---|---|\n";
+        // The introduction explains the events that only write or read a frame.
         for (auto const& e : events)
-            out += "| `" + std::string{e.name} + "` | " + std::string{e.text} + " |\n";
-        out += "\n| State | Event | Next state | Action | Result for the user |\n"
-               "|---|---|---|---|---|\n";
-        for (auto const& row : table.rows())
-            out += "| `" + std::string{states[index(row.from)].name} + "` | `"
-                   + std::string{events[index(row.on)].name} + "` | `"
-                   + std::string{states[index(row.to)].name} + "` | " + std::string{row.action}
-                   + " | " + std::string{row.user} + " |\n";
+            if (!e.name.starts_with("send_") && !e.name.starts_with("receive_"))
+                out += "| `" + std::string{e.name} + "` | " + std::string{e.text} + " |\n";
+
         out += "\nFor any other event: " + std::string{about.otherwise}
                + "\n\nUncertain results: " + std::string{about.indeterminate} + "\n\n";
         return out;

@@ -13,8 +13,7 @@ inline constexpr heading about_lifecycle{
     "A dispatcher delivers one session's messages to its consumers, one at a time. It serves "
     "requests (rollback, commit, close) in every state except `closed`. It delivers only in "
     "`running`, while the next machine is `idle` and no request is waiting. The tables are in "
-    "`include/sluice/dispatch/states.hpp`; `tests/dispatch/interleavings_test.cpp` and "
-    "`proptests/dispatch/dispatcher.cpp` test them.",
+    "`include/sluice/dispatch/states.hpp`.",
     "the call is refused: the dispatcher is closed.",
     "none, because these states are local."};
 inline constexpr named lifecycle_states[] = {

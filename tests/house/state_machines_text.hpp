@@ -26,15 +26,15 @@ inline constexpr std::string_view introduction =
     R"(# State machines of an AMQP 1.0 endpoint
 
 `./dev docs` generates this page and `state-machines.json` from the engine's tables
-(`include/sluice/engine/states.hpp`), and a test checks that they match. Other AMQP libraries can
-reuse them as a specification. Numbers in brackets are sections of the AMQP 1.0 standard.
+(`include/sluice/engine/states.hpp`), and a test checks that they match. The JSON file also has
+the action and the result for the user of every transition. Other AMQP libraries can reuse both as a
+specification. Numbers in brackets are sections of the AMQP 1.0 standard.
 
-Each machine describes one end. An event is a local action (`send_...`) or an input (`receive_...`,
-`..._lost`). A state change and the frame that announces it are one atomic step.
+Each machine describes one end. The event `send_X` writes the frame X, and `receive_X` is its
+arrival. A state change and the frame that announces it are one atomic step.
 
-`tests/engine/state_search_test.cpp` explores every interleaving of two ends, including crossing
-close, end and detach frames. It shows that every arriving frame is handled, that both ends can
-always finish, and that a close, end or detach needs nothing from the peer but its response.
+In every interleaving of two ends, including crossing close, end and detach frames, each arriving
+frame is handled and both ends can finish. A close, end or detach needs nothing from the peer but its response.
 
 These rules apply to all machines:
 

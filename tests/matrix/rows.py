@@ -31,18 +31,12 @@ def build_tests(toolchain: Toolchain, folder: Path, layers: list[str], **variabl
           **variables)
 
 
-def counted(total: int, skipped: int) -> str:
-    return f'{total - skipped:,} unit tests' + (f' ({skipped} more skipped)' if skipped else '')
-
-
-def run_tests(toolchain: Toolchain, folder: Path) -> str:
+def run_tests(toolchain: Toolchain, folder: Path) -> None:
     run(toolchains.conda('cmake') / 'bin/ctest', '--test-dir', folder, '-L', '^unit', '-j', JOBS + 2,
-        '--output-on-failure', '--no-tests=error', '--output-junit', 'junit.xml', environment=toolchain.environment)
-    suite = ElementTree.parse(folder / 'junit.xml').getroot()
-    return counted(int(suite.attrib['tests']), int(suite.attrib['skipped']))
+        '--output-on-failure', '--no-tests=error', environment=toolchain.environment)
 
 
-def run_programs(toolchain: Toolchain, folder: Path, layers: list[str]) -> str:
+def run_programs(toolchain: Toolchain, folder: Path, layers: list[str]) -> None:
     """Runs each layer's tests in one process. Under ctest, qemu would translate the same code for every test."""
     def cases_of(layer: str) -> list[ElementTree.Element]:
         report = folder / f'{layer}.xml'
@@ -53,7 +47,6 @@ def run_programs(toolchain: Toolchain, folder: Path, layers: list[str]) -> str:
     with ThreadPoolExecutor(JOBS) as pool:
         cases = [case for found in pool.map(cases_of, layers) for case in found]
     assert cases, 'no tests ran'
-    return counted(len(cases), sum(case.attrib['result'] != 'completed' for case in cases))
 
 
 def layers_with_tests() -> list[str]:
@@ -63,9 +56,9 @@ def layers_with_tests() -> list[str]:
 def native(make: Callable[[], Toolchain], standard: int, folder: Path) -> Outcome:
     toolchain = make()
     build_tests(toolchain, folder, layers_with_tests(), CMAKE_CXX_STANDARD=standard)
-    tests = run_tests(toolchain, folder)
+    run_tests(toolchain, folder)
     command.check([str(folder / 'tools/sluice')], {})
-    return toolchain.description, f'Tested: {tests} and the command'
+    return toolchain.description, 'Tested: unit tests and the command'
 
 
 def windows(folder: Path) -> Outcome:
@@ -73,19 +66,19 @@ def windows(folder: Path) -> Outcome:
     build_tests(toolchain, folder, [layer for layer in layers_with_tests() if layer != 'redis'])
     Path(toolchain.environment['WINEPREFIX']).mkdir(exist_ok=True)
     with command.wine_server(toolchain.environment):
-        tests = run_tests(toolchain, folder)
+        run_tests(toolchain, folder)
         sluice = [*toolchain.emulator, str(folder / 'tools/sluice.exe')]
         command.check(sluice, toolchain.environment)
         command.check_windows_certificate_store(sluice, toolchain.environment)
-    return toolchain.description, f'Tested under Wine: {tests}, the command and the certificate store'
+    return toolchain.description, 'Tested under Wine: unit tests, the command and the certificate store'
 
 
 def arm64(folder: Path) -> Outcome:
     toolchain = toolchains.aarch64()
     layers = ['client', 'engine', 'codec']
     build_tests(toolchain, folder, layers)
-    tests = run_programs(toolchain, folder, layers)
-    return toolchain.description, f'Tested under qemu-user: {tests} of codec, engine and client'
+    run_programs(toolchain, folder, layers)
+    return toolchain.description, 'Tested under qemu-user: unit tests of codec, engine and client'
 
 
 def compiled(system: str, target: str, platform: str, folder: Path) -> Outcome:

@@ -18,9 +18,13 @@ TABLE = re.compile(r'^\| Row \| Target \|.*\n(\|.*\n)+', re.M)
 
 def guide_with(results: dict[str, dict[str, str]]) -> str:
     lines = ['| Row | Target | Toolchain | Result |', '|---|---|---|---|']
-    for name, row in ROWS.items():
+    groups: dict[tuple[str, str], list[str]] = {}
+    for name in ROWS:
         result = results.get(name, {})
-        lines.append(f'| `{name}` | {row.title} | {result.get("toolchain", "")} | {result.get("result", "Not tried")} |')
+        groups.setdefault((result.get('toolchain', ''), result.get('result', 'Not tried')), []).append(name)
+    for (toolchain, outcome), names in groups.items():
+        rows, targets = ', '.join(f'`{name}`' for name in names), '; '.join(ROWS[name].title for name in names)
+        lines.append(f'| {rows} | {targets} | {toolchain} | {outcome} |')
     text, tables = TABLE.subn('\n'.join(lines) + '\n', GUIDE.read_text())
     if tables != 1:
         sys.exit(f'matrix: {GUIDE} must have one table of rows')
