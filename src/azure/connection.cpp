@@ -6,8 +6,6 @@ namespace sluice::azure {
 namespace detail {
 namespace {
 
-using service_ptr = std::shared_ptr<service>;
-
 token_source choose_tokens(connection_string const& target, connection_options const& options)
 {
     bool const has_secret = !target.key.empty() || !target.signature.empty();
@@ -39,7 +37,7 @@ connection_string read_target(std::string_view text, connection_options const& o
     return target;
 }
 
-task<connection> prepare(service_ptr on, std::string entity_path)
+task<connection> prepare(std::shared_ptr<service> on, std::string entity_path)
 {
     co_await on->cbs.open();
     authorization kept;
@@ -48,81 +46,12 @@ task<connection> prepare(service_ptr on, std::string entity_path)
     co_return connection{on, kept};
 }
 
-task<sender> attach_sender(service_ptr on, std::string name)
-{
-    name = on->entity_name(std::move(name));
-    auto const token = co_await on->authorize(name);
-    client::sender_options options;
-    options.require_accepted = true;
-    auto const session = co_await on->amqp.async_begin();
-    auto const link = co_await session.async_open_sender(name, options);
-    co_return sender{std::make_shared<entity>(on, token, name, link.name()), link};
-}
-
-task<receiver> attach_receiver(service_ptr on, std::string name, receiver_options options)
-{
-    name = on->entity_name(std::move(name));
-    if (options.timeout.count() == 0)
-        options.timeout = on->timeout;
-    auto const attach = link_options_for(options);
-    auto const token = co_await on->authorize(name);
-    auto const session = co_await on->amqp.async_begin();
-    auto const link = co_await session.async_open_receiver(name, attach);
-    co_return receiver{std::make_shared<entity>(on, token, name, link.name()), link};
-}
-
 void check_segment(std::string const& text, std::string const& what)
 {
     if (text.empty() || text.find_first_of("/= \t\r\n") != text.npos)
         fail(error::invalid_argument,
              what + " is empty or has a space, a '/' or an '='; pass its name alone");
 }
-
-task<partition_receiver> attach_partition(service_ptr on, std::string hub, std::string id,
-                                          partition_options options)
-{
-    check_segment(id, "the partition id");
-    check_segment(options.consumer_group, "partition_options::consumer_group");
-    auto const group =
-        on->entity_name(std::move(hub)) + "/ConsumerGroups/" + options.consumer_group;
-    auto const address = group + "/Partitions/" + id;
-    auto const attach = link_options_for(options);
-    auto const token = co_await on->authorize(group);
-    auto const session = co_await on->amqp.async_begin();
-    auto const link = co_await session.async_open_receiver(address, attach);
-    co_return partition_receiver{std::make_shared<entity>(on, token, group, link.name()), link};
-}
-
-task<std::vector<std::string>> read_partition_ids(service_ptr on, std::string hub)
-{
-    hub = on->entity_name(std::move(hub));
-    auto const keeper = co_await on->authorize(hub);
-    auto const token = keeper->current().text;
-    message request;
-    auto& properties = request.application_properties;
-    properties["operation"] = "READ";
-    properties["type"] = "com.microsoft:eventhub";
-    properties["name"] = hub;
-    properties["security_token"] = token;
-    management_node node{on->amqp, "$management"};
-    auto const reply = co_await node.request(std::move(request));
-    require_success(reply, "reading the event hub '" + hub + "'", token);
-    std::vector<std::string> ids;
-    for (auto const& id : reply_items(reply, "partition_ids")) {
-        if (!id.text())
-            fail_malformed_reply("partition_ids");
-        ids.emplace_back(*id.text());
-    }
-    co_return ids;
-}
-
-task<authorization> keep_token(service_ptr on, std::string name)
-{
-    name = on->entity_name(std::move(name));
-    co_return co_await on->authorize(name);
-}
-
-task<> close_connection(client::connection amqp) { co_await amqp.async_close(); }
 
 }  // namespace
 
@@ -154,61 +83,107 @@ connection connect(client::container& container, std::string_view text, connecti
     auto const tokens = detail::choose_tokens(target, options);
     auto const on = std::make_shared<detail::service>(container.connect(target.url(), options.amqp),
                                                       target, tokens, options.amqp.timeout);
-    return on->wait(detail::prepare(on, target.entity_path));
+    return detail::run_here(detail::prepare(on, target.entity_path));
 }
 
 client::connection const& connection::amqp() const noexcept { return service_->amqp; }
-detail::task<> connection::close_task() const { return detail::close_connection(amqp()); }
 
-detail::task<sender> connection::open_sender_task(std::string entity) const
+detail::task<sender> connection::open_sender_task(service_ptr on, std::string entity)
 {
-    return detail::attach_sender(service_, std::move(entity));
+    auto const name = on->entity_name(std::move(entity));
+    auto const token = co_await on->authorize(name);
+    client::sender_options options;
+    options.require_accepted = true;
+    auto const session = co_await on->amqp.async_begin();
+    auto const link = co_await session.async_open_sender(name, options);
+    co_return sender{std::make_shared<detail::entity>(on, token, name, link.name()), link};
 }
+
+detail::task<receiver> connection::open_receiver_task(service_ptr on, std::string entity,
+                                                      receiver_options options)
+{
+    auto const name = on->entity_name(std::move(entity));
+    if (options.timeout.count() == 0)
+        options.timeout = on->timeout;
+    auto const attach = detail::link_options_for(options);
+    auto const token = co_await on->authorize(name);
+    auto const session = co_await on->amqp.async_begin();
+    auto const link = co_await session.async_open_receiver(name, attach);
+    co_return receiver{std::make_shared<detail::entity>(on, token, name, link.name()), link};
+}
+
+detail::task<partition_receiver> connection::open_partition_task(service_ptr on, std::string hub,
+                                                                 std::string partition_id,
+                                                                 partition_options options)
+{
+    detail::check_segment(partition_id, "the partition id");
+    detail::check_segment(options.consumer_group, "partition_options::consumer_group");
+    auto const group =
+        on->entity_name(std::move(hub)) + "/ConsumerGroups/" + options.consumer_group;
+    auto const address = group + "/Partitions/" + partition_id;
+    auto const attach = detail::link_options_for(options);
+    auto const token = co_await on->authorize(group);
+    auto const session = co_await on->amqp.async_begin();
+    auto const link = co_await session.async_open_receiver(address, attach);
+    co_return partition_receiver{std::make_shared<detail::entity>(on, token, group, link.name()),
+                                 link};
+}
+
+detail::task<std::vector<std::string>> connection::partition_ids_task(service_ptr on,
+                                                                      std::string hub)
+{
+    hub = on->entity_name(std::move(hub));
+    auto const keeper = co_await on->authorize(hub);
+    auto const token = keeper->current().text;
+    message request;
+    auto& properties = request.application_properties;
+    properties["operation"] = "READ";
+    properties["type"] = "com.microsoft:eventhub";
+    properties["name"] = hub;
+    properties["security_token"] = token;
+    detail::management_node node{on->amqp, "$management"};
+    auto const reply = co_await node.request(std::move(request));
+    detail::require_success(reply, "reading the event hub '" + hub + "'", token);
+    std::vector<std::string> ids;
+    for (auto const& id : detail::reply_items(reply, "partition_ids")) {
+        if (!id.text())
+            detail::fail_malformed_reply("partition_ids");
+        ids.emplace_back(*id.text());
+    }
+    co_return ids;
+}
+
+detail::task<authorization> connection::authorize_task(service_ptr on, std::string entity)
+{
+    auto const name = on->entity_name(std::move(entity));
+    co_return co_await on->authorize(name);
+}
+
 sender connection::open_sender(std::string entity) const
 {
-    return service_->wait(open_sender_task(std::move(entity)));
+    return detail::run_here(open_sender_task(service_, std::move(entity)));
 }
 
-detail::task<receiver> connection::open_receiver_task(std::string entity,
-                                                      receiver_options options) const
-{
-    return detail::attach_receiver(service_, std::move(entity), std::move(options));
-}
 receiver connection::open_receiver(std::string entity, receiver_options options) const
 {
-    return service_->wait(open_receiver_task(std::move(entity), std::move(options)));
+    return detail::run_here(open_receiver_task(service_, std::move(entity), std::move(options)));
 }
 
-detail::task<partition_receiver> connection::open_partition_task(std::string hub,
-                                                                 std::string partition_id,
-                                                                 partition_options options) const
-{
-    return detail::attach_partition(service_, std::move(hub), std::move(partition_id),
-                                    std::move(options));
-}
 partition_receiver connection::open_partition(std::string hub, std::string partition_id,
                                               partition_options options) const
 {
-    return service_->wait(
-        open_partition_task(std::move(hub), std::move(partition_id), std::move(options)));
+    return detail::run_here(
+        open_partition_task(service_, std::move(hub), std::move(partition_id), std::move(options)));
 }
 
-detail::task<std::vector<std::string>> connection::partition_ids_task(std::string hub) const
-{
-    return detail::read_partition_ids(service_, std::move(hub));
-}
 std::vector<std::string> connection::partition_ids(std::string hub) const
 {
-    return service_->wait(partition_ids_task(std::move(hub)));
+    return detail::run_here(partition_ids_task(service_, std::move(hub)));
 }
 
-detail::task<authorization> connection::authorize_task(std::string entity) const
-{
-    return detail::keep_token(service_, std::move(entity));
-}
 authorization connection::authorize(std::string entity) const
 {
-    return service_->wait(authorize_task(std::move(entity)));
+    return detail::run_here(authorize_task(service_, std::move(entity)));
 }
 
 }  // namespace sluice::azure

@@ -61,12 +61,6 @@ event event_of(client::delivery const& delivery)
     return out;
 }
 
-task<event> receive_event(partition_receiver from, milliseconds timeout)
-{
-    auto const delivery = co_await from.link().async_receive(timeout);
-    co_return event_of(delivery);
-}
-
 }  // namespace
 
 client::receiver_options link_options_for(partition_options const& options)
@@ -84,9 +78,10 @@ client::receiver_options link_options_for(partition_options const& options)
 
 }  // namespace detail
 
-detail::task<event> partition_receiver::receive_task(milliseconds timeout) const
+detail::task<event> partition_receiver::receive_task(partition_receiver self, milliseconds timeout)
 {
-    return detail::receive_event(*this, timeout);
+    auto const delivery = co_await self.link().async_receive(timeout);
+    co_return detail::event_of(delivery);
 }
 
 event partition_receiver::receive(milliseconds timeout) const

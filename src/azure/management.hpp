@@ -1,7 +1,7 @@
 // Requests to the service's nodes: $cbs, $management and ENTITY/$management.
 #pragma once
 
-#include <sluice/azure/detail/spawn.hpp>
+#include <sluice/azure/link.hpp>
 #include <sluice/client/requester.hpp>
 
 #include <mutex>

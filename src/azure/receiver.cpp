@@ -70,65 +70,45 @@ std::vector<received_message> messages_in(message const& reply, bool locked)
     return out;
 }
 
-/// A management operation, and how to read its reply.
-template <class Read>
-auto call_and_read(std::shared_ptr<entity> on, std::string operation, value_map arguments,
-                   Read read) -> task<std::invoke_result_t<Read, message const&>>
-{
-    auto const reply = co_await on->call(std::move(operation), std::move(arguments));
-    co_return read(reply);
-}
-
-/// Reports misuse through the completion handler.
-template <class T>
-task<T> refusal(error code, char const* text)
-{
-    co_await boost::asio::this_coro::executor;
-    fail(code, text);
-}
-
-template <class T>
-task<T> ready(T result)
-{
-    co_return result;
-}
-
 constexpr char no_lock[] =
     "the message has no lock; it was peeked, or received with receive_and_delete";
-constexpr char no_session[] =
-    "the receiver has no session; set receiver_options::session_id or next_session";
 
-value_map with_session(receiver const& from, value_map arguments = {})
+/// The arguments of an operation that applies to the session, if the receiver has one.
+value_map arguments_for(receiver const& from)
 {
+    value_map arguments;
     if (auto id = from.session_id())
         arguments["session-id"] = std::move(*id);
     return arguments;
 }
 
+value_map session_arguments_for(receiver const& from)
+{
+    if (!from.session_id())
+        fail(error::invalid_state,
+             "the receiver has no session; set receiver_options::session_id or next_session");
+    return arguments_for(from);
+}
+
 value lock_tokens(uuid token) { return value_array{.element = value_type::uuid, .items = {token}}; }
 
-/// `state` goes on the link. `arguments` say the same to the management node, which is the only way
-/// for a deferred message or after a reconnect.
-task<> settle_message(receiver from, std::shared_ptr<entity> on, client::delivery delivery,
-                      bytes state, value_map arguments)
+/// @returns false if the link was lost and the lock token has to be used instead
+task<bool> settle_on_link(client::delivery delivery, bytes state, bool has_token)
 {
-    if (delivery) {
-        bool const first = !delivery.answered();
-        try {
-            co_await delivery.async_settle(std::move(state));
-            co_return;
-        } catch (boost::system::system_error const& e) {
-            // A lost lock is the same error here as at the management node.
-            if (std::string const text = e.what();
-                first && e.code() == make_error_code(error::already_settled))
-                fail(error::rejected, "the service refused the settlement; "
-                                          + text.substr(0, text.find(": " + e.code().message())));
-            if (arguments.empty() || e.code() != make_error_code(error::stale_delivery))
-                throw;
-        }
+    bool const first = !delivery.answered();
+    try {
+        co_await delivery.async_settle(std::move(state));
+        co_return true;
+    } catch (boost::system::system_error const& e) {
+        // A lost lock is the same error here as at the management node.
+        if (std::string const text = e.what();
+            first && e.code() == make_error_code(error::already_settled))
+            fail(error::rejected, "the service refused the settlement; "
+                                      + text.substr(0, text.find(": " + e.code().message())));
+        if (!has_token || e.code() != make_error_code(error::stale_delivery))
+            throw;
     }
-    auto request = with_session(from, std::move(arguments));
-    co_await on->call("update-disposition", std::move(request));
+    co_return false;
 }
 
 bytes dead_letter_state(dead_letter_reason const& why)
@@ -140,12 +120,6 @@ bytes dead_letter_state(dead_letter_reason const& why)
         info[symbol{"DeadLetterErrorDescription"}] = why.description;
     amqp_error const error{"com.microsoft:dead-letter", why.description, encoded(value{info})};
     return encoded(delivery_state{rejected{error.view()}});
-}
-
-task<received_message> receive_message(receiver from, milliseconds timeout)
-{
-    auto delivery = co_await from.link().async_receive(timeout);
-    co_return received_message::from(std::move(delivery));
 }
 
 }  // namespace
@@ -205,109 +179,106 @@ std::optional<time_point> receiver::session_locked_until() const
     return detail::to_time({*ticks / ticks_per_ms - ms_before_1970});
 }
 
-detail::task<received_message> receiver::receive_task(milliseconds timeout) const
+detail::task<received_message> receiver::receive_task(receiver self, milliseconds timeout)
 {
-    return detail::receive_message(*this, timeout);
+    auto delivery = co_await self.link().async_receive(timeout);
+    co_return received_message::from(std::move(delivery));
 }
 
-detail::task<> receiver::settle_task(received_message const& m, settlement how,
-                                     dead_letter_reason why) const
+/// The management node is the only way for a deferred message, and after a reconnect.
+detail::task<> receiver::settle_task(receiver self, message_lock lock, settlement how,
+                                     dead_letter_reason why)
 {
-    if (!m.lock_token && (!m.delivery || m.delivery.settled()))
-        return detail::refusal<void>(error::invalid_state, detail::no_lock);
-    auto state = client::delivery::accepted_state();
-    if (how == settlement::dead_letter)
-        state = detail::dead_letter_state(why);
-    else if (how != settlement::complete)
-        state = encoded(delivery_state{modified{true, how == settlement::defer}});
-    value_map arguments;
-    if (m.lock_token) {
-        constexpr std::array statuses{"completed", "abandoned", "defered", "suspended"};  // sic
-        arguments["disposition-status"] = statuses.at(static_cast<std::size_t>(how));
-        arguments["lock-tokens"] = detail::lock_tokens(*m.lock_token);
-        if (how == settlement::dead_letter) {
-            arguments["deadletter-reason"] = std::move(why.reason);
-            arguments["deadletter-description"] = std::move(why.description);
-        }
+    if (!lock.token && (!lock.delivery || lock.delivery.settled()))
+        detail::fail(error::invalid_state, detail::no_lock);
+    if (lock.delivery) {
+        auto state = client::delivery::accepted_state();
+        if (how == settlement::dead_letter)
+            state = detail::dead_letter_state(why);
+        else if (how != settlement::complete)
+            state = encoded(delivery_state{modified{true, how == settlement::defer}});
+        bool const settled = co_await detail::settle_on_link(lock.delivery, std::move(state),
+                                                             lock.token.has_value());
+        if (settled)
+            co_return;
     }
-    return detail::settle_message(*this, entity(), m.delivery, std::move(state),
-                                  std::move(arguments));
+    static constexpr std::array statuses{"completed", "abandoned", "defered", "suspended"};  // sic
+    auto arguments = detail::arguments_for(self);
+    arguments["disposition-status"] = statuses.at(static_cast<std::size_t>(how));
+    arguments["lock-tokens"] = detail::lock_tokens(*lock.token);
+    if (how == settlement::dead_letter) {
+        arguments["deadletter-reason"] = std::move(why.reason);
+        arguments["deadletter-description"] = std::move(why.description);
+    }
+    co_await self.entity()->call("update-disposition", std::move(arguments));
 }
 
-detail::task<time_point> receiver::renew_lock_task(received_message const& m) const
+detail::task<time_point> receiver::renew_lock_task(receiver self, std::optional<uuid> token)
 {
-    if (!m.lock_token)
-        return detail::refusal<time_point>(error::invalid_state, detail::no_lock);
-    return detail::call_and_read(entity(), "renew-lock",
-                                 {{"lock-tokens", detail::lock_tokens(*m.lock_token)}},
-                                 [](message const& reply) {
-                                     auto const& times = detail::reply_items(reply, "expirations");
-                                     if (times.empty() || !times.front().get_if<timestamp>())
-                                         detail::fail_malformed_reply("expirations");
-                                     return detail::to_time(*times.front().get_if<timestamp>());
-                                 });
+    if (!token)
+        detail::fail(error::invalid_state, detail::no_lock);
+    value_map arguments;
+    arguments["lock-tokens"] = detail::lock_tokens(*token);
+    auto const reply = co_await self.entity()->call("renew-lock", std::move(arguments));
+    auto const& times = detail::reply_items(reply, "expirations");
+    if (times.empty() || !times.front().get_if<timestamp>())
+        detail::fail_malformed_reply("expirations");
+    co_return detail::to_time(*times.front().get_if<timestamp>());
 }
 
-detail::task<std::vector<received_message>> receiver::peek_task(
-    std::int32_t count_max, std::int64_t from_sequence_number) const
+detail::task<std::vector<received_message>> receiver::peek_task(receiver self,
+                                                                std::int32_t count_max,
+                                                                std::int64_t from_sequence_number)
 {
     if (count_max < 1)
-        return detail::refusal<std::vector<received_message>>(
-            error::invalid_argument, "the count_max of peek() is too small; pass at least 1");
-    return detail::call_and_read(
-        entity(), "peek-message",
-        detail::with_session(
-            *this, {{"from-sequence-number", from_sequence_number}, {"message-count", count_max}}),
-        [](message const& reply) { return detail::messages_in(reply, false); });
+        detail::fail(error::invalid_argument,
+                     "the count_max of peek() is too small; pass at least 1");
+    auto arguments = detail::arguments_for(self);
+    arguments["from-sequence-number"] = from_sequence_number;
+    arguments["message-count"] = count_max;
+    auto const reply = co_await self.entity()->call("peek-message", std::move(arguments));
+    co_return detail::messages_in(reply, false);
 }
 
 detail::task<std::vector<received_message>> receiver::receive_deferred_task(
-    std::vector<std::int64_t> sequence_numbers) const
+    receiver self, std::vector<std::int64_t> sequence_numbers)
 {
     if (sequence_numbers.empty())
-        return detail::ready(std::vector<received_message>{});
-    bool const locked = link().remote().snd_settle_mode != sender_settle_mode::settled;
-    return detail::call_and_read(
-        entity(), "receive-by-sequence-number",
-        detail::with_session(*this, {{"sequence-numbers", detail::array_of(sequence_numbers)},
-                                     {"receiver-settle-mode", std::uint32_t{locked}}}),
-        [locked](message const& reply) { return detail::messages_in(reply, locked); });
+        co_return std::vector<received_message>{};
+    bool const locked = self.link().remote().snd_settle_mode != sender_settle_mode::settled;
+    auto arguments = detail::arguments_for(self);
+    arguments["sequence-numbers"] = detail::array_of(sequence_numbers);
+    arguments["receiver-settle-mode"] = std::uint32_t{locked};
+    auto const reply =
+        co_await self.entity()->call("receive-by-sequence-number", std::move(arguments));
+    co_return detail::messages_in(reply, locked);
 }
 
-detail::task<time_point> receiver::renew_session_lock_task() const
+detail::task<time_point> receiver::renew_session_lock_task(receiver self)
 {
-    if (!session_id())
-        return detail::refusal<time_point>(error::invalid_state, detail::no_session);
-    return detail::call_and_read(
-        entity(), "renew-session-lock", detail::with_session(*this), [](message const& reply) {
-            auto const* const when = detail::reply_entry(reply, "expiration").get_if<timestamp>();
-            if (!when)
-                detail::fail_malformed_reply("expiration");
-            return detail::to_time(*when);
-        });
+    auto arguments = detail::session_arguments_for(self);
+    auto const reply = co_await self.entity()->call("renew-session-lock", std::move(arguments));
+    auto const* const when = detail::reply_entry(reply, "expiration").get_if<timestamp>();
+    if (!when)
+        detail::fail_malformed_reply("expiration");
+    co_return detail::to_time(*when);
 }
 
-detail::task<bytes> receiver::session_state_task() const
+detail::task<bytes> receiver::session_state_task(receiver self)
 {
-    if (!session_id())
-        return detail::refusal<bytes>(error::invalid_state, detail::no_session);
-    return detail::call_and_read(
-        entity(), "get-session-state", detail::with_session(*this), [](message const& reply) {
-            auto const& state = detail::reply_entry(reply, "session-state");
-            if (!state.is_null() && !state.get_if<bytes>())
-                detail::fail_malformed_reply("session-state");
-            return state.is_null() ? bytes{} : *state.get_if<bytes>();
-        });
+    auto arguments = detail::session_arguments_for(self);
+    auto const reply = co_await self.entity()->call("get-session-state", std::move(arguments));
+    auto const& state = detail::reply_entry(reply, "session-state");
+    if (!state.is_null() && !state.get_if<bytes>())
+        detail::fail_malformed_reply("session-state");
+    co_return state.is_null() ? bytes{} : *state.get_if<bytes>();
 }
 
-detail::task<> receiver::set_session_state_task(bytes state) const
+detail::task<> receiver::set_session_state_task(receiver self, bytes state)
 {
-    if (!session_id())
-        return detail::refusal<void>(error::invalid_state, detail::no_session);
-    auto const content = state.empty() ? value{} : value{std::move(state)};
-    return detail::call_and_read(entity(), "set-session-state",
-                                 detail::with_session(*this, {{"session-state", content}}),
-                                 [](message const&) {});
+    auto arguments = detail::session_arguments_for(self);
+    arguments["session-state"] = state.empty() ? value{} : value{std::move(state)};
+    co_await self.entity()->call("set-session-state", std::move(arguments));
 }
 
 received_message receiver::receive(milliseconds timeout) const
@@ -316,42 +287,43 @@ received_message receiver::receive(milliseconds timeout) const
 }
 void receiver::complete(received_message const& m) const
 {
-    entity()->owner->wait(settle_task(m, settlement::complete, {}));
+    detail::run_here(settle_task(*this, {m.lock_token, m.delivery}, settlement::complete, {}));
 }
 void receiver::abandon(received_message const& m) const
 {
-    entity()->owner->wait(settle_task(m, settlement::abandon, {}));
+    detail::run_here(settle_task(*this, {m.lock_token, m.delivery}, settlement::abandon, {}));
 }
 void receiver::defer(received_message const& m) const
 {
-    entity()->owner->wait(settle_task(m, settlement::defer, {}));
+    detail::run_here(settle_task(*this, {m.lock_token, m.delivery}, settlement::defer, {}));
 }
 void receiver::dead_letter(received_message const& m, dead_letter_reason why) const
 {
-    entity()->owner->wait(settle_task(m, settlement::dead_letter, std::move(why)));
+    detail::run_here(
+        settle_task(*this, {m.lock_token, m.delivery}, settlement::dead_letter, std::move(why)));
 }
 time_point receiver::renew_lock(received_message const& m) const
 {
-    return entity()->owner->wait(renew_lock_task(m));
+    return detail::run_here(renew_lock_task(*this, m.lock_token));
 }
 std::vector<received_message> receiver::peek(std::int32_t count_max,
                                              std::int64_t from_sequence_number) const
 {
-    return entity()->owner->wait(peek_task(count_max, from_sequence_number));
+    return detail::run_here(peek_task(*this, count_max, from_sequence_number));
 }
 std::vector<received_message> receiver::receive_deferred(
     std::vector<std::int64_t> sequence_numbers) const
 {
-    return entity()->owner->wait(receive_deferred_task(std::move(sequence_numbers)));
+    return detail::run_here(receive_deferred_task(*this, std::move(sequence_numbers)));
 }
 time_point receiver::renew_session_lock() const
 {
-    return entity()->owner->wait(renew_session_lock_task());
+    return detail::run_here(renew_session_lock_task(*this));
 }
-bytes receiver::session_state() const { return entity()->owner->wait(session_state_task()); }
+bytes receiver::session_state() const { return detail::run_here(session_state_task(*this)); }
 void receiver::set_session_state(bytes state) const
 {
-    entity()->owner->wait(set_session_state_task(std::move(state)));
+    detail::run_here(set_session_state_task(*this, std::move(state)));
 }
 
 }  // namespace sluice::azure

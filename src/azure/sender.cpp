@@ -6,20 +6,6 @@ namespace sluice::azure {
 namespace detail {
 namespace {
 
-task<> send_message(sender on, message m)
-{
-    identify(m);
-    co_await on.link().async_send(m);
-}
-
-task<> send_batch(sender on, client::encoded_message messages)
-{
-    client::send_options options;
-    options.message_format = batch::message_format;
-    if (!messages.octets.empty())
-        co_await on.link().async_send(std::move(messages), options);
-}
-
 value_map schedule_arguments(std::vector<message>& messages, time_point when)
 {
     value_list entries;
@@ -40,30 +26,6 @@ value_map schedule_arguments(std::vector<message>& messages, time_point when)
     return {{"messages", std::move(entries)}};
 }
 
-task<std::vector<std::int64_t>> schedule_messages(std::shared_ptr<entity> on,
-                                                  std::vector<message> messages, time_point when)
-{
-    std::vector<std::int64_t> numbers;
-    if (messages.empty())
-        co_return numbers;
-    auto arguments = schedule_arguments(messages, when);
-    auto const reply = co_await on->call("schedule-message", std::move(arguments));
-    for (auto const& item : reply_items(reply, "sequence-numbers"))
-        if (auto const number = item.integer())
-            numbers.push_back(*number);
-    if (numbers.size() != messages.size())
-        fail_malformed_reply("sequence-numbers");
-    co_return numbers;
-}
-
-task<> cancel_messages(std::shared_ptr<entity> on, std::vector<std::int64_t> numbers)
-{
-    value_map arguments;
-    arguments["sequence-numbers"] = array_of(numbers);
-    if (!numbers.empty())
-        co_await on->call("cancel-scheduled-message", std::move(arguments));
-}
-
 }  // namespace
 }  // namespace detail
 
@@ -81,35 +43,59 @@ batch sender::make_batch() const
     return batch{static_cast<std::size_t>(limit)};
 }
 
-detail::task<> sender::send_task(message m) const
+detail::task<> sender::send_task(sender self, message m)
 {
-    return detail::send_message(*this, std::move(m));
+    detail::identify(m);
+    co_await self.link().async_send(m);
 }
-void sender::send(message m) const { entity()->owner->wait(send_task(std::move(m))); }
 
-detail::task<> sender::send_task(batch const& messages) const
+detail::task<> sender::send_batch_task(sender self, bytes encoded)
 {
-    return detail::send_batch(*this, {messages.encoded()});
+    client::encoded_message messages{std::move(encoded)};
+    client::send_options options;
+    options.message_format = batch::message_format;
+    if (!messages.octets.empty())
+        co_await self.link().async_send(std::move(messages), options);
 }
-void sender::send(batch const& messages) const { entity()->owner->wait(send_task(messages)); }
 
-detail::task<std::vector<std::int64_t>> sender::schedule_task(std::vector<message> messages,
-                                                              time_point when) const
+detail::task<std::vector<std::int64_t>> sender::schedule_task(sender self,
+                                                              std::vector<message> messages,
+                                                              time_point when)
 {
-    return detail::schedule_messages(entity(), std::move(messages), when);
+    std::vector<std::int64_t> numbers;
+    if (messages.empty())
+        co_return numbers;
+    auto arguments = detail::schedule_arguments(messages, when);
+    auto const reply = co_await self.entity()->call("schedule-message", std::move(arguments));
+    for (auto const& item : detail::reply_items(reply, "sequence-numbers"))
+        if (auto const number = item.integer())
+            numbers.push_back(*number);
+    if (numbers.size() != messages.size())
+        detail::fail_malformed_reply("sequence-numbers");
+    co_return numbers;
+}
+
+detail::task<> sender::cancel_scheduled_task(sender self,
+                                             std::vector<std::int64_t> sequence_numbers)
+{
+    value_map arguments;
+    arguments["sequence-numbers"] = detail::array_of(sequence_numbers);
+    if (!sequence_numbers.empty())
+        co_await self.entity()->call("cancel-scheduled-message", std::move(arguments));
+}
+
+void sender::send(message m) const { detail::run_here(send_task(*this, std::move(m))); }
+void sender::send(batch const& messages) const
+{
+    detail::run_here(send_batch_task(*this, messages.encoded()));
 }
 std::vector<std::int64_t> sender::schedule(std::vector<message> messages, time_point when) const
 {
-    return entity()->owner->wait(schedule_task(std::move(messages), when));
-}
-
-detail::task<> sender::cancel_scheduled_task(std::vector<std::int64_t> sequence_numbers) const
-{
-    return detail::cancel_messages(entity(), std::move(sequence_numbers));
+    return detail::run_here(schedule_task(*this, std::move(messages), when));
 }
 void sender::cancel_scheduled(std::vector<std::int64_t> sequence_numbers) const
 {
-    entity()->owner->wait(cancel_scheduled_task(std::move(sequence_numbers)));
+    detail::run_here(cancel_scheduled_task(*this, std::move(sequence_numbers)));
 }
 
 }  // namespace sluice::azure

@@ -14,8 +14,7 @@ service::service(client::connection connection, connection_string const& target,
       timeout{request_timeout.count() == 0 ? client::default_timeout : request_timeout},
       cbs{amqp, "$cbs"},
       endpoint_{target.endpoint},
-      entity_path_{target.entity_path},
-      blocking_check_{amqp.closed()}
+      entity_path_{target.entity_path}
 {
 }
 
@@ -61,17 +60,17 @@ task<std::shared_ptr<token_keeper>> service::authorize(std::string path)
 
 entity::entity(std::shared_ptr<service> on, std::shared_ptr<token_keeper> token,
                std::string const& path, std::string link_name)
-    : owner{std::move(on)},
+    : owner_{std::move(on)},
       token_{std::move(token)},
       link_name_{std::move(link_name)},
-      management_{owner->amqp, path + "/$management"}
+      management_{owner_->amqp, path + "/$management"}
 {
 }
 
 task<message> entity::call(std::string operation, value_map arguments)
 {
     // The service gives up first, so that its error arrives before our timeout.
-    auto const limit = std::min<milliseconds>(owner->timeout, std::chrono::hours{24}).count();
+    auto const limit = std::min<milliseconds>(owner_->timeout, std::chrono::hours{24}).count();
     message request{value{std::move(arguments)}};
     auto& properties = request.application_properties;
     properties["operation"] = "com.microsoft:" + operation;

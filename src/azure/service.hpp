@@ -2,16 +2,16 @@
 #pragma once
 
 #include "azure/management.hpp"
+#include "client/composed/run_here.hpp"
 
 #include <sluice/azure/connection.hpp>
-
-#include <boost/asio/io_context.hpp>
 
 #include <map>
 
 namespace sluice::azure::detail {
 
 class token_keeper;
+using client::detail::run_here;
 
 using token_source = std::function<access_token(std::string const& audience)>;
 
@@ -26,27 +26,6 @@ public:
     /// Shares the token of `path` among its links. @pre this object outlives the task
     task<std::shared_ptr<token_keeper>> authorize(std::string path);
 
-    /// Runs an operation on the calling thread, so that it does not depend on the handler threads.
-    template <class T>
-    T wait(task<T> work) const
-    {
-        blocking_check_.next(milliseconds{0});  // throws in direct mode, like every blocking call
-        boost::asio::io_context here;
-        std::exception_ptr failure;
-        std::optional<std::conditional_t<std::is_void_v<T>, std::tuple<>, T>> result;
-        boost::asio::co_spawn(here, std::move(work), [&](std::exception_ptr e, auto... value) {
-            failure = std::move(e);
-            result.emplace(std::move(value)...);
-        });
-        here.run();
-        if (failure)
-            std::rethrow_exception(failure);
-        if (!result)
-            net::throw_error(make_error_code(error::operation_aborted), {});
-        if constexpr (!std::is_void_v<T>)
-            return std::move(*result);
-    }
-
     client::connection const amqp;
     token_source const get_token;
     bool const renewable;  // false for a fixed SharedAccessSignature
@@ -58,7 +37,6 @@ private:
 
     std::string const endpoint_;
     std::string const entity_path_;
-    client::notifications<client::failure_ptr> const blocking_check_;
     std::mutex mutex_;
     std::map<std::string, std::weak_ptr<token_keeper>> keepers_;
 };
@@ -73,9 +51,8 @@ public:
     /// @returns a reply with a 2xx status. @pre this object outlives the task
     task<message> call(std::string operation, value_map arguments);
 
-    std::shared_ptr<service> const owner;
-
 private:
+    std::shared_ptr<service> const owner_;
     std::shared_ptr<token_keeper> const token_;
     std::string const link_name_;
     management_node management_;

@@ -109,6 +109,8 @@ void token_keeper::adopt(message const& reply, access_token token)
 
 task<> token_keeper::refresh()
 {
+    co_await asio::post(
+        asio::use_awaitable);  // The callback must not block an initiating function.
     auto token = fetch();
     auto const reply = co_await put(token);
     adopt(reply, std::move(token));

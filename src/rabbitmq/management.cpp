@@ -1,5 +1,8 @@
-// The management handle and its blocking calls.
+// The management handle and its calls.
+#include "client/composed/run_here.hpp"
+#include "rabbitmq/http.hpp"
 #include "rabbitmq/management_state.hpp"
+#include "rabbitmq/names.hpp"
 #include "rabbitmq/restoration.hpp"
 
 namespace sluice::rabbitmq {
@@ -17,26 +20,45 @@ management::management(client::connection const& on, management_options const& o
 
 client::executor management::get_executor() const { return state_->connection.get_executor(); }
 
+management management::open(client::connection const& on, management_options const& options)
+{
+    return client::detail::run_here(open_task(on, options));
+}
+
 queue_info management::run(request r) const
 {
-    call c{*this, std::move(r)};
+    return client::detail::run_here(query_task(*this, std::move(r)));
+}
+
+management::task<management> management::open_task(client::connection on,
+                                                   management_options options)
+{
+    require_supported(on.remote());
+    management const opened{on, options};
+    state::links used;
     try {
-        for (auto need = c.next(); need != call::need::nothing; need = c.next()) {
-            if (need == call::need::session)
-                c.take(c.connection().begin());
-            else if (need == call::need::links)
-                c.take(client::requester::open(c.session, node_address, call::link_options()));
-            else
-                c.take(c.links.request(*c.outgoing, c.timeout));
-        }
+        co_await opened.state_->open(used);
     } catch (boost::system::system_error const& e) {
-        if (e.code() == make_error_code(error::invalid_state))  // blocking in direct mode
-            throw;
-        c.fail(e.code());
+        opened.state_->fail("open the management links", e, used);
     }
-    if (c.error)
-        std::rethrow_exception(c.error);
-    return std::move(c.result);
+    co_return opened;
+}
+
+management::task<queue_info> management::query_task(management self, request r)
+{
+    auto const body = co_await self.state_->carry_out(std::move(r));
+    co_return http::queue_info_of(body);
+}
+
+management::task<std::uint64_t> management::count_task(management self, request r)
+{
+    auto const info = co_await query_task(std::move(self), std::move(r));
+    co_return info.message_count;
+}
+
+management::task<> management::change_task(management self, request r)
+{
+    co_await self.state_->carry_out(std::move(r));
 }
 
 }  // namespace sluice::rabbitmq

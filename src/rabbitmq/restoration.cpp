@@ -63,11 +63,11 @@ void management::restoration::send(verb what, std::chrono::milliseconds timeout)
             return request{what, entity, timeout};
         },
         all_[started_ - 1]);
-    of_.start<>(std::move(r),
-                boost::asio::bind_executor(
-                    strand_, [self = shared_from_this(), what](std::exception_ptr const& error) {
-                        self->on_reply(what, error);
-                    }));
+    of_.start(change_task, std::move(r),
+              boost::asio::bind_executor(
+                  strand_, [self = shared_from_this(), what](std::exception_ptr const& error) {
+                      self->on_reply(what, error);
+                  }));
 }
 
 void management::restoration::on_reply(verb what, std::exception_ptr const& error)

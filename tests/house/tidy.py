@@ -39,7 +39,7 @@ LIBRARIES = {
     'CLI/': ['tools'],
 }
 # Private headers that the layers above their own may include.
-SHARED_INTERNALS = {'sluice/codec/detail/wire.hpp', 'sluice/net/detail/thread.hpp'}
+SHARED_INTERNALS = {'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/wire.hpp', 'sluice/net/detail/thread.hpp'}
 # The layers that know no socket, thread, lock, clock, randomness, stream or log.
 PURE = ('codec', 'engine', 'audit')
 # The standard headers that they may use: the others bring in one of these things.

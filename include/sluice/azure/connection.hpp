@@ -50,14 +50,14 @@ public:
     template <class Token = client::default_token>
     auto async_open_sender(std::string entity, Token&& token = {}) const
     {
-        return spawn(open_sender_task(std::move(entity)), std::forward<Token>(token));
+        return spawn(open_sender_task(service_, std::move(entity)), std::forward<Token>(token));
     }
     /// Opens a receiver on a queue, `TOPIC/Subscriptions/NAME`, or either with `/$DeadLetterQueue`.
     receiver open_receiver(std::string entity, receiver_options options = {}) const;
     template <class Token = client::default_token>
     auto async_open_receiver(std::string entity, receiver_options options, Token&& token = {}) const
     {
-        return spawn(open_receiver_task(std::move(entity), std::move(options)),
+        return spawn(open_receiver_task(service_, std::move(entity), std::move(options)),
                      std::forward<Token>(token));
     }
     /// Opens a receiver on one partition of an event hub.
@@ -67,23 +67,23 @@ public:
     auto async_open_partition(std::string hub, std::string partition_id, partition_options options,
                               Token&& token = {}) const
     {
-        return spawn(
-            open_partition_task(std::move(hub), std::move(partition_id), std::move(options)),
-            std::forward<Token>(token));
+        return spawn(open_partition_task(service_, std::move(hub), std::move(partition_id),
+                                         std::move(options)),
+                     std::forward<Token>(token));
     }
     /// Lists the partitions of an event hub.
     std::vector<std::string> partition_ids(std::string hub) const;
     template <class Token = client::default_token>
     auto async_partition_ids(std::string hub, Token&& token = {}) const
     {
-        return spawn(partition_ids_task(std::move(hub)), std::forward<Token>(token));
+        return spawn(partition_ids_task(service_, std::move(hub)), std::forward<Token>(token));
     }
     /// Puts a token for `entity`, for links that you open on amqp() yourself.
     authorization authorize(std::string entity) const;
     template <class Token = client::default_token>
     auto async_authorize(std::string entity, Token&& token = {}) const
     {
-        return spawn(authorize_task(std::move(entity)), std::forward<Token>(token));
+        return spawn(authorize_task(service_, std::move(entity)), std::forward<Token>(token));
     }
 
     /// The AMQP connection, for its counters and notifications.
@@ -94,24 +94,29 @@ public:
     template <class Token = client::default_token>
     auto async_close(Token&& token = {}) const
     {
-        return spawn(close_task(), std::forward<Token>(token));
+        return spawn(close_task(amqp()), std::forward<Token>(token));
     }
 
 private:
+    using service_ptr = std::shared_ptr<detail::service>;
+
     template <class T, class Token>
     auto spawn(detail::task<T> work, Token&& token) const
     {
-        return detail::spawn(get_executor(), std::move(work), std::forward<Token>(token));
+        return client::detail::spawn(get_executor(), std::move(work), std::forward<Token>(token));
     }
-    detail::task<sender> open_sender_task(std::string entity) const;
-    detail::task<receiver> open_receiver_task(std::string entity, receiver_options options) const;
-    detail::task<partition_receiver> open_partition_task(std::string hub, std::string partition_id,
-                                                         partition_options options) const;
-    detail::task<std::vector<std::string>> partition_ids_task(std::string hub) const;
-    detail::task<authorization> authorize_task(std::string entity) const;
-    detail::task<> close_task() const;
+    static detail::task<sender> open_sender_task(service_ptr on, std::string entity);
+    static detail::task<receiver> open_receiver_task(service_ptr on, std::string entity,
+                                                     receiver_options options);
+    static detail::task<partition_receiver> open_partition_task(service_ptr on, std::string hub,
+                                                                std::string partition_id,
+                                                                partition_options options);
+    static detail::task<std::vector<std::string>> partition_ids_task(service_ptr on,
+                                                                     std::string hub);
+    static detail::task<authorization> authorize_task(service_ptr on, std::string entity);
+    static detail::task<> close_task(client::connection on) { co_await on.async_close(); }
 
-    std::shared_ptr<detail::service> service_;
+    service_ptr service_;
     authorization entity_path_;
 };
 
@@ -132,9 +137,10 @@ template <class Token = client::default_token>
 auto async_connect(client::container& container, std::string text, connection_options options,
                    Token&& token = {})
 {
-    return detail::spawn(container.get_executor(),
-                         detail::connect_task(container, std::move(text), std::move(options)),
-                         std::forward<Token>(token));
+    return client::detail::spawn(
+        container.get_executor(),
+        detail::connect_task(container, std::move(text), std::move(options)),
+        std::forward<Token>(token));
 }
 
 }  // namespace sluice::azure

@@ -51,11 +51,11 @@ public:
     template <class Token = client::default_token>
     auto async_receive(milliseconds timeout, Token&& token = {}) const
     {
-        return spawn(receive_task(timeout), std::forward<Token>(token));
+        return spawn(receive_task(*this, timeout), std::forward<Token>(token));
     }
 
 private:
-    detail::task<event> receive_task(milliseconds timeout) const;
+    static detail::task<event> receive_task(partition_receiver self, milliseconds timeout);
 };
 
 }  // namespace sluice::azure

@@ -2,12 +2,21 @@
 #pragma once
 
 #include <sluice/azure/credentials.hpp>
-#include <sluice/azure/detail/spawn.hpp>
+#include <sluice/client/lean.hpp>
+// After lean.hpp, which has to be the first of the client's headers.
+#include <sluice/client/detail/spawn.hpp>
 #include <sluice/export.hpp>
 
 namespace sluice::azure {
 
 using client::milliseconds;
+
+namespace detail {
+class entity;
+class service;
+template <class T = void>
+using task = client::detail::composed<T>;
+}  // namespace detail
 
 /// A handle on a link, its session and its token; copies refer to the same one. Thread-safe. The
 /// token is renewed while a handle exists, and the link is detached when the last one is destroyed.
@@ -47,7 +56,7 @@ protected:
     template <class T, class Token>
     auto spawn(detail::task<T> work, Token&& token) const
     {
-        return detail::spawn(get_executor(), std::move(work), std::forward<Token>(token));
+        return client::detail::spawn(get_executor(), std::move(work), std::forward<Token>(token));
     }
 
 private:

@@ -49,7 +49,7 @@ public:
     template <class Token = client::default_token>
     auto async_receive(milliseconds timeout, Token&& token = {}) const
     {
-        return spawn(receive_task(timeout), std::forward<Token>(token));
+        return spawn(receive_task(*this, timeout), std::forward<Token>(token));
     }
 
     /// Removes `m` from the queue. Like the other three settlements, it waits for the service's
@@ -59,21 +59,24 @@ public:
     template <class Token = client::default_token>
     auto async_complete(received_message const& m, Token&& token = {}) const
     {
-        return spawn(settle_task(m, settlement::complete, {}), std::forward<Token>(token));
+        return spawn(settle_task(*this, {m.lock_token, m.delivery}, settlement::complete, {}),
+                     std::forward<Token>(token));
     }
     /// Unlocks `m` for redelivery and increments its delivery count.
     void abandon(received_message const& m) const;
     template <class Token = client::default_token>
     auto async_abandon(received_message const& m, Token&& token = {}) const
     {
-        return spawn(settle_task(m, settlement::abandon, {}), std::forward<Token>(token));
+        return spawn(settle_task(*this, {m.lock_token, m.delivery}, settlement::abandon, {}),
+                     std::forward<Token>(token));
     }
     /// Sets `m` aside. Keep its sequence number: only receive_deferred() returns it again.
     void defer(received_message const& m) const;
     template <class Token = client::default_token>
     auto async_defer(received_message const& m, Token&& token = {}) const
     {
-        return spawn(settle_task(m, settlement::defer, {}), std::forward<Token>(token));
+        return spawn(settle_task(*this, {m.lock_token, m.delivery}, settlement::defer, {}),
+                     std::forward<Token>(token));
     }
     /// Moves `m` to the dead-letter queue.
     void dead_letter(received_message const& m, dead_letter_reason why = {}) const;
@@ -81,15 +84,16 @@ public:
     auto async_dead_letter(received_message const& m, dead_letter_reason why,
                            Token&& token = {}) const
     {
-        return spawn(settle_task(m, settlement::dead_letter, std::move(why)),
-                     std::forward<Token>(token));
+        return spawn(
+            settle_task(*this, {m.lock_token, m.delivery}, settlement::dead_letter, std::move(why)),
+            std::forward<Token>(token));
     }
     /// Extends the lock on `m`. With sessions, use renew_session_lock(). @returns its new expiry
     time_point renew_lock(received_message const& m) const;
     template <class Token = client::default_token>
     auto async_renew_lock(received_message const& m, Token&& token = {}) const
     {
-        return spawn(renew_lock_task(m), std::forward<Token>(token));
+        return spawn(renew_lock_task(*this, m.lock_token), std::forward<Token>(token));
     }
 
     /// Reads up to `count_max` messages from a sequence number on, without locking them.
@@ -99,7 +103,7 @@ public:
     auto async_peek(std::int32_t count_max, std::int64_t from_sequence_number,
                     Token&& token = {}) const
     {
-        return spawn(peek_task(count_max, from_sequence_number), std::forward<Token>(token));
+        return spawn(peek_task(*this, count_max, from_sequence_number), std::forward<Token>(token));
     }
     /// Receives deferred messages in this receiver's mode.
     std::vector<received_message> receive_deferred(
@@ -108,7 +112,7 @@ public:
     auto async_receive_deferred(std::vector<std::int64_t> sequence_numbers,
                                 Token&& token = {}) const
     {
-        return spawn(receive_deferred_task(std::move(sequence_numbers)),
+        return spawn(receive_deferred_task(*this, std::move(sequence_numbers)),
                      std::forward<Token>(token));
     }
 
@@ -122,37 +126,42 @@ public:
     template <class Token = client::default_token>
     auto async_renew_session_lock(Token&& token = {}) const
     {
-        return spawn(renew_session_lock_task(), std::forward<Token>(token));
+        return spawn(renew_session_lock_task(*this), std::forward<Token>(token));
     }
     /// The application's state of the session; empty if there is none.
     bytes session_state() const;
     template <class Token = client::default_token>
     auto async_session_state(Token&& token = {}) const
     {
-        return spawn(session_state_task(), std::forward<Token>(token));
+        return spawn(session_state_task(*this), std::forward<Token>(token));
     }
     /// Replaces that state; empty clears it.
     void set_session_state(bytes state) const;
     template <class Token = client::default_token>
     auto async_set_session_state(bytes state, Token&& token = {}) const
     {
-        return spawn(set_session_state_task(std::move(state)), std::forward<Token>(token));
+        return spawn(set_session_state_task(*this, std::move(state)), std::forward<Token>(token));
     }
 
 private:
     enum class settlement : std::uint8_t { complete, abandon, defer, dead_letter };
+    struct message_lock {
+        std::optional<uuid> token;
+        client::delivery delivery;
+    };
 
-    detail::task<> settle_task(received_message const& m, settlement how,
-                               dead_letter_reason why) const;
-    detail::task<received_message> receive_task(milliseconds timeout) const;
-    detail::task<time_point> renew_lock_task(received_message const& m) const;
-    detail::task<std::vector<received_message>> peek_task(std::int32_t count_max,
-                                                          std::int64_t from_sequence_number) const;
-    detail::task<std::vector<received_message>> receive_deferred_task(
-        std::vector<std::int64_t> sequence_numbers) const;
-    detail::task<time_point> renew_session_lock_task() const;
-    detail::task<bytes> session_state_task() const;
-    detail::task<> set_session_state_task(bytes state) const;
+    static detail::task<> settle_task(receiver self, message_lock lock, settlement how,
+                                      dead_letter_reason why);
+    static detail::task<received_message> receive_task(receiver self, milliseconds timeout);
+    static detail::task<time_point> renew_lock_task(receiver self, std::optional<uuid> token);
+    static detail::task<std::vector<received_message>> peek_task(receiver self,
+                                                                 std::int32_t count_max,
+                                                                 std::int64_t from_sequence_number);
+    static detail::task<std::vector<received_message>> receive_deferred_task(
+        receiver self, std::vector<std::int64_t> sequence_numbers);
+    static detail::task<time_point> renew_session_lock_task(receiver self);
+    static detail::task<bytes> session_state_task(receiver self);
+    static detail::task<> set_session_state_task(receiver self, bytes state);
 };
 
 }  // namespace sluice::azure

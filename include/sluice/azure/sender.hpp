@@ -17,14 +17,14 @@ public:
     template <class Token = client::default_token>
     auto async_send(message m, Token&& token = {}) const
     {
-        return spawn(send_task(std::move(m)), std::forward<Token>(token));
+        return spawn(send_task(*this, std::move(m)), std::forward<Token>(token));
     }
     /// The same for a batch. An empty batch sends nothing.
     void send(batch const& messages) const;
     template <class Token = client::default_token>
     auto async_send(batch const& messages, Token&& token = {}) const
     {
-        return spawn(send_task(messages), std::forward<Token>(token));
+        return spawn(send_batch_task(*this, messages.encoded()), std::forward<Token>(token));
     }
     /// An empty batch with the service's size limit.
     batch make_batch() const;
@@ -35,23 +35,25 @@ public:
     template <class Token = client::default_token>
     auto async_schedule(std::vector<message> messages, time_point when, Token&& token = {}) const
     {
-        return spawn(schedule_task(std::move(messages), when), std::forward<Token>(token));
+        return spawn(schedule_task(*this, std::move(messages), when), std::forward<Token>(token));
     }
     void cancel_scheduled(std::vector<std::int64_t> sequence_numbers) const;
     template <class Token = client::default_token>
     auto async_cancel_scheduled(std::vector<std::int64_t> sequence_numbers,
                                 Token&& token = {}) const
     {
-        return spawn(cancel_scheduled_task(std::move(sequence_numbers)),
+        return spawn(cancel_scheduled_task(*this, std::move(sequence_numbers)),
                      std::forward<Token>(token));
     }
 
 private:
-    detail::task<> send_task(message m) const;
-    detail::task<> send_task(batch const& messages) const;
-    detail::task<std::vector<std::int64_t>> schedule_task(std::vector<message> messages,
-                                                          time_point when) const;
-    detail::task<> cancel_scheduled_task(std::vector<std::int64_t> sequence_numbers) const;
+    static detail::task<> send_task(sender self, message m);
+    static detail::task<> send_batch_task(sender self, bytes encoded);
+    static detail::task<std::vector<std::int64_t>> schedule_task(sender self,
+                                                                 std::vector<message> messages,
+                                                                 time_point when);
+    static detail::task<> cancel_scheduled_task(sender self,
+                                                std::vector<std::int64_t> sequence_numbers);
 };
 
 }  // namespace sluice::azure

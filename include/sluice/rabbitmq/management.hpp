@@ -2,14 +2,11 @@
 #pragma once
 
 #include <sluice/client/connection.hpp>
+#include <sluice/client/detail/spawn.hpp>
 #include <sluice/client/requester.hpp>
 #include <sluice/export.hpp>
 #include <sluice/rabbitmq/topology.hpp>
 
-#include <boost/asio/compose.hpp>
-#include <boost/asio/post.hpp>
-
-#include <tuple>
 #include <variant>
 
 namespace sluice::rabbitmq {
@@ -46,17 +43,13 @@ public:
     bool valid() const noexcept { return state_ != nullptr; }
     explicit operator bool() const noexcept { return valid(); }
 
-    static management open(client::connection const& on, management_options const& options = {})
-    {
-        management opened{on, options};
-        opened.run({verb::open});
-        return opened;
-    }
+    static management open(client::connection const& on, management_options const& options = {});
     template <class Token = client::default_token>
     static auto async_open(client::connection const& on, management_options const& options,
                            Token&& token = {})
     {
-        return management{on, options}.start<management>({verb::open}, std::forward<Token>(token));
+        return client::detail::spawn(on.get_executor(), open_task(on, options),
+                                     std::forward<Token>(token));
     }
 
     /// Creates the queue, unless it exists with the same settings.
@@ -64,7 +57,7 @@ public:
     template <class Token = client::default_token>
     auto async_declare_queue(queue q, Token&& token = {}) const
     {
-        return start<queue_info>({verb::declare, std::move(q)}, std::forward<Token>(token));
+        return start(query_task, {verb::declare, std::move(q)}, std::forward<Token>(token));
     }
 
     queue_info get_queue(std::string name) const
@@ -74,7 +67,7 @@ public:
     template <class Token = client::default_token>
     auto async_get_queue(std::string name, Token&& token = {}) const
     {
-        return start<queue_info>({verb::get, queue{std::move(name)}}, std::forward<Token>(token));
+        return start(query_task, {verb::get, queue{std::move(name)}}, std::forward<Token>(token));
     }
 
     /// Deletes the messages that are ready for delivery. @returns their number
@@ -85,8 +78,7 @@ public:
     template <class Token = client::default_token>
     auto async_purge_queue(std::string name, Token&& token = {}) const
     {
-        return start<std::uint64_t>({verb::purge, queue{std::move(name)}},
-                                    std::forward<Token>(token));
+        return start(count_task, {verb::purge, queue{std::move(name)}}, std::forward<Token>(token));
     }
 
     /// Deletes the queue and its bindings, if it exists. @returns the number of messages it had
@@ -97,8 +89,8 @@ public:
     template <class Token = client::default_token>
     auto async_delete_queue(std::string name, Token&& token = {}) const
     {
-        return start<std::uint64_t>({verb::remove, queue{std::move(name)}},
-                                    std::forward<Token>(token));
+        return start(count_task, {verb::remove, queue{std::move(name)}},
+                     std::forward<Token>(token));
     }
 
     /// Creates the exchange, unless it exists with the same settings.
@@ -106,7 +98,7 @@ public:
     template <class Token = client::default_token>
     auto async_declare_exchange(exchange e, Token&& token = {}) const
     {
-        return start<>({verb::declare, std::move(e)}, std::forward<Token>(token));
+        return start(change_task, {verb::declare, std::move(e)}, std::forward<Token>(token));
     }
 
     /// Deletes the exchange and its bindings, if it exists.
@@ -114,14 +106,15 @@ public:
     template <class Token = client::default_token>
     auto async_delete_exchange(std::string name, Token&& token = {}) const
     {
-        return start<>({verb::remove, exchange{std::move(name)}}, std::forward<Token>(token));
+        return start(change_task, {verb::remove, exchange{std::move(name)}},
+                     std::forward<Token>(token));
     }
 
     void bind(binding b) const { run({verb::declare, std::move(b)}); }
     template <class Token = client::default_token>
     auto async_bind(binding b, Token&& token = {}) const
     {
-        return start<>({verb::declare, std::move(b)}, std::forward<Token>(token));
+        return start(change_task, {verb::declare, std::move(b)}, std::forward<Token>(token));
     }
 
     /// Removes the binding with this key and these arguments, if it exists.
@@ -129,7 +122,7 @@ public:
     template <class Token = client::default_token>
     auto async_unbind(binding b, Token&& token = {}) const
     {
-        return start<>({verb::remove, std::move(b)}, std::forward<Token>(token));
+        return start(change_task, {verb::remove, std::move(b)}, std::forward<Token>(token));
     }
 
     /// Replaces the connection's OAuth 2.0 token; token_renewal does this on a schedule. The broker
@@ -143,7 +136,8 @@ public:
     auto async_set_token(std::string text, std::chrono::milliseconds timeout,
                          Token&& token = {}) const
     {
-        return start<>({verb::set_token, std::move(text), timeout}, std::forward<Token>(token));
+        return start(change_task, {verb::set_token, std::move(text), timeout},
+                     std::forward<Token>(token));
     }
 
     client::executor get_executor() const;
@@ -152,113 +146,30 @@ private:
     struct state;
     class restoration;
 
-    enum class verb : std::uint8_t { open, declare, restore, get, purge, remove, set_token };
+    enum class verb : std::uint8_t { declare, restore, get, purge, remove, set_token };
     struct request {
         verb what;
         std::variant<std::string, queue, exchange, binding> subject{};
         std::chrono::milliseconds timeout{0};
     };
 
-    /// The progress of one request. run() and start() make the client calls that it needs.
-    class SLUICE_EXPORT call {
-    public:
-        enum class need : std::uint8_t { session, links, reply, nothing };
-
-        call(management const& of, request r);
-        need next() const noexcept;
-        void take(client::session begun);
-        void take(client::requester opened);
-        void take(message const& reply);
-        void fail(std::error_code code);
-        static client::requester_options link_options();
-
-        management owner() const;
-        client::connection const& connection() const noexcept;
-
-        client::session session;
-        client::requester links;
-        std::optional<message> outgoing;
-        std::chrono::milliseconds timeout;
-        queue_info result;
-        std::exception_ptr error;
-
-    private:
-        void prepare();
-        void report(std::error_code code, std::string const& reason);
-        std::string purpose() const;
-
-        std::shared_ptr<state> state_;
-        request request_;
-    };
-
-    template <class... Result>
-    class driver {
-    public:
-        explicit driver(std::shared_ptr<call> c) noexcept : call_{std::move(c)} {}
-
-        template <class Self>
-        void operator()(Self& self)
-        {
-            auto c = call_;  // Moving `self` moves this object.
-            auto const first = std::exchange(first_, false);
-            if (c->next() != call::need::nothing && !!self.get_cancellation_state().cancelled())
-                c->fail(make_error_code(error::operation_aborted));
-            switch (c->next()) {
-            case call::need::session: return c->connection().async_begin(std::move(self));
-            case call::need::links:
-                return client::requester::async_open(c->session, node_address, call::link_options(),
-                                                     std::move(self));
-            case call::need::reply:
-                return c->links.async_request(*c->outgoing, c->timeout, std::move(self));
-            case call::need::nothing: break;
-            }
-            if (first)  // A handler never runs inside the initiating call.
-                return boost::asio::post(std::move(self));
-            call_.reset();
-            complete(self, std::move(c));
-        }
-        template <class Self, class T>
-        void operator()(Self& self, client::error_code code, T got)
-        {
-            code ? call_->fail(code) : call_->take(std::move(got));
-            (*this)(self);
-        }
-
-    private:
-        /// The handler may drop the last handle, so the call must not keep the links open.
-        template <class Self>
-        static void complete(Self& self, std::shared_ptr<call> c)
-        {
-            std::tuple<std::exception_ptr, Result...> all{c->error, result_of<Result>(*c)...};
-            c.reset();
-            std::apply([&](auto&... results) { self.complete(std::move(results)...); }, all);
-        }
-
-        template <class T>
-        static T result_of(call& c)
-        {
-            if constexpr (std::is_same_v<T, queue_info>)
-                return std::move(c.result);
-            else if constexpr (std::is_same_v<T, std::uint64_t>)
-                return c.result.message_count;
-            else
-                return c.error ? T{} : c.owner();
-        }
-
-        std::shared_ptr<call> call_;
-        bool first_ = true;
-    };
-
-    static constexpr char const* node_address = "/management";
+    template <class T = void>
+    using task = client::detail::composed<T>;
 
     management(client::connection const& on, management_options const& options);
     explicit management(std::shared_ptr<state> s) noexcept : state_{std::move(s)} {}
+
+    static task<management> open_task(client::connection on, management_options options);
+    static task<queue_info> query_task(management self, request r);
+    static task<std::uint64_t> count_task(management self, request r);
+    static task<> change_task(management self, request r);
+
     queue_info run(request r) const;
-    template <class... Result, class Token>
-    auto start(request r, Token&& token) const
+    template <class T, class Token>
+    auto start(task<T> (&call)(management, request), request r, Token&& token) const
     {
-        return boost::asio::async_compose<Token, void(std::exception_ptr, Result...)>(
-            driver<Result...>{std::make_shared<call>(*this, std::move(r))}, token, get_executor());
+        return client::detail::spawn(get_executor(), call(*this, std::move(r)),
+                                     std::forward<Token>(token));
     }
 
     std::shared_ptr<state> state_;

@@ -1,0 +1,79 @@
+// A call that is composed of client calls is one coroutine. This starts it for any completion
+// token.
+#pragma once
+
+#include <sluice/client/detail/reply.hpp>
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/system_executor.hpp>
+#include <boost/asio/use_future.hpp>
+
+namespace sluice::client::detail {
+
+template <class T = void>
+using composed = boost::asio::awaitable<T>;
+
+/// Runs its first function at once, and passes the others to an executor. A coroutine therefore
+/// makes its first client call inside the initiating function, and calls keep their order.
+class eager_executor {
+public:
+    using inner_type = boost::asio::any_io_executor;
+
+    explicit eager_executor(inner_type inner) : inner_{std::move(inner)} {}
+    bool operator==(eager_executor const&) const noexcept = default;
+
+    template <class F>
+    void execute(F f) const
+    {
+        started_->exchange(true) ? inner_.execute(std::move(f)) : f();
+    }
+    template <class Property>
+        requires boost::asio::can_query_v<inner_type const&, Property>
+    decltype(auto) query(Property const& p) const noexcept
+    {
+        return boost::asio::query(inner_, p);
+    }
+    template <class Property>
+        requires boost::asio::can_prefer_v<inner_type const&, Property>
+    eager_executor require(Property const& p) const
+    {
+        auto changed = *this;
+        changed.inner_ = boost::asio::prefer(inner_, p);
+        return changed;
+    }
+
+private:
+    inner_type inner_;
+    std::shared_ptr<std::atomic<bool>> started_ = std::make_shared<std::atomic<bool>>(false);
+};
+
+template <class T>
+struct completion_of {
+    using signature = void(std::exception_ptr, T);
+};
+template <>
+struct completion_of<void> {
+    using signature = void(std::exception_ptr);
+};
+
+/// Continues `work` on the handler's executor, so that cancellation never crosses threads. A future
+/// does not depend on `fallback`, because its caller may wait for it there.
+template <class T, class Token>
+auto spawn(executor fallback, composed<T> work, Token&& token)
+{
+    namespace asio = boost::asio;
+    return asio::async_initiate<Token, typename completion_of<T>::signature>(
+        []<class Handler>(Handler&& handler, executor const& other, composed<T> run) {
+            asio::any_io_executor on;
+            using own = asio::associated_executor_t<std::decay_t<Handler>, executor>;
+            if constexpr (std::is_convertible_v<own, asio::any_io_executor>)
+                on = asio::get_associated_executor(handler, other);
+            else
+                on = asio::make_strand(asio::system_executor{});
+            asio::co_spawn(asio::any_io_executor{eager_executor{std::move(on)}}, std::move(run),
+                           std::forward<Handler>(handler));
+        },
+        token, std::move(fallback), std::move(work));
+}
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,153 @@
+// One management request, from its checks to its reply.
+#include "rabbitmq/management_state.hpp"
+
+#include "rabbitmq/http.hpp"
+
+#include <sluice/codec/printable.hpp>
+
+#include <random>
+
+namespace sluice::rabbitmq {
+namespace {
+
+std::string generated_queue_name()
+{
+    std::random_device random;
+    std::string name = "sluice.gen-";
+    for (int i = 0; i < 32; ++i) name += "0123456789abcdef"[random() % 16];
+    return name;
+}
+
+/// @pre `subject` is not a token
+declaration as_declaration(std::variant<std::string, queue, exchange, binding> const& subject)
+{
+    if (auto const* const q = std::get_if<queue>(&subject))
+        return *q;
+    if (auto const* const e = std::get_if<exchange>(&subject))
+        return *e;
+    return std::get<binding>(subject);
+}
+
+client::requester_options management_link_options()
+{
+    client::requester_options options;
+    options.sender.attach_first = options.receiver.attach_first = true;
+    options.waiting_max = 1'000;
+    // The broker ends the session if it has no credit for a reply.
+    options.receiver.credit_window = 4'000;
+    return options;
+}
+
+}  // namespace
+
+management::task<> management::state::open(links& into)
+{
+    if (std::lock_guard const lock{mutex}; shared_.session && !shared_.session.error()) {
+        into = shared_;
+        co_return;
+    }
+    auto const link_options = management_link_options();
+    into.session = co_await connection.async_begin();
+    into.requester =
+        co_await client::requester::async_open(into.session, "/management", link_options);
+    std::lock_guard const lock{mutex};
+    shared_ = into;
+}
+
+management::task<value> management::state::carry_out(request r)
+{
+    auto first = prepare(r);
+    auto body = co_await send(r, std::move(first));
+    if (auto const* const b = std::get_if<binding>(&r.subject); b && r.what == verb::remove)
+        if (auto second = http::remove(*b, body))
+            body = co_await send(r, std::move(*second));
+    std::lock_guard const lock{mutex};
+    if (r.what == verb::declare && options.restore_topology)
+        declared.add(as_declaration(r.subject));
+    else if (r.what == verb::remove)
+        declared.remove(as_declaration(r.subject));
+    co_return body;
+}
+
+message management::state::prepare(request& r)
+{
+    auto* const q = std::get_if<queue>(&r.subject);
+    auto const* const e = std::get_if<exchange>(&r.subject);
+    switch (r.what) {
+    case verb::set_token: return http::set_token(std::get<std::string>(r.subject));
+    case verb::get: return http::get(*q);
+    case verb::purge: return http::purge(*q);
+    case verb::remove:
+        return q   ? http::remove(*q)
+               : e ? http::remove(*e)
+                   : http::list(std::get<binding>(r.subject));
+    case verb::declare:
+    case verb::restore: break;
+    }
+    if (q && q->name.empty() && (q->exclusive || q->auto_delete))
+        q->name = generated_queue_name();
+    auto const wanted = as_declaration(r.subject);
+    auto outgoing = std::visit([](auto const& entity) { return http::declare(entity); }, wanted);
+    std::lock_guard const lock{mutex};
+    if (options.restore_topology && declared.size() >= options.declarations_max
+        && !declared.contains(wanted))
+        net::throw_error(make_error_code(error::resource_limit_exceeded),
+                         "cannot " + purpose(r)
+                             + ": declarations_max is reached; delete what is no longer needed, or "
+                               "turn restore_topology off");
+    return outgoing;
+}
+
+management::task<value> management::state::send(request const& r, message outgoing)
+{
+    auto const timeout = r.timeout.count() != 0 ? r.timeout : options.timeout;
+    links used;
+    message reply;
+    try {
+        co_await open(used);
+        reply = co_await used.requester.async_request(std::move(outgoing), timeout);
+    } catch (boost::system::system_error const& e) {
+        fail(purpose(r), e, used);
+    }
+    if (auto const refused = http::status_of(reply))
+        net::throw_error(refused, "cannot " + purpose(r) + ": " + http::reason_of(reply));
+    co_return reply.body_value() ? *reply.body_value() : value{};
+}
+
+void management::state::fail(std::string const& action, boost::system::system_error const& cause,
+                             links const& used)
+{
+    std::error_code code = cause.code();
+    if (cause.code() == boost::asio::error::operation_aborted)  // cancelled between two steps
+        code = make_error_code(error::operation_aborted);
+    // The session has ended, or is blocked by a request about a queue whose node is down.
+    if (code != error::operation_aborted && code != error::queue_full) {
+        std::lock_guard const lock{mutex};
+        shared_ = {};
+    }
+    auto why = used.session ? used.session.error() : nullptr;
+    if (!why)
+        why = connection.error();
+    net::throw_error(code, "cannot " + action + ": "
+                               + (why && !why->text.empty() ? why->text : code.message()));
+}
+
+std::string management::state::purpose(request const& r)
+{
+    auto const what = r.what;
+    if (what == verb::set_token)
+        return "replace the token";
+    auto const quoted = [](std::string const& name) { return "'" + printable(name) + "'"; };
+    if (auto const* const b = std::get_if<binding>(&r.subject))
+        return (what == verb::remove ? "unbind " : "bind ") + quoted(b->to_queue + b->to_exchange)
+               + (what == verb::remove ? " from " : " to ") + quoted(b->source);
+    std::string const action = what == verb::get      ? "inspect"
+                               : what == verb::purge  ? "purge"
+                               : what == verb::remove ? "delete"
+                                                      : "declare";
+    if (auto const* const q = std::get_if<queue>(&r.subject))
+        return action + " the queue " + quoted(q->name);
+    return action + " the exchange " + quoted(std::get<exchange>(r.subject).name);
+}
+
+}  // namespace sluice::rabbitmq
