@@ -3,8 +3,6 @@
 
 #include "azure/values.hpp"
 
-#include <boost/asio/bind_cancellation_slot.hpp>
-#include <boost/asio/bind_executor.hpp>
 #include <boost/asio/detached.hpp>
 
 namespace sluice::azure::detail {
@@ -22,43 +20,33 @@ milliseconds time_left(access_token const& token)
                         - timestamp::from(time_point::clock::now()).milliseconds};
 }
 
-/// @pre called in a catch block
-std::string current_exception_text()
-{
-    try {
-        throw;
-    } catch (std::exception const& e) {
-        return e.what();
-    } catch (...) {
-        return "an unknown exception";
-    }
-}
-
 }  // namespace
 
 std::shared_ptr<token_keeper> token_keeper::make(std::shared_ptr<service> on, std::string audience)
 {
     auto made = std::make_shared<token_keeper>(std::move(on), std::move(audience));
-    made->step_ = made->service_->amqp.on_reconnect(
-        [weak = made->weak_from_this()](client::reconnect_step step) {
-            if (auto const self = weak.lock())
-                asio::co_spawn(self->strand_, restore(self, std::move(step)), asio::detached);
-        });
+    std::weak_ptr const weak{made};
+    client::detail::token_loop::callbacks calls;
+    calls.put = [weak] { return renew(weak); };
+    calls.on_failure = [weak](std::string const& why) {
+        if (auto const self = weak.lock())
+            self->warn(why);
+    };
+    auto const& amqp = made->service_->amqp;
+    made->loop_ = std::make_shared<client::detail::token_loop>(
+        amqp, io::backoff{.first = renewal_delay_min, .max = renewal_backoff_max},
+        std::move(calls));
+    made->step_ = amqp.on_reconnect([weak](client::reconnect_step step) {
+        if (auto const self = weak.lock())
+            asio::co_spawn(self->loop_->get_executor(), restore(self, std::move(step)),
+                           asio::detached);
+    });
     return made;
 }
 
-// A strand of its own, so that neither a handler nor a token callback that blocks delays others.
 token_keeper::token_keeper(std::shared_ptr<service> on, std::string audience)
-    : service_{std::move(on)},
-      audience_{std::move(audience)},
-      strand_{asio::make_strand(service_->amqp.get_executor().get_inner_executor())}
+    : service_{std::move(on)}, audience_{std::move(audience)}
 {
-}
-
-token_keeper::~token_keeper()
-{
-    if (timer_)
-        asio::post(strand_, [timer = timer_] { timer->emit(asio::cancellation_type::terminal); });
 }
 
 access_token token_keeper::current()
@@ -91,20 +79,12 @@ task<message> token_keeper::put(access_token token)
     return service_->cbs.request(std::move(request));
 }
 
-void token_keeper::adopt(message const& reply, access_token token)
+milliseconds token_keeper::adopt(message const& reply, access_token token)
 {
     require_success(reply, "authorizing '" + audience_ + "'", token.text);
-    auto const delay = std::clamp(time_left(token) / 2, renewal_delay_min, renewal_delay_max);
-    {
-        std::lock_guard const lock{mutex_};
-        token_ = std::move(token);
-    }
-    asio::dispatch(strand_, [weak = weak_from_this(), delay] {
-        if (auto const self = weak.lock()) {
-            self->backoff_ = {};
-            self->renew_after(delay);
-        }
-    });
+    std::lock_guard const lock{mutex_};
+    token_ = std::move(token);
+    return std::clamp(time_left(token_) / 2, renewal_delay_min, renewal_delay_max);
 }
 
 task<> token_keeper::refresh()
@@ -113,35 +93,17 @@ task<> token_keeper::refresh()
         asio::use_awaitable);  // The callback must not block an initiating function.
     auto token = fetch();
     auto const reply = co_await put(token);
-    adopt(reply, std::move(token));
+    loop_->renew_after(adopt(reply, std::move(token)));
 }
 
-void token_keeper::renew_after(milliseconds delay)
+task<milliseconds> token_keeper::renew(std::weak_ptr<token_keeper> weak)
 {
-    if (timer_)
-        timer_->emit(asio::cancellation_type::terminal);
-    timer_ = std::make_shared<asio::cancellation_signal>();
-    auto due = [weak = weak_from_this(), timer = timer_](client::error_code code) {
-        if (auto const self = weak.lock(); self && !code && timer == self->timer_)
-            asio::co_spawn(self->strand_, renew(self), asio::detached);
-    };
-    service_->amqp.async_sleep(
-        delay, asio::bind_executor(strand_, asio::bind_cancellation_slot(timer_->slot(), due)));
-}
-
-task<> token_keeper::renew(std::shared_ptr<token_keeper> self)
-{
-    auto const timer = self->timer_;
-    try {
-        co_await self->refresh();
-    } catch (...) {
-        if (timer == self->timer_
-            && !self->service_->amqp.error()) {  // else a reconnect renewed it
-            self->warn(current_exception_text());
-            self->backoff_ = std::clamp(self->backoff_ * 2, renewal_delay_min, renewal_backoff_max);
-            self->renew_after(self->backoff_);
-        }
-    }
+    auto const self = weak.lock();
+    if (!self)
+        co_return milliseconds{0};
+    auto token = self->fetch();
+    auto const reply = co_await self->put(token);
+    co_return self->adopt(reply, std::move(token));
 }
 
 /// A temporary failure fails the reconnect, which is then retried. A token that is refused or has
@@ -158,17 +120,17 @@ task<> token_keeper::restore(std::shared_ptr<token_keeper> self, client::reconne
                 temporary = self->service_->renewable;
                 throw;
             }
-            self->warn(current_exception_text());
+            self->warn(client::detail::text_of_exception(std::current_exception()));
         }
         auto const reply = co_await self->put(token);
         auto const status = status_of(reply);
         temporary = status / 100 != 4 || status == 408 || status == 429;
-        self->adopt(reply, std::move(token));
+        self->loop_->renew_after(self->adopt(reply, std::move(token)));
     } catch (...) {
         if (temporary)
-            step.fail(current_exception_text());
+            step.fail(client::detail::text_of_exception(std::current_exception()));
         else
-            self->warn(current_exception_text());
+            self->warn(client::detail::text_of_exception(std::current_exception()));
     }
 }
 

@@ -30,8 +30,8 @@ public:
     std::uint64_t renewals() const noexcept;
 
 private:
-    class loop;
-    std::shared_ptr<loop> loop_;
+    struct state;
+    std::shared_ptr<state> state_;
 };
 
 }  // namespace sluice::rabbitmq

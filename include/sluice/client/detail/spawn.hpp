@@ -19,7 +19,13 @@ class eager_executor {
 public:
     using inner_type = boost::asio::any_io_executor;
 
-    explicit eager_executor(inner_type inner) : inner_{std::move(inner)} {}
+    /// Not a constructor: g++ would try to convert this class to inner_type for each copy.
+    static eager_executor over(inner_type inner)
+    {
+        eager_executor made;
+        made.inner_ = std::move(inner);
+        return made;
+    }
     bool operator==(eager_executor const&) const noexcept = default;
 
     template <class F>
@@ -70,8 +76,8 @@ auto spawn(executor fallback, composed<T> work, Token&& token)
                 on = asio::get_associated_executor(handler, other);
             else
                 on = asio::make_strand(asio::system_executor{});
-            asio::co_spawn(asio::any_io_executor{eager_executor{std::move(on)}}, std::move(run),
-                           std::forward<Handler>(handler));
+            asio::co_spawn(asio::any_io_executor{eager_executor::over(std::move(on))},
+                           std::move(run), std::forward<Handler>(handler));
         },
         token, std::move(fallback), std::move(work));
 }
