@@ -31,7 +31,7 @@ def render(o, peers, cells, cells_of, known):
             for p in mine:
                 names = [cell] + (['peer_killed'] if cell == 'killed' and 'peer_killed' in cells_of(p) else [])
                 seen = [load(o, p, n) for n in names]
-                missing += ['%s.%s' % (p, n) for n, s in zip(names, seen) if s is None or s['problem']]
+                missing += ['%s.%s' % (p, n) for n, s in zip(names, seen, strict=True) if s is None or s['problem']]
                 row.append(mark([s for s in seen if s]))
             out.append('| %s | %s |\n' % (what, ' | '.join(row)))
         row = []

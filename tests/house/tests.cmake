@@ -34,7 +34,11 @@ endif()
 add_test(NAME house.links COMMAND Python3::Interpreter -B ${house}/links.py ${PROJECT_SOURCE_DIR})
 add_test(NAME house.links_finds_each_fault
     COMMAND Python3::Interpreter -B -m unittest links_test WORKING_DIRECTORY ${house})
-set_tests_properties(house.links house.links_finds_each_fault PROPERTIES LABELS house TIMEOUT 60)
+add_test(NAME house.reference COMMAND Python3::Interpreter -B ${house}/reference.py ${PROJECT_SOURCE_DIR})
+add_test(NAME house.reference_finds_each_gap
+    COMMAND Python3::Interpreter -B -m unittest reference_test WORKING_DIRECTORY ${house})
+set_tests_properties(house.links house.links_finds_each_fault house.reference house.reference_finds_each_gap
+    PROPERTIES LABELS house TIMEOUT 60)
 
 # C++ in README and docs is what lies in examples/. All of them are compiled; these are run, each with a node of its own,
 # `sluice node` or a broker.
