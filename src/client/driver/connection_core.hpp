@@ -34,6 +34,11 @@ public:
     connection_options const& options() const noexcept { return options_; }
     bool is_server() const noexcept { return server_ != nullptr; }
     bool recovers() const noexcept { return options_.reconnect.has_value(); }
+    /// Null unless recovers().
+    reconnect_options const* reconnect() const noexcept
+    {
+        return recovers() ? &*options_.reconnect : nullptr;
+    }
     std::string where() const { return server_ ? peer() : text(where_); }
     std::string peer() const { return text(peer_); }
     remote_open remote() const { return read_open(shared(remote_open_)); }
@@ -100,6 +105,7 @@ public:
     bool has_transport() const noexcept { return pump_ && pump_->stream(); }
     /// @pre !is_server()
     dialer const& dialing() const noexcept { return *dialer_; }
+    bool followed_timeout() const noexcept { return dialer_ && dialer_->followed_timeout(); }
     std::vector<std::shared_ptr<session_core>> const& sessions() const noexcept
     {
         return sessions_;

@@ -128,10 +128,7 @@ failure_ptr dialer::final_failure(failure_ptr last) const
 {
     if (!decision_ || decision_->next_delay)
         return last;
-    auto extended = *last;
-    if (wanted_retry_ && decision_->number > 1)
-        extended.text = "given up after " + std::to_string(decision_->number - 1)
-                        + " attempts to reconnect; the last: " + last->text;
+    auto extended = wanted_retry_ ? *after_retries(last, decision_->number, "reconnect") : *last;
     if (refusal_ && refusal_ != decision_->why)  // It says more than "connection refused" does.
         extended.text += "; earlier: " + refusal_->text;
     return std::make_shared<failure const>(std::move(extended));

@@ -7,9 +7,6 @@ namespace sluice::client::detail {
 namespace {
 
 constexpr std::chrono::milliseconds late_reason_max{100};
-/// Broker-J never answers an attach that meets the end of the link's old connection. The next
-/// connection has to come while the sends that wait still have time.
-constexpr milliseconds first_patience{5'000};
 
 bool has_attached_link(connection_core const& connection)
 {
@@ -129,9 +126,16 @@ void link_core::begin_attach(call<> c)
     if (!made)
         return on_ended(
             make_failure(made.error(), "no " + refers_to() + core().why_too_large(made.error())));
-    engine_link_ = *made;
-    engine_link_->context = this;
+    use(**made, {});
     session_->add(shared_from_this());
+}
+
+/// @returns how long to wait for the peer's attach
+milliseconds link_core::use(engine::link& l, link_recovery::attach_facts facts)
+{
+    engine_link_ = &l;
+    l.context = this;
+    return recovery_.on_attach(facts);
 }
 
 void link_core::give_up_attach(call<> c, std::error_code why)
@@ -197,13 +201,10 @@ void link_core::handle(engine::event const& e)
         if (core().observed())
             tell_attached();
         core().disarm(again_);
-        attached_at_ = core().now();
         advance(life_event::opened);
-        unanswered_ = 0;
         if (!e.link->over())  // else the next event says why, and what waits is its matter
             on_attached();
-        ++attaches_;
-        without_map_ = false;
+        recovery_.on_attached(core().now());
         tell_dependent();
         if (auto c = attaching_.pop())
             complete(std::move(*c), nullptr);
@@ -217,25 +218,9 @@ void link_core::on_detach(std::error_code code)
 {
     if (ended())  // given up before: nobody waits any more
         return on_ended(failure());
+    if (recover_from_detach(code))
+        return;
     auto error = engine_link_->error();
-    if (may_retry()) {
-        auto const why =
-            make_failure(code ? code : make_error_code(sluice::error::link_detached_by_peer),
-                         refers_to() + " detached by the peer", error);
-        auto const transient = is_transient(error);
-        auto const delay = std::exchange(suspending_, false) && error.empty()
-                               ? core().options().reconnect->initial_delay
-                               : schedule_retry(why, transient);
-        if (delay) {
-            tell_detached({.why = why, .comes_back = true});
-            lose(false);
-            if (!ended())
-                core().arm(again_, *delay);
-            return;
-        }
-        if (transient)
-            return end_after_retries(why);
-    }
     if (phase() == detail::phase::closing && error.empty())
         return on_ended(closed_locally());
     auto text = code == sluice::error::link_refused || !attaching_.empty()
@@ -257,8 +242,7 @@ void link_core::on_detach(std::error_code code)
 
 void link_core::adopt(engine::link& l)
 {
-    engine_link_ = &l;
-    l.context = this;
+    use(l, {});
     session_->add(shared_from_this());
     auto const failed = l.attach(to_engine());
     if (failed == sluice::error::too_large)
@@ -270,7 +254,7 @@ void link_core::adopt(engine::link& l)
 void link_core::begin_close(amqp_error why, bool overtake)
 {
     auto const closed = !(abandoned() && outlives_link());
-    if (!ended() && (!engine_link_ || away()) && core().recovers()) {
+    if (!ended() && (away() || (!engine_link_ && core().recovers()))) {
         if (!engine_link_)
             return on_ended(closed_locally());  // no event of the engine's will say so
         std::ignore = engine_link_->detach(closed, std::move(why), true);
@@ -346,41 +330,65 @@ void link_core::settle_calls(failure_ptr const& why)
 
 // ---- recovery
 
-bool link_core::may_retry() const
+/// @returns false if the link ends as it would without recovery
+bool link_core::recover_from_detach(std::error_code code)
 {
-    return core().recovers() && comes_back() && may_come_back() && !abandoned()
-           && phase() < detail::phase::closing && !session_->ended()
-           && session_->engine()->state() == engine::session_state::mapped;
+    using kind = recovery_action::kind;
+    auto const renewing = recovery_.state() == recovery_state::renewing;
+    if (!may_come_back() || closing() || (renewing ? closes() : abandoned()) || session_->ended()
+        || session_->engine()->state() != engine::session_state::mapped)
+        return false;
+    auto why = make_failure(code ? code : make_error_code(error::link_detached_by_peer),
+                            refers_to() + " detached by the peer", engine_link_->error());
+    auto const action = recovery_.on_detached(attempt_that_failed(why),
+                                              engine_link_->closed_by_peer(), core().now());
+    if (renewing && action.what == kind::attach)
+        why = make_failure(error::delivery_aborted,
+                           refers_to() + " detached to discard an aborted message");
+    if (action.what == kind::attach || action.what == kind::retry)
+        tell_detached({.why = why, .comes_back = true});
+    carry_out(action, why);
+    return action.what != kind::none;
 }
 
-bool link_core::is_transient(amqp_error const& why)
+failed_attempt link_core::attempt_that_failed(failure_ptr why) const
 {
-    // Broker-J 10.1 does not resume a link that it still knows: it refuses unsettled maps.
-    if (away() && !without_map_ && why.condition == condition::not_implemented)
-        return without_map_ = true;
-    return is_transient_detach(why, engine_link_->closed_by_peer())
-           || (core().profile().illegal_state_is_transient
-               && why.condition == condition::illegal_state);
+    return {.url = core().where(), .is_link = true, .address = address(), .why = std::move(why)};
 }
 
-std::optional<milliseconds> link_core::schedule_retry(failure_ptr why, bool transient)
+void link_core::carry_out(recovery_action const& action, failure_ptr const& why)
 {
-    using enum retry_schedule::proposal;
-    if (auto const since = std::exchange(attached_at_, std::nullopt);
-        since && core().now() - *since >= stable_after)
-        schedule_.reset();
-    failed_attempt attempt{
-        .url = core().where(), .is_link = true, .address = address(), .why = std::move(why)};
-    schedule_.decide(*core().options().reconnect, attempt, transient ? back_off : give_up,
-                     core().now());
-    core().reports().on_failure(attempt);
-    return attempt.next_delay;
+    using kind = recovery_action::kind;
+    if (action.report)
+        core().reports().on_failure(*action.report);
+    if (engine_link_ && (action.what == kind::attach || action.what == kind::retry))
+        lose(false);
+    if (ended())
+        return;
+    switch (action.what) {
+    case kind::none: return;
+    case kind::attach: return attach_if_waiting();
+    case kind::retry:
+    case kind::wait: return core().arm(again_, action.delay);
+    case kind::reconnect: return core().lose(why->code, why->text);
+    case kind::withdraw: return give_up(why->code, why->text);
+    case kind::give_up:
+        return on_ended(after_retries(why, recovery_.failures(), "attach it again"));
+    }
 }
 
 void link_core::suspend()
 {
-    if (!std::exchange(suspending_, true))
+    if (recovery_.on_interrupt(recovery_state::suspending))
         std::ignore = engine_link_->detach(false);
+}
+
+void link_core::renew()
+{
+    if (!recovery_.on_interrupt(recovery_state::renewing))
+        return;
+    std::ignore = engine_link_->detach(true);
+    core().arm(again_, timeout_);
 }
 
 void link_core::tell_dependent()
@@ -391,7 +399,7 @@ void link_core::tell_dependent()
 
 void link_core::release_engine_link(engine::link& gone)
 {
-    if (std::exchange(private_session_, false))
+    if (recovery_.has_private_session())
         std::ignore = gone.session().end();
     else
         gone.session().forget(gone);
@@ -420,8 +428,7 @@ void link_core::lose(bool connection_gone)
         return on_ended(make_failure(make_error_code(sluice::error::connection_lost),
                                      refers_to() + " ended with its connection"));
     if (connection_gone)
-        schedule_.reset();
-    suspending_ = false;
+        recovery_.on_lost();
     if (engine_link_ || connection_gone)  // away already: what waits may not outlive both
         on_lost();
     if (engine_link_) {
@@ -429,18 +436,10 @@ void link_core::lose(bool connection_gone)
         gone->context = nullptr;
         if (!connection_gone)
             release_engine_link(*gone);
-        private_session_ = false;
     }
-    with_connection_ = connection_gone || (away() && with_connection_);
     advance(life_event::lost);
     if (abandoned())
         on_abandoned();
-}
-
-void link_core::attach_if_waiting()
-{
-    if (!again_.armed())
-        attach_again();
 }
 
 /// Leaves half of the channels to the application's sessions. @returns null to wait for one
@@ -453,16 +452,16 @@ engine::session* link_core::session_for_reattach()
     if (in_use <= std::min(core().remote().channel_max, core().options().channel_max) / 2u)
         if (auto const made = core().engine().begin(session_->to_engine()))
             return *made;
-    return unanswered_ == 0 ? session_->engine() : nullptr;
+    return recovery_.was_unanswered() ? nullptr : session_->engine();
 }
 
-void link_core::attach_again()
+void link_core::attach_if_waiting()
 {
-    if (ended() || engine_link_ || !session_->engine() || waits_for_steps())
+    if (ended() || recovery_.state() != recovery_state::waiting || !session_->engine()
+        || waits_for_steps())
         return;
     if (auto const failed = comes_back() ? prepare_reattach() : nullptr)
         return on_ended(failed);
-    without_map_ = without_map_ || core().profile().refuses_unsettled_maps;
     auto* const on = session_for_reattach();
     auto const is_private = on && on != session_->engine();
     auto made = on ? attach(*on) : unexpected{sluice::error::channel_max_exceeded};
@@ -474,63 +473,24 @@ void link_core::attach_again()
         auto const why =
             make_failure(made.error(), "no " + refers_to() + core().why_too_large(made.error()));
         // A name is in use until the previous detach is written.
-        auto const transient = !on || made.error() == sluice::error::link_name_in_use;
-        return transient ? try_later(why) : on_ended(why);
+        if (on && made.error() != sluice::error::link_name_in_use)
+            return on_ended(why);
+        return carry_out(recovery_.on_failed(attempt_that_failed(why), core().now()), why);
     }
-    private_session_ = is_private;
-    engine_link_ = *made;
-    engine_link_->context = this;
-    // Not twice in a row: a peer that is merely slow gets the whole time on the next connection.
-    auto const hurries =
-        with_connection_ && unanswered_ == 0 && !is_private && !core().dialing().followed_timeout();
+    auto const patience =
+        use(**made, {.private_session = is_private, .followed_timeout = core().followed_timeout()});
     if (attaching_.empty())
-        core().arm(again_, hurries ? std::min(timeout_, first_patience) : timeout_);
+        core().arm(again_, patience);
 }
 
-void link_core::try_later(failure_ptr const& why)
+void link_core::on_timer()
 {
-    if (auto const delay = schedule_retry(why, true))
-        return core().arm(again_, *delay);
-    end_after_retries(why);
-}
-
-void link_core::end_after_retries(failure_ptr const& last)
-{
-    auto extended = *last;
-    if (schedule_.failures() > 1)
-        extended.text = "given up after " + std::to_string(schedule_.failures() - 1)
-                        + " attempts to attach it again; the last: " + last->text;
-    on_ended(std::make_shared<client::failure const>(std::move(extended)));
-}
-
-void link_core::on_again()
-{
-    if (engine_link_)
-        on_unanswered();
-    else if (!core().away())
-        attach_again();
-}
-
-/// A new connection may help, but not at the expense of links that work.
-void link_core::on_unanswered()
-{
-    auto const code = make_error_code(sluice::error::timed_out);
-    auto const text = "no answer when the " + refers_to() + " was attached again";
-    ++unanswered_;
-    if (private_session_) {
-        lose(false);
-        if (!ended())
-            try_later(make_failure(code, text));
-    } else if (has_attached_link(core()) && !core().profile().silence_needs_new_connection) {
-        // The name stays in use until the peer answers, so the next attempt is a further wait.
-        if (auto const delay = schedule_retry(make_failure(code, text), true))
-            return core().arm(again_, std::max(*delay, timeout_));
-        give_up(code, text);
-    } else if (with_connection_ && unanswered_ < unanswered_max) {
-        core().lose(code, text);
-    } else {
-        give_up(code, text);
-    }
+    if (ended())  // It was closed meanwhile, and only a private session is left to free.
+        return recovery_.has_private_session() ? on_ended(failure()) : void();
+    auto const why =
+        make_failure(error::timed_out, "no answer when the " + refers_to() + " was attached again");
+    auto const others_work = engine_link_ && has_attached_link(core());
+    carry_out(recovery_.on_timer(attempt_that_failed(why), others_work, core().now()), why);
 }
 
 terminus link_core::kept(terminus t) const

@@ -4,6 +4,7 @@
 
 #include "client/driver/session_core.hpp"
 #include "client/driver/termini.hpp"
+#include "client/state/link_recovery.hpp"
 
 namespace sluice::client::detail {
 
@@ -71,7 +72,7 @@ public:
     /// The link that this one depends on is back, or has ended.
     virtual void on_dependency_changed() {}
     /// Whether it has been attached more than once.
-    bool reattached() const noexcept { return attaches_ > 1; }
+    bool reattached() const noexcept { return recovery_.attaches() > 1; }
     /// A link that the peer attached is this one's from here on.
     void adopt(engine::link& l);
     /// Its connection has ended before the strand saw it. Any thread.
@@ -106,11 +107,13 @@ protected:
     /// Still to be told why it ended.
     bool reason_is_late() const noexcept { return late_.armed(); }
     /// Attached for the second time or later: what was unsettled is told.
-    bool comes_back() const noexcept { return attaches_ > 0; }
+    bool comes_back() const noexcept { return recovery_.attaches() > 0; }
     /// With what this side has not settled; a peer that cannot resume is asked without.
-    bool tells_unsettled() const noexcept { return comes_back() && !without_map_; }
+    bool tells_unsettled() const noexcept { return recovery_.sends_unsettled_map(); }
     /// Detaches without closing and attaches again, to exchange unsettled maps anew. [2.6.13]
     void suspend();
+    /// Closes the link on the wire and attaches it again at once, with or without `reconnect`.
+    void renew();
     /// Asks the peer to remember the link while it is away.
     terminus kept(terminus t) const;
     /// What the attaches of senders and receivers have in common.
@@ -166,18 +169,14 @@ private:
     void give_up_attach(call<> c, std::error_code why);
     void give_up_close(call<> c, std::error_code why);
     void on_detach(std::error_code code);
-    bool may_retry() const;
-    bool is_transient(amqp_error const& why);
-    /// Counts and reports a failure. @returns the delay before the next attempt, if there is one
-    std::optional<milliseconds> schedule_retry(failure_ptr why, bool transient);
+    bool recover_from_detach(std::error_code code);
+    failed_attempt attempt_that_failed(failure_ptr why) const;
+    void carry_out(recovery_action const& action, failure_ptr const& why);
+    milliseconds use(engine::link& l, link_recovery::attach_facts facts);
     bool waits_for_steps() const noexcept { return core().steps().running() && !attach_first_; }
-    void attach_again();
     engine::session* session_for_reattach();
     void release_engine_link(engine::link& gone);
-    void on_again();
-    void on_unanswered();
-    void try_later(failure_ptr const& why);
-    void end_after_retries(failure_ptr const& last);
+    void on_timer();
     void tell_dependent();
     void settle_calls(failure_ptr const& why);
     void tell_attached();
@@ -202,16 +201,9 @@ private:
     timer late_{[this] { on_ended(held_back_); }};
     std::atomic<bool> abandoned_{false};
     bool const attach_first_;
-    bool suspending_ = false;
-    bool private_session_ = false;  // the engine's link has a session of its own
-    std::uint64_t attaches_ = 0;
     std::weak_ptr<link_core> dependent_;
-    bool without_map_ = false;      // the peer has refused the attach with one
-    bool with_connection_ = false;  // away because the connection was lost
-    unsigned unanswered_ = 0;       // attaches in a row, each on a connection of its own
-    std::optional<clock_time> attached_at_;
-    retry_schedule schedule_;
-    timer again_{[this] { on_again(); }};
+    link_recovery recovery_{core().reconnect(), core().profile(), timeout_};
+    timer again_{[this] { on_timer(); }};
     notice_board<detach_notice> detaches_;
 };
 

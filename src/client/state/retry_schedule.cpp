@@ -63,6 +63,16 @@ milliseconds retry_schedule::backoff(reconnect_options const& options, std::size
     return delays.delay(failures_ / std::max<std::size_t>(hosts, 1));
 }
 
+failure_ptr after_retries(failure_ptr last, unsigned failures, char const* purpose)
+{
+    if (failures <= 1)
+        return last;
+    auto extended = *last;
+    extended.text = "given up after " + std::to_string(failures - 1) + " attempts to " + purpose
+                    + "; the last: " + last->text;
+    return std::make_shared<failure const>(std::move(extended));
+}
+
 void retry_schedule::decide(reconnect_options const& options, failed_attempt& attempt,
                             proposal proposed, clock_time now, std::size_t hosts)
 {

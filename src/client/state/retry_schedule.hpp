@@ -23,6 +23,9 @@ enum class fault_scope : std::uint8_t {
 fault_scope scope_of(failure const& why, bool opened) noexcept;
 /// Whether a link that the peer detached or refused with `why` may work later.
 bool is_transient_detach(amqp_error const& why, bool closed) noexcept;
+/// `last`, with the number of attempts in its text if there were any before it.
+/// @param purpose completes "attempts to ..."
+failure_ptr after_retries(failure_ptr last, unsigned failures, char const* purpose);
 
 /// Counts the failures of one recovery and applies the backoff and the user's policy to them.
 class retry_schedule {

@@ -1,0 +1,152 @@
+// The transitions of a link's recovery.
+#include "client/state/link_recovery.hpp"
+
+#include <algorithm>
+#include <cassert>
+#include <cstdlib>
+#include <utility>
+
+namespace sluice::client::detail {
+namespace {
+
+/// Broker-J never answers an attach that meets the end of the link's old connection. The next
+/// connection has to come while the sends that wait still have time.
+constexpr milliseconds first_patience{5'000};
+
+}  // namespace
+
+bool link_recovery::accepts(event e) const noexcept
+{
+    using enum recovery_state;
+    switch (e) {
+    case event::attach:
+    case event::failed: return state_ == waiting;
+    case event::attached: return state_ == attaching;
+    case event::interrupt: return state_ >= attached;
+    case event::detached: return state_ >= attaching;
+    case event::timer: return state_ == backing_off || state_ == attaching || state_ == renewing;
+    case event::lost: return true;
+    }
+    std::abort();
+}
+
+milliseconds link_recovery::on_attach(attach_facts facts)
+{
+    assert(accepts(event::attach));
+    state_ = recovery_state::attaching;
+    latest_ = facts;
+    // Not twice in a row: a peer that is merely slow gets the whole time on the next connection.
+    auto const hurries =
+        with_connection_ && unanswered_ == 0 && !facts.private_session && !facts.followed_timeout;
+    return hurries ? std::min(timeout_, first_patience) : timeout_;
+}
+
+void link_recovery::on_attached(clock_time now)
+{
+    assert(accepts(event::attached));
+    state_ = recovery_state::attached;
+    attached_at_ = now;
+    ++attaches_;
+    unanswered_ = 0;
+    without_map_ = with_connection_ = false;
+}
+
+bool link_recovery::on_interrupt(recovery_state how)
+{
+    assert(accepts(event::interrupt) && how > recovery_state::attached);
+    if (state_ != recovery_state::attached)
+        return false;
+    state_ = how;
+    return true;
+}
+
+recovery_action link_recovery::on_detached(failed_attempt failure, bool closed, clock_time now)
+{
+    using enum recovery_action::kind;
+    assert(accepts(event::detached));
+    auto const& why = failure.why->error;
+    if (state_ == recovery_state::renewing && why.empty()) {
+        without_map_ = true;
+        return release({.what = attach});
+    }
+    if (!options_ || attaches_ == 0)
+        return {};
+    if (state_ == recovery_state::suspending && why.empty())
+        return release({.what = retry, .delay = options_->initial_delay});
+    auto const transient = is_transient(why, closed);
+    return release(back_off(std::move(failure), transient, now));
+}
+
+recovery_action link_recovery::on_failed(failed_attempt failure, clock_time now)
+{
+    assert(accepts(event::failed));
+    if (!options_)
+        return {.what = recovery_action::kind::give_up};
+    return release(back_off(std::move(failure), true, now));
+}
+
+/// A new connection may end the peer's silence, but not at the expense of links that work.
+recovery_action link_recovery::on_timer(failed_attempt silence, bool others_work, clock_time now)
+{
+    using enum recovery_action::kind;
+    assert(accepts(event::timer));
+    if (state_ == recovery_state::backing_off)
+        return release({.what = attach});
+    ++unanswered_;
+    if (!options_)
+        return {.what = withdraw};
+    if (latest_.private_session)
+        return release(back_off(std::move(silence), true, now));
+    if (!others_work || peer_.silence_needs_new_connection)
+        return {.what = with_connection_ && unanswered_ < unanswered_max ? reconnect : withdraw};
+    // The name stays in use until the peer answers, so the next attempt is a further wait.
+    auto next = back_off(std::move(silence), true, now);
+    next.what = next.what == retry ? wait : withdraw;
+    next.delay = std::max(next.delay, timeout_);
+    return next;
+}
+
+void link_recovery::on_lost()
+{
+    state_ = recovery_state::waiting;
+    with_connection_ = true;
+    schedule_.reset();
+}
+
+bool link_recovery::is_transient(amqp_error const& why, bool closed)
+{
+    // Broker-J 10.1 does not resume a link that it still knows: it refuses unsettled maps.
+    if (state_ == recovery_state::attaching && sends_unsettled_map()
+        && why.condition == condition::not_implemented) {
+        without_map_ = true;
+        return true;
+    }
+    return is_transient_detach(why, closed)
+           || (peer_.illegal_state_is_transient && why.condition == condition::illegal_state);
+}
+
+/// Counts a failure and asks the retry policy.
+recovery_action link_recovery::back_off(failed_attempt failure, bool transient, clock_time now)
+{
+    using enum recovery_action::kind;
+    using proposal = retry_schedule::proposal;
+    if (auto const since = std::exchange(attached_at_, std::nullopt);
+        since && now - *since >= stable_after)
+        schedule_.reset();
+    schedule_.decide(*options_, failure, transient ? proposal::back_off : proposal::give_up, now);
+    if (auto const delay = failure.next_delay)
+        return {.what = retry, .delay = *delay, .report = std::move(failure)};
+    return {.what = transient ? give_up : none, .report = std::move(failure)};
+}
+
+/// Enters the state that follows if `action` releases the engine's link.
+recovery_action link_recovery::release(recovery_action action)
+{
+    if (action.what == recovery_action::kind::attach)
+        state_ = recovery_state::waiting;
+    else if (action.what == recovery_action::kind::retry)
+        state_ = recovery_state::backing_off;
+    return action;
+}
+
+}  // namespace sluice::client::detail

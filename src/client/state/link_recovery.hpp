@@ -1,0 +1,101 @@
+// Decides when a link attaches again, and when it gives up.
+#pragma once
+
+#include "client/state/peer_profile.hpp"
+#include "client/state/retry_schedule.hpp"
+
+namespace sluice::client::detail {
+
+enum class recovery_state : std::uint8_t {
+    waiting,      ///< no engine link; it attaches when its session and the reconnect steps allow
+    backing_off,  ///< no engine link; it waits for the timer
+    attaching,
+    attached,
+    suspending,  ///< this side has detached without closing, to exchange unsettled maps [2.6.13]
+    renewing,    ///< this side has closed the link, to attach it again at once
+};
+
+/// What the link has to do after an event.
+struct recovery_action {
+    enum class kind : std::uint8_t {
+        none,       ///< recovery does not apply
+        attach,     ///< release the engine's link, if any, and attach
+        retry,      ///< release the engine's link, and set the timer
+        wait,       ///< keep the engine's link, and set the timer
+        reconnect,  ///< drop the connection
+        give_up,    ///< the retries are used up
+        withdraw,   ///< detach and fail, although the peer has not answered
+    };
+
+    kind what = kind::none;
+    milliseconds delay{0};
+    std::optional<failed_attempt> report{};
+};
+
+/// A state machine without I/O or a clock. Each event asserts that accepts() allows it.
+class link_recovery {
+public:
+    enum class event : std::uint8_t { attach, attached, interrupt, detached, failed, timer, lost };
+
+    struct attach_facts {
+        bool private_session = false;
+        bool followed_timeout = false;  ///< the previous connection was dropped for its silence
+    };
+
+    /// @param options null: only a renewal restores the link
+    /// @param timeout for the peer's answer
+    link_recovery(reconnect_options const* options, peer_profile const& peer, milliseconds timeout)
+        : options_{options}, peer_{peer}, timeout_{timeout}
+    {
+    }
+
+    recovery_state state() const noexcept { return state_; }
+    bool accepts(event e) const noexcept;
+    /// The attaches that the peer has answered.
+    std::uint64_t attaches() const noexcept { return attaches_; }
+    /// Whether the attach lists the unsettled deliveries.
+    bool sends_unsettled_map() const noexcept
+    {
+        return attaches_ > 0 && !without_map_ && !peer_.refuses_unsettled_maps;
+    }
+    /// Whether the latest attach was made on a session of its own.
+    bool has_private_session() const noexcept { return latest_.private_session; }
+    /// Whether the peer has left the latest attach unanswered.
+    bool was_unanswered() const noexcept { return unanswered_ > 0; }
+    unsigned failures() const noexcept { return schedule_.failures(); }
+
+    /// The engine has taken an attach. @returns how long to wait for the answer
+    milliseconds on_attach(attach_facts facts);
+    void on_attached(clock_time now);
+    /// @param how suspending or renewing
+    /// @returns false if the link is being detached already
+    bool on_interrupt(recovery_state how);
+    /// The peer has detached or refused a link that is still wanted.
+    recovery_action on_detached(failed_attempt failure, bool closed, clock_time now);
+    /// The engine cannot take an attach for now.
+    recovery_action on_failed(failed_attempt failure, clock_time now);
+    /// @param silence the failure, if the timer was for an answer
+    /// @param others_work another link of the connection is attached
+    recovery_action on_timer(failed_attempt silence, bool others_work, clock_time now);
+    /// The connection is lost, and the engine's link with it.
+    void on_lost();
+
+private:
+    bool is_transient(amqp_error const& why, bool closed);
+    recovery_action back_off(failed_attempt failure, bool transient, clock_time now);
+    recovery_action release(recovery_action action);
+
+    reconnect_options const* options_;
+    peer_profile const& peer_;
+    milliseconds timeout_;
+    recovery_state state_ = recovery_state::waiting;
+    attach_facts latest_;
+    retry_schedule schedule_;
+    std::optional<clock_time> attached_at_;
+    std::uint64_t attaches_ = 0;
+    unsigned unanswered_ = 0;       // attaches in a row
+    bool without_map_ = false;      // until the next answer
+    bool with_connection_ = false;  // the connection was lost since the last answer
+};
+
+}  // namespace sluice::client::detail
