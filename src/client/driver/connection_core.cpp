@@ -31,7 +31,7 @@ connection_core::connection_core(std::shared_ptr<container_core> const& containe
     : turn_loop{container, container->next_io_thread()},
       options_{std::move(options)},
       where_{urls.front().to_string()},
-      dialer_{std::in_place, *this, std::move(urls)}
+      dialer_{std::in_place, options_, std::move(urls)}
 {
 }
 
@@ -49,6 +49,7 @@ connection_core::~connection_core()
     if (io().stopped())
         return;
     audit_.reset();  // it has a copy of on_finding
+    reports_.release_observer();
     auto& o = options_;
     auto const there = container().own_executor();
     let_go_at(there, std::move(o.token), std::move(o.connector), std::move(o.on_finding),
@@ -109,7 +110,7 @@ void connection_core::start(reply_ptr<client::connection> r)
             if (on.ended())
                 on.complete(std::move(c), on.failure());
             else if (on.connecting_.add(std::move(c), no_timeout, on.now()))
-                on.dialer_->dial();
+                on.dial();
         },
         [this](call<> c) { complete(std::move(c), failure()); });
 }
@@ -134,7 +135,7 @@ void connection_core::give_up_connect(call<> c, std::error_code why)
 
 engine::connection_options connection_core::engine_options() const
 {
-    auto const left = dialer_ ? dialer_->time_left() : options_.timeout;
+    auto const left = dialer_ ? dialer_->time_left(now()) : options_.timeout;
     engine::connection_options o;
     o.container_id = options_.container_id.empty() ? container().id() : options_.container_id;
     o.hostname = dialer_ ? dialer_->hostname() : options_.hostname;
@@ -169,6 +170,13 @@ void connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
                                                container().log());
 }
 
+void connection_core::dial()
+{
+    set_text(where_, dialer_->url().to_string());
+    dialer_->dial(io().executor(), now(),
+                  std::bind_front(&connection_core::on_dialed, shared_from_this()));
+}
+
 void connection_core::on_dialed(net::connect_result r)
 {
     if (ended())  // That has cancelled the attempt.
@@ -178,8 +186,9 @@ void connection_core::on_dialed(net::connect_result r)
             explain(std::move(r.text), r.code);
             return on_closed(r.code);
         }
-        login_.reset(r.stream->security());
+        auto const security = r.stream->security();
         start_pump(std::move(r.stream), engine_options());
+        login_.reset(engine(), *dialer_, security);
         if (auto const failed = engine().open())
             lose(failed,
                  "no connection to " + where()
@@ -203,22 +212,24 @@ void connection_core::on_opened()
         return;  // The next event says why.
     note_remote_open();
     if (dialer_ && profile_.announces_close)
-        return arm(patience_, dialer_->time_left());
+        return arm(patience_, dialer_->time_left(now()));
     advance(life_event::opened);
     if (!reconnected)
-        return on_established();
+        return release_links();
     reports_.count_reconnect();
     for (auto const& s : std::vector{sessions_}) s->begin_again();
     steps_.run();
     if (steps_.running())
-        for (auto const& s : std::vector{sessions_}) s->attach_waiting_links();
+        release_links();
 }
 
-void connection_core::on_established()
+void connection_core::release_links()
 {
-    if (dialer_)
-        dialer_->on_established();
     for (auto const& s : std::vector{sessions_}) s->attach_waiting_links();
+    if (steps_.running())
+        return;
+    if (dialer_)
+        dialer_->on_established(remote(), now());
     reports_.on_state(connection_state::open, nullptr);
     if (auto c = connecting_.pop())
         complete(std::move(*c), nullptr);
@@ -364,7 +375,8 @@ void connection_core::handle(engine::event const& e)
     switch (e.kind) {
     case kind::sasl_mechanisms: return login_.on_mechanisms();
     case kind::sasl_challenge: return login_.on_challenge();
-    case kind::sasl_outcome: return login_.on_outcome(e.code);
+    case kind::sasl_outcome:
+        return e.code ? explain(login_.describe_refusal(e.code)) : login_.on_success();
     case kind::connection_opened: return on_opened();
     case kind::connection_closed: return on_closed(e.code);
     case kind::session_requested:
@@ -500,6 +512,7 @@ void connection_core::lose(std::error_code code, std::string text)
 void connection_core::end_stream() noexcept
 {
     disarm(patience_);
+    login_.stop();
     if (pump_)
         pump_->close();
     cancel_timer();
@@ -515,7 +528,10 @@ bool connection_core::is_curable(std::error_code code)
     auto const login_ended = phase() == detail::phase::open
                              && why->code == error::connection_closed_by_peer
                              && why->error.condition == condition::unauthorized_access;
-    return dialer_->will_retry(why, login_ended && login_.has_new_credentials());
+    if (!dialer_->decision())
+        reports_.on_failure(
+            dialer_->decide(why, login_ended && login_.has_new_credentials(), now()));
+    return dialer_->decision()->next_delay.has_value();
 }
 
 void connection_core::on_closed(std::error_code code)
@@ -547,7 +563,7 @@ void connection_core::start_recovery()
     pump_.reset();
     audit_.reset();
     ending_ = {};
-    dialer_->retry();
+    arm(backoff_, dialer_->retry());
 }
 
 // ---- closing
@@ -585,6 +601,7 @@ void connection_core::begin_close(amqp_error why, bool overtake)
     else if (!why.empty())
         explain(prefix + " by this side", closed);
     advance(life_event::close_requested);
+    steps_.stop();
     std::ignore = engine().close(std::move(why), overtake);
 }
 
@@ -667,6 +684,8 @@ void connection_core::finish(failure_ptr const& why)
     set_ended(why);
     ending_.lost.reset();
     steps_.stop();
+    login_.stop();
+    disarm(backoff_);
     if (dialer_)
         dialer_->stop();
     if (has_transport())

@@ -20,7 +20,10 @@ class admission;
 class listener_core;
 
 /// Owns the sessions, which own their links. A client's has a dialer, a server's an admission.
-class connection_core final : public turn_loop, public endpoint, public pump::owner {
+class connection_core final : public turn_loop,
+                              public endpoint,
+                              public pump::owner,
+                              private connection_handle {
 public:
     connection_core(std::shared_ptr<container_core> const& container, std::vector<net::url> urls,
                     connection_options options);
@@ -39,7 +42,7 @@ public:
     {
         return recovers() ? &*options_.reconnect : nullptr;
     }
-    std::string where() const { return server_ ? peer() : text(where_); }
+    std::string where() const override { return server_ ? peer() : text(where_); }
     std::string peer() const { return text(peer_); }
     remote_open remote() const { return read_open(shared(remote_open_)); }
     connection_reports& reports() noexcept { return reports_; }
@@ -103,8 +106,6 @@ public:
     /// Null between attempts.
     pump* transport() noexcept { return pump_ ? &*pump_ : nullptr; }
     bool has_transport() const noexcept { return pump_ && pump_->stream(); }
-    /// @pre !is_server()
-    dialer const& dialing() const noexcept { return *dialer_; }
     bool followed_timeout() const noexcept { return dialer_ && dialer_->followed_timeout(); }
     std::vector<std::shared_ptr<session_core>> const& sessions() const noexcept
     {
@@ -118,17 +119,12 @@ public:
 
     engine::connection_options engine_options() const;
     void start_pump(std::unique_ptr<net::byte_stream> stream, engine::connection_options options);
-    void set_where(std::string url) { set_text(where_, std::move(url)); }
     void note_remote_open();
-    void on_dialed(net::connect_result r);
-    /// The connection is open and its reconnect steps are done.
-    void on_established();
 
     /// Gives the cause of the end that the engine is about to report. The first one counts.
     /// @param code none: the engine's
     void explain(std::string text, std::error_code code = {});
-    /// Drops the transport at once. The engine's events then end or suspend everything.
-    void lose(std::error_code code, std::string text);
+    void lose(std::error_code code, std::string text) override;
     /// Closes a server's connection at once, from a turn or outside of one.
     void close_for(amqp_error why);
     /// Whether the end that the engine reports with `code` is followed by another attempt.
@@ -151,6 +147,16 @@ private:
         failure_ptr decided{};
         std::optional<std::error_code> lost{};  ///< the engine's code, if another attempt follows
     };
+
+    std::shared_ptr<connection_handle> hold() override
+    {
+        return {shared_from_this(), static_cast<connection_handle*>(this)};
+    }
+    void run_in_turn(std::function<void()> f) override
+    {
+        post([f = std::move(f)](connection_core&) { f(); });
+    }
+    void run_as_handler(std::function<void()> f) override { run_handler(std::move(f)); }
 
     // the steps of a turn
     void recover_if_lost()
@@ -176,7 +182,11 @@ private:
     void handle(engine::event const& e);
     void handle_unowned(engine::event const& e);
     bool asks_too_much();
+    void dial();
+    void on_dialed(net::connect_result r);
     void on_opened();
+    /// Attaches the links that need not wait for a step. After the last step, it is established.
+    void release_links();
     void on_closed(std::error_code code);
     void start_recovery();
 
@@ -191,9 +201,10 @@ private:
 
     connection_options options_;
     std::unique_ptr<admission> server_;
-    connection_reports reports_{*this};
-    login login_{*this};
-    reconnect_steps steps_{*this};
+    connection_reports reports_{*this, this, options_, container(), completions(), is_server()};
+    login login_{*this, options_, container()};
+    reconnect_steps steps_{*this, container(), deadlines(), options_.timeout,
+                           [this] { release_links(); }};
 
     // any thread
     std::shared_ptr<bytes const> remote_open_;  // these three: guarded by endpoint
@@ -219,6 +230,7 @@ private:
                               answer(*completions(), std::move(c.reply),
                                      why == error::timed_out ? std::error_code{} : why, nullptr);
                           }};
+    timer backoff_{[this] { dial(); }};
     /// Limits the wait for a peer that should close: after our close, or one that it announced.
     timer patience_{[this] { ended() ? end_stream() : abort_now(); }};
 };

@@ -1,8 +1,6 @@
 // Counters, notifications and log lines of a connection.
 #include "client/driver/connection_reports.hpp"
 
-#include "client/driver/connection_core.hpp"
-
 namespace sluice::client::detail {
 namespace {
 
@@ -10,17 +8,19 @@ constexpr std::size_t events_kept = 64;
 
 }  // namespace
 
-connection_reports::connection_reports(connection_core& owner) : owner_{owner}
+connection_reports::connection_reports(connection_handle& owner, void const* identity,
+                                       connection_options const& options,
+                                       container_core const& container,
+                                       std::shared_ptr<completion_queue> completions,
+                                       bool is_server)
+    : owner_{owner},
+      options_{options},
+      container_{container},
+      completions_{std::move(completions)},
+      is_server_{is_server}
 {
-    auto const& own = owner.options().observer;
-    if (auto const& who = own ? own : owner.container().observer())
-        feed_ = std::make_shared<observer_feed>(who, &owner, owner.completions());
-}
-
-connection_reports::~connection_reports()
-{
-    if (!owner_.io().stopped())
-        let_go_at(owner_.container().own_executor(), std::move(feed_));
+    if (auto const& who = options.observer ? options.observer : container.observer())
+        feed_ = std::make_shared<observer_feed>(who, identity, completions_);
 }
 
 connection_counters connection_reports::counters() const noexcept
@@ -41,15 +41,15 @@ connection_counters connection_reports::counters() const noexcept
 
 std::shared_ptr<notice_channel<state_change>> connection_reports::state_changes()
 {
-    return states_.subscribe(owner_.completions(), events_kept);
+    return states_.subscribe(completions_, events_kept);
 }
 std::shared_ptr<notice_channel<failure_ptr>> connection_reports::closed()
 {
-    return closed_.subscribe(owner_.completions(), 1);
+    return closed_.subscribe(completions_, 1);
 }
 std::shared_ptr<notice_channel<blocked_change>> connection_reports::blocked()
 {
-    return blocked_.subscribe(owner_.completions(), events_kept);
+    return blocked_.subscribe(completions_, events_kept);
 }
 
 void connection_reports::count_traffic(engine::connection const& engine) noexcept
@@ -69,11 +69,10 @@ void connection_reports::on_state(connection_state state, failure_ptr const& why
 {
     state_change const to{.state = state, .why = why, .reconnects = reconnects()};
     states_.publish(to);
-    owner_.container().log()->write(
-        owner_.is_server() ? log_level::debug : log_level::info, "connection states",
-        !why                                    ? "connection to " + owner_.where() + " is open"
-        : state == connection_state::recovering ? "reconnecting: " + why->text
-                                                : why->text);
+    container_.log()->write(is_server_ ? log_level::debug : log_level::info, "connection states",
+                            !why ? "connection to " + owner_.where() + " is open"
+                            : state == connection_state::recovering ? "reconnecting: " + why->text
+                                                                    : why->text);
     if (feed_)
         feed_->tell(observed_state{owner_.where(), to});
     if (state != connection_state::closed)
@@ -87,15 +86,15 @@ void connection_reports::on_state(connection_state state, failure_ptr const& why
 void connection_reports::on_failure(failed_attempt const& attempt)
 {
     if (attempt.next_delay)
-        owner_.container().log()->write(log_level::warning, "failed attempts",
-                                        attempt.why->text + "; retrying in "
-                                            + std::to_string(attempt.next_delay->count()) + " ms");
-    if (!owner_.options().reconnect->on_failure || failures_waiting_ >= events_kept)
+        container_.log()->write(log_level::warning, "failed attempts",
+                                attempt.why->text + "; retrying in "
+                                    + std::to_string(attempt.next_delay->count()) + " ms");
+    if (!options_.reconnect->on_failure || failures_waiting_ >= events_kept)
         return;
     ++failures_waiting_;
-    owner_.run_handler([this, owner = owner_.shared_from_this(), attempt] {
+    owner_.run_as_handler([this, kept = owner_.hold(), attempt] {
         --failures_waiting_;
-        owner->options().reconnect->on_failure(attempt);
+        options_.reconnect->on_failure(attempt);
     });
 }
 

@@ -2,6 +2,8 @@
 #pragma once
 
 #include "client/driver/audit_watch.hpp"
+#include "client/driver/connection_handle.hpp"
+#include "client/driver/container_core.hpp"
 #include "client/threads/observing.hpp"
 #include "client/threads/tally.hpp"
 
@@ -14,8 +16,12 @@ namespace sluice::client::detail {
 /// Written on the strand and read on any thread.
 class connection_reports {
 public:
-    explicit connection_reports(connection_core& owner);
-    ~connection_reports();
+    /// @param identity of the connection, for the observer
+    connection_reports(connection_handle& owner, void const* identity,
+                       connection_options const& options, container_core const& container,
+                       std::shared_ptr<completion_queue> completions, bool is_server);
+    /// The observer belongs to the application, so it must not be destroyed on an I/O thread.
+    void release_observer() noexcept { let_go_at(container_.own_executor(), std::move(feed_)); }
 
     // ---- any thread
 
@@ -52,7 +58,11 @@ public:
 private:
     using traffic = std::array<std::uint64_t, 4>;
 
-    connection_core& owner_;
+    connection_handle& owner_;
+    connection_options const& options_;
+    container_core const& container_;
+    std::shared_ptr<completion_queue> const completions_;
+    bool const is_server_;
     std::shared_ptr<observer_feed> feed_;
     std::shared_ptr<audit_tally> const audit_ = std::make_shared<audit_tally>();
     tally tally_;

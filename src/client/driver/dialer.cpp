@@ -1,73 +1,62 @@
 // Attempts, failover, redirects and backoff.
 #include "client/driver/dialer.hpp"
 
-#include "client/driver/connection_core.hpp"
 #include "client/driver/user_connector.hpp"
-
-#include <sluice/net/transport.hpp>
 
 namespace sluice::client::detail {
 
-dialer::dialer(connection_core& owner, std::vector<net::url> urls)
-    : owner_{owner}, hosts_{std::move(urls)}
-{
-}
-
 std::string dialer::hostname() const
 {
-    if (!owner_.options().hostname.empty())
-        return owner_.options().hostname;
+    if (!options_.hostname.empty())
+        return options_.hostname;
     auto const& host = hosts_.current();
     return host.hostname.empty() ? host.url.host_for_peer() : host.hostname;
 }
 
-milliseconds dialer::time_left() const noexcept
+milliseconds dialer::time_left(clock_time now) const noexcept
 {
-    return timeout_ == no_timeout ? no_timeout : timeout_ - (owner_.now() - started_);
+    return timeout_ == no_timeout ? no_timeout : timeout_ - (now - started_);
 }
 
-void dialer::dial()
+void dialer::dial(boost::asio::any_io_executor const& on, clock_time now,
+                  std::function<void(net::connect_result)> done)
 {
-    auto const& o = owner_.options();
+    auto const& o = options_;
     auto const recovering = o.reconnect && (has_connected_ || o.reconnect->retry_first_connect);
-    started_ = owner_.now();
-    timeout_ =
-        recovering ? schedule_.time_for_attempt(*o.reconnect, started_, o.timeout) : o.timeout;
-    owner_.set_where(url().to_string());
-    auto done = [this, owner = owner_.shared_from_this()](net::connect_result r) {
+    started_ = now;
+    timeout_ = recovering ? schedule_.time_for_attempt(*o.reconnect, now, o.timeout) : o.timeout;
+    auto dialed = [this, done = std::move(done)](net::connect_result r) {
         connecting_.reset();
-        owner->on_dialed(std::move(r));
+        done(std::move(r));
     };
-    auto const& on = owner_.io().executor();
     connecting_ =
         o.connector
-            ? connect_with(o.connector, on, url(), timeout_, std::move(done))
+            ? connect_with(o.connector, on, url(), timeout_, std::move(dialed))
             : net::connect_transport(on, url(), {.no_delay = o.no_delay, .timeout = timeout_},
-                                     o.tls, {o.proxy, o.websocket_headers}, std::move(done));
+                                     o.tls, {o.proxy, o.websocket_headers}, std::move(dialed));
 }
 
 void dialer::stop() noexcept
 {
-    owner_.deadlines().disarm(*this);
     if (auto const attempt = std::exchange(connecting_, nullptr))
         attempt->cancel();
 }
 
-void dialer::on_established()
+void dialer::on_established(remote_open const& peer, clock_time now)
 {
-    established_at_ = owner_.now();
+    established_at_ = now;
     has_connected_ = true;
     refusals_ = 0;
     refusal_ = nullptr;
-    if (owner_.recovers() && owner_.options().reconnect->use_failover_list)
-        hosts_.learn(owner_.remote().properties);
+    if (options_.reconnect && options_.reconnect->use_failover_list)
+        hosts_.learn(peer.properties);
 }
 
 bool dialer::follow_redirect(amqp_error const& why)
 try {
     auto const to = redirection_of(why);
     return to && why.condition == condition::connection_redirect
-           && hosts_.redirect(*to, owner_.options().reconnect->allow_redirect);
+           && hosts_.redirect(*to, options_.reconnect->allow_redirect);
 } catch (...) {  // from allow_redirect
     return false;
 }
@@ -76,7 +65,7 @@ try {
 retry_schedule::proposal dialer::propose(failure_ptr const& why, bool credentials_spent)
 {
     using enum retry_schedule::proposal;
-    auto const& o = *owner_.options().reconnect;
+    auto const& o = *options_.reconnect;
     if (redirects_ < o.redirects_max && follow_redirect(why->error)) {
         ++redirects_;
         return at_once;
@@ -99,11 +88,8 @@ retry_schedule::proposal dialer::propose(failure_ptr const& why, bool credential
     return o.retry_first_connect || schedule_.failures() + 1 < hosts_.size() ? back_off : give_up;
 }
 
-bool dialer::will_retry(failure_ptr const& why, bool credentials_spent)
+failed_attempt const& dialer::decide(failure_ptr const& why, bool credentials_spent, clock_time now)
 {
-    if (decision_)
-        return decision_->next_delay.has_value();
-    auto const now = owner_.now();
     if (established_at_ && now - *established_at_ >= stable_after) {
         schedule_.reset();
         redirects_ = 0;
@@ -111,17 +97,16 @@ bool dialer::will_retry(failure_ptr const& why, bool credentials_spent)
     decision_ = {.url = url().to_string(), .why = why};
     auto const proposed = propose(why, credentials_spent);
     wanted_retry_ = proposed != retry_schedule::proposal::give_up;
-    schedule_.decide(*owner_.options().reconnect, *decision_, proposed, now, hosts_.size());
-    owner_.reports().on_failure(*decision_);
-    return decision_->next_delay.has_value();
+    schedule_.decide(*options_.reconnect, *decision_, proposed, now, hosts_.size());
+    return *decision_;
 }
 
-void dialer::retry()
+milliseconds dialer::retry()
 {
     auto const decided = *std::exchange(decision_, std::nullopt);
     followed_timeout_ = decided.why->code == error::timed_out;
     established_at_.reset();
-    owner_.deadlines().arm(*this, *decided.next_delay, owner_.now());
+    return *decided.next_delay;
 }
 
 failure_ptr dialer::final_failure(failure_ptr last) const

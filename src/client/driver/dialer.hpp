@@ -2,47 +2,49 @@
 #pragma once
 
 #include "client/state/host_list.hpp"
-#include "client/state/io_names.hpp"
 #include "client/state/retry_schedule.hpp"
-#include "io/deadline_queue.hpp"
+
+#include <sluice/net/transport.hpp>
 
 namespace sluice::client::detail {
 
-class connection_core;
-
 /// The client side of a connection until it has a stream, and again after each loss. Strand only.
-class dialer final : private timed {
+class dialer {
 public:
-    dialer(connection_core& owner, std::vector<net::url> urls);
+    dialer(connection_options const& options, std::vector<net::url> urls)
+        : options_{options}, hosts_{std::move(urls)}
+    {
+    }
 
     net::url const& url() const noexcept { return hosts_.current().url; }
     /// For the open frame and SASL.
     std::string hostname() const;
     /// What remains of the attempt's time for the handshake.
-    milliseconds time_left() const noexcept;
+    milliseconds time_left(clock_time now) const noexcept;
     /// Whether the previous connection was dropped because the peer did not answer.
     bool followed_timeout() const noexcept { return followed_timeout_; }
 
-    /// Starts an attempt, which ends with connection_core::on_dialed().
-    void dial();
-    /// Cancels the attempt or the backoff in progress.
+    /// Starts an attempt. `done` must keep this object alive.
+    void dial(boost::asio::any_io_executor const& on, clock_time now,
+              std::function<void(net::connect_result)> done);
+    /// Cancels the attempt in progress.
     void stop() noexcept;
     /// The connection is open and its reconnect steps are done.
-    void on_established();
-    /// Decides once for each attempt, and reports the failure. Later calls repeat the decision.
+    void on_established(remote_open const& peer, clock_time now);
+    /// Decides what follows the failure of this attempt. @pre !decision()
     /// @param credentials_spent the peer ended the login, and there are new credentials
-    bool will_retry(failure_ptr const& why, bool credentials_spent);
-    /// Starts the backoff. @pre will_retry()
-    void retry();
+    failed_attempt const& decide(failure_ptr const& why, bool credentials_spent, clock_time now);
+    std::optional<failed_attempt> const& decision() const noexcept { return decision_; }
+    /// Ends this attempt. @returns the backoff @pre decision() has a delay
+    milliseconds retry();
     /// The failure that ends the connection, given that of its last attempt.
     failure_ptr final_failure(failure_ptr last) const;
 
 private:
-    void on_time() override { dial(); }
     retry_schedule::proposal propose(failure_ptr const& why, bool credentials_spent);
     bool follow_redirect(amqp_error const& why);
 
-    connection_core& owner_;
+    connection_options const& options_;
     host_list hosts_;
     retry_schedule schedule_;
     std::shared_ptr<net::tcp_connect> connecting_;

@@ -1,7 +1,7 @@
 // Chooses a SASL mechanism, runs it and explains a refusal.
 #include "client/driver/login.hpp"
 
-#include "client/driver/connection_core.hpp"
+#include "client/threads/endpoint.hpp"
 
 #include <sluice/net/sasl_scram.hpp>
 
@@ -9,8 +9,13 @@
 
 namespace sluice::client::detail {
 
-login::login(connection_core& owner)
-    : owner_{owner}, next_{owner.options().user, owner.options().password}, used_{next_}
+login::login(connection_handle& owner, connection_options const& options,
+             container_core const& container)
+    : owner_{owner},
+      options_{options},
+      container_{container},
+      next_{options.user, options.password},
+      used_{next_}
 {
 }
 
@@ -23,12 +28,14 @@ void login::set_credentials(std::string user, std::string password)
 bool login::has_new_credentials() const
 {
     std::lock_guard const lock{mutex_};
-    return owner_.options().token || next_ != used_;
+    return options_.token || next_ != used_;
 }
 
-void login::reset(net::stream_security const& security)
+void login::reset(engine::connection& engine, dialer const& host,
+                  net::stream_security const& security)
 {
-    ++round_;
+    engine_ = &engine;
+    host_ = &host;
     exchange_.reset();
     encrypted_ = security.encrypted;
     loopback_ = security.loopback;
@@ -39,11 +46,11 @@ std::string login::mechanism() const
     return exchange_ ? std::string{exchange_->mechanism()} : std::string{};
 }
 
-bool login::token_is_password() const { return owner_.options().token && !used_.password; }
+bool login::token_is_password() const { return options_.token && !used_.password; }
 
 net::sasl_preference login::preference() const
 {
-    auto const& o = owner_.options();
+    auto const& o = options_;
     net::sasl_means means;
     means.may_send_secrets = encrypted_ || loopback_ || o.allow_plain_unencrypted;
     means.certificate = encrypted_ && !o.tls.cert_file.empty();
@@ -76,7 +83,7 @@ void login::on_mechanisms()
         used_ = next_;
     }
     auto const ours = preference();
-    auto const& offered = owner_.engine().sasl_mechanisms();
+    auto const& offered = engine_->sasl_mechanisms();
     std::string fault;
     auto const chosen = net::sasl_choose(ours, offered, &fault);
     if (chosen.empty())
@@ -93,10 +100,10 @@ void login::on_mechanisms()
 template <class Work, class Then>
 void login::offload(boost::asio::any_io_executor const& executor, Work work, Then then)
 {
-    boost::asio::post(executor, [this, owner = owner_.shared_from_this(), round = round_,
+    boost::asio::post(executor, [this, owner = owner_.hold(), round = round_,
                                  work = std::move(work), then = std::move(then)] {
-        owner->post([this, round, then, done = work()](connection_core& on) {
-            if (round == round_ && on.has_transport() && !on.ended())
+        owner->run_in_turn([this, round, then, done = work()] {
+            if (round == round_)
                 then(done);
         });
     });
@@ -111,7 +118,7 @@ void login::fetch_token(std::string mechanism)
     };
     auto fetch = [this]() -> fetched {
         try {
-            auto token = owner_.options().token();
+            auto token = options_.token();
             return token.empty() ? fetched{.fault = "returned an empty token"}
                                  : fetched{.token = std::move(token)};
         } catch (...) {
@@ -125,12 +132,12 @@ void login::fetch_token(std::string mechanism)
                     "connection_options::token did not give a token for " + owner_.where() + ": it "
                         + got.fault);
     };
-    offload(owner_.container().token_executor(), fetch, std::move(use));
+    offload(container_.token_executor(), fetch, std::move(use));
 }
 
 void login::start(std::string_view mechanism, std::string token)
 {
-    auto const& url = owner_.dialing().url();
+    auto const& url = host_->url();
     net::credentials who;
     who.user = used_.user.value_or("");
     who.password = token.empty() ? used_.password.value_or("") : token;
@@ -150,9 +157,9 @@ void login::start(std::string_view mechanism, std::string token)
                                              + std::string{mechanism});
     exchange_ = std::move(*made);
     auto const first = exchange_->initial_response();
-    std::ignore = owner_.engine().sasl_init(
-        exchange_->mechanism(), first ? std::optional<bytes_view>{*first} : std::nullopt,
-        owner_.dialing().hostname());
+    std::ignore = engine_->sasl_init(exchange_->mechanism(),
+                                     first ? std::optional<bytes_view>{*first} : std::nullopt,
+                                     host_->hostname());
 }
 
 void login::on_challenge()
@@ -161,11 +168,11 @@ void login::on_challenge()
         return owner_.lose(make_error_code(error::sasl_auth_failed),
                            "the peer at " + owner_.where()
                                + " sent a SASL challenge before a mechanism");
-    auto const& challenge = owner_.engine().sasl_bytes();
+    auto const& challenge = engine_->sasl_bytes();
     if (!exchange_->is_slow(challenge))
         return respond(exchange_->respond(challenge));
     offload(
-        owner_.container().own_executor(),
+        container_.own_executor(),
         [exchange = exchange_, challenge] { return exchange->respond(challenge); },
         [this](result<bytes> const& response) { respond(response); });
 }
@@ -175,7 +182,7 @@ void login::respond(result<bytes> response)
     if (!exchange_)
         return;
     if (response) {
-        std::ignore = owner_.engine().sasl_response(*response);
+        std::ignore = engine_->sasl_response(*response);
         return;
     }
     owner_.lose(response.error(), exchange_->fault().empty()
@@ -185,12 +192,10 @@ void login::respond(result<bytes> response)
                                       : "SASL with " + owner_.where() + ": " + exchange_->fault());
 }
 
-void login::on_outcome(std::error_code code)
+void login::on_success()
 {
-    if (code)
-        return owner_.explain(describe_refusal(code));
     auto const ours = std::exchange(exchange_, nullptr);
-    if (auto const failed = ours ? ours->finish(owner_.engine().sasl_bytes()) : std::error_code{})
+    if (auto const failed = ours ? ours->finish(engine_->sasl_bytes()) : std::error_code{})
         owner_.lose(failed, "SASL with " + owner_.where() + ": " + ours->fault());
 }
 
@@ -203,7 +208,7 @@ std::string login::describe_refusal(std::error_code code) const
         text += " cannot authenticate clients temporarily" + sasl
                 + ", outcome sys-temp); try again later";
     else if (code == error::sasl_system_error)
-        text += owner_.engine().error().description.find("sys-perm") != std::string::npos
+        text += engine_->error().description.find("sys-perm") != std::string::npos
                     ? " has a permanent authentication fault" + sasl
                           + ", outcome sys-perm); ask its operator"
                     : " had a system error during authentication" + sasl

@@ -1,6 +1,11 @@
 // The client's side of the SASL exchange. [5.3]
 #pragma once
 
+#include "client/driver/connection_handle.hpp"
+#include "client/driver/container_core.hpp"
+#include "client/driver/dialer.hpp"
+
+#include <sluice/engine/connection.hpp>
 #include <sluice/net/byte_stream.hpp>
 #include <sluice/net/sasl.hpp>
 
@@ -8,23 +13,26 @@
 
 namespace sluice::client::detail {
 
-class connection_core;
-
 /// Holds a connection's credentials and logs in with them on each attempt.
 class login {
 public:
-    explicit login(connection_core& owner);
+    login(connection_handle& owner, connection_options const& options,
+          container_core const& container);
 
     /// Any thread. They are used from the next exchange on.
     void set_credentials(std::string user, std::string password);
 
     // ---- strand
 
-    /// A new attempt has a stream.
-    void reset(net::stream_security const& security);
+    /// A new attempt has a stream. `engine` and `host` are used until stop().
+    void reset(engine::connection& engine, dialer const& host,
+               net::stream_security const& security);
+    /// Discards the result of a token callback or a hash that is still being computed.
+    void stop() noexcept { ++round_; }
     void on_mechanisms();
     void on_challenge();
-    void on_outcome(std::error_code code);
+    void on_success();
+    std::string describe_refusal(std::error_code code) const;
     /// The mechanism of an exchange that has no outcome yet, or empty.
     std::string mechanism() const;
     /// Whether the next exchange would use other credentials than the last one did.
@@ -42,12 +50,15 @@ private:
     void fetch_token(std::string mechanism);
     void start(std::string_view mechanism, std::string token);
     void respond(result<bytes> response);
-    std::string describe_refusal(std::error_code code) const;
     /// Runs `work` on `executor`, and `then` on the strand if this exchange is still in progress.
     template <class Work, class Then>
     void offload(boost::asio::any_io_executor const& executor, Work work, Then then);
 
-    connection_core& owner_;
+    connection_handle& owner_;
+    connection_options const& options_;
+    container_core const& container_;
+    engine::connection* engine_ = nullptr;
+    dialer const* host_ = nullptr;
     mutable std::mutex mutex_;
     secrets next_;  // guarded
     secrets used_;

@@ -1,7 +1,7 @@
 // Runs reconnect steps off the I/O thread and waits for them.
 #include "client/driver/reconnect_steps.hpp"
 
-#include "client/driver/connection_core.hpp"
+#include "client/threads/endpoint.hpp"
 
 #include <boost/asio/post.hpp>
 
@@ -11,7 +11,7 @@ namespace detail {
 /// Reports the step's result when the application lets go of it.
 class step_progress {
 public:
-    step_progress(std::shared_ptr<connection_core> connection, reconnect_steps& steps,
+    step_progress(std::shared_ptr<connection_handle> connection, reconnect_steps& steps,
                   std::uint64_t round)
         : connection_{std::move(connection)}, steps_{steps}, round_{round}
     {
@@ -20,8 +20,9 @@ public:
     step_progress& operator=(step_progress const&) = delete;
     ~step_progress()
     {
-        connection_->post([&steps = steps_, round = round_, fault = std::move(fault_)](
-                              connection_core&) { steps.on_step_done(round, fault); });
+        connection_->run_in_turn([&steps = steps_, round = round_, fault = std::move(fault_)] {
+            steps.on_step_done(round, fault);
+        });
     }
 
     void fail(std::string reason)
@@ -32,12 +33,23 @@ public:
     }
 
 private:
-    std::shared_ptr<connection_core> connection_;
+    std::shared_ptr<connection_handle> connection_;
     reconnect_steps& steps_;
     std::uint64_t round_;
     std::mutex mutex_;
     std::optional<std::string> fault_;  // guarded
 };
+
+reconnect_steps::reconnect_steps(connection_handle& owner, container_core const& container,
+                                 deadline_queue& deadlines, milliseconds timeout,
+                                 std::function<void()> on_release)
+    : owner_{owner},
+      container_{container},
+      deadlines_{deadlines},
+      timeout_{timeout},
+      on_release_{std::move(on_release)}
+{
+}
 
 step_registration reconnect_steps::add(step f)
 {
@@ -60,7 +72,7 @@ void reconnect_steps::run()
 
 void reconnect_steps::stop() noexcept
 {
-    owner_.deadlines().disarm(*this);
+    deadlines_.disarm(*this);
     running_ = false;
     ++round_;
 }
@@ -69,11 +81,11 @@ void reconnect_steps::run_next()
 {
     if (due_.empty()) {
         stop();
-        return owner_.on_established();
+        return on_release_();
     }
-    auto progress = std::make_shared<step_progress>(owner_.shared_from_this(), *this, ++round_);
-    owner_.deadlines().arm(*this, owner_.options().timeout, owner_.now());
-    boost::asio::post(owner_.container().token_executor(),
+    auto progress = std::make_shared<step_progress>(owner_.hold(), *this, ++round_);
+    deadlines_.arm(*this, timeout_, read_clock());
+    boost::asio::post(container_.token_executor(),
                       [next = std::move(due_.front()), progress = std::move(progress)] {
                           try {
                               if (auto const live = next.lock())
@@ -87,7 +99,7 @@ void reconnect_steps::run_next()
 
 void reconnect_steps::on_step_done(std::uint64_t round, std::optional<std::string> const& fault)
 {
-    if (round != round_ || owner_.phase() != phase::open)
+    if (round != round_)
         return;
     if (!fault)
         return run_next();

@@ -1,6 +1,8 @@
 // The application's steps between a reconnect and the return of its links.
 #pragma once
 
+#include "client/driver/connection_handle.hpp"
+#include "client/driver/container_core.hpp"
 #include "client/state/io_names.hpp"
 #include "io/deadline_queue.hpp"
 
@@ -11,21 +13,23 @@
 
 namespace sluice::client::detail {
 
-class connection_core;
-
 /// Runs the functions given to connection::on_reconnect(), one after the other.
 class reconnect_steps final : private timed {
 public:
     using step = std::function<void(reconnect_step)>;
 
-    explicit reconnect_steps(connection_core& owner) : owner_{owner} {}
+    /// @param timeout for each step
+    /// @param on_release called on the strand when links no longer have to wait
+    reconnect_steps(connection_handle& owner, container_core const& container,
+                    deadline_queue& deadlines, milliseconds timeout,
+                    std::function<void()> on_release);
 
     /// Any thread.
     step_registration add(step f);
 
     // ---- strand
 
-    /// Ends with connection_core::on_established(), or with the loss of the connection.
+    /// Ends with `on_release`, or with the loss of the connection.
     void run();
     void stop() noexcept;
     bool running() const noexcept { return running_; }
@@ -35,7 +39,11 @@ private:
     void run_next();
     void on_time() override;
 
-    connection_core& owner_;
+    connection_handle& owner_;
+    container_core const& container_;
+    deadline_queue& deadlines_;
+    milliseconds timeout_;
+    std::function<void()> on_release_;
     std::mutex mutex_;
     std::deque<std::weak_ptr<step const>> registered_;  // guarded
     std::deque<std::weak_ptr<step const>> due_;
