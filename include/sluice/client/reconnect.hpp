@@ -7,7 +7,7 @@
 
 namespace sluice::client {
 
-/// A lost connection or link, or a failed attempt to restore one.
+/// A lost connection, session or link, or a failed attempt to restore one.
 struct failed_attempt {
     std::string url{};        ///< of the host that failed, without credentials
     bool is_link = false;     ///< one link failed, and its connection is open
@@ -17,6 +17,7 @@ struct failed_attempt {
     milliseconds elapsed{0};  ///< since the first of them
     /// The delay before the next attempt, or nothing if there will be none.
     std::optional<milliseconds> next_delay{};
+    bool is_session = false;  ///< the peer ended one session, and its connection is open
 };
 
 /// A receiver's state before it attaches again. See receiver_options::before_reattach.
@@ -49,6 +50,11 @@ public:
     }
     /// Makes this reconnect a failed attempt (error::precondition_failed). Throwing does the same.
     void fail(std::string reason) const;
+    /// Starts the step's timeout again. A long step calls this whenever it has made progress.
+    void extend() const;
+    /// Lets receivers attach now, while senders keep waiting for the steps. A receiver that the
+    /// peer refuses attaches again when all steps are complete.
+    void attach_receivers() const;
 
 private:
     std::shared_ptr<detail::step_progress> progress_;

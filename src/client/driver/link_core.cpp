@@ -455,6 +455,13 @@ engine::session* link_core::session_for_reattach()
     return recovery_.was_unanswered() ? nullptr : session_->engine();
 }
 
+bool link_core::waits_for_steps() const noexcept
+{
+    auto const released = side() == role::receiver && core().steps().receivers_released()
+                          && comes_back() && !recovery_.was_early();
+    return is_ahead_of_steps() && !released;
+}
+
 void link_core::attach_if_waiting()
 {
     if (ended() || recovery_.state() != recovery_state::waiting || !session_->engine()
@@ -477,8 +484,9 @@ void link_core::attach_if_waiting()
             return on_ended(why);
         return carry_out(recovery_.on_failed(attempt_that_failed(why), core().now()), why);
     }
-    auto const patience =
-        use(**made, {.private_session = is_private, .followed_timeout = core().followed_timeout()});
+    auto const patience = use(**made, {.private_session = is_private,
+                                       .followed_timeout = core().followed_timeout(),
+                                       .early = is_ahead_of_steps()});
     if (attaching_.empty())
         core().arm(again_, patience);
 }

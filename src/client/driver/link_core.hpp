@@ -173,7 +173,8 @@ private:
     failed_attempt attempt_that_failed(failure_ptr why) const;
     void carry_out(recovery_action const& action, failure_ptr const& why);
     milliseconds use(engine::link& l, link_recovery::attach_facts facts);
-    bool waits_for_steps() const noexcept { return core().steps().running() && !attach_first_; }
+    bool is_ahead_of_steps() const noexcept { return core().steps().running() && !attach_first_; }
+    bool waits_for_steps() const noexcept;
     engine::session* session_for_reattach();
     void release_engine_link(engine::link& gone);
     void on_timer();

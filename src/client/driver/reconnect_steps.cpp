@@ -20,11 +20,11 @@ public:
     step_progress& operator=(step_progress const&) = delete;
     ~step_progress()
     {
-        connection_->run_in_turn([&steps = steps_, round = round_, fault = std::move(fault_)] {
-            steps.on_step_done(round, fault);
-        });
+        tell([fault = std::move(fault_)](reconnect_steps& steps) { steps.on_step_done(fault); });
     }
 
+    void extend() { tell(&reconnect_steps::start_timeout); }
+    void attach_receivers() { tell(&reconnect_steps::release_receivers); }
     void fail(std::string reason)
     {
         std::lock_guard const lock{mutex_};
@@ -33,6 +33,15 @@ public:
     }
 
 private:
+    /// Calls `f` on the strand, if this step is still the one in progress.
+    void tell(std::function<void(reconnect_steps&)> f)
+    {
+        connection_->run_in_turn([&steps = steps_, round = round_, f = std::move(f)] {
+            if (round == steps.round_)
+                f(steps);
+        });
+    }
+
     std::shared_ptr<connection_handle> connection_;
     reconnect_steps& steps_;
     std::uint64_t round_;
@@ -73,7 +82,7 @@ void reconnect_steps::run()
 void reconnect_steps::stop() noexcept
 {
     deadlines_.disarm(*this);
-    running_ = false;
+    running_ = receivers_released_ = false;
     ++round_;
 }
 
@@ -84,7 +93,7 @@ void reconnect_steps::run_next()
         return on_release_();
     }
     auto progress = std::make_shared<step_progress>(owner_.hold(), *this, ++round_);
-    deadlines_.arm(*this, timeout_, read_clock());
+    start_timeout();
     boost::asio::post(container_.token_executor(),
                       [next = std::move(due_.front()), progress = std::move(progress)] {
                           try {
@@ -97,10 +106,14 @@ void reconnect_steps::run_next()
     due_.pop_front();
 }
 
-void reconnect_steps::on_step_done(std::uint64_t round, std::optional<std::string> const& fault)
+void reconnect_steps::release_receivers()
 {
-    if (round != round_)
-        return;
+    if (!std::exchange(receivers_released_, true))
+        on_release_();
+}
+
+void reconnect_steps::on_step_done(std::optional<std::string> const& fault)
+{
     if (!fault)
         return run_next();
     owner_.lose(make_error_code(error::precondition_failed),
@@ -118,5 +131,7 @@ void reconnect_steps::on_time()
 }  // namespace detail
 
 void reconnect_step::fail(std::string reason) const { progress_->fail(std::move(reason)); }
+void reconnect_step::extend() const { progress_->extend(); }
+void reconnect_step::attach_receivers() const { progress_->attach_receivers(); }
 
 }  // namespace sluice::client

@@ -33,9 +33,15 @@ public:
     void run();
     void stop() noexcept;
     bool running() const noexcept { return running_; }
-    void on_step_done(std::uint64_t round, std::optional<std::string> const& fault);
+    /// Whether a step has let the receivers go ahead.
+    bool receivers_released() const noexcept { return receivers_released_; }
 
 private:
+    friend class step_progress;
+
+    void on_step_done(std::optional<std::string> const& fault);
+    void start_timeout() { deadlines_.arm(*this, timeout_, read_clock()); }
+    void release_receivers();
     void run_next();
     void on_time() override;
 
@@ -49,6 +55,7 @@ private:
     std::deque<std::weak_ptr<step const>> due_;
     std::uint64_t round_ = 0;  // identifies the step in progress
     bool running_ = false;
+    bool receivers_released_ = false;
 };
 
 }  // namespace sluice::client::detail

@@ -48,7 +48,7 @@ void link_recovery::on_attached(clock_time now)
     attached_at_ = now;
     ++attaches_;
     unanswered_ = 0;
-    without_map_ = with_connection_ = false;
+    without_map_ = with_connection_ = latest_.early = false;
 }
 
 bool link_recovery::on_interrupt(recovery_state how)
@@ -73,6 +73,8 @@ recovery_action link_recovery::on_detached(failed_attempt failure, bool closed, 
         return {};
     if (state_ == recovery_state::suspending && why.empty())
         return release({.what = retry, .delay = options_->initial_delay});
+    if (latest_.early)
+        return release({.what = attach});
     auto const transient = is_transient(why, closed);
     return release(back_off(std::move(failure), transient, now));
 }
@@ -110,6 +112,7 @@ void link_recovery::on_lost()
 {
     state_ = recovery_state::waiting;
     with_connection_ = true;
+    latest_.early = false;
     schedule_.reset();
 }
 

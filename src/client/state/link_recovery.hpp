@@ -40,6 +40,7 @@ public:
     struct attach_facts {
         bool private_session = false;
         bool followed_timeout = false;  ///< the previous connection was dropped for its silence
+        bool early = false;  ///< reconnect steps still run, and may yet create the link's node
     };
 
     /// @param options null: only a renewal restores the link
@@ -60,6 +61,8 @@ public:
     }
     /// Whether the latest attach was made on a session of its own.
     bool has_private_session() const noexcept { return latest_.private_session; }
+    /// Whether the peer refused an early attach, so that the next one has to wait for the steps.
+    bool was_early() const noexcept { return latest_.early; }
     /// Whether the peer has left the latest attach unanswered.
     bool was_unanswered() const noexcept { return unanswered_ > 0; }
     unsigned failures() const noexcept { return schedule_.failures(); }
