@@ -28,7 +28,7 @@ amqp_error refusal_of_incoming(char const* what)
 
 connection_core::connection_core(std::shared_ptr<container_core> const& container,
                                  std::vector<net::url> urls, connection_options options)
-    : turn_loop{container, container->next_io_thread()},
+    : command_loop{container, container->next_io_thread()},
       options_{std::move(options)},
       where_{urls.front().to_string()},
       dialer_{std::in_place, options_, std::move(urls)}
@@ -38,7 +38,7 @@ connection_core::connection_core(std::shared_ptr<container_core> const& containe
 connection_core::connection_core(std::shared_ptr<container_core> container,
                                  std::shared_ptr<io_thread> io,
                                  std::shared_ptr<listener_core> listener)
-    : turn_loop{std::move(container), std::move(io)},
+    : command_loop{std::move(container), std::move(io)},
       options_{listener->options().connection},
       server_{std::make_unique<admission>(*this, std::move(listener))}
 {

@@ -1,12 +1,12 @@
 // A connection on its strand: routes the engine's events, and opens, recovers and closes.
 #pragma once
 
+#include "client/driver/command_loop.hpp"
 #include "client/driver/connection_reports.hpp"
 #include "client/driver/dialer.hpp"
 #include "client/driver/login.hpp"
 #include "client/driver/peer_frames.hpp"
 #include "client/driver/reconnect_steps.hpp"
-#include "client/driver/turn_loop.hpp"
 #include "client/state/peer_profile.hpp"
 #include "client/threads/endpoint.hpp"
 #include "client/threads/library_reply.hpp"
@@ -20,7 +20,7 @@ class admission;
 class listener_core;
 
 /// Owns the sessions, which own their links. A client's has a dialer, a server's an admission.
-class connection_core final : public turn_loop,
+class connection_core final : public command_loop,
                               public endpoint,
                               public pump::owner,
                               private connection_handle {
@@ -137,7 +137,7 @@ public:
     std::string why_too_large(std::error_code code);
 
 private:
-    friend class turn_loop;
+    friend class command_loop;
 
     enum class abort_need : std::uint8_t { nothing, grace, started };
     /// What is known about the end of the current attempt.

@@ -84,7 +84,7 @@ public:
     virtual void publish() noexcept = 0;
     virtual receiver_core* as_receiver() noexcept { return nullptr; }
     tally& counted() noexcept { return tally_; }
-    /// After the events at hand: see turn_loop::schedule_flush().
+    /// After the events at hand: see command_loop::schedule_flush().
     virtual void on_events_done() {}
     /// Takes back the sends of a transaction that is rolled back, as far as they have not begun.
     virtual void withdraw(transaction_posts const&) {}

@@ -1,5 +1,5 @@
 // Commands from other threads, and the turn that serves them.
-#include "client/driver/turn_loop.hpp"
+#include "client/driver/command_loop.hpp"
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
@@ -8,9 +8,9 @@ namespace sluice::client::detail {
 namespace {
 
 /// The connection whose turn it is on this thread.
-constinit thread_local turn_loop const* turning = nullptr;
+constinit thread_local command_loop const* turning = nullptr;
 /// The connection whose messages this thread's handlers have.
-constinit thread_local turn_loop const* handling = nullptr;
+constinit thread_local command_loop const* handling = nullptr;
 
 constexpr milliseconds look_after{1};
 constexpr int passes_max = 64;  // over the mailbox, before the results are written
@@ -35,7 +35,7 @@ void keep_capacity(std::vector<T>& done, std::vector<T>& next) noexcept
 
 }  // namespace
 
-turn_loop::turn_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> io)
+command_loop::command_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> io)
     : container_{std::move(container)},
       io_{std::move(io)},
       completions_{container_->make_completions()},
@@ -43,35 +43,39 @@ turn_loop::turn_loop(std::shared_ptr<container_core> container, std::shared_ptr<
 {
 }
 
-connection_core& turn_loop::connection() noexcept { return static_cast<connection_core&>(*this); }
+connection_core& command_loop::connection() noexcept
+{
+    return static_cast<connection_core&>(*this);
+}
 
-std::unique_lock<std::mutex> turn_loop::lock_for_io_thread()
+std::unique_lock<std::mutex> command_loop::lock_for_io_thread()
 {
     assert(io_->direct() || io_->runs_here());
     return io_->direct() ? std::unique_lock<std::mutex>{} : std::unique_lock{turn_mutex_};
 }
 
-turn_loop::turn_guard::turn_guard(turn_loop& whose, std::unique_lock<std::mutex> lock) noexcept
+command_loop::turn_guard::turn_guard(command_loop& whose,
+                                     std::unique_lock<std::mutex> lock) noexcept
     : whose_{whose}, before_{std::exchange(turning, &whose)}, lock_{std::move(lock)}
 {
     whose.now_ = read_clock();
 }
 
-turn_loop::turn_guard::~turn_guard()
+command_loop::turn_guard::~turn_guard()
 {
     turning = before_;
     auto const ended = std::exchange(whose_.retired_, {});  // The connection may be among them.
     lock_ = {};
 }
 
-bool turn_loop::in_turn() const noexcept { return turning == this; }
+bool command_loop::in_turn() const noexcept { return turning == this; }
 
-turn_loop::handling_scope::handling_scope(turn_loop& whose) noexcept
+command_loop::handling_scope::handling_scope(command_loop& whose) noexcept
     : whose_{whose}, before_{std::exchange(handling, &whose)}
 {
 }
 
-turn_loop::handling_scope::~handling_scope()
+command_loop::handling_scope::~handling_scope()
 {
     handling = before_;
     if (whose_.mailbox_.has_commands())
@@ -80,7 +84,7 @@ turn_loop::handling_scope::~handling_scope()
 
 // ---- any thread
 
-[[gnu::noinline]] bool turn_loop::push(command c) noexcept
+[[gnu::noinline]] bool command_loop::push(command c) noexcept
 {
     if (!mailbox_.push(std::move(c))) {
         refuse_command(std::move(c));  // NOLINT(bugprone-use-after-move): a refusal leaves it
@@ -90,7 +94,7 @@ turn_loop::handling_scope::~handling_scope()
     return true;
 }
 
-void turn_loop::push_send(sender_core& link, send_call&& call) noexcept
+void command_loop::push_send(sender_core& link, send_call&& call) noexcept
 {
     if (mailbox_.push(std::in_place_type<send_command>, link, std::move(call)))
         wake();
@@ -98,7 +102,7 @@ void turn_loop::push_send(sender_core& link, send_call&& call) noexcept
         link.refuse(std::move(call));  // NOLINT(bugprone-use-after-move): a refusal leaves it
 }
 
-bool turn_loop::push_outcome(delivery_ref d) noexcept
+bool command_loop::push_outcome(delivery_ref d) noexcept
 {
     if (!mailbox_.push(std::in_place_type<delivery_ref>, std::move(d)))
         return false;
@@ -107,7 +111,7 @@ bool turn_loop::push_outcome(delivery_ref d) noexcept
     return true;
 }
 
-void turn_loop::push_flow(flow_request& r) noexcept
+void command_loop::push_flow(flow_request& r) noexcept
 {
     if (mailbox_.is_closed())
         return;
@@ -115,7 +119,7 @@ void turn_loop::push_flow(flow_request& r) noexcept
     wake();
 }
 
-std::unique_lock<std::mutex> turn_loop::try_lock_if_idle() noexcept
+std::unique_lock<std::mutex> command_loop::try_lock_if_idle() noexcept
 {
     if (io_->direct() || turning || scheduled_.load(std::memory_order_seq_cst))
         return {};
@@ -125,7 +129,7 @@ std::unique_lock<std::mutex> turn_loop::try_lock_if_idle() noexcept
     return lock;
 }
 
-[[gnu::noinline]] void turn_loop::end_turn_here()
+[[gnu::noinline]] void command_loop::end_turn_here()
 {
     auto const written = connection().write_for_caller();
     flush_completions();
@@ -133,29 +137,29 @@ std::unique_lock<std::mutex> turn_loop::try_lock_if_idle() noexcept
         wake();
 }
 
-void turn_loop::report_out_of_memory() noexcept
+void command_loop::report_out_of_memory() noexcept
 {
     post([](connection_core& on) { on.on_exception(std::bad_alloc{}); });
 }
 
-void turn_loop::release_later(std::shared_ptr<void> held) noexcept
+void command_loop::release_later(std::shared_ptr<void> held) noexcept
 {
     io_->post([held = std::move(held)] {});
 }
 
-void turn_loop::wake() noexcept
+void command_loop::wake() noexcept
 {
     if (!scheduled_.load(std::memory_order_seq_cst)
         && !scheduled_.exchange(true, std::memory_order_seq_cst))
         post_turn();
 }
 
-[[gnu::noinline]] void turn_loop::post_turn() noexcept
+[[gnu::noinline]] void command_loop::post_turn() noexcept
 {
     io_->post([self = shared_from_this()] { self->enter([] {}); });
 }
 
-void turn_loop::answer(completion_queue& queue, owned_reply r)
+void command_loop::answer(completion_queue& queue, owned_reply r)
 {
     if (!r->batched() || !in_turn())
         queue.complete(std::move(r));
@@ -163,14 +167,14 @@ void turn_loop::answer(completion_queue& queue, owned_reply r)
         flush_after_turn(queue);
 }
 
-[[gnu::noinline]] void turn_loop::flush_after_turn(completion_queue& queue)
+[[gnu::noinline]] void command_loop::flush_after_turn(completion_queue& queue)
 {
     dirty_.push_back(queue.shared_from_this());
 }
 
 // ---- strand
 
-[[gnu::noinline]] void turn_loop::look_soon()
+[[gnu::noinline]] void command_loop::look_soon()
 {
     if (!in_turn() || look_.armed() || io_->direct())
         return;
@@ -178,19 +182,19 @@ void turn_loop::answer(completion_queue& queue, owned_reply r)
     arm(look_, look_after);
 }
 
-[[gnu::noinline]] void turn_loop::on_exception(std::exception const& e)
+[[gnu::noinline]] void command_loop::on_exception(std::exception const& e)
 {
     connection().on_exception(e);
 }
 
-void turn_loop::close_mailbox() noexcept
+void command_loop::close_mailbox() noexcept
 {
     auto left = mailbox_.close();
     flows_.apply_all();  // before their owners go with the commands that were pushed after them
     while (!left.empty()) refuse_command(left.pop());
 }
 
-void turn_loop::turn()
+void command_loop::turn()
 {
     auto& on = connection();
     now_ = read_clock();
@@ -212,7 +216,7 @@ void turn_loop::turn()
     boost::asio::post(io_->executor(), [self = shared_from_this()] { self->enter([] {}); });
 }
 
-void turn_loop::end_turn()
+void command_loop::end_turn()
 {
     if (!io_->direct())
         lone_.on_turn(std::exchange(sends_in_turn_, 0));
@@ -231,7 +235,7 @@ void turn_loop::end_turn()
 /// Flows bypass the mailbox but keep their order with it. They are applied after a take, so that
 /// those requested before a command precede it. What was pushed before them is taken before
 /// anything is written, so that credit never overtakes an outcome.
-[[gnu::flatten]] bool turn_loop::run_commands()
+[[gnu::flatten]] bool command_loop::run_commands()
 {
     auto any = false;
     for (int pass = 0; pass < passes_max; ++pass) {
@@ -251,7 +255,7 @@ void turn_loop::end_turn()
     return any;
 }
 
-void turn_loop::execute(command& c)
+void command_loop::execute(command& c)
 {
     if (auto* const send = std::get_if<send_command>(&c)) {
         ++sends_in_turn_;
@@ -264,13 +268,13 @@ void turn_loop::execute(command& c)
 }
 
 /// Sends that the read gave credit to go first, so that the peer works while the handlers run.
-void turn_loop::write_before_handlers()
+void command_loop::write_before_handlers()
 {
     connection().move_bytes();
     flush_links();
 }
 
-void turn_loop::flush_links()
+void command_loop::flush_links()
 {
     while (!flushing_.empty()) {
         auto links = std::exchange(flushing_, {});
@@ -279,14 +283,14 @@ void turn_loop::flush_links()
     }
 }
 
-void turn_loop::flush_completions()
+void command_loop::flush_completions()
 {
     flush_links();
     for (auto const& queue : dirty_) queue->flush();
     dirty_.clear();
 }
 
-void turn_loop::run_completions_here()
+void command_loop::run_completions_here()
 {
     auto queues = std::exchange(dirty_, {});
     for (auto const& queue : queues) queue->flush(true);

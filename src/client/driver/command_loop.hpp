@@ -14,7 +14,7 @@ namespace sluice::client::detail {
 /// A turn runs commands, handles the engine's events, hands completions over and writes, until
 /// nothing is left. No handler runs in it, and it never blocks.
 /// connection_core, its only derived class, supplies the protocol.
-class turn_loop : public std::enable_shared_from_this<connection_core> {
+class command_loop : public std::enable_shared_from_this<connection_core> {
 public:
     // ---- any thread
 
@@ -96,14 +96,14 @@ public:
     /// This thread runs handlers for the connection's messages, one after the other.
     class handling_scope {
     public:
-        explicit handling_scope(turn_loop& whose) noexcept;
+        explicit handling_scope(command_loop& whose) noexcept;
         handling_scope(handling_scope const&) = delete;
         handling_scope& operator=(handling_scope const&) = delete;
         ~handling_scope();
 
     private:
-        turn_loop& whose_;
-        turn_loop const* const before_;
+        command_loop& whose_;
+        command_loop const* const before_;
     };
 
     // ---- strand
@@ -140,8 +140,8 @@ public:
     }
 
 protected:
-    turn_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> io);
-    ~turn_loop() = default;
+    command_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> io);
+    ~command_loop() = default;
 
     /// As enter(), for a step that reads from the socket. In direct mode the handlers of what it
     /// read run before the turn, so that their responses are written without another wake-up.
@@ -166,14 +166,14 @@ private:
     /// Marks that this thread is in the turn.
     class turn_guard {
     public:
-        turn_guard(turn_loop& whose, std::unique_lock<std::mutex> lock) noexcept;
+        turn_guard(command_loop& whose, std::unique_lock<std::mutex> lock) noexcept;
         turn_guard(turn_guard const&) = delete;
         turn_guard& operator=(turn_guard const&) = delete;
         ~turn_guard();
 
     private:
-        turn_loop& whose_;
-        turn_loop const* const before_;
+        command_loop& whose_;
+        command_loop const* const before_;
         std::unique_lock<std::mutex> lock_;
     };
 
