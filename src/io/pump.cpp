@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
+#include <string_view>
 
 namespace sluice::io {
 namespace {
@@ -37,6 +39,13 @@ std::size_t send_with_gaps(net::plain_stream& stream, std::span<std::byte> outpu
 
 }  // namespace
 
+bool trace_wanted() noexcept
+{
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): safe as long as nobody calls setenv()
+    auto const* const value = std::getenv("SLUICE_TRACE");
+    return value && std::string_view{value} == "frames";
+}
+
 pump::pump(io_thread& io, std::shared_ptr<owner> const& whose, settings const& s,
            std::unique_ptr<net::byte_stream> stream, engine::connection_options options)
     : io_{io},
@@ -48,6 +57,22 @@ pump::pump(io_thread& io, std::shared_ptr<owner> const& whose, settings const& s
       engine_{std::move(options)},
       traces_{s.trace ? std::make_unique<traces>() : nullptr}
 {
+}
+
+bool pump::at_rest()
+{
+    if (!stream_ || !engine_.opened())
+        return true;
+    auto rest = !output_pending();
+    engine_.for_each_session([&](engine::session& s) {
+        s.for_each_link([&](engine::link& l) {
+            if (l.role() != role::sender)
+                return;
+            auto const& out = static_cast<engine::sender&>(l);
+            rest = rest && out.queued() == 0 && out.unsettled() == 0;
+        });
+    });
+    return rest;
 }
 
 void pump::on_ready(net::readiness which, net::error_code ec, clock_time now)

@@ -11,6 +11,9 @@
 
 namespace sluice::io {
 
+/// Whether the environment has SLUICE_TRACE=frames.
+bool trace_wanted() noexcept;
+
 /// It never blocks and has no timer: its owner calls it in turns. The engine outlives the stream,
 /// so that its last events can be read. Strand only.
 class pump {
@@ -46,6 +49,8 @@ public:
     bool is_plain_tcp() const noexcept { return plain_ != nullptr; }
     bool output_blocked() const noexcept { return waits_to_write_; }
     bool output_pending() const noexcept { return !output_left_.empty() || engine_.wants_write(); }
+    /// No output waits, and no sent delivery is unsettled.
+    bool at_rest();
 
     bool poll(engine::event& e)
     {

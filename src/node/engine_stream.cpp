@@ -1,32 +1,29 @@
 // Octets between an engine and its stream.
 #include "node/engine_stream.hpp"
 
-namespace sluice::io {
+namespace sluice::node::detail {
 namespace {
 
-constexpr int stream_rounds_max = 32;  // of events and output a turn, before others have theirs
 /// Answers that may wait while the peer does not read; then it is not read from either. Generous:
 /// many clients write all they have before they read.
 constexpr std::size_t answers_max = 4'096;
 
 }  // namespace
 
-engine_stream::engine_stream(std::shared_ptr<io_thread> io, settings const& s)
-    : io_{std::move(io)}, settings_{s}, timer_{io_->executor()}, now_{read_clock()}
+engine_stream::engine_stream(std::shared_ptr<io::io_thread> thread, io::clock_time close_timeout)
+    : turn_loop{std::move(thread), {.rounds_max = 32}}, close_timeout_{close_timeout}
 {
 }
 
 void engine_stream::start(std::unique_ptr<net::byte_stream> stream,
                           engine::connection_options options, std::vector<std::string> mechanisms)
 {
-    now_ = read_clock();
-    peer_ = stream->peer();
-    pump_.emplace(*io_, shared_from_this(),
-                  pump::settings{.input_buffer_size = settings_.input_buffer_size,
-                                 .output_buffer_size = settings_.output_buffer_size,
-                                 .trace = settings_.trace,
-                                 .brakes_floods = true,
-                                 .answers_max = answers_max},
+    pump_.emplace(io(), shared_from_this(),
+                  io::pump::settings{.input_buffer_size = std::size_t{64} * 1024,
+                                     .output_buffer_size = std::size_t{128} * 1024,
+                                     .trace = io::trace_wanted(),
+                                     .brakes_floods = true,
+                                     .answers_max = answers_max},
                   std::move(stream), std::move(options));
     engine().sasl_offer(std::move(mechanisms));
     run();
@@ -34,59 +31,62 @@ void engine_stream::start(std::unique_ptr<net::byte_stream> stream,
 
 void engine_stream::run()
 {
-    if (!pump_ || std::exchange(running_, true))
-        return;
-    auto const self = shared_from_this();
-    try {
-        take_turn();
-    } catch (std::bad_alloc const&) {
-        abandon();
-    }
-}
-
-/// The engine may have stopped in the middle of a frame, so it gets no more input.
-void engine_stream::abandon()
-{
-    running_ = in_events_ = false;
-    try {
-        on_out_of_memory();
-        write();
-    } catch (std::bad_alloc const&) {  // The peer is not told why.
-    }
-    lose(std::make_error_code(std::errc::not_enough_memory));
-}
-
-void engine_stream::take_turn()
-{
-    now_ = read_clock();
     if (connected())
-        std::ignore = engine().tick(now_);  // first, for what is due is written now
-    auto more = true;
-    for (int round = 0; more && round < stream_rounds_max; ++round) {
-        more = poll_events();
-        more |= write();
-        more |= pump_->feed_unread(now_);
-    }
-    if (more)
-        boost::asio::post(io_->context(), [self = shared_from_this()] { self->run(); });
-    auto const owner_due = on_turn_end();
-    auto const at = std::min({owner_due, gone_at_, pump_->wait(now_)});
-    running_ = false;
-    arm_timer(at);
+        enter([this] { tick(); });
 }
 
 void engine_stream::on_ready(net::readiness which, net::error_code ec)
 {
-    auto const self = shared_from_this();
+    if (connected())
+        enter([&] {
+            pump_->on_ready(which, ec, now());
+            tick();
+        });
+}
+
+void engine_stream::on_timer()
+{
+    if (gone_at_ <= now())
+        end_stream();
+    tick();
+}
+
+/// Before each turn, so that what is due is written in it.
+void engine_stream::tick()
+{
+    if (connected())
+        std::ignore = engine().tick(now());
+}
+
+bool engine_stream::run_round()
+{
     if (!connected())
-        return;
-    now_ = read_clock();
+        return false;
+    auto progress = poll_events();
+    progress |= write();
+    return pump_->feed_unread(now()) || progress;
+}
+
+io::clock_time engine_stream::end_turn()
+{
+    if (!connected())
+        return io::clock_time::max();
+    auto const owner_due = on_turn_end();
+    return std::min({owner_due, gone_at_, pump_->wait(now())});
+}
+
+/// The engine may have stopped in the middle of a frame, so it gets no more input.
+void engine_stream::on_exception(std::exception const& e)
+{
+    in_events_ = false;
     try {
-        pump_->on_ready(which, ec, now_);
-    } catch (std::bad_alloc const&) {
-        abandon();
+        if (dynamic_cast<std::bad_alloc const*>(&e)) {
+            on_out_of_memory();
+            write();
+        }
+    } catch (std::bad_alloc const&) {  // The peer is not told why.
     }
-    run();
+    lose(std::make_error_code(std::errc::not_enough_memory));
 }
 
 void engine_stream::on_stream_error(net::error_code, net::readiness)
@@ -94,12 +94,7 @@ void engine_stream::on_stream_error(net::error_code, net::readiness)
     lose(make_error_code(sluice::error::connection_lost));
 }
 
-void engine_stream::hold_input(bool held) { pump_->hold_input(held, now_); }
-
-void engine_stream::limit_close()
-{
-    gone_at_ = std::min(gone_at_, now_ + settings_.close_patience);
-}
+void engine_stream::limit_close() { gone_at_ = std::min(gone_at_, now() + close_timeout_); }
 
 bool engine_stream::poll_events()
 {
@@ -121,7 +116,7 @@ bool engine_stream::poll_events()
 
 bool engine_stream::write()
 {
-    auto const moved = pump_->write(now_);
+    auto const moved = pump_->write(now());
     if (moved)
         on_written();
     if (!connected() || output_blocked() || !engine().output_done())
@@ -129,7 +124,7 @@ bool engine_stream::write()
     if (engine().state() != engine::connection_state::ended)  // the peer's close is to come
         limit_close();
     else if (pump_->finish_output())
-        gone_at_ = now_ + linger;
+        gone_at_ = now() + io::linger;
     return moved;
 }
 
@@ -147,26 +142,14 @@ void engine_stream::end_stream()
     if (!connected())
         return;
     pump_->close();
-    gone_at_ = clock_time::max();
+    gone_at_ = io::clock_time::max();
     try {
         poll_events();
     } catch (std::bad_alloc const&) {
         on_out_of_memory();  // on_gone() ends whatever the remaining events would have ended
     }
-    timer_.cancel();
+    cancel_timer();
     on_gone();
 }
 
-void engine_stream::arm_timer(clock_time at)
-{
-    if (!connected() || !timer_.is_earlier(at))
-        return;
-    timer_.set(at, [self = shared_from_this()] {
-        self->now_ = read_clock();
-        if (self->gone_at_ <= self->now_)
-            return self->end_stream();
-        self->run();
-    });
-}
-
-}  // namespace sluice::io
+}  // namespace sluice::node::detail

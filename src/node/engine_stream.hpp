@@ -2,22 +2,17 @@
 #pragma once
 
 #include "io/pump.hpp"
-#include "io/wake_timer.hpp"
+#include "io/turn_loop.hpp"
 
-namespace sluice::io {
+namespace sluice::node::detail {
 
-/// For those who drive an engine on an I/O thread of theirs, without handles and commands: the
-/// node. All on the strand.
-class engine_stream : public pump::owner, public std::enable_shared_from_this<engine_stream> {
+/// The node's side of a turn: it has no handles and no commands. All on the strand.
+class engine_stream : public io::turn_loop,
+                      public io::pump::owner,
+                      public std::enable_shared_from_this<engine_stream> {
 public:
-    struct settings {
-        std::size_t input_buffer_size = 64 * 1024;
-        std::size_t output_buffer_size = 128 * 1024;
-        bool trace = false;
-        clock_time close_patience{10'000};  // for the peer to read our close and send its own
-    };
-
-    engine_stream(std::shared_ptr<io_thread> io, settings const& s);
+    /// @param close_timeout for the peer to read our close and send its own
+    engine_stream(std::shared_ptr<io::io_thread> thread, io::clock_time close_timeout);
 
     /// Begins to read. Called once. @param mechanisms what a listener offers
     void start(std::unique_ptr<net::byte_stream> stream, engine::connection_options options,
@@ -25,11 +20,11 @@ public:
 
     engine::connection& engine() noexcept { return pump_->engine(); }
     engine::connection const& engine() const noexcept { return pump_->engine(); }
-    clock_time now() const noexcept { return now_; }
     bool connected() const noexcept { return pump_ && pump_->stream(); }
     /// Octets wait for the peer to read.
     bool output_blocked() const noexcept { return pump_ && pump_->output_blocked(); }
-    std::string peer() const { return peer_; }
+    /// Nothing is on its way or waits for an outcome.
+    bool at_rest() { return !pump_ || pump_->at_rest(); }
 
     /// Events, output, the timer: what is to be done after the engine was used from outside.
     void run();
@@ -38,7 +33,7 @@ public:
     /// A close was asked for: the stream goes after some patience, even if the peer does not read.
     void limit_close();
     /// Reading stops, so that the peer has to wait, until the next call with false.
-    void hold_input(bool held);
+    void hold_input(bool held) { pump_->hold_input(held, now()); }
 
     void on_ready(net::readiness which, net::error_code ec) final;
 
@@ -51,30 +46,28 @@ protected:
     /// Octets went out: there may be room in the engine's queues.
     virtual void on_written() {}
     /// After everything of a turn. @returns when to be called again at the latest
-    virtual clock_time on_turn_end() { return clock_time::max(); }
+    virtual io::clock_time on_turn_end() = 0;
     /// The stream is gone, after the engine's last event.
     virtual void on_gone() = 0;
     /// An allocation failed in this connection's turn. The stream is closed after this call.
     virtual void on_out_of_memory() = 0;
 
 private:
-    void take_turn();
-    void abandon();
+    std::shared_ptr<turn_loop> keep_alive() final { return shared_from_this(); }
+    bool run_round() final;
+    io::clock_time end_turn() final;
+    void on_timer() final;
+    void on_exception(std::exception const& e) final;
     bool poll_events() final;
     void on_stream_error(net::error_code ec, net::readiness during) final;
+    void tick();
     bool write();
-    void arm_timer(clock_time at);
     void end_stream();
 
-    std::shared_ptr<io_thread> io_;
-    settings settings_;
-    std::optional<pump> pump_;
-    std::string peer_;
-    wake_timer timer_;
-    clock_time now_{0};
-    clock_time gone_at_ = clock_time::max();
-    bool running_ = false;
+    io::clock_time const close_timeout_;
+    std::optional<io::pump> pump_;
+    io::clock_time gone_at_ = io::clock_time::max();
     bool in_events_ = false;
 };
 
-}  // namespace sluice::io
+}  // namespace sluice::node::detail

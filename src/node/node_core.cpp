@@ -4,8 +4,8 @@
 #include "node/peer.hpp"
 #include "node/transactions/transactions.hpp"
 
+#include <sluice/codec/printable.hpp>
 #include <sluice/codec/writer.hpp>
-#include <sluice/net/never.hpp>
 
 #include <cstdio>
 
@@ -13,9 +13,7 @@ namespace sluice::node::detail {
 namespace {
 
 constexpr clock_time sweep_every{250};
-constexpr clock_time stop_poll{10};
 constexpr std::size_t transactions_least = 100;  // that a connection may have, at the least
-constexpr clock_time close_patience{1'000};      // for the peers' closes when the node stops
 
 bytes product()
 {
@@ -34,7 +32,6 @@ node_core::node_core(node_options options)
       properties_{product()},
       io_{std::make_shared<io::io_thread>()},
       timer_{io_->context()},
-      stop_timer_{io_->context()},
       away_{options_.suspended_max}
 {
     if (!options_.users_file.empty() && options_.users)
@@ -66,12 +63,6 @@ node_core::~node_core()
     stop();
 }
 
-clock_time node_core::now() const noexcept
-{
-    return std::chrono::duration_cast<clock_time>(
-        std::chrono::steady_clock::now().time_since_epoch());
-}
-
 std::int64_t node_core::wall_clock() const noexcept
 {
     return std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -81,28 +72,60 @@ std::int64_t node_core::wall_clock() const noexcept
 
 // ---- connections
 
+result<std::uint16_t> node_core::listen(std::string const& host, std::uint16_t port,
+                                        node_transport under, std::string* fault)
+{
+    using answer = result<std::uint16_t>;
+    return ask(
+        [&](node_core&) -> answer {
+            if (under.tls && !peers_->has_tls()) {
+                auto tls =
+                    net::make_tls_server(options_.tls.value_or(net::tls_server_options{}), fault);
+                if (!tls)
+                    return unexpected{tls.error()};
+                peers_->set_tls(std::move(*tls));
+            }
+            auto const socket = net::tcp_listener::open(io_->executor(), host, port, fault);
+            if (!socket)
+                return unexpected{socket.error()};
+            peers_->listen(*socket, {.tls = under.tls, .websocket = under.websocket});
+            return (*socket)->port();
+        },
+        answer{unexpected{sluice::error::operation_aborted}});
+}
+
+std::error_code node_core::set_tls(net::tls_server_options const& options, std::string* fault)
+{
+    auto made = net::make_tls_server(options, fault);
+    if (!made)
+        return made.error();
+    return ask(
+        [&](node_core&) {
+            peers_->set_tls(std::move(*made));
+            tls_options_ = options;
+            return std::error_code{};
+        },
+        make_error_code(sluice::error::operation_aborted));
+}
+
 void node_core::remove(peer& p)
 {
     away_.on_connection_closed(&p, now());
-    auto const it = peers_.find(&p);
-    if (it == peers_.end())
+    auto const held = peers_->find(p);
+    if (!held)
         return;
     // It goes once nobody is inside of it.
-    memory_.with_reserve([&] { due_peers_.push_back(it->second); });
-    peers_.erase(it);
-    stats_.connections = peers_.size();
-    make_room();
+    memory_.with_reserve([&] { due_peers_.push_back(held); });
+    peers_->remove(p);
     schedule();
 }
 
 void node_core::run_later(peer& p)
 {
-    if (std::exchange(p.due, true))
+    auto held = std::exchange(p.due, true) ? nullptr : peers_->find(p);
+    if (!held)
         return;
-    auto const it = peers_.find(&p);
-    if (it == peers_.end())
-        return;
-    memory_.with_reserve([&] { due_peers_.push_back(it->second); });
+    memory_.with_reserve([&] { due_peers_.push_back(std::move(held)); });
     schedule();
 }
 
@@ -152,13 +175,22 @@ void node_core::run_due()
     publish();
 }
 
-std::size_t node_core::on_buffered(std::size_t before, std::size_t after) noexcept
-{
-    buffered_ = buffered_ - before + after;
-    return buffered_;
-}
-
 // ---- warnings
+
+void node_core::report(std::function<void(std::string const&)> const& to, std::string_view text)
+{
+    constexpr std::size_t line_max = 1'024;
+    auto ticket = to ? reports_.take() : nullptr;
+    if (!ticket)
+        return;
+    callbacks_.post([&to, ticket = std::move(ticket), line = printable(text, line_max)]() mutable {
+        ticket.reset();
+        try {
+            to(line);
+        } catch (...) {  // There is nowhere left to report it.
+        }
+    });
+}
 
 void node_core::warn(clock_time& next_at, std::string_view text)
 {
@@ -262,7 +294,7 @@ void node_core::arm_timer()
 {
     timer_.expires_after(sweep_every);
     timer_.async_wait([this](boost::system::error_code ec) {
-        if (ec || stopping_)  // it may have been due when it was cancelled
+        if (ec || peers_->stopping())  // it may have been due when it was cancelled
             return;
         try {
             on_timer();
@@ -281,7 +313,7 @@ void node_core::on_timer()
     channels_.on_time(time);
     channels_.flush();
     addresses_.on_time(time);
-    for (auto const& [raw, p] : peers_) p->update_accounts();
+    for (auto const& [raw, p] : peers_->all()) p->update_accounts();
     expire_transactions(time);
     publish();
 }
@@ -309,53 +341,30 @@ void node_core::stop()
         if (std::exchange(stopped_, true))
             return;
     }
-    std::promise<void> done;
-    auto over = done.get_future();
-    boost::asio::post(io_->context(), [&] { begin_stop(done); });
-    over.wait();
+    auto const done = stop_done_.get_future();
+    boost::asio::post(io_->context(), [this] {
+        timer_.cancel();
+        peers_->stop(options_.stop_timeout);
+    });
+    done.wait();
     callbacks_.stop();
     io_->stop();
 }
 
-void node_core::begin_stop(std::promise<void>& done)
+void node_core::on_stopped()
 {
-    stopping_ = true;
-    stopped_promise_ = &done;
-    close_listeners();
-    timer_.cancel();
-    stop_at_ = now() + net::at_most_never(options_.stop_timeout);
-    go_on_stopping();
-}
-
-/// First what is in flight, then the closes, then the sockets.
-void node_core::go_on_stopping()
-{
-    auto const time = now();
-    if (!closing_) {
-        auto rest = true;
-        for (auto const& [raw, p] : peers_) rest = rest && p->at_rest();
-        if (rest || time >= stop_at_) {
-            closing_ = true;
-            stop_at_ = time + std::min<clock_time>(close_patience, options_.stop_timeout);
-            for (auto const& [raw, p] : peers_)
-                p->close(condition::connection_forced, "the node is stopping");
-        }
-    } else if (peers_.empty() || time >= stop_at_) {
-        auto const left = peers_;
-        for (auto const& [raw, p] : left) p->lose(make_error_code(error::operation_aborted));
-        run_due();
-        addresses_.clear();
-        publish();
-        return stopped_promise_->set_value();
-    }
-    stop_timer_.expires_after(peers_.empty() ? clock_time{0} : stop_poll);
-    stop_timer_.async_wait([this](boost::system::error_code) { go_on_stopping(); });
+    run_due();
+    addresses_.clear();
+    publish();
+    stop_done_.set_value();
 }
 
 void node_core::publish() noexcept
 {
     addresses_.count(stats_);
-    if (!closing_)  // the last figures show what was lost with the node
+    stats_.connections = peers_->connections();
+    stats_.connections_accepted = peers_->accepted();
+    if (!peers_->closing())  // the last figures show what was lost with the node
         stats_.bytes = memory_.message_bytes();
     auto const& c = channels_.hub().count();
     stats_.channels = c.channels;

@@ -1,25 +1,22 @@
 // The node on its thread: queues by name, connections, links that are away, and the clock.
 #pragma once
 
-#include "client/driver/container_core.hpp"
+#include "io/deadline_queue.hpp"
 #include "node/address_space.hpp"
 #include "node/channels/channel_link.hpp"
 #include "node/container_registry.hpp"
 #include "node/node_link.hpp"
+#include "node/peer_set.hpp"
 #include "node/suspended.hpp"
 
-#include <sluice/net/sasl_server.hpp>
-#include <sluice/net/tcp_listener.hpp>
-#include <sluice/net/transport.hpp>
 #include <sluice/node/node.hpp>
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 
-#include <atomic>
 #include <future>
 #include <map>
-#include <unordered_map>
+#include <mutex>
 
 namespace sluice::node::detail {
 
@@ -46,8 +43,7 @@ public:
 
     node_options const& options() const noexcept { return options_; }
     bytes const& connection_properties() const noexcept { return properties_; }
-    bool stopping() const noexcept { return stopping_; }
-    clock_time now() const noexcept;
+    clock_time now() const noexcept { return io::read_clock(); }
     std::int64_t wall_clock() const noexcept;
     std::uint64_t next_id() noexcept { return ++last_id_; }
 
@@ -58,6 +54,12 @@ public:
         return tls_options_;
     }
     void on_out_of_memory();
+    /// Runs password checks and the user's callbacks.
+    io::io_thread& callbacks() noexcept { return callbacks_; }
+    /// Calls `to`, one of the options, on that thread.
+    void report(std::function<void(std::string const&)> const& to, std::string_view text);
+    /// The last connection has gone after stop().
+    void on_stopped();
 
     // queues
     address_space& addresses() noexcept { return addresses_; }
@@ -91,6 +93,7 @@ public:
     void end_transaction(bytes const& id);
 
     // connections and links
+    peer_set& peers() noexcept { return *peers_; }
     void run_later(peer& p);
     void remove(peer& p);
     container_registry& containers() noexcept { return containers_; }
@@ -102,17 +105,10 @@ public:
     std::shared_ptr<suspended> take_suspended(link_key const& key) { return away_.take(key); }
     void on_session_ended(engine::session const& s) { away_.on_session_ended(&s, now()); }
     void on_connection_closed(peer const& p) { away_.on_connection_closed(&p, now()); }
-    // users: peer_sasl.cpp
+    // users
     std::string const& users_file() const noexcept { return options_.users_file; }
     std::shared_ptr<net::sasl_users const> const& users() const noexcept { return users_; }
     void set_users(std::shared_ptr<net::sasl_users const> users);
-    net::sasl_server_options sasl_for(net::stream_security const& security);
-    using sasl_answer = net::sasl_server::answer;
-    /// Elsewhere, one after the other. @returns false if as many wait as may
-    bool check_elsewhere(std::shared_ptr<net::sasl_server> exchange, bytes said,
-                         std::function<void(sasl_answer)> done);
-    /// One connection's share has changed. @returns the sum
-    std::size_t on_buffered(std::size_t before, std::size_t after) noexcept;
 
     void count_link(int change) noexcept { stats_.links += static_cast<std::uint64_t>(change); }
     void count_received() noexcept { ++stats_.received; }
@@ -125,30 +121,20 @@ public:
     void count_expired(std::uint64_t n) noexcept { stats_.expired += n; }
 
 private:
-    // node_listening.cpp
-    void on_stream(std::unique_ptr<net::byte_stream> stream, node_transport under);
-    void on_handshake(std::uint64_t which, net::connect_result r, clock_time since);
-    void on_connection(std::unique_ptr<net::byte_stream> stream, clock_time spent);
-    void make_room();
-    void report(std::function<void(std::string const&)> const& to, std::string_view text);
     /// At most once a minute for each `next_at`.
     void warn(clock_time& next_at, std::string_view text);
-    void close_listeners();
     void run_due();
     void schedule();
     void arm_timer();
     void on_timer();
     void expire_transactions(clock_time time);
-    void begin_stop(std::promise<void>& done);
-    void go_on_stopping();
     void publish() noexcept;
 
     node_options options_;
     memory_budget memory_;
     bytes properties_;
     std::shared_ptr<io::io_thread> io_;
-    io::io_thread callbacks_;         // runs password checks and the user's callbacks
-    std::size_t checks_waiting_ = 0;  // the node's thread
+    io::io_thread callbacks_;
     std::shared_ptr<net::sasl_users const> users_;
     std::mutex stop_mutex_;
     bool stopped_ = false;  // guarded by it
@@ -157,15 +143,10 @@ private:
 
     // the node's thread
     boost::asio::steady_timer timer_;
-    boost::asio::steady_timer stop_timer_;
-    std::vector<std::shared_ptr<net::tcp_listener>> listeners_;
-    net::tls_context_ptr tls_;
     std::optional<net::tls_server_options> tls_options_{options_.tls};
-    std::unordered_map<std::uint64_t, std::shared_ptr<net::tcp_connect>> handshakes_;
-    std::uint64_t handshakes_begun_ = 0;
-    std::atomic<int> untold_{0};
+    io::work_limit reports_{io::acceptor::reports_max};
     channel_service channels_{*this};  // outlives the connections
-    std::unordered_map<peer*, std::shared_ptr<peer>> peers_;
+    std::shared_ptr<peer_set> const peers_ = std::make_shared<peer_set>(*this, io_);
     container_registry containers_;
     address_space addresses_{*this};
     std::map<link_key, node_link*> links_;
@@ -175,12 +156,8 @@ private:
     std::vector<std::shared_ptr<queue>> due_queues_;
     std::vector<std::shared_ptr<destination>> unused_;
     bool scheduled_ = false;
-    bool stopping_ = false;
-    bool closing_ = false;
-    clock_time stop_at_{0};
-    std::promise<void>* stopped_promise_ = nullptr;
+    std::promise<void> stop_done_;
     std::uint64_t last_id_ = 0;
-    std::size_t buffered_ = 0;
     clock_time memory_warning_at_{0};
     clock_time dead_letter_warning_at_{0};
     node_stats stats_;

@@ -14,9 +14,6 @@ namespace sluice::node::detail {
 
 namespace {
 
-/// Octets received between two looks at what is held back: looking costs a walk over the sessions.
-constexpr std::uint64_t watch_every = 256 * 1024;
-
 std::uint32_t to_ms(milliseconds t) noexcept
 {
     return static_cast<std::uint32_t>(
@@ -55,37 +52,36 @@ void node_link::detach(amqp_error why, bool overtake)
     peer_.touch();
 }
 
-peer::peer(node_core& core, std::shared_ptr<io::io_thread> io, settings const& s)
-    : engine_stream{std::move(io), s},
+peer::peer(node_core& core, std::shared_ptr<io::io_thread> thread)
+    : engine_stream{std::move(thread), core.options().close_timeout},
       core_{core},
       id_{core.next_id()},
-      metadata_{core.memory(), core.options().connection_metadata_max}
+      metadata_{core.memory(), core.options().connection_metadata_max},
+      buffers_{core.peers().buffers()}
 {
 }
 
 peer::~peer() = default;
 
-void peer::begin(std::unique_ptr<net::byte_stream> stream, clock_time spent)
+void peer::begin(std::unique_ptr<net::byte_stream> stream, clock_time time_left)
 {
     auto const& o = core_.options();
     engine::connection_options e;
     e.container_id = o.container_id;
-    e.listener = true;
-    e.writes_between = true;
     e.report_strays = true;
-    login_ = std::make_unique<login>(login{core_.sasl_for(stream->security()), nullptr});
-    e.sasl = login_->how.open() ? engine::sasl_mode::accepted : engine::sasl_mode::required;
+    net::sasl_server_options who{.users = core_.users(), .plain = o.allow_plain_unencrypted};
+    if (o.check_password)
+        who.check_password = std::cref(o.check_password);
+    login_ = std::make_unique<io::sasl_acceptor>(std::move(who), stream->security());
+    login_->configure(e, time_left);
     e.max_frame_size = o.max_frame_size;
     e.outgoing_frame_max = o.max_frame_size;
     e.channel_max = o.channel_max;
     e.idle_timeout_ms = to_ms(o.idle_timeout);
-    e.handshake_timeout_ms =
-        to_ms(std::max<clock_time>(o.handshake_timeout - spent, clock_time{1}));
     e.offered_capabilities = {"ANONYMOUS-RELAY", "SHARED-SUBS", sole_connection_capability,
                               "sluice:channels"};
     e.properties = core_.connection_properties();
-    auto mechanisms = net::sasl_offer(login_->how);
-    start(std::move(stream), std::move(e), std::move(mechanisms));
+    start(std::move(stream), std::move(e), login_->mechanisms());
 }
 
 void peer::touch() { core_.run_later(*this); }
@@ -172,32 +168,14 @@ amqp_error peer::not_open(bytes const& txn_id) const
             "the transaction is not open on this connection [4.4]"};
 }
 
-bool peer::at_rest()
-{
-    if (!connected() || !engine().opened())
-        return true;
-    if (output_blocked() || engine().wants_write())
-        return false;
-    auto rest = true;
-    engine().for_each_session([&](engine::session& s) {
-        s.for_each_link([&](engine::link& l) {
-            if (l.role() == role::sender) {
-                auto const& out = static_cast<engine::sender&>(l);
-                rest = rest && out.queued() == 0 && out.unsettled() == 0;
-            }
-        });
-    });
-    return rest;
-}
-
 // ---- events
 
 void peer::on_event(engine::event const& e)
 {
     using kind = engine::event_kind;
     switch (e.kind) {
-    case kind::sasl_init: return on_sasl(true);
-    case kind::sasl_response: return on_sasl(false);
+    case kind::sasl_init:
+    case kind::sasl_response: return on_sasl(e.kind);
     case kind::connection_requested: return on_open();
     case kind::connection_closed: return on_closed();
     case kind::session_requested: return on_session(*e.session);
@@ -225,6 +203,21 @@ void peer::on_event(engine::event const& e)
                   "replies cannot be acquired in a transaction [4.4.3]");
     else
         l->on_event(e);
+}
+
+/// Slow checks run one after the other on another thread, so a flood of logins delays nobody who
+/// is logged in.
+void peer::on_sasl(engine::event_kind kind)
+{
+    auto check = login_->on_event(engine(), kind, core_.peers().password_checks());
+    if (!check)
+        return;
+    core_.callbacks().post([this, self = shared_from_this(), check = std::move(check)]() mutable {
+        io().post([this, self = std::move(self), result = check()] {
+            if (connected() && login_)
+                enter([&] { login_->respond(engine(), result); });
+        });
+    });
 }
 
 void peer::on_link(engine::link& l)
@@ -301,9 +294,10 @@ void peer::end_session(engine::session& s, ending how)
 
 void peer::on_open()
 {
+    user_ = login_->user();
     login_.reset();
     container_id_ = std::string{engine().remote_open().container_id};
-    if (core_.stopping())
+    if (core_.peers().stopping())
         return close(condition::connection_forced, "the node is stopping");
     if (core_.users() && !core_.users()->find(user_))  // the users may have changed since SASL
         return close(condition::unauthorized_access,
@@ -398,43 +392,41 @@ io::clock_time peer::on_turn_end()
         starved_ = false;
         for (std::size_t i = 0; i < links_.size(); ++i) links_[i]->on_room();
     }
-    if (connected() && engine().counters().bytes_received - watched_at_ >= watch_every)
-        watch_buffers(core_.options().buffered_max);
+    if (buffers_.has_grown(engine().counters().bytes_received))
+        watch_buffers();
     return late_.next();
 }
 
 void peer::update_accounts()
 {
     metadata_.recount(engine());
-    // The total is not checked here: an idle connection would be closed for another one's excess.
-    if (buffered_ > 0)
-        watch_buffers(std::numeric_limits<std::size_t>::max());
+    if (buffers_.held() > 0)
+        watch_buffers();
 }
 
-/// Bodies that are half here are bounded for each link and session; of many sessions, here.
-void peer::watch_buffers(std::size_t total_max)
+/// Links and sessions limit their own incomplete messages. This limits the sum of many sessions.
+void peer::watch_buffers()
 {
-    watched_at_ = engine().counters().bytes_received;
+    using verdict = io::buffer_watch::verdict;
     std::size_t held = 0;
     engine().for_each_session([&](engine::session& s) { held += s.buffered_bytes(); });
-    auto const in_all = core_.on_buffered(buffered_, held);
-    buffered_ = held;
-    auto const& o = core_.options();
-    if (held > o.connection_buffered_max)
+    auto const result = buffers_.check(held, engine().counters().bytes_received, now());
+    auto const& account = core_.peers().buffers();
+    if (result == verdict::connection_exceeded)
         close(condition::resource_limit_exceeded,
               std::to_string(held) + " bytes of unfinished messages on this connection, more than "
-                  + std::to_string(o.connection_buffered_max));
-    else if (in_all > total_max && held > watch_every)
-        close(condition::resource_limit_exceeded, "the node holds " + std::to_string(in_all)
+                  + std::to_string(account.connection_max));
+    else if (result == verdict::total_exceeded)
+        close(condition::resource_limit_exceeded, "the node holds " + std::to_string(account.total)
                                                       + " bytes of unfinished messages, more than "
-                                                      + std::to_string(total_max));
+                                                      + std::to_string(account.total_max));
 }
 
 void peer::on_gone()
 {
     core_.memory().with_reserve([this] { on_closed(); });
     metadata_.clear();
-    core_.on_buffered(buffered_, 0);
+    buffers_.clear();
     core_.remove(*this);
 }
 

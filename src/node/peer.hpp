@@ -1,12 +1,12 @@
 // A connection of the node: SASL, open, sessions, and the links that it owns.
 #pragma once
 
+#include "io/buffer_watch.hpp"
+#include "io/sasl_acceptor.hpp"
 #include "node/connection_metadata.hpp"
 #include "node/engine_stream.hpp"
 #include "node/late_outcomes.hpp"
 #include "node/node_link.hpp"
-
-#include <sluice/net/sasl_server.hpp>
 
 #include <map>
 #include <memory>
@@ -18,13 +18,13 @@ namespace sluice::node::detail {
 class node_core;
 class reply_link;
 
-class peer final : public io::engine_stream {
+class peer final : public engine_stream {
 public:
-    peer(node_core& core, std::shared_ptr<io::io_thread> io, settings const& s);
+    peer(node_core& core, std::shared_ptr<io::io_thread> thread);
     ~peer() override;
 
-    /// @param spent of the time to the peer's open
-    void begin(std::unique_ptr<net::byte_stream> stream, io::clock_time spent);
+    /// @param time_left for the peer's open
+    void begin(std::unique_ptr<net::byte_stream> stream, io::clock_time time_left);
 
     node_core& core() const noexcept { return core_; }
     std::uint64_t id() const noexcept { return id_; }
@@ -67,9 +67,6 @@ public:
     amqp_error reply(std::string const& to, bytes octets);
     /// Why a reply to it would have nowhere to go, or an empty error.
     amqp_error cannot_reply(std::string const& to) const;
-    /// Nothing is on its way or waits for an answer.
-    bool at_rest();
-    std::size_t buffered() const noexcept { return buffered_; }
     std::size_t links() const noexcept { return links_.size(); }
     void before_discharge(class transaction& t, bytes const& id)
     {
@@ -96,15 +93,13 @@ private:
     void on_gone() override;
     void on_out_of_memory() override;
 
-    // peer_sasl.cpp
-    void on_sasl(bool first);
-    void on_sasl_answer(net::sasl_server::answer const& said);
+    void on_sasl(engine::event_kind kind);
     void on_open();
     /// Closes the connection if they are none.
     bool are_fields(raw_value properties, char const* whose);
     void on_session(engine::session& s);
     void end_session(engine::session& s, ending how);
-    void watch_buffers(std::size_t total_max);
+    void watch_buffers();
     void on_link(engine::link& l);
     void on_closed();
     void on_metadata_exceeded();
@@ -115,21 +110,16 @@ private:
     late_outcomes late_;
     amqp_error unreported_;  // of a lost message, until the next write
     bool abandoned_ = false;
-    struct login {
-        net::sasl_server_options how;
-        std::shared_ptr<net::sasl_server> exchange;
-    };
-    std::unique_ptr<login> login_;  // until it is over
+    std::unique_ptr<io::sasl_acceptor> login_;  // until the peer's open
     std::string user_;
     std::string container_id_;
     std::vector<std::unique_ptr<node_link>> links_;
     std::map<std::string, reply_link*> reply_links_;  // by their targets' addresses
     std::vector<node_link*> waiting_;                 // for room
     std::vector<node_link*> after_events_;
-    std::size_t buffered_ = 0;
-    std::size_t unsettled_ = 0;     // deliveries at its consumers
-    bool starved_ = false;          // by too many of them
-    std::uint64_t watched_at_ = 0;  // octets received
+    io::buffer_watch buffers_;
+    std::size_t unsettled_ = 0;  // deliveries at its consumers
+    bool starved_ = false;       // by too many of them
 };
 
 }  // namespace sluice::node::detail

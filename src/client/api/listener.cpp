@@ -3,15 +3,15 @@
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
 #include "client/driver/user_values.hpp"
-#include "client/server/admission.hpp"
+#include "client/server/accepted_connection.hpp"
 #include "client/server/listener_core.hpp"
 
 #include <sluice/client/container.hpp>
 
 namespace sluice::client {
 
+using detail::accepted_connection;
 using detail::connection_asked;
-using detail::connection_core;
 using detail::link_asked;
 using detail::session_asked;
 
@@ -59,7 +59,7 @@ connection connection_request::accept() const
     if (!state_->take())
         return {};
     auto user = detail::make_user_pointer(state_->connection);
-    state_->on_strand([user](connection_core& on) { on.server().accept_connection(user); });
+    state_->on_strand([user](accepted_connection& on) { on.accept(user); });
     return connection{std::move(user)};
 }
 
@@ -67,8 +67,7 @@ void connection_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
     if (state_->take())
-        state_->on_strand(
-            [why = std::move(why)](connection_core& on) { on.server().refuse_connection(why); });
+        state_->on_strand([why = std::move(why)](accepted_connection& on) { on.refuse(why); });
 }
 
 // ---- sessions
@@ -79,13 +78,13 @@ session session_request::accept(session_options options) const
     if (!state_->take())
         return {};
     auto const& connection = state_->connection;
-    auto made = std::make_shared<detail::session_core>(
-        connection, connection->server().user_handle(), true, std::move(options));
+    auto made = std::make_shared<detail::session_core>(connection, state_->server.user_handle(),
+                                                       true, std::move(options));
     auto handle = detail::make_user_pointer(made);
     made->user_pointer = handle;
     state_->on_strand(
-        [state = state_, made](connection_core& on) {
-            on.server().accept_session(static_cast<session_asked&>(*state), made);
+        [state = state_, made](accepted_connection& on) {
+            on.requests().accept(as_asked<session_asked>(state), *made);
         },
         [made] { made->end_unbegun(); });
     return session{std::move(handle)};
@@ -95,8 +94,8 @@ void session_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
     if (state_->take())
-        state_->on_strand([state = state_, why = std::move(why)](connection_core& on) {
-            on.server().refuse_session(static_cast<session_asked&>(*state), why);
+        state_->on_strand([state = state_, why = std::move(why)](accepted_connection& on) {
+            on.requests().refuse(as_asked<session_asked>(state), why);
         });
 }
 
@@ -169,13 +168,13 @@ sender link_request::accept_sender(sender_options options) const
     if (asked.peer_sends || !asked.take())
         return {};
     options.name = asked.name;
-    auto made = std::make_shared<detail::sender_core>(
-        asked.session, asked.session->user_pointer.lock(), asked.connection->server().user_handle(),
-        std::move(options));
+    auto made =
+        std::make_shared<detail::sender_core>(asked.session, asked.session->user_pointer.lock(),
+                                              asked.server.user_handle(), std::move(options));
     auto handle = detail::make_user_pointer(made);
     asked.on_strand(
-        [state = state_, made](connection_core& on) {
-            on.server().accept_link(static_cast<link_asked&>(*state), made);
+        [state = state_, made](accepted_connection& on) {
+            on.requests().accept(as_asked<link_asked>(state), *made);
         },
         [made] { made->end_unattached(); });
     return sender{std::move(handle)};
@@ -188,13 +187,13 @@ receiver link_request::accept_receiver(receiver_options options) const
     if (!asked.peer_sends || !asked.take())
         return {};
     options.name = asked.name;
-    auto made = std::make_shared<detail::receiver_core>(
-        asked.session, asked.session->user_pointer.lock(), asked.connection->server().user_handle(),
-        std::move(options));
+    auto made =
+        std::make_shared<detail::receiver_core>(asked.session, asked.session->user_pointer.lock(),
+                                                asked.server.user_handle(), std::move(options));
     auto handle = detail::make_user_pointer(made);
     asked.on_strand(
-        [state = state_, made](connection_core& on) {
-            on.server().accept_link(static_cast<link_asked&>(*state), made);
+        [state = state_, made](accepted_connection& on) {
+            on.requests().accept(as_asked<link_asked>(state), *made);
         },
         [made] { made->end_unattached(); });
     return receiver{std::move(handle)};
@@ -204,8 +203,8 @@ void link_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
     if (state_->take())
-        state_->on_strand([state = state_, why = std::move(why)](connection_core& on) {
-            on.server().refuse_link(static_cast<link_asked&>(*state), why);
+        state_->on_strand([state = state_, why = std::move(why)](accepted_connection& on) {
+            on.requests().refuse(as_asked<link_asked>(state), why);
         });
 }
 
@@ -218,12 +217,12 @@ void listener::close() const { core_->close(); }
 std::error_code listener::reload_tls(std::string* fault) const
 {
     auto const& tls = core_->options().tls;
-    return tls ? core_->set_tls(*tls, fault) : make_error_code(error::invalid_state);
+    return tls ? core_->reload_tls(*tls, fault) : make_error_code(error::invalid_state);
 }
 std::error_code listener::reload_tls(net::tls_server_options const& options,
                                      std::string* fault) const
 {
-    return core_->options().tls ? core_->set_tls(options, fault)
+    return core_->options().tls ? core_->reload_tls(options, fault)
                                 : make_error_code(error::invalid_state);
 }
 executor listener::get_executor() const { return core_->completions()->get_executor(); }

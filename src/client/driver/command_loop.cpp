@@ -7,14 +7,11 @@
 namespace sluice::client::detail {
 namespace {
 
-/// The connection whose turn it is on this thread.
-constinit thread_local command_loop const* turning = nullptr;
 /// The connection whose messages this thread's handlers have.
 constinit thread_local command_loop const* handling = nullptr;
 
 constexpr milliseconds look_after{1};
 constexpr int passes_max = 64;  // over the mailbox, before the results are written
-constexpr int rounds_max = 64;  // in one turn, before the thread's other connections have theirs
 
 void refuse_command(command c) noexcept
 {
@@ -35,40 +32,13 @@ void keep_capacity(std::vector<T>& done, std::vector<T>& next) noexcept
 
 }  // namespace
 
-command_loop::command_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> io)
-    : container_{std::move(container)},
-      io_{std::move(io)},
-      completions_{container_->make_completions()},
-      timer_{io_->executor()}
+command_loop::command_loop(std::shared_ptr<container_core> container,
+                           std::shared_ptr<io_thread> const& io)
+    : turn_loop{io, {.shared = !io->direct()}},
+      container_{std::move(container)},
+      completions_{container_->make_completions()}
 {
 }
-
-connection_core& command_loop::connection() noexcept
-{
-    return static_cast<connection_core&>(*this);
-}
-
-std::unique_lock<std::mutex> command_loop::lock_for_io_thread()
-{
-    assert(io_->direct() || io_->runs_here());
-    return io_->direct() ? std::unique_lock<std::mutex>{} : std::unique_lock{turn_mutex_};
-}
-
-command_loop::turn_guard::turn_guard(command_loop& whose,
-                                     std::unique_lock<std::mutex> lock) noexcept
-    : whose_{whose}, before_{std::exchange(turning, &whose)}, lock_{std::move(lock)}
-{
-    whose.now_ = read_clock();
-}
-
-command_loop::turn_guard::~turn_guard()
-{
-    turning = before_;
-    auto const ended = std::exchange(whose_.retired_, {});  // The connection may be among them.
-    lock_ = {};
-}
-
-bool command_loop::in_turn() const noexcept { return turning == this; }
 
 command_loop::handling_scope::handling_scope(command_loop& whose) noexcept
     : whose_{whose}, before_{std::exchange(handling, &whose)}
@@ -119,44 +89,22 @@ void command_loop::push_flow(flow_request& r) noexcept
     wake();
 }
 
-std::unique_lock<std::mutex> command_loop::try_lock_if_idle() noexcept
-{
-    if (io_->direct() || turning || scheduled_.load(std::memory_order_seq_cst))
-        return {};
-    std::unique_lock lock{turn_mutex_, std::try_to_lock};
-    if (!lock || mailbox_.has_commands() || !flows_.empty() || !connection().is_idle_on_plain_tcp())
-        return {};
-    return lock;
-}
-
 [[gnu::noinline]] void command_loop::end_turn_here()
 {
-    auto const written = connection().write_for_caller();
+    auto const written = write_for_caller();
     flush_completions();
-    if (!written || deadlines_.next() < next_turn_)
+    if (!written || needs_timer())
         wake();
 }
 
 void command_loop::report_out_of_memory() noexcept
 {
-    post([](connection_core& on) { on.on_exception(std::bad_alloc{}); });
+    post([this](connection_core&) { on_exception(std::bad_alloc{}); });
 }
 
 void command_loop::release_later(std::shared_ptr<void> held) noexcept
 {
-    io_->post([held = std::move(held)] {});
-}
-
-void command_loop::wake() noexcept
-{
-    if (!scheduled_.load(std::memory_order_seq_cst)
-        && !scheduled_.exchange(true, std::memory_order_seq_cst))
-        post_turn();
-}
-
-[[gnu::noinline]] void command_loop::post_turn() noexcept
-{
-    io_->post([self = shared_from_this()] { self->enter([] {}); });
+    io().post([held = std::move(held)] {});
 }
 
 void command_loop::answer(completion_queue& queue, owned_reply r)
@@ -176,15 +124,10 @@ void command_loop::answer(completion_queue& queue, owned_reply r)
 
 [[gnu::noinline]] void command_loop::look_soon()
 {
-    if (!in_turn() || look_.armed() || io_->direct())
+    if (!in_turn() || look_.armed() || io().direct())
         return;
     looks_soon_.store(true, std::memory_order_seq_cst);
     arm(look_, look_after);
-}
-
-[[gnu::noinline]] void command_loop::on_exception(std::exception const& e)
-{
-    connection().on_exception(e);
 }
 
 void command_loop::close_mailbox() noexcept
@@ -194,42 +137,22 @@ void command_loop::close_mailbox() noexcept
     while (!left.empty()) refuse_command(left.pop());
 }
 
-void command_loop::turn()
+bool command_loop::run_round()
 {
-    auto& on = connection();
-    now_ = read_clock();
-    for (int round = 0; round < rounds_max; ++round) {
-        on.recover_if_lost();
-        auto progress = run_commands();
-        progress |= on.poll_events();
-        flush_completions();
-        progress |= on.move_bytes();
-        if (progress)
-            continue;
-        scheduled_.store(false, std::memory_order_seq_cst);
-        auto const idle = !mailbox_.has_commands() && flows_.empty();
-        if (idle || scheduled_.exchange(true, std::memory_order_seq_cst))
-            return end_turn();
-    }
-    scheduled_.store(true, std::memory_order_seq_cst);
-    end_turn();
-    boost::asio::post(io_->executor(), [self = shared_from_this()] { self->enter([] {}); });
+    recover_if_lost();
+    auto progress = run_commands();
+    progress |= poll_events();
+    flush_completions();
+    return move_bytes() || progress;
 }
 
-void command_loop::end_turn()
+clock_time command_loop::end_turn()
 {
-    if (!io_->direct())
+    if (!io().direct())
         lone_.on_turn(std::exchange(sends_in_turn_, 0));
-    auto const due = connection().end_turn();
+    auto const due = wait_for_transport();
     flush_completions();
-    if (auto const at = std::min(due, deadlines_.next()); timer_.is_earlier(at))
-        timer_.set(at, [this, self = shared_from_this()] {
-            enter([&] {
-                deadlines_.run(now_);
-                self->on_timer();
-            });
-        });
-    next_turn_ = timer_.due();
+    return due;
 }
 
 /// Flows bypass the mailbox but keep their order with it. They are applied after a take, so that
@@ -263,14 +186,14 @@ void command_loop::execute(command& c)
     } else if (auto const* const d = std::get_if<delivery_ref>(&c)) {
         (*d)->link->unsettled().on_outcome(*d);
     } else {
-        std::get<std::unique_ptr<task>>(c)->run(connection());
+        run(*std::get<std::unique_ptr<task>>(c));
     }
 }
 
 /// Sends that the read gave credit to go first, so that the peer works while the handlers run.
 void command_loop::write_before_handlers()
 {
-    connection().move_bytes();
+    move_bytes();
     flush_links();
 }
 

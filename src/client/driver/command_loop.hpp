@@ -1,4 +1,4 @@
-// Schedules a connection's turns, and carries commands in and completions out.
+// Carries commands into a connection's turns, and completions out of them.
 #pragma once
 
 #include "client/driver/command.hpp"
@@ -7,18 +7,17 @@
 #include "client/state/lone_sends.hpp"
 #include "client/threads/flow_request.hpp"
 #include "client/threads/mailbox.hpp"
-#include "io/wake_timer.hpp"
+#include "io/turn_loop.hpp"
 
 namespace sluice::client::detail {
 
 /// A turn runs commands, handles the engine's events, hands completions over and writes, until
 /// nothing is left. No handler runs in it, and it never blocks.
-/// connection_core, its only derived class, supplies the protocol.
-class command_loop : public std::enable_shared_from_this<connection_core> {
+/// The derived class supplies the protocol.
+class command_loop : public turn_loop, public std::enable_shared_from_this<connection_core> {
 public:
     // ---- any thread
 
-    io_thread& io() const noexcept { return *io_; }
     container_core& container() const noexcept { return *container_; }
     std::shared_ptr<completion_queue> const& completions() const noexcept { return completions_; }
 
@@ -37,7 +36,7 @@ public:
     bool try_here(Step step) noexcept
     {
         auto lock = try_lock_if_idle();
-        if (!lock)
+        if (!lock || has_queued_work() || !is_idle_on_plain_tcp())
             return false;
         turn_guard const guard{*this, std::move(lock)};
         try {
@@ -108,29 +107,8 @@ public:
 
     // ---- strand
 
-    bool in_turn() const noexcept;
-    /// Keeps try_here() out, for a look at the connection from outside a turn.
-    std::unique_lock<std::mutex> lock_for_io_thread();
-    clock_time now() const noexcept { return now_; }
-    deadline_queue& deadlines() noexcept { return deadlines_; }
-    void arm(timed& t, milliseconds after) { deadlines_.arm(t, after, now_); }
-    void disarm(timed& t) noexcept { deadlines_.disarm(t); }
-    /// Runs `step` and then a turn. An exception ends this connection and no other.
-    template <class Step>
-    void enter(Step step)
-    {
-        if (in_turn())
-            return step();
-        scheduled_.store(true, std::memory_order_seq_cst);  // The turn takes what is pushed now.
-        run_guarded([&] {
-            step();
-            turn();
-        });
-    }
     /// Calls link_core::on_events_done() once the events at hand are handled.
     void schedule_flush(std::shared_ptr<link_core> l) { flushing_.push_back(std::move(l)); }
-    /// Keeps an ended session or link until the turn is over, so that no caller outlives it.
-    void retire(std::shared_ptr<void> ended) { retired_.push_back(std::move(ended)); }
     /// Handlers start in this turn, so push_outcome() need not wake the strand for a while.
     void look_soon();
     /// While writing: applies the flows that no earlier command is ahead of.
@@ -140,18 +118,28 @@ public:
     }
 
 protected:
-    command_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> io);
+    command_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> const& io);
     ~command_loop() = default;
+
+    virtual void run(task& work) = 0;
+    virtual void recover_if_lost() = 0;
+    /// These two return true if they made progress.
+    virtual bool poll_events() = 0;
+    virtual bool move_bytes() = 0;
+    /// @returns when the next turn is due
+    virtual clock_time wait_for_transport() = 0;
+    virtual bool is_idle_on_plain_tcp() const noexcept = 0;
+    /// @returns false if the I/O thread has to write the rest
+    virtual bool write_for_caller() = 0;
 
     /// As enter(), for a step that reads from the socket. In direct mode the handlers of what it
     /// read run before the turn, so that their responses are written without another wake-up.
     template <class Step>
     void enter_to_read(Step step)
     {
-        if (!io_->direct())
+        if (!io().direct())
             return enter(std::move(step));
-        scheduled_.store(true, std::memory_order_seq_cst);
-        run_guarded([&] {
+        begin_turn([&] {
             step();
             write_before_handlers();
         });
@@ -160,44 +148,19 @@ protected:
     }
     /// Refuses the commands that wait and all later ones.
     void close_mailbox() noexcept;
-    void cancel_timer() { timer_.cancel(); }
 
 private:
-    /// Marks that this thread is in the turn.
-    class turn_guard {
-    public:
-        turn_guard(command_loop& whose, std::unique_lock<std::mutex> lock) noexcept;
-        turn_guard(turn_guard const&) = delete;
-        turn_guard& operator=(turn_guard const&) = delete;
-        ~turn_guard();
-
-    private:
-        command_loop& whose_;
-        command_loop const* const before_;
-        std::unique_lock<std::mutex> lock_;
-    };
-
-    template <class Step>
-    void run_guarded(Step step)
+    std::shared_ptr<turn_loop> keep_alive() final { return {shared_from_this(), this}; }
+    bool run_round() final;
+    bool has_queued_work() const noexcept final
     {
-        turn_guard const guard{*this, lock_for_io_thread()};
-        try {
-            step();
-        } catch (std::exception const& e) {
-            on_exception(e);
-            turn();
-        }
+        return mailbox_.has_commands() || !flows_.empty();
     }
-    connection_core& connection() noexcept;
-    std::unique_lock<std::mutex> try_lock_if_idle() noexcept;
+    clock_time end_turn() final;
+
     void end_turn_here();
     void report_out_of_memory() noexcept;
-    void on_exception(std::exception const& e);
-    void wake() noexcept;
-    void post_turn() noexcept;
     void flush_after_turn(completion_queue& queue);
-    void turn();
-    void end_turn();
     bool run_commands();
     void execute(command& c);
     void write_before_handlers();
@@ -205,30 +168,23 @@ private:
     void flush_completions();
     void run_completions_here();
 
-    std::shared_ptr<container_core> container_;
-    std::shared_ptr<io_thread> io_;
-    std::shared_ptr<completion_queue> completions_;
-
     // any thread
-    [[maybe_unused]] cache_gap before_mailbox_;
     mailbox<command> mailbox_;
     flow_stack flows_;
-    std::mutex turn_mutex_;  // held for a turn, except in direct mode
-    std::atomic<bool> scheduled_{false};
     std::atomic<bool> looks_soon_{false};  // changed on the strand
     lone_sends lone_;
 
-    // strand
+    // constant
     [[maybe_unused]] cache_gap after_mailbox_;
-    clock_time now_ = read_clock();
+    std::shared_ptr<container_core> container_;
+    std::shared_ptr<completion_queue> completions_;
+
+    // strand
+    [[maybe_unused]] cache_gap after_constants_;
     std::size_t sends_in_turn_ = 0;
-    deadline_queue deadlines_;
-    wake_timer timer_;
-    clock_time next_turn_ = clock_time::max();  // the timer's, as of the last turn
     timer look_{[this] { looks_soon_.store(false, std::memory_order_seq_cst); }};
     std::vector<std::shared_ptr<completion_queue>> dirty_;
     std::vector<std::shared_ptr<link_core>> flushing_;
-    std::vector<std::shared_ptr<void>> retired_;
 };
 
 }  // namespace sluice::client::detail

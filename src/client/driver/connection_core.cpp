@@ -2,8 +2,6 @@
 #include "client/driver/connection_core.hpp"
 
 #include "client/driver/link_core.hpp"
-#include "client/server/admission.hpp"
-#include "client/server/listener_core.hpp"
 
 #include <sluice/net/tls.hpp>
 
@@ -35,12 +33,13 @@ connection_core::connection_core(std::shared_ptr<container_core> const& containe
 {
 }
 
-connection_core::connection_core(std::shared_ptr<container_core> container,
-                                 std::shared_ptr<io_thread> io,
-                                 std::shared_ptr<listener_core> listener)
-    : command_loop{std::move(container), std::move(io)},
-      options_{listener->options().connection},
-      server_{std::make_unique<admission>(*this, std::move(listener))}
+connection_core::connection_core(
+    std::shared_ptr<container_core> container, std::shared_ptr<io_thread> const& io,
+    connection_options options,
+    std::function<std::unique_ptr<server_role>(connection_core&)> const& make_role)
+    : command_loop{std::move(container), io},
+      options_{std::move(options)},
+      server_{make_role(*this)}
 {
 }
 
@@ -271,13 +270,13 @@ bool connection_core::move_bytes()
     return pump_->feed_unread(now()) || wrote;
 }
 
-clock_time connection_core::end_turn()
+clock_time connection_core::wait_for_transport()
 {
     if (!pump_)
         return clock_time::max();
     publish();
     if (server_)
-        server_->buffers().check();
+        server_->on_turn_end();
     reports_.update_blocked(engine(), pump_->output_blocked());
     return pump_->wait(now());
 }
@@ -383,23 +382,11 @@ void connection_core::handle(engine::event const& e)
     case kind::link_requested:
         if (asks_too_much())
             return;
-        [[fallthrough]];
-    case kind::sasl_init:
-    case kind::sasl_response:
-    case kind::connection_requested:
-        if (server_)
-            return server_->on_request(e);
-        break;
-    case kind::session_ended:
-        if (server_)
-            server_->on_gone(*e.session);
-        break;
-    case kind::link_detached:
-        if (server_)
-            server_->on_gone(*e.link);
         break;
     default: break;
     }
+    if (server_ && server_->on_event(e))
+        return;
     if (e.link && e.link->context)
         static_cast<link_core*>(e.link->context)->handle(e);
     else if (!e.link && e.session && e.session->context)

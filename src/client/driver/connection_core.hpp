@@ -7,6 +7,7 @@
 #include "client/driver/login.hpp"
 #include "client/driver/peer_frames.hpp"
 #include "client/driver/reconnect_steps.hpp"
+#include "client/driver/server_role.hpp"
 #include "client/state/peer_profile.hpp"
 #include "client/threads/endpoint.hpp"
 #include "client/threads/library_reply.hpp"
@@ -16,10 +17,7 @@
 
 namespace sluice::client::detail {
 
-class admission;
-class listener_core;
-
-/// Owns the sessions, which own their links. A client's has a dialer, a server's an admission.
+/// Owns the sessions, which own their links. A client's has a dialer, a server's a server_role.
 class connection_core final : public command_loop,
                               public endpoint,
                               public pump::owner,
@@ -28,8 +26,9 @@ public:
     connection_core(std::shared_ptr<container_core> const& container, std::vector<net::url> urls,
                     connection_options options);
     /// One that a listener has accepted, on the listener's thread.
-    connection_core(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> io,
-                    std::shared_ptr<listener_core> listener);
+    connection_core(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> const& io,
+                    connection_options options,
+                    std::function<std::unique_ptr<server_role>(connection_core&)> const& make_role);
     ~connection_core() override;
 
     // ---- any thread
@@ -50,7 +49,7 @@ public:
     login& credentials() noexcept { return login_; }
     reconnect_steps& steps() noexcept { return steps_; }
     /// @pre is_server()
-    admission& server() const noexcept { return *server_; }
+    server_role& server() const noexcept { return *server_; }
     /// The session that links without a session of their own use.
     std::shared_ptr<session_core> default_session(std::shared_ptr<connection_core> const& user);
 
@@ -137,8 +136,6 @@ public:
     std::string why_too_large(std::error_code code);
 
 private:
-    friend class command_loop;
-
     enum class abort_need : std::uint8_t { nothing, grace, started };
     /// What is known about the end of the current attempt.
     struct ending {
@@ -159,19 +156,19 @@ private:
     void run_as_handler(std::function<void()> f) override { run_handler(std::move(f)); }
 
     // the steps of a turn
-    void recover_if_lost()
+    void run(task& work) override { work.run(*this); }
+    void recover_if_lost() override
     {
         if (ending_.lost) [[unlikely]]
             start_recovery();
     }
     bool poll_events() override;
-    bool move_bytes();
-    clock_time end_turn();
-    void on_timer();
-    bool is_idle_on_plain_tcp() const noexcept;
-    /// @returns false if the I/O thread has to write the rest
-    bool write_for_caller();
-    void on_exception(std::exception const& e);
+    bool move_bytes() override;
+    clock_time wait_for_transport() override;
+    void on_timer() override;
+    bool is_idle_on_plain_tcp() const noexcept override;
+    bool write_for_caller() override;
+    void on_exception(std::exception const& e) override;
 
     void on_ready(net::readiness which, error_code ec) override;
     void on_stream_error(error_code ec, net::readiness during) override;
@@ -200,7 +197,7 @@ private:
     void finish(failure_ptr const& why);
 
     connection_options options_;
-    std::unique_ptr<admission> server_;
+    std::unique_ptr<server_role> server_;
     connection_reports reports_{*this, this, options_, container(), completions(), is_server()};
     login login_{*this, options_, container()};
     reconnect_steps steps_{*this, container(), deadlines(), options_.timeout,

@@ -2,14 +2,11 @@
 #include "client/driver/container_core.hpp"
 
 #include "client/driver/connection_core.hpp"
-#include "client/server/listener_core.hpp"
 #include "net/platform/platform.hpp"
 
 #include <boost/asio/steady_timer.hpp>
 
 #include <cstdio>
-#include <cstdlib>
-#include <cstring>
 #include <random>
 
 namespace sluice::client::detail {
@@ -24,13 +21,6 @@ std::string random_name()
     std::string out;
     for (int i = 0; i < 12; ++i) out += "0123456789abcdef"[source() % 16];
     return out;
-}
-
-bool trace_wanted() noexcept
-{
-    // NOLINTNEXTLINE(concurrency-mt-unsafe): safe as long as nobody calls setenv()
-    auto const* const value = std::getenv("SLUICE_TRACE");
-    return value && std::strcmp(value, "frames") == 0;
 }
 
 /// Holds the log weakly, because the log holds the pool that holds this function.
@@ -153,7 +143,7 @@ bool container_core::add(std::shared_ptr<connection_core> const& connection)
 {
     return add_to(connections_, connection);
 }
-bool container_core::add(std::shared_ptr<listener_core> const& listener)
+bool container_core::add(std::shared_ptr<io::acceptor> const& listener)
 {
     return add_to(listeners_, listener);
 }

@@ -6,7 +6,7 @@
 #include "client/threads/handler_pool.hpp"
 #include "client/threads/logger.hpp"
 #include "client/threads/running_handlers.hpp"
-#include "io/io_thread.hpp"
+#include "io/acceptor.hpp"
 
 #include <sluice/client/options.hpp>
 
@@ -24,7 +24,6 @@
 namespace sluice::client::detail {
 
 class connection_core;
-class listener_core;
 
 class container_core : public std::enable_shared_from_this<container_core> {
 public:
@@ -55,7 +54,7 @@ public:
     std::shared_ptr<io_thread> next_io_thread() noexcept;
     /// @returns false if the container is going.
     bool add(std::shared_ptr<connection_core> const& connection);
-    bool add(std::shared_ptr<listener_core> const& listener);
+    bool add(std::shared_ptr<io::acceptor> const& listener);
     /// Calls `hook`, if it still exists, before the I/O threads stop.
     bool add(std::shared_ptr<std::function<void()>> const& hook);
     /// What a handler has thrown.
@@ -89,7 +88,7 @@ private:
     std::mutex mutex_;
     bool stopping_ = false;
     std::vector<std::weak_ptr<connection_core>> connections_;
-    std::vector<std::weak_ptr<listener_core>> listeners_;
+    std::vector<std::weak_ptr<io::acceptor>> listeners_;
     std::vector<std::weak_ptr<std::function<void()>>> stop_hooks_;
 };
 

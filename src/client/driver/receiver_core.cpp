@@ -2,7 +2,6 @@
 #include "client/driver/receiver_core.hpp"
 
 #include "client/driver/stream_probe.hpp"
-#include "client/server/admission.hpp"
 #include "io/memory_limit.hpp"
 
 #include <sluice/codec/reader.hpp>
@@ -509,7 +508,7 @@ owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> 
     running_handlers::scope const running{
         core().container().handlers_running(),
         {this, session().get(), &core(),
-         core().is_server() ? &core().server().listener() : nullptr}};
+         core().is_server() ? core().server().listener() : nullptr}};
     connection_core::handling_scope const scope{core()};
     inbox::handler handler;
     for (int i = 0;; ++i) {
@@ -602,7 +601,7 @@ void receiver_core::on_abandoned()
 void receiver_core::on_released()
 {
     if (core().is_server())
-        inbox_.count_in(core().server().buffers().detached_bytes());
+        inbox_.count_in(core().server().detached_bytes());
     backlog_.clear();
     unsettled_.forget_all();
 }

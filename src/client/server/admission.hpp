@@ -1,76 +1,61 @@
-// The server's half of a connection: the peer's login, and its requests for sessions and links.
+// A peer's requests for sessions and links, from their arrival to their decision.
 #pragma once
 
-#include "client/server/buffer_watch.hpp"
 #include "client/server/server_requests.hpp"
-
-#include <sluice/net/sasl_server.hpp>
 
 #include <map>
 
 namespace sluice::client::detail {
 
-/// Passes each request to the listener's handlers once, and applies their decisions.
+/// Passes each request on once, after its parent was accepted, and applies the decisions.
+/// Strand only.
 class admission {
 public:
-    admission(connection_core& owner, std::shared_ptr<listener_core> listener);
+    class decider {
+    public:
+        /// Queues the application's handler. @returns null if it has decided at once instead
+        virtual std::shared_ptr<peer_asked> ask(engine::session& s, withdrawn_count withdrawn) = 0;
+        virtual std::shared_ptr<peer_asked> ask(engine::link& l, withdrawn_count withdrawn) = 0;
 
-    // ---- any thread
+    protected:
+        ~decider() = default;
+    };
 
-    /// The handle that the application has on the connection, or null.
-    std::shared_ptr<connection_core> user_handle() const;
-    listener_core const& listener() const noexcept { return *listener_; }
-    buffer_watch& buffers() noexcept { return buffers_; }
+    /// @param withdrawn_max of sessions
+    admission(decider& who, std::uint32_t withdrawn_max)
+        : decider_{who}, withdrawn_max_{withdrawn_max}
+    {
+    }
 
-    // ---- strand
-
-    /// @param spent of the time allowed until the peer's open
-    void start(std::unique_ptr<net::byte_stream> stream, clock_time spent);
-    void on_request(engine::event const& e);
+    /// @pre the connection is accepted
+    void on_request(engine::session& s);
+    /// @pre its session is accepted
+    void on_request(engine::link& l);
     void on_gone(engine::session& s);
     void on_gone(engine::link& l) noexcept;
-    void on_closed();
+    void clear() noexcept;
 
-    void accept_connection(std::shared_ptr<connection_core> const& user);
-    void refuse_connection(amqp_error why);
-    void accept_session(session_asked& asked, std::shared_ptr<session_core> made);
-    void refuse_session(session_asked& asked, amqp_error why);
-    void accept_link(link_asked& asked, std::shared_ptr<link_core> made);
-    void refuse_link(link_asked& asked, amqp_error why);
+    void accept(session_asked const& asked, session_core& made);
+    void refuse(session_asked const& asked, amqp_error why);
+    void accept(link_asked const& asked, link_core& made);
+    void refuse(link_asked const& asked, amqp_error why);
     /// Refuses the requests that the application dropped without a decision.
     void refuse_forgotten();
 
-    /// No send is in flight.
-    bool at_rest();
-
 private:
-    template <class Asked>
     struct entry {
-        std::weak_ptr<Asked> asked{};
-        bool answered = false;
+        std::weak_ptr<peer_asked> asked{};
+        bool decided = false;
         withdrawn_count withdrawn{};  // of a session: its links
     };
 
-    net::sasl_server_options sasl_options() const;
-    void on_sasl_of_peer(bool first);
-    void on_sasl_answer(net::sasl_server::answer const& said);
-    void ask_for_connection();
-    void ask_for_sessions();
-    void ask_for_session(engine::session& s);
     void ask_for_links(engine::session& s);
-    void ask_for_link(engine::link& l);
 
-    connection_core& owner_;
-    std::shared_ptr<listener_core> listener_;
-    net::stream_security security_;
-    std::shared_ptr<net::sasl_server> sasl_;  // during the exchange
-    std::string user_;                        // its result
-    std::weak_ptr<connection_core> user_pointer_;
-    bool accepted_ = false;
-    std::map<engine::session*, entry<session_asked>> sessions_;
-    std::map<engine::link*, entry<link_asked>> links_;
+    decider& decider_;
+    std::uint32_t const withdrawn_max_;
+    std::map<engine::session*, entry> sessions_;
+    std::map<engine::link*, entry> links_;
     withdrawn_count withdrawn_ = std::make_shared<std::atomic<std::uint32_t>>(0);  // sessions
-    buffer_watch buffers_;
 };
 
 }  // namespace sluice::client::detail

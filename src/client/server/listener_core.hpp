@@ -2,17 +2,17 @@
 #pragma once
 
 #include "client/driver/connection_core.hpp"
+#include "io/acceptor.hpp"
+#include "io/buffer_watch.hpp"
+#include "io/work_limit.hpp"
 
 #include <sluice/client/listener.hpp>
-#include <sluice/net/tcp_listener.hpp>
-#include <sluice/net/transport.hpp>
 
-#include <unordered_map>
 #include <unordered_set>
 
 namespace sluice::client::detail {
 
-class listener_core : public std::enable_shared_from_this<listener_core> {
+class listener_core final : public io::acceptor {
 public:
     listener_core(std::shared_ptr<container_core> container, listener_options options,
                   server_handlers handlers);
@@ -25,41 +25,38 @@ public:
     container_core& container() const noexcept { return *container_; }
     std::uint16_t port() const noexcept { return socket_->port(); }
     std::string address() const { return socket_->address(); }
-    std::size_t connections() const noexcept { return count_.load(std::memory_order_relaxed); }
+    std::size_t connections() const noexcept override
+    {
+        return count_.load(std::memory_order_relaxed);
+    }
     void close();
     /// @returns error::tls_setup_failed
-    std::error_code set_tls(net::tls_server_options const& options, std::string* fault);
+    std::error_code reload_tls(net::tls_server_options const& options, std::string* fault);
     void start_stop(amqp_error why, reply_ptr<> r);
     std::shared_ptr<completion_queue> const& completions() const noexcept { return completions_; }
     void abandon(std::shared_ptr<listener_core> self);
-    /// From the container's end.
-    void start_abort() noexcept;
 
     listener_options const& options() const noexcept { return options_; }
     server_handlers const& handlers() const noexcept { return handlers_; }
 
     // ---- the I/O thread
 
-    void abort_now();
-    bool stopping() const noexcept { return stopping_; }
     void on_ended(connection_core& c);
-    /// One connection's share of octets held has changed. @returns the sum
-    std::size_t on_buffered(std::size_t before, std::size_t after) noexcept;
-    /// For one check of a password, to be kept until it is done, on whatever thread. Null: as many
-    /// wait as may.
-    std::shared_ptr<void> take_check();
+    buffer_account& buffers() noexcept { return buffers_; }
+    work_limit& password_checks() noexcept { return password_checks_; }
 
 private:
-    void on_stream(std::unique_ptr<net::byte_stream> stream);
-    void on_handshake(std::uint64_t which, net::connect_result r, clock_time since);
-    void begin(std::unique_ptr<net::byte_stream> stream, clock_time spent);
-    void tell_failed(std::string text);
-    void make_room();
-    void close_now() noexcept;
-    void go_on_stopping();
+    std::shared_ptr<listener_core> self() { return {shared_from_this(), this}; }
+
+    void on_connection(std::unique_ptr<net::byte_stream> stream, clock_time time_left) override;
+    void on_handshake_failed(std::string const& text) override;
+    void on_out_of_memory() override;
+    bool at_rest() override;
+    void close_connections() override;
+    void drop_connections() override;
+    void on_stopped() override;
 
     std::shared_ptr<container_core> container_;
-    std::shared_ptr<io_thread> io_;
     std::shared_ptr<completion_queue> completions_;
     listener_options options_;
     server_handlers handlers_;
@@ -67,20 +64,12 @@ private:
     std::atomic<std::size_t> count_{0};
 
     // the I/O thread
-    boost::asio::steady_timer timer_;
     std::unordered_set<std::shared_ptr<connection_core>> connections_;
-    std::unordered_map<std::uint64_t, std::shared_ptr<net::tcp_connect>> handshakes_;
-    std::uint64_t handshakes_begun_ = 0;
-    net::tls_context_ptr tls_;
-    std::shared_ptr<std::atomic<int>> const untold_ = std::make_shared<std::atomic<int>>(0);
-    std::shared_ptr<std::atomic<std::size_t>> const checks_ =
-        std::make_shared<std::atomic<std::size_t>>(0);  // that wait or are under way
+    buffer_account buffers_;
+    work_limit password_checks_{options_.password_checks_max};
+    work_limit reports_{reports_max};
     std::vector<reply_ptr<>> stoppers_;
     amqp_error why_;
-    clock_time stop_at_{0};
-    std::size_t buffered_ = 0;
-    bool stopping_ = false;
-    bool closing_ = false;
 };
 
 }  // namespace sluice::client::detail

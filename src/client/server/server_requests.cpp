@@ -1,17 +1,25 @@
 // Requests that are withdrawn, or that nobody answers.
 #include "client/server/server_requests.hpp"
 
-#include "client/server/admission.hpp"
+#include "client/driver/session_core.hpp"
+#include "client/server/accepted_connection.hpp"
+
+#include <sluice/codec/codec.hpp>
+#include <sluice/codec/reader.hpp>
 
 namespace sluice::client::detail {
 
-amqp_error inbox_overflow(std::uint32_t most, char const* what)
+peer_asked::peer_asked(accepted_connection& from) : server{from}, connection{from.connection()} {}
+
+void peer_asked::on_strand(std::function<void(accepted_connection&)> f,
+                           std::function<void()> otherwise) const
 {
-    return {.condition = condition::resource_limit_exceeded,
-            .description = "inbox overflow: " + std::to_string(most) + " requests for " + what
-                           + " (events_max) were withdrawn before this server's handler ran, and "
-                             "another arrived; request fewer at a time",
-            .info = {}};
+    connection->submit(
+        std::move(f), [to = &server](connection_core&, auto const& run) { run(*to); },
+        [otherwise = std::move(otherwise)](auto const&) {
+            if (otherwise)
+                otherwise();
+        });
 }
 
 void peer_asked::withdraw() noexcept
@@ -31,20 +39,48 @@ bool peer_asked::hand_over() noexcept
     return false;
 }
 
+connection_asked::connection_asked(accepted_connection& from, sluice::open const& remote)
+    : peer_asked{from},
+      container_id{remote.container_id},
+      hostname{remote.hostname.value_or(std::string_view{})},
+      desired_capabilities{texts(remote.desired_capabilities)},
+      properties{copy(remote.properties)}
+{
+}
+
+link_asked::link_asked(accepted_connection& from, engine::link& l) : peer_asked{from}, what{&l}
+{
+    constexpr std::uint64_t coordinator_code = 0x30;
+    auto const& a = l.remote_attach();
+    session = static_cast<session_core*>(l.session().context)->shared_from_this();
+    name = l.name();
+    peer_sends = l.role() == role::receiver;
+    to_coordinator = peek_descriptor(a.target.encoded) == coordinator_code;
+    source = source_of(a);
+    if (to_coordinator)
+        encoded_target = copy(a.target);
+    else
+        target = target_of(a);
+    snd_settle_mode = a.snd_settle_mode;
+    rcv_settle_mode = a.rcv_settle_mode;
+    max_message_size = a.max_message_size.value_or(0);
+    properties = copy(a.properties);
+}
+
 connection_asked::~connection_asked()
 {
     if (!answered)
-        on_strand([](connection_core& on) { on.server().refuse_connection(nobody_answered()); });
+        on_strand([](accepted_connection& on) { on.refuse(nobody_answered()); });
 }
 session_asked::~session_asked()
 {
     if (!answered)
-        on_strand([](connection_core& on) { on.server().refuse_forgotten(); });
+        on_strand([](accepted_connection& on) { on.requests().refuse_forgotten(); });
 }
 link_asked::~link_asked()
 {
     if (!answered)
-        on_strand([](connection_core& on) { on.server().refuse_forgotten(); });
+        on_strand([](accepted_connection& on) { on.requests().refuse_forgotten(); });
 }
 
 }  // namespace sluice::client::detail

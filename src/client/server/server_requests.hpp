@@ -7,6 +7,8 @@
 
 namespace sluice::client::detail {
 
+class accepted_connection;
+
 /// Requests that the peer has taken back before their handler ran, and that wait for it all the
 /// same: what a peer can make grow that asks and takes back in a loop. Those that are not taken
 /// back are bounded by handle-max and channel-max.
@@ -14,7 +16,7 @@ using withdrawn_count = std::shared_ptr<std::atomic<std::uint32_t>>;
 
 /// Kept by the user's request objects. When the last of them goes without an answer, it is a no.
 struct peer_asked {
-    explicit peer_asked(std::shared_ptr<connection_core> c) : connection{std::move(c)} {}
+    explicit peer_asked(accepted_connection& from);
     virtual ~peer_asked() = default;
     /// Strand: the peer has taken it back.
     void withdraw() noexcept;
@@ -22,10 +24,11 @@ struct peer_asked {
     bool hand_over() noexcept;
     /// @returns true for the first answer
     bool take() noexcept { return !answered.exchange(true); }
-    /// Runs `f(connection_core&)` on the strand, or `otherwise` if the connection has ended.
-    template <class F>
-    void on_strand(F f, std::function<void()> otherwise = {}) const;
+    /// Runs `f(server)` on the strand, or `otherwise` if the connection has ended.
+    void on_strand(std::function<void(accepted_connection&)> f,
+                   std::function<void()> otherwise = {}) const;
 
+    accepted_connection& server;  // owned by `connection`
     std::shared_ptr<connection_core> connection;
     std::atomic<bool> answered{false};
     withdrawn_count withdrawn;
@@ -42,11 +45,8 @@ inline amqp_error nobody_answered()
             .info = {}};
 }
 
-/// What the peer is told when `most` of them wait and one more comes.
-amqp_error inbox_overflow(std::uint32_t most, char const* what);
-
 struct connection_asked final : peer_asked {
-    using peer_asked::peer_asked;
+    connection_asked(accepted_connection& from, sluice::open const& remote);
     ~connection_asked() override;
 
     std::string container_id;
@@ -58,14 +58,14 @@ struct connection_asked final : peer_asked {
 };
 
 struct session_asked final : peer_asked {
-    using peer_asked::peer_asked;
+    session_asked(accepted_connection& from, engine::session& s) : peer_asked{from}, what{&s} {}
     ~session_asked() override;
 
-    engine::session* what = nullptr;  // strand; null once it is over
+    engine::session* const what;  // strand; valid while the admission lists this request
 };
 
 struct link_asked final : peer_asked {
-    using peer_asked::peer_asked;
+    link_asked(accepted_connection& from, engine::link& l);
     ~link_asked() override;
 
     std::shared_ptr<session_core> session;
@@ -80,18 +80,7 @@ struct link_asked final : peer_asked {
     std::uint64_t max_message_size = 0;
     bytes properties;
 
-    engine::link* what = nullptr;  // strand; null once it is over
+    engine::link* const what;  // strand; valid while the admission lists this request
 };
-
-template <class F>
-void peer_asked::on_strand(F f, std::function<void()> otherwise) const
-{
-    connection->submit(
-        std::move(f), [](connection_core& on, F run) { run(on); },
-        [otherwise = std::move(otherwise)](F const&) {
-            if (otherwise)
-                otherwise();
-        });
-}
 
 }  // namespace sluice::client::detail

@@ -2,19 +2,15 @@
 // by object, costs more than all else that a message needs; so it is asked for ahead of its turn.
 #pragma once
 
+#include "client/state/io_names.hpp"
+#include "io/cache_gap.hpp"
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <span>
 
 namespace sluice::client::detail {
-
-inline constexpr std::size_t cache_line = 64;  // octets
-
-/// Stands between members that different threads write for each message.
-struct cache_gap {
-    std::byte unused[cache_line];
-};
 
 /// A hint that these octets will be written soon. Any address will do: nothing is accessed.
 inline void prefetch(void const* from, std::size_t size) noexcept

@@ -1,0 +1,72 @@
+// Limits the bytes of incomplete and unread messages that a server's connections hold.
+#pragma once
+
+#include "io/clock_time.hpp"
+
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+
+namespace sluice::io {
+
+/// What the connections of one server share.
+struct buffer_account {
+    std::size_t connection_max = 0;
+    std::size_t total_max = 0;
+    /// How long a connection above its limit is paused while it does not shrink. 0: not at all.
+    clock_time patience{0};
+    std::size_t total = 0;
+};
+
+/// Decides for one connection. It does no I/O; the caller pauses or closes.
+class buffer_watch {
+public:
+    enum class verdict : std::uint8_t { read, pause, connection_exceeded, total_exceeded };
+
+    explicit buffer_watch(buffer_account& account) noexcept : account_{account} {}
+
+    /// Whether enough bytes have arrived since the last check. Counting visits every session.
+    bool has_grown(std::uint64_t received) const noexcept { return received - checked_at_ >= step; }
+    std::size_t held() const noexcept { return held_; }
+
+    /// Only a connection that has grown is blamed for the total, so that an idle one is not
+    /// closed for another's excess.
+    verdict check(std::size_t held, std::uint64_t received, clock_time now) noexcept
+    {
+        auto const grown = has_grown(received);
+        auto const shrunk = held < held_;
+        auto const was_paused = std::exchange(paused_, false);
+        if (grown)
+            checked_at_ = received;
+        account(held);
+        auto const exceeded = held > account_.connection_max;
+        if (exceeded && account_.patience == clock_time{0})
+            return verdict::connection_exceeded;
+        if (grown && account_.total > account_.total_max && held >= step)
+            return verdict::total_exceeded;
+        if (!exceeded || !(grown || was_paused))
+            return verdict::read;
+        if (!was_paused || shrunk)
+            shrunk_at_ = now;
+        paused_ = now - shrunk_at_ < account_.patience;
+        return paused_ ? verdict::pause : verdict::connection_exceeded;
+    }
+    /// The connection has ended.
+    void clear() noexcept { account(0); }
+
+private:
+    static constexpr std::uint64_t step = std::uint64_t{256} * 1024;
+
+    void account(std::size_t held) noexcept
+    {
+        account_.total = account_.total - std::exchange(held_, held) + held;
+    }
+
+    buffer_account& account_;
+    std::size_t held_ = 0;
+    std::uint64_t checked_at_ = 0;  // bytes received
+    clock_time shrunk_at_{0};
+    bool paused_ = false;
+};
+
+}  // namespace sluice::io
