@@ -46,10 +46,10 @@ std::uint32_t delivery_inbox::window_to_write() noexcept
 }
 
 /// Every transfer frame counts, whatever it is and whether its link lives. [2.5.6]
-inline bool delivery_inbox::count_frame(transfer const& t)
+inline bool delivery_inbox::count_frame(receiver const* link, transfer const& t)
 {
     if (!precedes(counted_, promised_edge_)) [[unlikely]]
-        if (!is_within_tolerance())
+        if (!is_within_tolerance(link, t))
             return refuse_beyond_window(t), false;
     ++counted_;
     ++next_incoming_id_;
@@ -64,14 +64,14 @@ void delivery_inbox::request_window_if_due()
     if (left > static_cast<std::int32_t>(capacity_ / 2)) [[likely]]
         return;
     auto const free = capacity_ - std::min(capacity_, static_cast<std::uint32_t>(waiting_.size()));
-    if (static_cast<std::int32_t>(free) > left)
+    if (static_cast<std::int32_t>(free) > std::max(left, 0))
         session_.queue_.request_flow(nullptr, false);
 }
 
 // Not inlined: each transfer that is none would pay for it.
 [[gnu::noinline]] void delivery_inbox::on_stray_transfer(transfer const& t)
 {
-    if (!count_frame(t))
+    if (!count_frame(nullptr, t))
         return;
     // Crossed with our detach: dropped, but its delivery-id was used [2.6.6]. The session does not
     // end with errant-link after an error [2.6.5]: until the peer's detach comes, nothing tells
@@ -102,10 +102,9 @@ void delivery_inbox::on_transfer(receiver& link, transfer& t, bytes_view payload
             link.on_early_transfer();
         return;
     }
-    if (!count_frame(t))
+    if (!count_frame(&link, t))
         return;
-    // With frames of the link waiting, the newest of them tells whether a delivery is half here.
-    auto const first = link.waiting_frames_ > 0 ? !link.half_waits_ : link.partial_ == nullptr;
+    auto const first = !link.is_mid_delivery();
     if (first ? !check_first(link, t) : !check_continuation(link, t))
         return;
     if (must_wait(link, first, payload.size())) [[unlikely]] {

@@ -4,11 +4,36 @@
 
 namespace sluice::engine {
 
-/// Whom we tolerate counting too low is told a window by that count, and keeps to it.
-bool delivery_inbox::is_within_tolerance() const noexcept
+/// Whether a frame beyond the window is taken. `link` is null if the frame will be dropped.
+bool delivery_inbox::is_within_tolerance(receiver const* link, transfer const& t) const noexcept
 {
+    // Broker-J 10.1 looks at the window only before the first frame of a delivery.
+    auto const continues = link ? link->is_mid_delivery() : !t.delivery_id;
+    if (continues && session_.options_.policy == flow_policy::tolerant
+        && !session_.connection_.options().listener)
+        return true;
+    // A peer that counts too low is told a window by that count, and keeps to it.
     return (precedes(next_incoming_id_, promised_edge_) || peer_counts_far_ahead())
            && waiting_.size() < capacity_;
+}
+
+/// Counts a frame that is about to wait. @returns false if its link has ended instead.
+bool delivery_inbox::count_overrun(receiver& link, std::size_t size)
+{
+    if (waiting_.size() < capacity_) {
+        overrun_bytes_ = 0;
+        return true;
+    }
+    overrun_bytes_ += std::max(size, sizeof(waiting_frame));
+    auto const message_max = link.options_.max_message_size;
+    auto const limit = message_max != 0 ? message_max : overrun_bytes_max;
+    if (overrun_bytes_ <= limit)
+        return true;
+    session_.fail_link(link, error::message_size_exceeded, condition::message_size_exceeded,
+                       "delivery " + std::to_string(link.half_id_.value()) + " has more than "
+                           + std::to_string(limit)
+                           + " bytes beyond the session window [2.5.6]; raise max_message_size");
+    return false;
 }
 
 /// A small lead may be a flow that overtook its transfers, so it is deducted from the window. A

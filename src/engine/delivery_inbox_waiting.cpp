@@ -10,6 +10,8 @@ namespace sluice::engine {
 
 void delivery_inbox::wait(receiver& link, transfer const& t, bytes_view payload, bool first)
 {
+    if (!count_overrun(link, payload.size()))
+        return;
     waiting_frame f{.link = &link,
                     .first = first,
                     .more = t.more,
@@ -32,7 +34,8 @@ void delivery_inbox::wait(receiver& link, transfer const& t, bytes_view payload,
     if (link.waiting_frames_++ == 0)
         ++links_waiting_;
     link.half_waits_ = t.more && !t.aborted;
-    if (waiting_.size() >= capacity_ && partial_ > 0)
+    // An overrun goes on without the window, so only its last frame pays for the search.
+    if (waiting_.size() >= capacity_ && partial_ > 0 && (overrun_bytes_ == 0 || !link.half_waits_))
         admit_oldest();
     if (link.drain_)
         link.check_drained();
@@ -178,7 +181,7 @@ void delivery_inbox::move_waiting()
     }
 }
 
-/// The sender settles deliveries whose first frames wait here: they come in settled.
+/// The sender states or settles deliveries whose first frames wait here: they come in that way.
 void delivery_inbox::settle_waiting(disposition const& what)
 {
     auto const count = distance(what.first, what.last.value_or(what.first));
@@ -187,7 +190,7 @@ void delivery_inbox::settle_waiting(disposition const& what)
         auto const at = distance(what.first, f.id);
         if (!f.first || at < 0 || at > count)
             continue;
-        f.settled_since = true;
+        f.settled_since = f.settled_since || what.settled;
         if (!what.state.empty())
             f.state.assign(what.state.encoded.begin(), what.state.encoded.end());
     }

@@ -3,6 +3,7 @@
 #include <sluice/engine/receiver.hpp>
 
 #include <algorithm>
+#include <utility>
 
 namespace sluice::engine {
 
@@ -45,7 +46,8 @@ void receiver::drain()
 {
     set_window(0);
     drain_ = true;
-    if (credit_ == 0 && granted_ == 0)
+    drain_from_ = delivery_count_;
+    if (credit_ == 0 && granted_ <= surplus_)
         check_drained();  // nothing to ask for: only what is half here is awaited
     else
         request_flow();
@@ -56,6 +58,7 @@ void receiver::stop_drain()
     if (!drain_)
         return;
     drain_ = false;
+    drain_paused_ = false;
     gave_back_ = false;
     request_flow();
 }
@@ -63,7 +66,12 @@ void receiver::stop_drain()
 /// The credit is gone and all that it paid for is here.
 void receiver::check_drained()
 {
-    if (!drain_ || (granted_ != 0 && !gave_back_))
+    if (drain_paused_ && !is_mid_delivery()) {
+        drain_paused_ = false;
+        if (granted_ > surplus_)
+            request_flow();
+    }
+    if (!drain_ || (granted_ > surplus_ && !gave_back_))
         return;
     if (waiting_frames_ != 0)
         session_->inbox_.admit_drained(*this);
@@ -113,22 +121,78 @@ void receiver::on_flow(flow const& peer)
                                        + "' without delivery-count [2.7.4]");
     if (peer.available)
         available_ = *peer.available;
+    if (!peer.properties.empty())
+        on_flow_properties(peer.properties);
+    auto const wanted = credit_;
+    auto const progressed = delivery_count_ != drain_from_;
     if (peer.delivery_count) {
         auto const lost = peer.delivery_count->value() - delivery_count_.value();
         // As serial numbers go it is ahead, or it has given more than half of the circle back.
         auto const ahead = distance(delivery_count_, *peer.delivery_count) > 0;
         if (ahead || (lost != 0 && lost <= granted_)) {
             delivery_count_ = *peer.delivery_count;
-            credit_ -= std::min(credit_, lost);
+            credit_ -= std::min(credit_, lost - std::exchange(surplus_, 0));
             granted_ -= std::min(granted_, lost);
         }
         if (peer.link_credit && *peer.delivery_count + *peer.link_credit == written_limit_)
             on_limit_known(peer);
     }
+    if (options_.repeats_drain && peer.drain && peer.link_credit == 0u)
+        on_early_drain_answer(wanted, progressed);
     check_drained();
     if (peer.echo)
         request_flow();
     top_up();
+}
+
+void receiver::on_flow_properties(raw_value properties)
+{
+    if (same_bytes(flow_properties_, properties.encoded))
+        return;
+    flow_properties_.assign(properties.encoded.begin(), properties.encoded.end());
+    if (options_.reports_sender_state)
+        session_->emit({.kind = event_kind::link_state, .session = session_, .link = this});
+}
+
+/// Qpid Proton-J gives all credit back at once, and then has none for the deliveries that it has
+/// queued. It spends credit at the last frame of a delivery, so one that is half here costs again.
+/// @param wanted the credit before the answer
+/// @param progressed deliveries have begun since the drain was last asked for
+void receiver::on_early_drain_answer(std::uint32_t wanted, bool progressed)
+{
+    auto const interrupted = is_mid_delivery();
+    auto const repeats = drain_ && (interrupted || (progressed && wanted > 0));
+    if (!interrupted && !repeats)
+        return;
+    if (interrupted)
+        surplus_ = 1;
+    if (repeats) {
+        credit_ = wanted;
+        drain_from_ = delivery_count_;
+        drain_paused_ = interrupted;
+        gave_back_ = false;
+    }
+    granted_ = std::max(granted_, credit_with_surplus());
+    request_flow();
+}
+
+std::uint32_t receiver::credit_with_surplus() const noexcept
+{
+    return credit_ + std::min(surplus_, 0xffff'ffff - credit_);
+}
+
+/// The sender has given a state and has not settled. [2.6.12]
+void receiver::on_sender_state(incoming_delivery& d)
+{
+    auto const reported = d.complete_ || streamed_begun_ == &d;
+    if (!options_.reports_sender_state || !reported || d.dropped_
+        || d.state_ == incoming_state::answered || !d.withdrawn())
+        return;
+    d.noted_ = true;
+    session_->emit({.kind = event_kind::delivery_withdrawn,
+                    .session = session_,
+                    .link = this,
+                    .incoming = &d});
 }
 
 /// Automatic credit: grants anew when half of the window is free, so that one flow serves many
@@ -150,7 +214,7 @@ std::uint32_t receiver::credit_to_write() noexcept
         credit_ = window_ > held_ ? window_ - held_ : 0;
     // Credit that was taken back may have been used all the same. Qpid Proton says so only to a
     // drain that brings some.
-    auto const written = drain_ && credit_ == 0 ? granted_ : credit_;
+    auto const written = drain_ && credit_ == 0 ? granted_ : credit_with_surplus();
     auto const limit = delivery_count_ + written;
     if (distance(written_limit_, limit) > 0) {
         auto const highest = delivery_count_ + granted_;

@@ -85,13 +85,12 @@ void session::apply_outcome(outgoing_delivery& d, disposition const& what)
 
 void session::settle_incoming(disposition const& what)
 {
-    if (what.settled)
-        inbox_.settle_waiting(what);
+    inbox_.settle_waiting(what);
     incoming_.for_each_in(what.first, what.last.value_or(what.first), [&](incoming_delivery& d) {
         if (!what.state.empty())
             d.remote_state_.assign(what.state.encoded.begin(), what.state.encoded.end());
         if (!what.settled)
-            return;
+            return d.link_->on_sender_state(d);
         incoming_.remove(d.id_);
         d.indexed_ = false;
         d.remotely_settled_ = true;

@@ -184,7 +184,7 @@ flow write_queue::flow_fields(link* l, bool echo)
         f.link_credit = r.credit_to_write();
         if (r.knows_count_)
             f.delivery_count = r.delivery_count_;
-        f.drain = r.drain_;
+        f.drain = r.drain_ && !r.drain_paused_;
     }
     return f;
 }

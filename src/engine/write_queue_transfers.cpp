@@ -367,13 +367,19 @@ write_result write_queue::write_streamed(sender& s, outgoing_delivery& d, std::s
 
 write_result write_queue::write_abort(sender& s, outgoing_delivery& d, std::span<std::byte> out)
 {
-    auto t = transfer_of(s, d);
-    t.aborted = true;
-    auto const written = put(t, out);
-    if (written.status != status::wrote)
-        return written;
-    --session_.connection_.counters_.frames_written;  // counted by count_transfer() as well
-    count_transfer();
+    write_result written;
+    if (s.options_.aborts_by_detach) {
+        s.needs_detach_ = true;
+        request_flow(nullptr, false);  // wants_write() has promised a frame
+    } else {
+        auto t = transfer_of(s, d);
+        t.aborted = true;
+        written = put(t, out);
+        if (written.status != status::wrote)
+            return written;
+        --session_.connection_.counters_.frames_written;  // counted by count_transfer() as well
+        count_transfer();
+    }
     s.queue_.remove(d);
     if (d.indexed_)
         session_.outgoing_.remove(d.id_);  // settled by this [2.7.5]
@@ -386,7 +392,7 @@ write_result write_queue::write_abort(sender& s, outgoing_delivery& d, std::span
                    .link = &s,
                    .outgoing = &d});
     after_transfer(s);
-    return written;
+    return s.needs_detach_ ? write_next(out) : written;
 }
 
 write_result write_queue::write_transfer(sender& s, std::span<std::byte> out)

@@ -278,7 +278,7 @@ inline std::string text_of(e::event const& v)
         "drain_requested",   "drained",           "sent",
         "outcome",           "aborted",           "delivery",
         "delivery_part",     "delivery_aborted",  "delivery_settled",
-        "flow_mismatch"};
+        "flow_mismatch",     "link_state",        "delivery_withdrawn"};
     using kind = e::event_kind;
     std::vector<std::string> parts{v.link ? v.link->name() : "", text_of(v.code)};
     if (v.kind == kind::session_ended)

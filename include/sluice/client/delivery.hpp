@@ -55,7 +55,8 @@ public:
     bool settled() const noexcept;
     /// Answered already, by whichever handle.
     bool answered() const noexcept;
-    /// Its link was lost or closed, so it can no longer be settled. The peer redelivers it.
+    /// Its link was lost or closed, or the peer took it back, so it can no longer be settled. The
+    /// peer redelivers it.
     bool stale() const noexcept;
 
     /// States an outcome and settles (in receiver settle mode second: states it; see

@@ -4,6 +4,7 @@
 
 #include <sluice/client/detail/notice_channel.hpp>
 #include <sluice/client/outcome.hpp>
+#include <sluice/codec/value.hpp>
 
 namespace sluice::client {
 
@@ -73,6 +74,11 @@ struct blocked_change {
 struct detach_notice {
     failure_ptr why{};        ///< with the peer's condition, if it named one
     bool comes_back = false;  ///< it is attached again by itself: docs/guides/recovery.md
+};
+
+/// Of receiver::link_state_changes().
+struct link_state_change {
+    value_map properties{};  ///< the new receiver::link_state()
 };
 
 /// Of sender::outcomes(): what came of each send on this link.

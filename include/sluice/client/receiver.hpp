@@ -151,6 +151,11 @@ public:
     /// That the peer, an error or this side has detached it, and whether it comes back. 64 are
     /// kept.
     notifications<detach_notice> detached() const;
+    /// The properties of the peer's latest flow that had any, such as `rabbitmq:active` for a
+    /// single active consumer. Empty before the first one, and again after a loss of the link.
+    value_map link_state() const;
+    /// Reports each later change of link_state(). The latest 16 are kept.
+    notifications<link_state_change> link_state_changes() const;
     /// Why it ended; null while it is open.
     failure_ptr error() const;
     executor const& get_executor() const noexcept;

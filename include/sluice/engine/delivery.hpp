@@ -137,6 +137,14 @@ public:
     bool resumed() const noexcept { return resumed_; }
     /// The state that the sender gave with the transfer or later, encoded.
     raw_value remote_state() const noexcept { return {remote_state_}; }
+    /// The sender has taken it back with `released` or `modified`, and waits for its settlement.
+    bool withdrawn() const noexcept
+    {
+        if (remote_state_.empty() || remotely_settled_)
+            return false;
+        auto const kind = kind_of(remote_state());
+        return kind == outcome_kind::released || kind == outcome_kind::modified;
+    }
 
     /// The encoded message, or what of a streamed one has come and is not consumed.
     bytes_view body() const noexcept

@@ -14,9 +14,16 @@ namespace sluice::engine {
 /// link that has unread octets wait here. When they fill the inbox while a delivery is half here,
 /// the oldest goes in all the same, so that what has begun can finish.
 ///
+/// A tolerant session that is not a listener's lets a delivery that began within the window finish
+/// beyond it. Up to the link's `max_message_size` may wait here in addition, or `overrun_bytes_max`
+/// if it has none; more detaches the link.
+///
 /// Pure state machine, part of a session. Shared object: unsafe.
 class SLUICE_EXPORT delivery_inbox {
 public:
+    /// More than the largest message that Broker-J accepts by default, 100 MiB.
+    static constexpr std::uint64_t overrun_bytes_max = 128u << 20;
+
     delivery_inbox(session& owner, session_options const& options) noexcept;
 
     void on_begin(transfer_id first) noexcept;
@@ -75,8 +82,9 @@ private:
     };
     friend class session;
     friend class receiver;
-    bool count_frame(transfer const& t);
-    [[gnu::cold]] bool is_within_tolerance() const noexcept;
+    bool count_frame(receiver const* link, transfer const& t);
+    [[gnu::cold]] bool is_within_tolerance(receiver const* link, transfer const& t) const noexcept;
+    bool count_overrun(receiver& link, std::size_t size);
     [[gnu::cold]] void refuse_beyond_window(transfer const& t);
     [[gnu::cold]] void count_delivery(transfer const& t) noexcept;
     bool check_first(receiver& link, transfer& t);
@@ -122,6 +130,7 @@ private:
     detail::ring<waiting_frame> waiting_;
     std::size_t links_waiting_ = 0;  // links that have frames in there
     std::uint64_t pass_ = 0;
+    std::uint64_t overrun_bytes_ = 0;  // that have come to wait since the inbox was last not full
     bool moving_ = false;
 };
 

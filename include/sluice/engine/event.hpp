@@ -54,6 +54,11 @@ enum class event_kind : std::uint8_t {
 
     flow_mismatch,  ///< tolerant session: the peer's next-outgoing-id (`actual`) is not `expected`;
                     ///< if `code` is error::invalid_delivery_id, both numbers are delivery-ids
+
+    // with link_options::reports_sender_state
+    link_state,          ///< receiver: receiver::flow_properties() has changed
+    delivery_withdrawn,  ///< incoming: see incoming_delivery::withdrawn(); it is still to be
+                         ///< settled
 };
 
 /// A std::error_code that costs nothing while it says "no error": most events are made and read a

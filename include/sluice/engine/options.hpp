@@ -15,7 +15,8 @@ using time_point = std::chrono::milliseconds;
 
 /// What to do about a flow whose next-outgoing-id is not the number of transfer frames seen
 /// [2.5.6], and about a delivery-id that is out of sequence [2.7.5]. Reusing the id of an unsettled
-/// delivery ends the session with either policy.
+/// delivery ends the session with either policy. Except in a listener, `tolerant` also lets the
+/// peer finish a delivery beyond the incoming window.
 enum class flow_policy : std::uint8_t {
     tolerant,  ///< take the peer's value, report event_kind::flow_mismatch, count it
     strict,    ///< end that session with amqp:session:window-violation; also minds flows with a
@@ -101,6 +102,16 @@ struct link_options {
         true;  ///< settle when the peer states an outcome without settling (mode second)
     bool manual_drain =
         false;  ///< a drain waits for sender::drained(): the owner has more than it has queued
+    /// For a peer that mishandles `aborted`: no such frame is written. The delivery ends with
+    /// event_kind::aborted as usual, and the link sends nothing more (sender::needs_detach()).
+    bool aborts_by_detach = false;
+
+    // receiver only
+    /// For a peer that answers a drain before it has written all its deliveries, and holds the rest
+    /// back until it has new credit. The drain is repeated until one brings no delivery.
+    bool repeats_drain = false;
+    /// Raises event_kind::link_state and event_kind::delivery_withdrawn.
+    bool reports_sender_state = false;
 };
 
 }  // namespace sluice::engine

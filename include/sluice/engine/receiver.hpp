@@ -56,6 +56,8 @@ public:
     std::uint32_t held() const noexcept { return held_; }
     /// What the peer last said to have ready.
     std::uint32_t available() const noexcept { return available_; }
+    /// The properties of the peer's latest flow that had any. [2.7.4]
+    raw_value flow_properties() const noexcept { return {flow_properties_}; }
     std::size_t unread_bytes() const noexcept { return unread_; }
     /// This link's share of session::waiting_frames().
     std::size_t waiting_frames() const noexcept { return waiting_frames_; }
@@ -88,10 +90,19 @@ private:
 
     void on_attached();
     void on_flow(flow const& peer);
+    void on_flow_properties(raw_value properties);
+    void on_early_drain_answer(std::uint32_t wanted, bool progressed);
+    void on_sender_state(incoming_delivery& delivery);
+    /// With frames of the link waiting, the newest of them tells.
+    bool is_mid_delivery() const noexcept
+    {
+        return waiting_frames_ > 0 ? half_waits_ : partial_ != nullptr;
+    }
     void on_limit_known(flow const& peer) noexcept;
     void set_window(std::uint32_t window) noexcept;
     void top_up();
     std::uint32_t credit_to_write() noexcept;
+    std::uint32_t credit_with_surplus() const noexcept;
     bool fits(raw_value state) const noexcept;
     void check_drained();
     void let_go(incoming_delivery& delivery);
@@ -121,6 +132,12 @@ private:
     delivery_number half_id_;
     std::uint64_t blocked_in_pass_ = 0;
     incoming_delivery* streamed_begun_ = nullptr;  // announced at its first frame
+    bytes flow_properties_;
+
+    // with link_options::repeats_drain
+    sequence_number drain_from_;  // the delivery-count when this round of the drain began
+    bool drain_paused_ = false;   // until the delivery that the last answer interrupted is whole
+    std::uint32_t surplus_ = 0;   // credit that the peer spends on that delivery again: 0 or 1
 };
 
 }  // namespace sluice::engine

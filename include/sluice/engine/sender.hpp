@@ -55,6 +55,9 @@ public:
     std::size_t unbegun() const noexcept { return unbegun_; }
     std::size_t unsettled() const noexcept { return sent_.size(); }
     bool draining() const noexcept { return drain_; }
+    /// With link_options::aborts_by_detach: the peer has part of a delivery that was given up. No
+    /// transfer follows it, outcomes still arrive, and a detach makes the peer discard it.
+    bool needs_detach() const noexcept { return needs_detach_; }
     /// The properties of the peer's latest flow for this link, such as `txn-id`. [2.7.4, 4.4.3]
     raw_value flow_properties() const noexcept { return {flow_properties_}; }
 
@@ -93,7 +96,7 @@ private:
     bool sendable() const noexcept
     {
         auto const* const d = queue_.front();
-        if (!d || state_ != link_state::attached)
+        if (!d || state_ != link_state::attached || needs_detach_)
             return false;
         if (d->state_ == outgoing_state::aborting)
             return true;
@@ -116,6 +119,7 @@ private:
     bool drain_waits_ = false;  // for drained()
     std::uint32_t available_ = 0;
     bool scheduled_ = false;
+    bool needs_detach_ = false;
     detail::list_hook<sender> ready_hook_;
     bytes flow_properties_;
 

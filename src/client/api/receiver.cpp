@@ -47,6 +47,11 @@ notifications<detach_notice> receiver::detached() const
 {
     return notifications<detach_notice>{core_->detaches()};
 }
+value_map receiver::link_state() const { return core_->link_state().current(); }
+notifications<link_state_change> receiver::link_state_changes() const
+{
+    return notifications<link_state_change>{core_->link_state().subscribe(core_->completions())};
+}
 failure_ptr receiver::error() const { return core_->failure(); }
 executor const& receiver::get_executor() const noexcept
 {

@@ -103,6 +103,8 @@ engine::link_options receiver_core::to_engine()
     auto o = engine_options(options_, source_.current());
     o.streamed = options_.streamed;
     o.stream_buffer_max = options_.stream_buffer_max;
+    o.repeats_drain = core().profile().answers_drain_early;
+    o.reports_sender_state = true;
     if (tells_unsettled())
         o.unsettled = unsettled_.unsettled_map(unsettled_room());
     return o;
@@ -274,6 +276,8 @@ void receiver_core::on_event(engine::event const& e)
         if (auto const d = unsettled_.find(*e.incoming); d && e.final)
             unsettled_.on_settled_by_peer(d, e.incoming->remote_state());
         return;
+    case kind::delivery_withdrawn: return on_withdrawn(*e.incoming);
+    case kind::link_state: return link_state_.set(engine()->flow_properties());
     case kind::drained:
         fill_inbox(true);  // The caller of drain() finds what came before it.
         publish();
@@ -309,22 +313,47 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     std::ignore = engine()->settle(d, {});
 }
 
+/// RabbitMQ 4.3 takes deliveries back after a consumer timeout, and sends no more until they are
+/// settled. One that is not in the inbox yet is left to admit().
+void receiver_core::on_withdrawn(engine::incoming_delivery& d)
+{
+    if (auto const known = unsettled_.find(d)) {
+        unsettled_.on_withdrawn(known);
+        ++withdrawn_;
+    }
+    core().schedule_flush(shared_from_this());
+}
+
+[[gnu::noinline]] void receiver_core::discard_withdrawn()
+{
+    auto in_use = std::exchange(withdrawn_, 0);
+    auto unread = inbox_.extract_if([](delivery_core const& d) { return d.stale.load(); });
+    for (; !unread.empty(); unread.pop(), in_use -= std::min<std::size_t>(in_use, 1))
+        refund_credit();
+    core().container().log()->write(
+        log_level::warning, "withdrawn deliveries",
+        refers_to() + ": the peer took back unsettled deliveries, " + std::to_string(in_use)
+            + " of them in use and now stale; check its consumer timeout");
+}
+
 void receiver_core::on_events_done()
 {
+    if (withdrawn_ > 0) [[unlikely]]
+        discard_withdrawn();
     if (engine())
         fill_inbox();
     if (abandoned() && unsettled_.count() == 0)
         close_abandoned();
 }
 
-/// @returns nothing for a replayed message that was settled before
+/// @returns nothing for a message that the peer has taken back, or a replayed one that was settled
 delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
                                   engine::incoming_delivery& d)
 {
     std::optional<std::int64_t> position;
-    if (!source_.admit(d, position)) {
+    if (auto const withdrawn = d.withdrawn(); withdrawn || !source_.admit(d, position)) {
         refund_credit();
-        std::ignore = engine()->settle(d, {encoded_accepted});
+        std::ignore = engine()->settle(d, {withdrawn ? encoded_released : encoded_accepted});
         return nullptr;
     }
     delivery_ref made{new delivery_core{link, d}};
@@ -546,6 +575,7 @@ void receiver_core::on_lost()
     for (; !untaken.empty(); ++returned) unsettled_.forget(untaken.pop());
     plan_.on_lost(remaining, static_cast<std::uint32_t>(returned));
     unsettled_.on_lost();
+    link_state_.set({});
 }
 
 /// A handler is destroyed where handlers run, because its captures are the application's.
@@ -570,6 +600,7 @@ void receiver_core::on_detached(failure_ptr const& why)
     close_inbox(why);
     complete_drains(why ? why : make_failure(error::link_not_attached, refers_to()));
     unsettled_.end_reads();
+    link_state_.close(why);
 }
 
 void receiver_core::on_stopping()

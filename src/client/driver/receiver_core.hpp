@@ -3,6 +3,7 @@
 
 #include "client/driver/inbox.hpp"
 #include "client/driver/link_core.hpp"
+#include "client/driver/link_state_watch.hpp"
 #include "client/driver/source_tracker.hpp"
 #include "client/driver/streamed_reads.hpp"
 #include "client/driver/unsettled_deliveries.hpp"
@@ -41,6 +42,7 @@ public:
     }
     unsettled_deliveries& unsettled() noexcept { return unsettled_; }
     streamed_reads& reads() noexcept { return reads_; }
+    link_state_watch& link_state() noexcept { return link_state_; }
     receiver_core* as_receiver() noexcept override { return this; }
 
     // ---- strand
@@ -114,6 +116,8 @@ private:
     void on_rare_event(engine::event const& e);
     void on_delivery(engine::incoming_delivery& d);
     void on_aborted(engine::incoming_delivery& d, bool unreported);
+    void on_withdrawn(engine::incoming_delivery& d);
+    void discard_withdrawn();
     delivery_ref admit(std::shared_ptr<receiver_core> const& link, engine::incoming_delivery& d);
     void fill_inbox(bool beyond_limits = false);
     client::delivery hand_out(inbox::taken taken);
@@ -142,6 +146,8 @@ private:
     source_tracker source_{*this, options_};
     unsettled_deliveries unsettled_{*this, options_.failure_backoff_max};
     streamed_reads reads_{*this};
+    link_state_watch link_state_;
+    std::size_t withdrawn_ = 0;  // by the peer, since the last discard_withdrawn()
     call_list<receive_call> receiving_{core().deadlines(), retraction::possible,
                                        std::bind_front(&receiver_core::give_up_receive, this)};
     call_list<drain_call> draining_{core().deadlines(), retraction::impossible,

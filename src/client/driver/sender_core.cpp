@@ -261,6 +261,7 @@ void sender_core::end_unattached() noexcept
 engine::link_options sender_core::to_engine()
 {
     auto o = engine_options(options_, options_.source);
+    o.aborts_by_detach = core().profile().mishandles_aborted && may_come_back();
     if (tells_unsettled())
         o.unsettled = unsettled_map(o.incomplete_unsettled);
     return o;
@@ -317,7 +318,7 @@ failure_ptr sender_core::why_refused(send_call const& call) const
 /// Sends are held until the link is back, or until it is known why it has ended.
 inline bool sender_core::is_paused() const
 {
-    return away() || engine()->over() || resuming_only_
+    return away() || engine()->over() || resuming_only_ || discarding_
            || (!options_.replies.expired() && waits_for_replies());
 }
 
@@ -515,7 +516,7 @@ void sender_core::finish(send& s, failure_ptr why, outcome o)
     auto const code = why ? why->code : std::error_code{};
     report(s.call, code, std::move(why), std::move(o));
     sends_.apply(s, send_event::completed);
-    if (abandoned() && outstanding() == 0)
+    if (discarding_ || (abandoned() && outstanding() == 0))
         core().schedule_flush(shared_from_this());
 }
 
@@ -546,7 +547,7 @@ void sender_core::release(send& s)
     auto const accepted = kind == outcome_kind::accepted;
     if (!e.final || (!accepted && kind != outcome_kind::none) || s.state != send_state::queued
         || s.waits_for_credit || s.possible_duplicate || s.call.extras || !s.call.reply
-        || results_.wanted() || abandoned() || resuming_only_)
+        || results_.wanted() || abandoned() || resuming_only_ || discarding_)
         return false;
     count_outcome(s.call, accepted ? tally::sent_accepted : tally::sent_presettled,
                   s.call.counted_bytes);
@@ -583,8 +584,23 @@ void sender_core::on_aborted(engine::event const& e, send& s)
     finish(s, std::make_shared<client::failure const>(std::move(why)));
     if (e.final)
         release(s);
-    if (sends_.without_credit() > 0)  // Its credit passes to another send.
+    discarding_ = engine()->needs_detach();
+    if (discarding_ || sends_.without_credit() > 0)  // Its credit passes to another send.
         core().schedule_flush(shared_from_this());
+}
+
+/// Renews the link once no earlier send waits for its outcome, which a detach would lose. Later
+/// sends are held meanwhile.
+void sender_core::discard_aborted()
+{
+    auto awaits_outcome = false;
+    sends_.for_each([&](send const& s) {
+        awaits_outcome = awaits_outcome || (s.is_pending() && s.call.is_written());
+    });
+    if (awaits_outcome || away() || engine()->over() || closes())
+        return;
+    on_lost();
+    renew();
 }
 
 void sender_core::on_outcome(engine::event const& e, send& s)
@@ -745,6 +761,7 @@ void sender_core::on_attached()
 {
     auto const& a = engine()->remote_attach();
     auto const was_kept = std::exchange(peer_keeps_, keeps_link(a)) && tells_unsettled();
+    discarding_ = false;
     resuming_only_ = tells_unsettled() && a.incomplete_unsettled;
     unsettled_reader const theirs{a.unsettled, a.incomplete_unsettled};
     // In mode second the peer keeps a delivery until we settle it, so it never had what it leaves
@@ -803,6 +820,8 @@ void sender_core::on_events_done()
 {
     if (engine() && !ended()) {
         on_credit();
+        if (discarding_)
+            discard_aborted();
         if (resuming_only_ && !away() && engine()->unsettled() + engine()->queued() == 0)
             suspend();
     }

@@ -96,6 +96,7 @@ private:
     bool try_complete_plainly(engine::event const& e, send& s);
     [[gnu::noinline]] void on_outcome(engine::event const& e, send& s);
     [[gnu::noinline]] void on_aborted(engine::event const& e, send& s);
+    void discard_aborted();
     void count_outcome(send_call const& call, tally::what kind, std::uint64_t size) noexcept;
     /// Gives the caller its result. On any thread if it is an error.
     void report(send_call& call, std::error_code code, failure_ptr why, outcome o);
@@ -125,6 +126,7 @@ private:
     call_list<> room_waiters_;
     std::uint32_t next_tag_ = 0;  // unique over the life of a link that may come back
     bool resuming_only_ = false;  // the peer's unsettled map is incomplete [2.7.3]
+    bool discarding_ = false;     // the peer has part of an aborted message until the link detaches
     bool peer_keeps_ = false;     // its last attach promised to keep the link across a loss
 };
 

@@ -286,6 +286,13 @@ void unsettled_deliveries::on_aborted(delivery_ref const& d)
     on_settled_by_peer(d, {});
 }
 
+void unsettled_deliveries::on_withdrawn(delivery_ref const& d)
+{
+    auto& incoming = *d->incoming;
+    forget(d);
+    tell(incoming, {encoded_released});
+}
+
 void unsettled_deliveries::end_reads()
 {
     ledger_.for_each([&](delivery_ref const& d) { link_.reads().serve(d); });

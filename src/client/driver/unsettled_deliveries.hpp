@@ -26,6 +26,8 @@ public:
     void settle(delivery_ref const& d);
     void on_settled_by_peer(delivery_ref const& d, raw_value state);
     void on_aborted(delivery_ref const& d);
+    /// The sender has taken `d` back. It is settled, and stale for the application.
+    void on_withdrawn(delivery_ref const& d);
     /// Returns the deliveries whose handlers threw, without waiting for their backoff.
     void flush_failed();
     /// No more parts come for the streamed deliveries.

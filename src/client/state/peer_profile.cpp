@@ -25,6 +25,8 @@ peer_profile profile_of(remote_open const& peer) noexcept
     auto const rabbitmq3 = rabbitmq && peer.version.starts_with("3.");  // seen with 3.10
     auto const rabbitmq4 = rabbitmq && !rabbitmq3;                      // seen with 4.2
     auto const broker_j = peer.product == "qpid";                       // seen with 10.1
+    auto const classic = peer.product == "ActiveMQ";                    // seen with 6.1 and 6.3
+    auto const artemis = peer.product.ends_with("-artemis");            // seen with 2.40
     auto const* const failed = peer.properties.find("amqp:connection-establishment-failed");
 
     peer_profile p;
@@ -34,6 +36,8 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.consumes_when_browsing = rabbitmq;
     p.needs_temporary_queue_capability = rabbitmq4;
     p.annotates_stream_offsets = rabbitmq;
+    p.mishandles_aborted = rabbitmq || classic;
+    p.answers_drain_early = classic || artemis;
     p.refuses_modified = rabbitmq3;
     p.counts_returned_messages = rabbitmq;
     p.omits_modified_from_outcomes = rabbitmq4;

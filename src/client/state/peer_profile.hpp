@@ -27,6 +27,13 @@ struct peer_profile {
     /// A message from a stream has the annotation `x-stream-offset`.
     bool annotates_stream_offsets = false;
 
+    // ---- transfers and credit
+
+    /// It delivers the part of an aborted message, or answers no later one on the link.
+    bool mishandles_aborted = false;
+    /// It answers a drain before it has written its deliveries, and then stops writing them.
+    bool answers_drain_early = false;
+
     // ---- outcomes
 
     /// It ends the session for the outcome `modified`.

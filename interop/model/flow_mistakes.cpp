@@ -1,0 +1,155 @@
+// The mistakes in flow control that each broker is known for cost no message and no session.
+#include "broker.hpp"
+
+#include <algorithm>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <vector>
+
+namespace sluice::test::broker_model::flow_mistakes {
+namespace {
+
+struct AnyBrokerFlow : testing::Test {
+    client::connection connect(std::uint32_t frame_size = 65536)
+    {
+        return container.connect(url_at(broker_port()), {.sasl = client::sasl_choice::plain,
+                                                         .max_frame_size = frame_size,
+                                                         .audit = client::audit_mode::on,
+                                                         .on_finding =
+                                                             [this](audit::finding const& f) {
+                                                                 std::lock_guard const lock{mutex};
+                                                                 findings.push_back(f);
+                                                             },
+                                                         .container_id = unique_name()});
+    }
+    bool found(audit::direction from, std::string const& rule)
+    {
+        std::lock_guard const lock{mutex};
+        return std::ranges::any_of(findings, [&](audit::finding const& f) {
+            return f.direction == from && f.rule_name() == rule;
+        });
+    }
+    void fill(int count, std::size_t size)
+    {
+        auto const connection = connect();
+        auto const to = connection.open_sender(queue);
+        for (int i = 0; i < count; ++i) to.send(std::string(size, 'x')).or_throw();
+        connection.close();
+    }
+    client::receiver manual_receiver(client::session const& on) const
+    {
+        client::receiver_options options;
+        options.credit_window = 0;
+        return on.open_receiver(queue, options);
+    }
+    /// Drains `credit` and returns the sizes of the messages that this brings.
+    static std::vector<std::size_t> drain(client::receiver const& from, std::uint32_t credit)
+    {
+        from.add_credit(credit);
+        from.drain();
+        std::vector<std::size_t> sizes;
+        while (auto const d = from.try_receive()) {
+            sizes.push_back(d.message().body_text().value().size());
+            d.accept();
+        }
+        return sizes;
+    }
+    void TearDown() override
+    {
+        std::lock_guard const lock{mutex};
+        for (auto const& f : findings) EXPECT_FALSE(is_against_sluice(f)) << f.text();
+    }
+
+    broker peer;
+    std::string queue = peer.make_queue();
+    std::mutex mutex;  // of findings
+    std::vector<audit::finding> findings;
+    client::container container{quiet()};
+};
+using BrokerJFlow = AnyBrokerFlow;
+using RabbitMq4Flow = AnyBrokerFlow;
+using ProtonJFlow = AnyBrokerFlow;  // Artemis and ActiveMQ Classic
+
+TEST_F(BrokerJFlow, ABacklogOfLargeMessagesArrivesWithDefaultOptions)
+{
+    constexpr int count = 40;
+    fill(count, 5'000'000);
+    auto const from = connect().open_receiver(queue);
+    ASSERT_TRUE(eventually([&] { return found(audit::direction::from_server, "session-window"); }));
+    for (int i = 0; i < count; ++i) ASSERT_EQ(real_rabbitmq::accept_text(from).size(), 5'000'000u);
+}
+
+TEST_F(BrokerJFlow, AnOverrunEndsOnlyAStrictSession)
+{
+    fill(1, 100'000);
+    auto const connection = connect(1024);
+    auto const strict =
+        connection.begin({.incoming_window = 3, .policy = engine::flow_policy::strict});
+    EXPECT_THAT(real_rabbitmq::failure_of([&] { strict.open_receiver(queue).receive(60s); }),
+                testing::HasSubstr("window-violation"));
+    auto const tolerant = connection.begin({.incoming_window = 3});
+    EXPECT_EQ(real_rabbitmq::accept_text(tolerant.open_receiver(queue)).size(), 100'000u);
+}
+
+TEST_F(AnyBrokerFlow, NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable)
+{
+    auto const session = connect().begin();
+    auto const to = session.open_sender(queue);
+    bytes const section(100'000, std::byte{'x'});
+    for (auto const by_destructor : {false, true}) {
+        auto const written = session.counters().transfers_written;
+        {
+            auto const stream = to.stream();
+            for (int i = 0; i < 3; ++i) stream.write_data(section);
+            ASSERT_TRUE(
+                eventually([&] { return session.counters().transfers_written >= written + 5; }));
+            if (!by_destructor)
+                stream.abort();
+        }
+        to.send("small").or_throw();
+    }
+    auto const from = session.open_receiver(queue);
+    EXPECT_EQ(real_rabbitmq::accept_text(from), "small");
+    EXPECT_EQ(real_rabbitmq::accept_text(from), "small");
+}
+
+TEST_F(ProtonJFlow, ADrainThroughASmallWindowBringsTheWholeMessage)
+{
+    fill(1, 3'000);
+    auto const from = manual_receiver(connect(512).begin({.incoming_window = 2}));
+    EXPECT_THAT(drain(from, 3), testing::ElementsAre(3'000));
+    fill(1, 10);
+    from.add_credit(1);
+    EXPECT_EQ(real_rabbitmq::accept_text(from).size(), 10u) << "the credit is still exact";
+}
+
+TEST_F(ProtonJFlow, ADrainBringsEveryLargeMessage)
+{
+    fill(3, 200'000);
+    EXPECT_THAT(drain(manual_receiver(connect().begin()), 100),
+                testing::ElementsAre(200'000, 200'000, 200'000));
+}
+
+/// RabbitMQ 4.2 passes one credit change at a time to a quorum queue, and goes by the earlier one
+/// meanwhile. The auditor is right to report that, because an outcome proves that the flow arrived.
+TEST_F(RabbitMq4Flow, ADeliveryOnWithdrawnCreditIsTaken)
+{
+    queue = broker{rabbitmq::queue_type::quorum}.make_queue();
+    auto const session = connect().begin();
+    auto const to = session.open_sender(queue);
+    auto const from = manual_receiver(session);
+    for (int i = 0; i < 100; ++i) {
+        auto const flows = session.counters().flows_written;
+        from.set_credit(2);
+        while (session.counters().flows_written == flows && !session.error())
+            std::this_thread::yield();
+        from.set_credit(0);
+        to.send(std::to_string(i)).or_throw();
+        from.set_credit(1);
+        ASSERT_EQ(real_rabbitmq::accept_text(from), std::to_string(i));
+    }
+}
+
+}  // namespace
+}  // namespace sluice::test::broker_model::flow_mistakes

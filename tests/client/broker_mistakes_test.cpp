@@ -1,0 +1,265 @@
+// The client with scripted peers that behave as particular brokers do.
+#include "support/client_rig.hpp"
+#include "support/recorded_log.hpp"
+
+#include <sluice/codec/value.hpp>
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <string>
+
+namespace sluice::test::broker_mistakes_test {
+namespace {
+
+using namespace std::chrono_literals;
+using testing::HasSubstr;
+
+/// A connection without `reconnect` to a peer that names this product.
+struct product_rig {
+    explicit product_rig(std::string_view product, client::session_options options = {})
+    {
+        auto const properties =
+            encoded(value{value_map{{symbol{"product"}, product}, {symbol{"version"}, "4.3.0"}}});
+        auto connecting = in_background([&] {
+            return container.connect(peer.url(),
+                                     {.outgoing_frame_max = 512, .audit = client::audit_mode::off});
+        });
+        peer.open_connection({.container_id = "peer", .properties = {properties}});
+        connection = get(connecting).value.value();
+        options.next_outgoing_id = transfer_id{0};
+        options.next_delivery_id = delivery_number{0};
+        auto beginning = in_background([&] { return connection.begin(options); });
+        peer.begin_session();
+        session = get(beginning).value.value();
+    }
+    product_rig(product_rig const&) = delete;
+    product_rig& operator=(product_rig const&) = delete;
+    ~product_rig() { peer.shut(); }
+
+    client::sender sender(std::uint32_t window = 2048, client::milliseconds timeout = {})
+    {
+        client::sender_options options;
+        options.timeout = timeout;
+        auto opening = in_background([&] { return session.open_sender("q", options); });
+        peer.attach_link();
+        peer.grant(10, 0, window);
+        return get(opening).value.value();
+    }
+    client::receiver receiver(client::receiver_options const& options = {})
+    {
+        auto opening = in_background([&] { return session.open_receiver("q", options); });
+        peer.attach_link();
+        return get(opening).value.value();
+    }
+    /// Expects a detach with no transfer before it, and answers it and the next attach.
+    void renew_link(std::uint32_t transfers_so_far)
+    {
+        auto next = peer.next();
+        while (next.descriptor() == descriptor_of<flow>) next = peer.next();
+        ASSERT_EQ(next.descriptor(), descriptor_of<detach>);
+        peer.send(detach{.closed = true});
+        peer.grant(10, transfers_so_far, 2048, 0, peer.attach_link()->handle);
+    }
+    /// Returns once the client has handled all that the peer has sent.
+    void synchronise(std::uint32_t transfers_sent = 0, raw_value properties = {})
+    {
+        peer.send(flow{.incoming_window = 2048,
+                       .next_outgoing_id = transfer_id{transfers_sent},
+                       .outgoing_window = 2048,
+                       .handle = handle{0},
+                       .delivery_count = sequence_number{transfers_sent},
+                       .echo = true,
+                       .properties = properties});
+        peer.skip_to<flow>();
+    }
+
+    recorded_log log;
+    scripted_peer peer;
+    client::container container{client::container_options{.log = log.sink()}};
+    client::connection connection;
+    client::session session;
+};
+
+struct PeerThatMishandlesAborted : testing::TestWithParam<char const*> {
+    product_rig rig{GetParam()};
+};
+INSTANTIATE_TEST_SUITE_P(Brokers, PeerThatMishandlesAborted,
+                         testing::Values("RabbitMQ", "ActiveMQ"));
+
+TEST_P(PeerThatMishandlesAborted, GetsADetachAfterEarlierOutcomesAndThenTheLaterSends)
+{
+    auto const to = rig.sender();
+    auto earlier = in_background([&] { return to.send("earlier"); });
+    rig.peer.skip_to<transfer>();
+    auto const stream = to.stream();
+    stream.write_data(octets("part"));
+    EXPECT_TRUE(rig.peer.skip_to<transfer>()->more);
+    auto later = in_background([&] { return to.send("later"); });
+    stream.abort();
+    EXPECT_EQ(get(in_background([&] { return stream.finish(); })).code,
+              make_error_code(error::operation_aborted));
+    rig.peer.skip_to<flow>();
+
+    rig.peer.settle(0, 0);
+    rig.renew_link(2);
+    auto const resent = rig.peer.skip_to<transfer>();
+    EXPECT_THAT(text_of(resent.payload), HasSubstr("later"));
+    rig.peer.settle(resent->delivery_id->value(), resent->delivery_id->value());
+    for (auto* const send : {&earlier, &later}) {
+        auto const outcome = get(*send).value.value();
+        EXPECT_TRUE(outcome.accepted());
+        EXPECT_FALSE(outcome.possible_duplicate());
+    }
+    EXPECT_FALSE(to.error());
+}
+
+TEST_P(PeerThatMishandlesAborted, GetsADetachForASendThatTimesOutBetweenItsFrames)
+{
+    auto const to = rig.sender(1);
+    rig.synchronise();
+    rig.peer.grant(10, 0, 1);
+    rig.peer.send(flow{.incoming_window = 1, .outgoing_window = 2048, .echo = true});
+    rig.peer.skip_to<flow>();
+    auto large = in_background([&] { return to.send(std::string(2000, 'x'), {.timeout = 500ms}); });
+    rig.peer.skip_to<transfer>();
+    EXPECT_EQ(get(large).code, make_error_code(error::timed_out));
+    rig.peer.grant(10, 1);
+    rig.renew_link(1);
+
+    auto next = in_background([&] { return to.send("next"); });
+    EXPECT_EQ(rig.peer.skip_to<transfer>()->delivery_id, delivery_number{1});
+    rig.peer.settle(1, 1);
+    EXPECT_TRUE(get(next).value.value().accepted());
+}
+
+TEST_P(PeerThatMishandlesAborted, EndsTheSenderIfItLeavesTheDetachUnanswered)
+{
+    auto const to = rig.sender(2048, 1500ms);
+    auto const notices = to.detached();
+    {
+        auto const dropped = to.stream();
+        dropped.write_data(octets("part"));
+        rig.peer.skip_to<transfer>();
+    }
+    rig.peer.skip_to<detach>();
+    EXPECT_EQ(get(in_background([&] { return to.send("held"); })).code,
+              make_error_code(error::timed_out));
+    EXPECT_FALSE(notices.next(10s).value().comes_back);
+}
+
+TEST(PeerThatAnswersADrainEarly, IsAskedAgainAfterTheMessageThatItInterrupted)
+{
+    for (auto const* const product : {"ActiveMQ", "apache-activemq-artemis"}) {
+        product_rig rig{product};
+        client::receiver_options manual;
+        manual.credit_window = 0;
+        auto const from = rig.receiver(manual);
+        auto const answer_drain = [&](std::uint32_t transfers_sent) {
+            auto asked = rig.peer.skip_to<flow>();
+            while (!asked->drain) asked = rig.peer.skip_to<flow>();
+            if (transfers_sent == 1)
+                rig.peer.deliver(0, octets("first "), false, {}, true);
+            rig.peer.send(flow{.incoming_window = 2048,
+                               .next_outgoing_id = transfer_id{transfers_sent},
+                               .outgoing_window = 2048,
+                               .handle = handle{0},
+                               .delivery_count = *asked->delivery_count + *asked->link_credit,
+                               .link_credit = 0u,
+                               .drain = true});
+        };
+        from.add_credit(3);
+        auto draining = in_background([&] { from.drain(); });
+        answer_drain(1);
+        EXPECT_FALSE(rig.peer.skip_to<flow>()->drain);
+        rig.peer.send(transfer{}, 0, octets("second"));
+        answer_drain(2);
+        EXPECT_TRUE(get(draining).value);
+        EXPECT_EQ(text_of(from.receive(10s).body()), "first second");
+    }
+}
+
+TEST(PeerThatOverrunsTheWindow, HasItsMessageDelivered)
+{
+    product_rig rig{"qpid", {.incoming_window = 1}};
+    auto const from = rig.receiver();
+    rig.peer.skip_to<flow>();
+    bytes frames = scripted_peer::encoded(
+        transfer{.delivery_id = delivery_number{0}, .delivery_tag = bytes_view{}, .more = true}, 0,
+        octets("a"));
+    for (auto const more : {true, false})
+        std::ranges::copy(scripted_peer::encoded(transfer{.more = more}, 0, octets("b")),
+                          std::back_inserter(frames));
+    rig.peer.send_octets(frames);
+    EXPECT_EQ(text_of(from.receive(10s).body()), "abb");
+}
+
+TEST(LinkState, CanBeReadAndEachChangeIsReportedOnce)
+{
+    product_rig rig{"RabbitMQ"};
+    auto const from = rig.receiver();
+    rig.peer.skip_to<flow>();
+    auto const changes = from.link_state_changes();
+    EXPECT_TRUE(from.link_state().empty());
+    auto const state = [](bool active) { return value_map{{symbol{"rabbitmq:active"}, active}}; };
+    for (auto const active : {false, false, true})
+        rig.synchronise(0, {encoded(value{state(active)})});
+    rig.synchronise();
+
+    EXPECT_EQ(changes.next(10s).value().properties, state(false));
+    EXPECT_EQ(changes.next(10s).value().properties, state(true));
+    EXPECT_EQ(from.link_state(), state(true));
+    rig.peer.send(detach{.closed = true});
+    EXPECT_FALSE(changes.next(10s));
+    EXPECT_TRUE(changes.closed());
+}
+
+/// RabbitMQ 4.3 after a quorum queue's consumer timeout: `released`, not settled.
+TEST(WithdrawnDeliveries, AreSettledAndNotHandedOutAndThoseInUseBecomeStale)
+{
+    // One delivery is in use, and one each waits in the inbox, behind it and in the session.
+    product_rig rig{"RabbitMQ", {.buffered_bytes_max = 1}};
+    client::receiver_options options;
+    options.inbox_max = 1;
+    auto const from = rig.receiver(options);
+    rig.peer.skip_to<flow>();
+    for (std::uint32_t id = 0; id < 4; ++id) rig.peer.deliver(id, data_message("old"));
+    auto const in_use = from.receive(10s);
+    rig.synchronise(4);
+
+    auto const taken_back = encoded(delivery_state{released{}});
+    rig.peer.send(disposition{.role = role::sender,
+                              .first = delivery_number{0},
+                              .last = delivery_number{3},
+                              .state = {taken_back}});
+    for (std::uint32_t settled = 0; settled < 4;) {
+        auto const answer = rig.peer.skip_to<disposition>();
+        EXPECT_TRUE(answer->settled);
+        settled += answer->last.value_or(answer->first).value() - answer->first.value() + 1;
+    }
+    EXPECT_TRUE(in_use.stale());
+    EXPECT_EQ(in_use.try_accept(), make_error_code(error::stale_delivery));
+    EXPECT_THAT(rig.log.wait_for("took back"), HasSubstr("1 of them in use"));
+    rig.peer.deliver(4, data_message("new"));
+    EXPECT_EQ(from.receive(10s).id(), delivery_number{4});
+}
+
+TEST(WithdrawnDeliveries, CostNoManualCredit)
+{
+    product_rig rig{"RabbitMQ"};
+    client::receiver_options manual;
+    manual.credit_window = 0;
+    auto const from = rig.receiver(manual);
+    from.add_credit(1);
+    rig.peer.skip_to<flow>();
+    rig.peer.deliver(0, data_message("old"));
+    rig.synchronise(1);
+    auto const taken_back = encoded(delivery_state{released{}});
+    rig.peer.send(disposition{.role = role::sender, .state = {taken_back}});
+    EXPECT_EQ(rig.peer.skip_to<flow>()->link_credit, 1u);
+    EXPECT_FALSE(from.try_receive());
+}
+
+}  // namespace
+}  // namespace sluice::test::broker_mistakes_test
