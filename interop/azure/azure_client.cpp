@@ -243,6 +243,34 @@ void offsets(azure::connection const& connection)
     see("ok");
 }
 
+void handles(azure::connection const& connection)
+{
+    // More management links than one session holds: for one entity, and for as many entities.
+    std::vector<azure::receiver> receivers;
+    std::vector<std::future<azure::time_point>> renewals;
+    for (int i = 0; i < 130; ++i)
+        for (auto const& entity : {std::string{"chat"}, "chat" + std::to_string(i)})
+            receivers.push_back(
+                connection.open_receiver(entity, {.prefetch = 0, .session_id = std::to_string(i)}));
+    renewals.reserve(receivers.size());
+    for (auto const& r : receivers)
+        renewals.push_back(r.async_renew_session_lock(boost::asio::use_future));
+    for (auto& renewal : renewals) renewal.get();
+    ask("expect_links chat/$management 2");
+    see("ok");
+}
+
+void batch_count(azure::connection const& connection)
+{
+    auto const sender = connection.open_sender("many");
+    auto batch = sender.make_batch();
+    while (batch.try_add(azure::data_message("tiny"))) {}
+    expect(batch.count() == 4'500);
+    sender.send(batch);
+    expect(connection.open_sender("hub/Partitions/0").make_batch().count_max() > 4'500);
+    see("ok");
+}
+
 void errors(client::container& container, std::string const& text)
 {
     auto const connection = azure::connect(container, text);
@@ -321,6 +349,7 @@ try {
     std::map<std::string, void (*)(azure::connection const&)> const connected{
         {"service_bus", service_bus},
         {"event_hubs", event_hubs},
+        {"handles", handles}, {"batch_count", batch_count},
         {"locks", locks},
         {"offsets", offsets}};
     client::container container;

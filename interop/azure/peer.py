@@ -20,6 +20,7 @@ from wire import (Array, Described, Int, Long, Symbol, Timestamp, Ubyte, Uint, U
 
 KEY_NAME, KEY = 'policy', 'c2VjcmV0K2tleS9mb3IvdGVzdHM+Pj4/Pz8='
 MESSAGE_SIZE_MAX = 256 * 1024
+HANDLE_MAX, BATCH_COUNT_MAX = 255, 4500
 ENQUEUED, LOCKED_UNTIL, RENEWED_UNTIL = 1_700_000_000_000, 4_000_000_000_000, 4_000_000_060_000
 OPEN, BEGIN, ATTACH, FLOW, TRANSFER, DISPOSITION, DETACH, END, CLOSE = range(0x10, 0x19)
 FIELDS = {OPEN: 10, BEGIN: 8, ATTACH: 14, FLOW: 11, TRANSFER: 11, DISPOSITION: 6, DETACH: 3, END: 1, CLOSE: 1,
@@ -212,7 +213,7 @@ class Connection:
             self.send(0, OPEN, ['azure-stand-in', None, Uint(65536), Ushort(4999), Uint(240_000)])
         elif code == BEGIN:
             self.sessions[channel] = SimpleNamespace(incoming=fields[1], outgoing=0, unsettled={})
-            self.send(channel, BEGIN, [Ushort(channel), Uint(0), Uint(5000), Uint(5000), Uint(1023)])
+            self.send(channel, BEGIN, [Ushort(channel), Uint(0), Uint(5000), Uint(5000), Uint(HANDLE_MAX)])
         elif code == ATTACH:
             self.on_attach(channel, fields)
         elif code == FLOW:
@@ -232,9 +233,9 @@ class Connection:
         self.service.transcript.append(event)
 
     def authorized(self, path):
-        return path in ('$cbs', '$management') or any(
-            (path + '/').startswith(audience + '/') and expiry + self.service.grace > time.time()
-            for audience, expiry in self.tokens.items())
+        parts = path.split('/')
+        expiry = max(self.tokens.get('/'.join(parts[:count + 1]), 0) for count in range(len(parts)))
+        return path in ('$cbs', '$management') or expiry + self.service.grace > time.time()
 
     def detach(self, link, condition):
         if condition == 'amqp:unauthorized-access':
@@ -252,7 +253,8 @@ class Connection:
             path=path_of(source[0] if receives else target[0]), count=0 if receives else fields[9], limit=0,
             session=filters.get(SESSION), position=None, partial=None, replies=[])
         if not link.path.endswith(('$cbs', '$management')):
-            self.record('receiver' if receives else 'sender', link.path, send_mode, receive_mode, source[7], fields[13])
+            self.record('receiver' if receives else 'sender', link.path, send_mode, receive_mode, source[7], fields[13],
+                        fields[12])
         refusal = None if self.authorized(link.path) else 'amqp:unauthorized-access'
         if SESSION in filters:
             waiting = [entry.session for entry in self.service.queue(link.path) if entry.state == 'ready']
@@ -305,6 +307,8 @@ class Connection:
             self.on_request(link, message)
         elif link.path == 'busy':
             outcome = Described(REJECTED, [error('com.microsoft:server-busy', 'throttled')])
+        elif first[3] == BATCH and len(message['data']) > BATCH_COUNT_MAX and not link.path.startswith('hub'):
+            outcome = Described(REJECTED, [error('amqp:internal-error', 'the batch has too many messages')])
         else:
             self.record('send', link.path, first[3], bool(first[4]), decode_message(earlier + payload))
             for one in map(decode_message, message['data']) if first[3] == BATCH else [message]:
@@ -378,8 +382,10 @@ class Connection:
                 continue
             while link.replies and link.count < link.limit:
                 self.transfer(link, link.replies.pop(0), b'%d' % link.count, link.presettled)
+            if link.count >= link.limit or not link.receives:
+                continue
             for entry in self.service.queue(link.path if link.position is None else 'hub'):
-                if link.count >= link.limit or not link.receives:
+                if link.count >= link.limit:
                     break
                 if link.position is not None:
                     if entry.number > link.position:

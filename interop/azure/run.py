@@ -21,7 +21,7 @@ HERE = Path(__file__).parent
 PATIENCE = 90
 
 
-def obey(service, command, argument=None):
+def obey(service, command, argument=None, count=None):
     if command == 'cut':
         service.cut()
     elif command == 'expire_locks':
@@ -35,6 +35,9 @@ def obey(service, command, argument=None):
                 if link.position is not None:
                     connection.detach(link, 'amqp:link:detach-forced')
         obey(service, 'append', 1)
+    elif command == 'expect_links':
+        found = sum(link.path == argument for one in service.connections for link in one.links.values())
+        assert found == int(count), f'{found} links to {argument}'
     elif command == 'await_tokens':
         assert service.changed.wait_for(lambda: all(one.tokens_put >= int(argument) for one in service.connections),
                                         PATIENCE), 'the tokens were not renewed'
@@ -100,12 +103,13 @@ def comparable(event):
             }), re.sub(r'&(sig|se)=[^&]*', r'&\1', token).lower()
         case 'sender', path, *_:
             return 'sender', path  # Each transfer says whether it is settled.
-        case 'receiver', path, send_mode, receive_mode, filters, properties:
+        case 'receiver', path, send_mode, receive_mode, filters, properties, desired:
             properties = properties or {}
+            desired = desired.items if isinstance(desired, Array) else [desired] if desired else []
             if path.startswith('hub'):  # The service chooses the settle modes.
-                return 'receiver', path, filters, {key: properties[key] for key in properties if 'epoch' in key}
+                return 'receiver', path, filters, {key: properties[key] for key in properties if 'epoch' in key}, desired
             timeout = properties.get('com.microsoft:timeout')
-            return 'receiver', path, send_mode, int(receive_mode or 0), filters or None, type(timeout).__name__
+            return 'receiver', path, send_mode, int(receive_mode or 0), filters or None, type(timeout).__name__, desired
         case 'send', path, message_format, settled, message:
             hub = path.startswith('hub')
             if message_format == BATCH:
@@ -156,7 +160,8 @@ def sdk(client, venv):
 
 
 def recovery(client):
-    for scenario, settle_events in (('locks', True), ('errors', True), ('offsets', True), ('offsets', False)):
+    for scenario, settle_events in (('locks', True), ('errors', True), ('handles', True), ('batch_count', True),
+                                    ('offsets', True), ('offsets', False)):
         service = Service(settle_events=settle_events)
         print(scenario, *run(service, client, scenario))
         assert not service.unauthorized, f'attached without a token: {service.unauthorized}'

@@ -69,6 +69,33 @@ TEST_F(RabbitMqNode, UnbindsOnlyTheBindingWithTheSameArguments)
     }
 }
 
+TEST_F(RabbitMqNode, UnbindsWithArgumentsThatTheBrokerConverts)
+{
+    declare(queue_type::classic);
+    admin.declare_exchange({.name = name, .type = "fanout"});
+    auto const to = connection.open_sender(exchange_address(name));
+    bytes const text{std::byte{'a'}};
+    value_list const converted{text,
+                               bytes{std::byte{0xff}},
+                               std::string{"a\0b", 3},
+                               timestamp{1'700'000'000'123},
+                               value_array{.element = value_type::symbol, .items = {symbol{"a"}}},
+                               value_list{symbol{"a"}, 1},
+                               value_map{{"b", text}, {"a", std::uint64_t{1}}}};
+    for (auto const& argument : converted) {
+        rabbitmq::binding const b{.source = name, .to_queue = name, .arguments = {{"v", argument}}};
+        admin.bind(b);
+        admin.unbind(b);
+        ASSERT_TRUE(to.send("x").released()) << to_string(argument);
+    }
+    EXPECT_THAT(failure_of([&] {
+                    admin.bind({.source = name,
+                                .to_queue = name,
+                                .arguments = {{"v", value_list{uuid{}}}}});
+                }),
+                HasSubstr("cannot store"));
+}
+
 TEST_F(RabbitMqNode, ARefusalHasTheBrokersReason)
 {
     declare(queue_type::classic);
@@ -87,7 +114,11 @@ TEST_F(RabbitMqNode, ManagementOutlivesAMissingPermission)
         rabbitmq::management::open(container.connect(url_at(broker_port()) + "?vhost=other"));
     EXPECT_THAT(failure_of([&] { limited.declare_queue({.name = "forbidden"}); }),
                 HasSubstr("configure access to queue 'forbidden'"));
-    EXPECT_EQ(limited.declare_queue({.name = "ok"}).name, "ok");
+    // More calls than the broker allows sessions.
+    std::vector<std::future<rabbitmq::queue_info>> replies(200);
+    for (auto& reply : replies)
+        reply = limited.async_declare_queue({.name = "ok"}, boost::asio::use_future);
+    for (auto& reply : replies) EXPECT_EQ(reply.get().name, "ok");
 }
 
 TEST_F(RabbitMqNode, TakesCoroutinesAndManyRequestsAtOnce)
@@ -124,6 +155,51 @@ TEST_F(RabbitMqNode, RestoresTheTopologyBeforeItsLinks)
         EXPECT_EQ(accept_text(from), std::to_string(i));
     }
     EXPECT_EQ(owner.purge_queue(name), 1u);
+}
+
+TEST_F(RabbitMqNode, RestoresHundredsOfBindings)
+{
+    auto const owner = rabbitmq::management::open(fragile);
+    auto const mine = owner.declare_queue({.exclusive = true}).name;
+    owner.declare_exchange({.name = name});
+    constexpr int count = 400;
+    for (int first = 0; first < count; first += 100) {
+        std::vector<std::future<void>> replies(100);
+        for (int key = first; auto& reply : replies)
+            reply =
+                owner.async_bind({.source = name, .to_queue = mine, .key = std::to_string(key++)},
+                                 boost::asio::use_future);
+        for (auto& reply : replies) reply.get();
+    }
+    auto const to = fragile.open_sender(exchange_address(name, std::to_string(count - 1)));
+    cut([&] { admin.delete_exchange(name); });
+    EXPECT_TRUE(to.send("x").accepted());
+    admin.delete_exchange(name);
+}
+
+TEST_F(RabbitMqNode, ReceiversReturnDuringAnAlarmAndTheTopologyAfterIt)
+{
+    auto const owner = rabbitmq::management::open(fragile);
+    owner.declare_exchange({.name = name, .type = "fanout"});
+    owner.declare_queue({.name = name});
+    auto const mine = owner.declare_queue({.exclusive = true}).name;
+    owner.bind({.source = name, .to_queue = mine});
+    auto const to = fragile.open_sender(exchange_address(name));
+    auto const from_mine = fragile.open_receiver(queue_address(mine));
+    auto const from = fragile.open_receiver(queue_address(name));
+    auto const restored = std::make_shared<std::atomic<bool>>(false);
+    auto const last_step =
+        fragile.on_reconnect([restored](client::reconnect_step const&) { *restored = true; });
+    proxy.set_shut(true);
+    proxy.reset_all();
+    connection.open_sender(queue_address(name)).send("backlog").or_throw();
+    ASSERT_TRUE(succeeds(script("ctl", "-- set_vm_memory_high_watermark absolute 1MB")));
+    proxy.set_shut(false);
+    EXPECT_NO_THROW(EXPECT_EQ(accept_text(from), "backlog"));
+    EXPECT_FALSE(*restored) << "the alarm did not block the restoration";
+    ASSERT_TRUE(succeeds(script("ctl", "-- set_vm_memory_high_watermark absolute 1GB")));
+    to.send("after").or_throw();
+    EXPECT_EQ(accept_text(from_mine), "after");
 }
 
 TEST_F(RabbitMqNode, SendsToTheChosenVirtualHost)

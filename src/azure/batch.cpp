@@ -18,6 +18,8 @@ bool batch::try_add(message m)
         detail::fail(error::invalid_argument, "the partition key differs from that of the batch's "
                                               "first message; use one batch for each key");
     }
+    if (count_ >= count_max_)
+        return false;
     auto const added = sluice::encoded(part);
     if (added.size() > size_max_ - encoded_.size()) {
         if (!empty())

@@ -71,6 +71,8 @@ client::receiver_options link_options_for(partition_options const& options)
     if (options.owner_level)
         out.properties =
             encoded(value{value_map{{symbol{"com.microsoft:epoch"}, *options.owner_level}}});
+    // A geo-replicated namespace then gives offsets that are valid in all of its regions.
+    out.desired_capabilities = {"com.microsoft:georeplication"};
     out.position_annotation = "x-opt-sequence-number";
     out.before_reattach = resume_partition;
     return out;

@@ -36,41 +36,26 @@ bool concerns_one_request(boost::system::error_code const& code)
 
 }  // namespace
 
-client::requester management_node::current()
+management_node::management_node(client::connection on, std::string const& address)
+    : links_{std::move(on), address, requester_options_for(address)}
 {
-    std::lock_guard const lock{mutex_};
-    return requester_;
 }
 
-void management_node::replace(client::requester r)
+task<> management_node::open()
 {
-    std::lock_guard const lock{mutex_};
-    std::swap(requester_, r);
-}
-
-task<client::requester> management_node::open()
-{
-    if (auto const ended = on_.error())
-        net::throw_error(ended->code ? ended->code : make_error_code(error::closed_locally),
-                         ended->text);
-    auto links = current();
-    if (!links) {
-        auto const session = on_.default_session();
-        auto const options = requester_options_for(address_);
-        links = co_await client::requester::async_open(session, address_, options);
-        replace(links);
-    }
-    co_return links;
+    auto const used = links_.current();
+    co_await used->opened();
 }
 
 task<message> management_node::request(message m)
 {
-    auto const links = co_await open();
+    auto const used = links_.current();
+    auto const node = co_await used->opened();
     try {
-        co_return co_await links.async_request(std::move(m));
+        co_return co_await node.async_request(std::move(m));
     } catch (boost::system::system_error const& e) {
-        if (!concerns_one_request(e.code()))
-            replace({});
+        if (!concerns_one_request(e.code()) && e.code() != boost::asio::error::operation_aborted)
+            links_.discard(used);
         throw;
     }
 }

@@ -1,33 +1,24 @@
 // Requests to the service's nodes: $cbs, $management and ENTITY/$management.
 #pragma once
 
-#include <sluice/azure/link.hpp>
-#include <sluice/client/requester.hpp>
+#include "client/composed/management_links.hpp"
 
-#include <mutex>
+#include <sluice/azure/link.hpp>
 
 namespace sluice::azure::detail {
 
-/// Opens its links at the first request, and again if they have ended. Thread-safe.
+/// Opens its links at the first request, and again if they have ended. They have a session of their
+/// own, because the service allows only 256 links on one. Thread-safe.
 class management_node {
 public:
-    management_node(client::connection on, std::string address)
-        : on_{std::move(on)}, address_{std::move(address)}
-    {
-    }
+    management_node(client::connection on, std::string const& address);
 
     /// @pre of both: this object outlives the task
-    task<client::requester> open();
+    task<> open();
     task<message> request(message m);
 
 private:
-    client::requester current();
-    void replace(client::requester r);
-
-    client::connection const on_;
-    std::string const address_;
-    std::mutex mutex_;
-    client::requester requester_;
+    client::detail::management_links links_;
 };
 
 /// The HTTP status of a reply; 0 if it has none.

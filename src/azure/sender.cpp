@@ -40,7 +40,12 @@ batch sender::make_batch() const
         limit = static_cast<std::uint64_t>(*stated);
     if (remote.max_message_size != 0)
         limit = std::min(limit, remote.max_message_size);
-    return batch{static_cast<std::size_t>(limit)};
+    // The attach does not tell a queue or topic from a whole event hub, which has no such limit.
+    constexpr std::size_t service_bus_count_max = 4'500;
+    auto const size_max = static_cast<std::size_t>(limit);
+    bool const to_partition =
+        detail::lower_case(link().address()).find("/partitions/") != std::string::npos;
+    return to_partition ? batch{size_max} : batch{size_max, service_bus_count_max};
 }
 
 detail::task<> sender::send_task(sender self, message m)

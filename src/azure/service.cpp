@@ -5,6 +5,20 @@
 #include "azure/values.hpp"
 
 namespace sluice::azure::detail {
+namespace {
+
+template <class T, class Make>
+std::shared_ptr<T> share_by_path(std::map<std::string, std::weak_ptr<T>>& all,
+                                 std::string const& path, Make make)
+{
+    std::erase_if(all, [](auto const& kept) { return kept.second.expired(); });
+    auto found = all[path].lock();
+    if (!found)
+        all[path] = found = make();
+    return found;
+}
+
+}  // namespace
 
 service::service(client::connection connection, connection_string const& target,
                  token_source source, milliseconds request_timeout)
@@ -42,12 +56,17 @@ std::string service::entity_name(std::string name) const
 std::shared_ptr<token_keeper> service::keeper_for(std::string const& path)
 {
     std::lock_guard const lock{mutex_};
-    std::erase_if(keepers_, [](auto const& kept) { return kept.second.expired(); });
-    auto keeper = keepers_[path].lock();
-    if (!keeper)
-        keepers_[path] = keeper =
-            token_keeper::make(shared_from_this(), "sb://" + endpoint_ + '/' + path);
-    return keeper;
+    return share_by_path(keepers_, path, [&] {
+        return token_keeper::make(shared_from_this(), "sb://" + endpoint_ + '/' + path);
+    });
+}
+
+std::shared_ptr<management_node> service::management_for(std::string const& path)
+{
+    std::lock_guard const lock{mutex_};
+    return share_by_path(nodes_, path, [&] {
+        return std::make_shared<management_node>(amqp, path + "/$management");
+    });
 }
 
 task<std::shared_ptr<token_keeper>> service::authorize(std::string path)
@@ -63,7 +82,7 @@ entity::entity(std::shared_ptr<service> on, std::shared_ptr<token_keeper> token,
     : owner_{std::move(on)},
       token_{std::move(token)},
       link_name_{std::move(link_name)},
-      management_{owner_->amqp, path + "/$management"}
+      management_{owner_->management_for(path)}
 {
 }
 
@@ -77,7 +96,7 @@ task<message> entity::call(std::string operation, value_map arguments)
     properties["type"] = "entity-mgmt";
     properties["associated-link-name"] = link_name_;
     properties["com.microsoft:server-timeout"] = static_cast<std::uint32_t>(limit - limit / 10);
-    auto reply = co_await management_.request(std::move(request));
+    auto reply = co_await management_->request(std::move(request));
     require_success(reply, operation);
     co_return reply;
 }

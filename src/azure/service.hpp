@@ -25,6 +25,8 @@ public:
     std::string entity_name(std::string name) const;
     /// Shares the token of `path` among its links. @pre this object outlives the task
     task<std::shared_ptr<token_keeper>> authorize(std::string path);
+    /// Shares the management node of `path` among its links.
+    std::shared_ptr<management_node> management_for(std::string const& path);
 
     client::connection const amqp;
     token_source const get_token;
@@ -39,6 +41,7 @@ private:
     std::string const entity_path_;
     std::mutex mutex_;
     std::map<std::string, std::weak_ptr<token_keeper>> keepers_;
+    std::map<std::string, std::weak_ptr<management_node>> nodes_;
 };
 
 /// What a link needs of its queue, topic, subscription or event hub. Thread-safe.
@@ -55,7 +58,7 @@ private:
     std::shared_ptr<service> const owner_;
     std::shared_ptr<token_keeper> const token_;
     std::string const link_name_;
-    management_node management_;
+    std::shared_ptr<management_node> const management_;
 };
 
 /// The attach of each kind of receiver. @throws if an option is not valid

@@ -33,6 +33,47 @@ std::string path_of(exchange const& e)
     return "/exchanges/" + segment(e.name, "the exchange name");
 }
 
+/// The elements of a list or an array, or null.
+std::vector<value> const* elements_of(value const& v)
+{
+    auto const* const array = v.get_if<value_array>();
+    return array ? &array->items : v.get_if<value_list>();
+}
+
+/// The broker stores arguments as an AMQP 0-9-1 table, and ends the session over other types.
+bool is_storable(value const& v)
+{
+    if (auto const* const elements = elements_of(v))
+        return std::ranges::all_of(*elements, is_storable);
+    if (auto const* const map = v.get_if<value_map>())
+        return std::ranges::all_of(*map, [](value_map::entry const& entry) {
+            auto const key = entry.first.text();
+            return key && key->size() <= 255 && is_storable(entry.second);
+        });
+    return !v.get_if<uuid>() && !v.get_if<char32_t>() && !v.get_if<described_value>()
+           && !v.get_if<decimal32>() && !v.get_if<decimal64>() && !v.get_if<decimal128>();
+}
+
+/// The table has one type for strings, symbols and binaries.
+std::optional<std::string_view> stored_string(value const& v)
+{
+    if (auto const* const binary = v.get_if<bytes>())
+        return std::string_view{reinterpret_cast<char const*>(binary->data()), binary->size()};
+    return v.text();
+}
+
+bool same_when_stored(value const& a, value const& b)
+{
+    if (auto const *x = elements_of(a), *y = elements_of(b); x && y)
+        return std::ranges::equal(*x, *y, same_when_stored);
+    if (auto const *x = a.get_if<value_map>(), *y = b.get_if<value_map>(); x && y)
+        return same_arguments(*x, *y);
+    if (auto const *x = a.get_if<timestamp>(), *y = b.get_if<timestamp>(); x && y)
+        return x->milliseconds / 1'000 == y->milliseconds / 1'000;
+    return a == b || (stored_string(a) && stored_string(a) == stored_string(b))
+           || (a.integer() && a.integer() == b.integer());
+}
+
 value_map const& checked(value_map const& arguments)
 {
     check_value(arguments, "arguments");
@@ -40,10 +81,7 @@ value_map const& checked(value_map const& arguments)
         if (!entry.first.text())
             refuse("arguments has a key that is not text; use strings");
         check_key(*entry.first.text(), "a key in arguments");
-        // The broker stores arguments as an AMQP 0-9-1 table, and ends the session over these.
-        auto const& v = entry.second;
-        if (v.get_if<uuid>() || v.get_if<char32_t>() || v.get_if<described_value>()
-            || v.get_if<decimal32>() || v.get_if<decimal64>() || v.get_if<decimal128>())
+        if (!is_storable(entry.second))
             refuse("the argument '" + printable(*entry.first.text())
                    + "' has a type that RabbitMQ cannot store; use a string or a number");
     }
@@ -152,11 +190,8 @@ std::optional<message> remove(binding const& b, value const& listed)
 bool same_arguments(value_map const& a, value_map const& b)
 {
     return a.size() == b.size() && std::ranges::all_of(a, [&](value_map::entry const& entry) {
-               auto const& ours = entry.second;
                auto const* const theirs = b.find(entry.first.text().value_or(""));
-               return theirs
-                      && (ours == *theirs || (ours.text() && ours.text() == theirs->text())
-                          || (ours.integer() && ours.integer() == theirs->integer()));
+               return theirs && same_when_stored(entry.second, *theirs);
            });
 }
 

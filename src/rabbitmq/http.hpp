@@ -20,7 +20,8 @@ message set_token(std::string const& token);
 message list(binding const& b);
 /// @returns nothing if the reply to list() does not include `b`
 std::optional<message> remove(binding const& b, value const& listed);
-/// Ignores order and integer widths, which the broker changes.
+/// Ignores what the broker changes when it stores them: order, integer widths, the type of strings
+/// and sequences, and fractions of a second.
 bool same_arguments(value_map const& a, value_map const& b);
 
 /// No error for a status of 2xx.

@@ -11,11 +11,11 @@ management::management(client::connection const& on, management_options const& o
     : state_{std::make_shared<state>(on, options)}
 {
     if (options.restore_topology)
-        state_->registration = on.on_reconnect([weak = std::weak_ptr{state_}](
-                                                   client::reconnect_step step) {
-            if (auto live = weak.lock())
-                std::make_shared<restoration>(management{std::move(live)}, std::move(step))->next();
-        });
+        state_->registration =
+            on.on_reconnect([weak = std::weak_ptr{state_}](client::reconnect_step step) {
+                if (auto live = weak.lock())
+                    std::make_shared<restoration>(live, std::move(step))->start();
+            });
 }
 
 client::executor management::get_executor() const { return state_->connection.get_executor(); }
@@ -35,12 +35,7 @@ management::task<management> management::open_task(client::connection on,
 {
     require_supported(on.remote());
     management const opened{on, options};
-    state::links used;
-    try {
-        co_await opened.state_->open(used);
-    } catch (boost::system::system_error const& e) {
-        opened.state_->fail("open the management links", e, used);
-    }
+    co_await opened.state_->open();
     co_return opened;
 }
 

@@ -40,18 +40,21 @@ client::requester_options management_link_options()
 
 }  // namespace
 
-management::task<> management::state::open(links& into)
+management::state::state(client::connection on, management_options const& o)
+    : connection{std::move(on)},
+      options{o},
+      links_{connection, "/management", management_link_options()}
 {
-    if (std::lock_guard const lock{mutex}; shared_.session && !shared_.session.error()) {
-        into = shared_;
-        co_return;
+}
+
+management::task<> management::state::open()
+{
+    auto const used = links_.current();
+    try {
+        co_await used->opened();
+    } catch (boost::system::system_error const& e) {
+        fail("open the management links", e, used);
     }
-    auto const link_options = management_link_options();
-    into.session = co_await connection.async_begin();
-    into.requester =
-        co_await client::requester::async_open(into.session, "/management", link_options);
-    std::lock_guard const lock{mutex};
-    shared_ = into;
 }
 
 management::task<value> management::state::carry_out(request r)
@@ -75,7 +78,7 @@ message management::state::prepare(request& r)
     auto const* const e = std::get_if<exchange>(&r.subject);
     switch (r.what) {
     case verb::set_token: return http::set_token(std::get<std::string>(r.subject));
-    case verb::get: return http::get(*q);
+    case verb::get: return q ? http::get(*q) : http::list(std::get<binding>(r.subject));
     case verb::purge: return http::purge(*q);
     case verb::remove:
         return q   ? http::remove(*q)
@@ -101,11 +104,11 @@ message management::state::prepare(request& r)
 management::task<value> management::state::send(request const& r, message outgoing)
 {
     auto const timeout = r.timeout.count() != 0 ? r.timeout : options.timeout;
-    links used;
+    auto const used = links_.current();
     message reply;
     try {
-        co_await open(used);
-        reply = co_await used.requester.async_request(std::move(outgoing), timeout);
+        auto const node = co_await used->opened();
+        reply = co_await node.async_request(std::move(outgoing), timeout);
     } catch (boost::system::system_error const& e) {
         fail(purpose(r), e, used);
     }
@@ -115,17 +118,15 @@ management::task<value> management::state::send(request const& r, message outgoi
 }
 
 void management::state::fail(std::string const& action, boost::system::system_error const& cause,
-                             links const& used)
+                             session_ptr const& used)
 {
     std::error_code code = cause.code();
     if (cause.code() == boost::asio::error::operation_aborted)  // cancelled between two steps
         code = make_error_code(error::operation_aborted);
     // The session has ended, or is blocked by a request about a queue whose node is down.
-    if (code != error::operation_aborted && code != error::queue_full) {
-        std::lock_guard const lock{mutex};
-        shared_ = {};
-    }
-    auto why = used.session ? used.session.error() : nullptr;
+    if (code != error::operation_aborted && code != error::queue_full)
+        links_.discard(used);
+    auto why = used->error();
     if (!why)
         why = connection.error();
     net::throw_error(code, "cannot " + action + ": "

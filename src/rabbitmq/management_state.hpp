@@ -1,46 +1,43 @@
 // What the copies of a management handle share.
 #pragma once
 
+#include "client/composed/management_links.hpp"
 #include "rabbitmq/declarations.hpp"
 
 #include <sluice/rabbitmq/management.hpp>
 
+#include <atomic>
 #include <mutex>
 
 namespace sluice::rabbitmq {
 
 struct management::state {
-    state(client::connection on, management_options const& o)
-        : connection{std::move(on)}, options{o}
-    {
-    }
+    state(client::connection on, management_options const& o);
 
-    struct links {
-        client::session session{};
-        client::requester requester{};
-    };
-
-    /// Opens `into`, unless the shared links are open. @pre of each task: this object outlives it
-    task<> open(links& into);
+    /// Waits until the links are open. @pre of each task: this object outlives it
+    task<> open();
     /// Checks a request, sends it and records what it has declared. @returns the reply's body
     task<value> carry_out(request r);
-    /// Throws what `cause` means for the caller, and discards the links if they are of no more use.
-    [[noreturn]] void fail(std::string const& action, boost::system::system_error const& cause,
-                           links const& used);
 
     client::connection const connection;
     management_options const options;
     client::step_registration registration;
+    std::atomic<std::uint64_t> restorations{0};  ///< how many have started
 
-    std::mutex mutex;  // guards the rest
-    declarations declared;
+    std::mutex mutex;
+    declarations declared;  // guarded
 
 private:
+    using session_ptr = std::shared_ptr<client::detail::management_session>;
+
     message prepare(request& r);
     task<value> send(request const& r, message outgoing);
+    /// Throws what `cause` means for the caller, and discards the session if it is of no more use.
+    [[noreturn]] void fail(std::string const& action, boost::system::system_error const& cause,
+                           session_ptr const& used);
     static std::string purpose(request const& r);
 
-    links shared_;  // empty after a failure, until a call opens them again
+    client::detail::management_links links_;
 };
 
 }  // namespace sluice::rabbitmq

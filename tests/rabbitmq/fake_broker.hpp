@@ -37,6 +37,13 @@ public:
         planned_[request].push_back(std::move(status));
     }
 
+    /// Each further reply is sent `delay` after its request arrived.
+    void set_round_trip(std::chrono::milliseconds delay)
+    {
+        std::lock_guard const lock{mutex_};
+        round_trip_ = delay;
+    }
+
     void disconnect()
     {
         std::lock_guard const lock{mutex_};
@@ -81,13 +88,17 @@ private:
             statuses.pop_front();
         }
         reply.properties.correlation_id = request.properties.message_id;
-        if (!reply.properties.subject->empty())
-            replies_.at(link).async_send(reply, {.settled = true},
-                                         [](client::error_code, client::outcome const&) {});
+        if (reply.properties.subject->empty())
+            return;
+        connection_.async_sleep(round_trip_, [to = replies_.at(link), reply](client::error_code) {
+            to.async_send(reply, {.settled = true},
+                          [](client::error_code, client::outcome const&) {});
+        });
     }
 
     std::mutex mutex_;
     std::condition_variable changed_;
+    std::chrono::milliseconds round_trip_{0};
     std::vector<std::string> requests_;
     std::map<std::string, std::deque<std::string>> planned_;
     std::map<std::string, client::sender> replies_;

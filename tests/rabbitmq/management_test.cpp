@@ -151,6 +151,28 @@ TEST_F(RabbitMqManagement, RestoresWhatWasNotDeletedInDependencyOrder)
                 ElementsAre("PUT /exchanges/x", "PUT /queues/kept", "POST /bindings"));
 }
 
+TEST_F(RabbitMqManagement, RestorationOverlapsItsRequestsAndMayOutlastTheConnectionsTimeout)
+{
+    connection = container.connect(
+        broker.url(),
+        {.timeout = 3s, .reconnect = client::reconnect_options{.initial_delay = 1ms}});
+    admin = management::open(connection, {.timeout = 60s});
+    for (int i = 0; i < 200; ++i) admin.declare_exchange({.name = std::to_string(i)});
+    broker.set_round_trip(450ms);  // 8 rounds take 3.6 s; one at a time they would take 90 s.
+    reconnect();
+    EXPECT_EQ(broker.requests().size(), 200u);
+}
+
+TEST_F(RabbitMqManagement, ARequestWithoutAReplyIsRepeatedWhenTheBrokerAnswersAgain)
+{
+    admin = management::open(connection, {.timeout = 2s});
+    admin.declare_exchange({.name = "x"});
+    broker.plan("PUT /exchanges/x", "");
+    reconnect();
+    EXPECT_THAT(broker.requests(),
+                ElementsAre("PUT /exchanges/x", HasSubstr("GET /bindings"), "PUT /exchanges/x"));
+}
+
 TEST_F(RabbitMqManagement, ARefusalDuringRestorationIsLoggedAndSkipped)
 {
     admin.declare_exchange({.name = "changed"});

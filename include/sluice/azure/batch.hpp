@@ -4,6 +4,8 @@
 #include <sluice/codec/message.hpp>
 #include <sluice/export.hpp>
 
+#include <limits>
+
 namespace sluice::azure {
 
 /// The message annotation that selects a partition.
@@ -22,6 +24,11 @@ public:
 
     /// @param size_max in bytes
     explicit batch(std::size_t size_max) noexcept : size_max_{size_max} {}
+    /// @param count_max the most messages that it takes
+    batch(std::size_t size_max, std::size_t count_max) noexcept
+        : size_max_{size_max}, count_max_{count_max}
+    {
+    }
 
     /// Adds `m`, with a random message-id if it has none.
     /// @returns false if the batch is full; it is then unchanged
@@ -33,11 +40,13 @@ public:
     std::size_t count() const noexcept { return count_; }
     bool empty() const noexcept { return count_ == 0; }
     std::size_t size_max() const noexcept { return size_max_; }
+    std::size_t count_max() const noexcept { return count_max_; }
     /// What is sent, at most size_max() bytes.
     bytes const& encoded() const noexcept { return encoded_; }
 
 private:
     std::size_t size_max_;
+    std::size_t count_max_ = std::numeric_limits<std::size_t>::max();
     std::size_t count_ = 0;
     value partition_key_;
     bytes encoded_;

@@ -26,7 +26,8 @@ public:
     {
         return spawn(send_batch_task(*this, messages.encoded()), std::forward<Token>(token));
     }
-    /// An empty batch with the service's size limit.
+    /// An empty batch with the service's size limit. Except for a partition of an event hub, it
+    /// also has the limit of Service Bus on the number of messages, 4,500.
     batch make_batch() const;
 
     /// Service Bus: stores `messages` and enqueues them at `when`.
