@@ -39,18 +39,65 @@ bool uses_native_store()
            && environment_or(X509_get_default_cert_dir_env(), "").empty();
 }
 
+void add_root(X509_STORE* store, std::string const& encoded)
+{
+    auto const* at = reinterpret_cast<unsigned char const*>(encoded.data());
+    if (x509_ptr const certificate{d2i_X509(nullptr, &at, static_cast<long>(encoded.size()))})
+        X509_STORE_add_cert(store, certificate.get());
+    ERR_clear_error();
+}
+
 store_ptr load_native_store(std::vector<std::string> const& roots)
 {
     store_ptr store{X509_STORE_new()};
     if (!store)
         throw std::bad_alloc{};
-    for (auto const& root : roots) {
-        auto const* at = reinterpret_cast<unsigned char const*>(root.data());
-        if (x509_ptr const certificate{d2i_X509(nullptr, &at, static_cast<long>(root.size()))})
-            X509_STORE_add_cert(store.get(), certificate.get());
+    for (auto const& root : roots) add_root(store.get(), root);
+    return store;
+}
+
+std::string der_of(X509* certificate)
+{
+    std::string out(static_cast<std::size_t>(std::max(i2d_X509(certificate, nullptr), 0)), '\0');
+    auto* at = reinterpret_cast<unsigned char*>(out.data());
+    i2d_X509(certificate, &at);
+    return out;
+}
+
+bool lacks_root(X509_STORE_CTX* chain)
+{
+    std::unique_ptr<X509_STORE_CTX, openssl_free<X509_STORE_CTX_free>> const trial{
+        X509_STORE_CTX_new()};
+    if (!trial
+        || X509_STORE_CTX_init(trial.get(), X509_STORE_CTX_get0_store(chain),
+                               X509_STORE_CTX_get0_cert(chain),
+                               X509_STORE_CTX_get0_untrusted(chain))
+               != 1
+        || X509_verify_cert(trial.get()) == 1)
+        return false;
+    auto const fault = X509_STORE_CTX_get_error(trial.get());
+    return fault == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
+           || fault == X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN;
+}
+
+/// Asks the system for a root that its store did not list. OpenSSL still verifies everything.
+int verify_with_native_roots(X509_STORE_CTX* chain, void*) noexcept
+{
+    try {
+        if (lacks_root(chain)) {
+            std::vector<std::string> sent{der_of(X509_STORE_CTX_get0_cert(chain))};
+            auto* const others = X509_STORE_CTX_get0_untrusted(chain);
+            for (int i = 0; i < sk_X509_num(others); ++i)
+                sent.push_back(der_of(sk_X509_value(others, i)));
+            if (auto const root = platform::native_root_of(sent))
+                add_root(X509_STORE_CTX_get0_store(chain), *root);
+        }
+    } catch (std::bad_alloc const&) {
+        X509_STORE_CTX_set_error(chain, X509_V_ERR_OUT_OF_MEM);
+        return 0;
     }
     ERR_clear_error();
-    return store;
+    return X509_verify_cert(chain);
 }
 
 store_ptr load_system_store(std::string const& bundle)
@@ -109,6 +156,8 @@ void trust_system(SSL_CTX* context)
         cached_stamp = std::move(stamp);
     }
     SSL_CTX_set1_cert_store(context, cached.get());
+    if (native)
+        SSL_CTX_set_cert_verify_callback(context, verify_with_native_roots, nullptr);
 }
 
 bool issuer_has_no_crl(X509_STORE_CTX* chain)

@@ -32,6 +32,10 @@ std::uint64_t memory_limit();
 /// The DER certificates that the system trusts for TLS servers. Empty where OpenSSL's default
 /// paths are the system's store.
 std::vector<std::string> native_root_certificates();
+/// The root to which the system's own verifier traces a TLS server's chain, or nothing if it does
+/// not trust the chain. It may download the root, which blocks for a few seconds at most.
+/// @param chain DER certificates, the server's first
+std::optional<std::string> native_root_of(std::vector<std::string> const& chain);
 
 /// A text that changes when the file or directory does.
 std::string change_stamp(std::string const& path);

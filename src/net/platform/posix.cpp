@@ -110,6 +110,7 @@ std::uint64_t memory_limit()
 }
 
 std::vector<std::string> native_root_certificates() { return {}; }
+std::optional<std::string> native_root_of(std::vector<std::string> const&) { return std::nullopt; }
 
 std::string change_stamp(std::string const& path)
 {

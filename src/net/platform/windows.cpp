@@ -6,6 +6,7 @@
 
 #include <sluice/net/detail/thread.hpp>
 
+#define CERT_CHAIN_PARA_HAS_EXTRA_FIELDS  // for dwUrlRetrievalTimeout
 #include <windows.h>
 // These need windows.h.
 #include <fcntl.h>
@@ -18,6 +19,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <limits>
+#include <memory>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -146,6 +148,42 @@ std::vector<std::string> native_root_certificates()
         std::erase(roots, encoded);
     });
     return roots;
+}
+
+/// Windows downloads most roots only when its chain engine first needs them.
+std::optional<std::string> native_root_of(std::vector<std::string> const& chain)
+{
+    constexpr DWORD no_urls_from_the_peer = 0x2000;  // CERT_CHAIN_DISABLE_AIA
+    auto const close_store = [](void* opened) { ::CertCloseStore(opened, 0); };
+    std::unique_ptr<void, decltype(close_store)> const sent{
+        ::CertOpenStore(CERT_STORE_PROV_MEMORY, 0, 0, 0, nullptr)};
+    if (!sent)
+        return std::nullopt;
+    PCCERT_CONTEXT server = nullptr;
+    for (auto const& encoded : chain)
+        ::CertAddEncodedCertificateToStore(
+            sent.get(), X509_ASN_ENCODING, reinterpret_cast<BYTE const*>(encoded.data()),
+            static_cast<DWORD>(encoded.size()), CERT_STORE_ADD_ALWAYS,
+            &encoded == &chain.front() ? &server : nullptr);
+    if (!server)
+        return std::nullopt;
+    char purpose[] = szOID_PKIX_KP_SERVER_AUTH;
+    char* purposes = purpose;
+    CERT_CHAIN_PARA wanted{};
+    wanted.cbSize = sizeof wanted;
+    wanted.RequestedUsage = {USAGE_MATCH_TYPE_AND, {1, &purposes}};
+    wanted.dwUrlRetrievalTimeout = 3'000;
+    PCCERT_CHAIN_CONTEXT built = nullptr;
+    ::CertGetCertificateChain(nullptr, server, nullptr, sent.get(), &wanted, no_urls_from_the_peer,
+                              nullptr, &built);
+    ::CertFreeCertificateContext(server);
+    auto const free_chain = [](PCCERT_CHAIN_CONTEXT made) { ::CertFreeCertificateChain(made); };
+    std::unique_ptr<CERT_CHAIN_CONTEXT const, decltype(free_chain)> const owner{built};
+    if (!built || built->TrustStatus.dwErrorStatus != CERT_TRUST_NO_ERROR || built->cChain != 1)
+        return std::nullopt;
+    auto const& path = *built->rgpChain[0];
+    auto const& root = *path.rgpElement[path.cElement - 1]->pCertContext;
+    return std::string{reinterpret_cast<char const*>(root.pbCertEncoded), root.cbCertEncoded};
 }
 
 std::string change_stamp(std::string const& path)
