@@ -13,18 +13,32 @@ BASELINE = '2d71830'
 FROZEN = Path('tests/compat/examples')
 
 
-def git(*arguments: str) -> list[Path]:
+def git(*arguments: str) -> list[str]:
     output = subprocess.run(['git', *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
-    return [Path(name) for name in output.split('\0') if name]
+    return [name for name in output.split('\0') if name]
+
+
+def old_files(baseline: str) -> set[str]:
+    """The current names of the baseline's files. Renames are followed one commit at a time, because a file that was
+    moved and later edited may no longer resemble its original."""
+    names = set(git('ls-tree', '-z', '-r', '--name-only', baseline))
+    options = ['-z', '--name-status', '--find-renames', '-l0', '--diff-filter=R']
+    renames = git('log', '--reverse', '--first-parent', '--format=', *options, f'{baseline}..HEAD', '--')
+    renames += git('diff', *options, 'HEAD', '--')
+    for before, after in zip(renames[1::3], renames[2::3], strict=True):
+        if before in names:
+            names.remove(before)
+            names.add(after)
+    return names
 
 
 def new_files(baseline: str) -> list[Path]:
-    """Added files, committed or not. A file that was only moved is not new."""
+    """Added files, committed or not."""
     try:
-        added = git('diff', '-z', '--name-only', '--find-renames=90%', '--diff-filter=A', baseline, '--')
+        old = old_files(baseline)
     except subprocess.CalledProcessError:
         sys.exit(f'lint: commit {baseline} is required; in a shallow clone, run git fetch --unshallow')
-    added += git('ls-files', '-z', '--others', '--exclude-standard')
+    added = map(Path, set(git('ls-files', '-z', '--cached', '--others', '--exclude-standard')) - old)
     return sorted(path for path in added if path.is_file() and not path.is_relative_to(FROZEN))
 
 

@@ -35,9 +35,9 @@ class Lint(unittest.TestCase):
         for command in ('init', 'add .', '-c user.name=test -c user.email=test@localhost commit -m baseline'):
             subprocess.run(['git', *command.split()], cwd=self.root, check=True, capture_output=True)
 
-    def expect(self, tool, *paths):
-        done = subprocess.run([sys.executable, '-B', HERE / 'lint.py', '--baseline=HEAD', *paths], cwd=self.root,
-                              env={**os.environ, 'XDG_CACHE_HOME': str(self.root / '.cache')},
+    def expect(self, tool, *paths, baseline='HEAD'):
+        done = subprocess.run([sys.executable, '-B', HERE / 'lint.py', '--baseline', baseline, *paths],
+                              cwd=self.root, env={**os.environ, 'XDG_CACHE_HOME': str(self.root / '.cache')},
                               capture_output=True, text=True)
         self.assertEqual((done.returncode, done.stdout.rpartition('files: ')[2].strip()),
                          (1, f'findings from {tool}') if tool else (0, 'no findings'), done.stdout + done.stderr)
@@ -50,6 +50,18 @@ class Lint(unittest.TestCase):
         self.write('src/a/user.cpp', '#include <sluice/a/null.hpp>\n')
         self.write('tests/compat/examples/frozen.cpp', 'int  one();\n')
         self.expect(None)
+
+    def test_an_old_file_stays_exempt_after_moves_and_edits(self):
+        self.write('first.py', 'import os\n')
+        self.commit()
+        (self.root / 'first.py').rename(self.root / 'second.py')
+        self.commit()
+        self.write('second.py', 'import sys\n')
+        self.commit()
+        subprocess.run(['git', 'mv', 'second.py', 'third.py'], cwd=self.root, check=True)
+        self.expect(None, baseline='HEAD~2')
+        self.write('first.py', 'import re\n')  # a new file under the old name
+        self.expect('ruff', baseline='HEAD~2')
 
     def test_the_cache_notices_a_changed_include_and_keeps_no_finding(self):
         self.write('src/a/type.hpp', '#pragma once\nusing type = int;\n')
