@@ -16,7 +16,8 @@ from processes import Server, node, run
 
 HERE = Path(__file__).resolve().parent
 SUBCOMMANDS = ['', 'node', 'send', 'recv', 'bench', 'audit', 'passwd',
-               *(f'channel {verb}' for verb in ('send', 'recv', 'close', 'destroy', 'stat'))]
+               *(f'channel {verb}' for verb in ('send', 'recv', 'close', 'destroy', 'stat')),
+               *(f'rabbitmq {verb}' for verb in ('declare', 'bind', 'unbind', 'purge', 'delete', 'stat'))]
 MESSAGE = ('--subject s -P flag=true -P count=5 -P price=2.50 -P name=x --durable --priority 7 --message-id id-{} '
            '--correlation-id c --to t --reply-to r --content-type text/plain --group-id g').split()
 
@@ -66,6 +67,13 @@ def messages(sluice, url, folder):
     yield from keys('bench-idle', run(sluice, 'bench', '--embedded', '--idle-connections', '2', '--json'))
 
 
+def dump(sluice, url, folder):
+    """A dump written by 272a66e can still be sent, and is written again with the same keys and values."""
+    run(sluice, 'send', f'{url}/dump', '--input', 'json', '-', stdin=(HERE / 'dump.jsonl').read_text())
+    run(sluice, 'recv', f'{url}/dump', '--drain', '--format', 'json', '--output-file', folder / 'dump')
+    yield from keys('dump', (folder / 'dump').read_text(), exact=True)
+
+
 def audit(sluice, port):
     with Server(sluice, 'audit', '--listen', '127.0.0.1:0', '--forward', f'127.0.0.1:{port}', '--json') as proxy:
         proxy_port = int(proxy.wait_for(rf'127\.0\.0\.1:(?!{port}\D)(\d+)\D')[1])
@@ -104,6 +112,7 @@ def observe(sluice, folder):
     yield from users(sluice, folder)
     with node(sluice, '--stats', '--metrics', '127.0.0.1:0', '--queue', 'q:length_max=9,full=withhold') as server:
         yield from messages(sluice, f'amqp://127.0.0.1:{server.port()}', folder)
+        yield from dump(sluice, f'amqp://127.0.0.1:{server.port()}', folder)
         yield from audit(sluice, server.port())
         yield from metrics(server.port('metrics'))
         server.wait_for('"event":"stats"')

@@ -1,8 +1,8 @@
 """Builds the frozen examples against the installed libraries, with the flags from pkg-config, and runs them.
 
-    examples.py BUILD_FOLDER build CMAKE COMPILER [OBJECT...]    each OBJECT is only linked
+    examples.py BUILD_FOLDER build CMAKE COMPILER [OBJECT...]    each OBJECT is one of today's examples
     examples.py BUILD_FOLDER run
-    examples.py BUILD_FOLDER broker PORT                         the example that needs ActiveMQ Artemis
+    examples.py BUILD_FOLDER broker PORT                         the examples that need ActiveMQ Artemis
 """
 import concurrent.futures
 import os
@@ -12,23 +12,29 @@ import shutil
 import sys
 from pathlib import Path
 
-from processes import node, run
+from processes import Server, node, run
 
 HERE = Path(__file__).resolve().parent
-SOURCES = sorted((HERE / 'examples').glob('*.cpp'))
+FROZEN = HERE / 'examples'
+# By program name: hello, 272a66e.hello and so on.
+SOURCES = {'.'.join(path.relative_to(FROZEN).with_suffix('').parts): path for path in sorted(FROZEN.rglob('*.cpp'))}
 LINKAGES = ('static', 'shared')
 # Arguments and expected output. Examples that are not listed start their own node and check their own results.
 RUNS = {
+    'at_least_once': ('amqp://127.0.0.1:{port}', 'processed .*order-19'),
     'channel_produce_consume': ('', 'send 5 waits: the channel is full.*sent 8'),
     'channel_select': ('', 'order 1 is done.*order 2 is done.*order 3 is done.*closed'),
     'channel_work_queue': ('', 'all done, 0 left'),
+    'connecting': ('amqp://127.0.0.1:{port}', 'hello, world'),
     'from_proton': ('127.0.0.1:{port}', 'hello'),
     'hello': ('amqp://127.0.0.1:{port} q', 'hello'),
     'poll_loop': ('127.0.0.1 {port} q 200', '200'),
+    'recovery': ('', 'worker 7 is back'),
     'send_receive_awaitable': ('amqp://127.0.0.1:{port} q 100', '100'),
     'streaming': ('amqp://127.0.0.1:{port} q 4', '.'),
-    'ten_lines': ('', 'hello, world'),
+    'ten_lines': ('amqp://127.0.0.1:{port}', 'hello, world'),
 }
+NEED_BROKER = ('activemq_classic', 'artemis', 'azure', 'broker_features', 'broker_j', 'rabbitmq')
 
 
 def pkg_config(*arguments):
@@ -58,7 +64,12 @@ def build(folder, cmake, compiler, *objects):
                  'shared': [*pkg_config('--libs', 'sluice'), f'-Wl,-rpath,{packages.parent}']}
     linker = ['-fuse-ld=gold'] if shutil.which('ld.gold') else []
 
-    def link(file, name, *more):
+    def packages_of(name, option):
+        package = {'logging_spdlog': 'spdlog', 'connecting': 'openssl'}.get(name.rpartition('.')[2])
+        return pkg_config(option, package) if package else []
+
+    def link(file, name):
+        more = packages_of(name, '--libs')
         for linkage in LINKAGES:
             run(compiler, *linker, '-s', file, *libraries[linkage], *more, '-o', folder / f'{name}.{linkage}')
 
@@ -72,40 +83,63 @@ def build(folder, cmake, compiler, *objects):
         run(*compile_command, wrapper, '-o', folder / f'{layer}.gch')
         (folder / f'{layer}.gch').rename(folder / f'prefix/include/{header}.gch')
 
-    def build_frozen(source):
-        copy = folder / source.name
-        copy.write_text(with_free_port(source))
-        run(*compile_command, '-c', copy, '-o', copy.with_suffix('.o'), timeout=300)
-        link(copy.with_suffix('.o'), source.stem)
+    current = {Path(file).name.partition('.')[0]: file for file in objects}
 
-    def link_current(file):
-        package = {'logging_spdlog': 'spdlog', 'connecting': 'openssl'}.get(file.name.partition('.')[0])
-        link(file, f'current.{file.stem}', *(pkg_config('--libs', package) if package else []))
+    def build_frozen(name):
+        source = SOURCES[name]
+        today = HERE.parents[1] / 'examples' / source.name
+        if source.parent != FROZEN and source.stem in current and source.read_bytes() == today.read_bytes():
+            link(current.pop(source.stem), name)  # unchanged since it was frozen, so it is compiled already
+            return
+        copy = folder / f'{name}.cpp'
+        copy.write_text(with_free_port(source))
+        run(*compile_command, *packages_of(name, '--cflags'), '-c', copy, '-o', copy.with_suffix('.o'), timeout=300)
+        link(copy.with_suffix('.o'), name)
 
     for_each(precompile, ('client', 'channel'))
     for_each(build_frozen, SOURCES)
-    for_each(link_current, map(Path, objects))
+    for_each(lambda name: link(current[name], f'current.{name}'), current)
     for precompiled in folder.rglob('*.gch'):
         precompiled.unlink()
     for linkage in LINKAGES:
         assert ('[libsluice.so' in run('readelf', '-d', folder / f'hello.{linkage}')) == (linkage == 'shared')
 
 
+def run_service(program, sluice, url):
+    with Server(program, url) as service:
+        run(sluice, 'send', f'{url}/in', '--body', 'job')
+        assert run(sluice, 'recv', f'{url}/out', '--count', '1') == 'job\n'
+        service.stop()
+
+
+def run_example(program, example, sluice):
+    if example == 'prometheus':
+        run(sys.executable, HERE.parent / 'house/prometheus.py', program)
+        return
+    arguments, expected = RUNS.get(example, ('', ''))
+    with node(sluice) as server:
+        os.environ['NODE_URL'] = f'amqp://guest:guest@127.0.0.1:{server.port()}'
+        if example == 'service':
+            run_service(program, sluice, os.environ['NODE_URL'])
+        else:
+            output = run(program, *arguments.format(port=server.port()).split())
+            assert re.search(expected, output, re.S), f'{program.name} printed: {output}'
+
+
 def run_all(folder):
     for linkage in LINKAGES:
-        run(sys.executable, HERE.parent / 'house/prometheus.py', folder / f'prometheus.{linkage}')
-        for name in sorted({source.stem for source in SOURCES} - {'prometheus', 'broker_features'}):
-            arguments, expected = RUNS.get(name, ('', ''))
-            with node(folder / 'prefix/bin/sluice') as server:
-                os.environ['NODE_URL'] = f'amqp://guest:guest@127.0.0.1:{server.port()}'
-                output = run(folder / f'{name}.{linkage}', *arguments.format(port=server.port()).split())
-            assert re.search(expected, output, re.S), f'{name}.{linkage} printed: {output}'
+        for name, source in SOURCES.items():
+            if source.stem not in NEED_BROKER:
+                run_example(folder / f'{name}.{linkage}', source.stem, folder / 'prefix/bin/sluice')
 
 
 def run_with_broker(folder, port):
+    url = f'amqp://guest:guest@127.0.0.1:{port}'
     for linkage in LINKAGES:
-        run(folder / f'broker_features.{linkage}', f'amqp://guest:guest@127.0.0.1:{port}',
-            f'news.{linkage}', f'test.{linkage}')  # The frozen example expects an anycast address.
+        # The oldest example expects an anycast address.
+        run(folder / f'broker_features.{linkage}', url, f'news.{linkage}', f'test.{linkage}')
+        run(folder / f'272a66e.broker_features.{linkage}', url, f'later.news.{linkage}', f'test.later.{linkage}')
+        assert run(folder / f'272a66e.artemis.{linkage}', url) == 'one tea\ntea is ready\n'
 
 
 if __name__ == '__main__':
