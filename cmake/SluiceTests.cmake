@@ -214,11 +214,16 @@ if(SLUICE_PROPTESTS AND layers)
             DISCOVERY_MODE PRE_TEST
             DISCOVERY_TIMEOUT 60
             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
-            PROPERTIES LABELS property TIMEOUT 600 ENVIRONMENT "RC_PARAMS=${SLUICE_RC_PARAMS}")
+            PROPERTIES LABELS property TIMEOUT 600 ENVIRONMENT "RC_PARAMS=seed=1 ${SLUICE_RC_PARAMS}")
         add_test(NAME soak.simulation COMMAND sluice_proptests --gtest_filter=*Simulation*
             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+        add_test(NAME soak.properties COMMAND sluice_proptests --gtest_filter=-*Simulation*
+            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+        # Appended, because ./dev soak puts its seed into RC_PARAMS.
         set_tests_properties(soak.simulation PROPERTIES
-            LABELS soak TIMEOUT 7200 ENVIRONMENT RC_PARAMS=max_success=20000)
+            LABELS soak TIMEOUT 7200 ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=20000")
+        set_tests_properties(soak.properties PROPERTIES
+            LABELS soak TIMEOUT 7200 ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=1000")
     endif()
 endif()
 

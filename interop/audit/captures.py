@@ -1,6 +1,6 @@
 """`sluice audit` on incomplete, rotated, compressed and WebSocket captures.
 
-Usage: captures.py SLUICE [TEST...]. SLUICE_SEED and SLUICE_CASES vary the property test.
+Usage: captures.py SLUICE [TEST...]. SLUICE_TEST_SEED and SLUICE_CASES vary the property test.
 """
 
 import bz2
@@ -61,7 +61,7 @@ class Captures(AuditTest):
         return found[0]
 
     def test_missing_packets_never_cause_a_finding(self):
-        r = random.Random(int(os.environ.get('SLUICE_SEED', '1')))
+        r = random.Random(int(os.environ.get('SLUICE_TEST_SEED', '1')))
         packets = []
         for case in range(int(os.environ.get('SLUICE_CASES', '600'))):
             kept = random_conversation(r, 10000 + case)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs the same Qpid JMS scenarios and generated selectors on the node and on Artemis."""
 import argparse
+import os
 import random
 import shutil
 import subprocess
@@ -128,7 +129,7 @@ def main() -> int:
     parser.add_argument('--port', required=True, type=int, help='the port of Artemis')
     parser.add_argument('--build', required=True, type=Path, help='folder for jars and classes')
     parser.add_argument('--selectors', type=int, default=400, help='number of selectors to generate')
-    parser.add_argument('--seed', type=int, default=1)
+    parser.add_argument('--seed', type=int, default=os.environ.get('SLUICE_TEST_SEED', '1'))
     arguments = parser.parse_args()
     if not (shutil.which('javac') and shutil.which('mvn')):
         print('skipped: needs a JDK and Maven')

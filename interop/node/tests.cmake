@@ -6,5 +6,5 @@ if(TARGET sluice_command)
     sluice_add_interop_test(node.jms BROKER artemis TIMEOUT 600
         COMMAND ${jms} --build ${PROJECT_BINARY_DIR}/jms)
     sluice_add_interop_test(node.jms_many_selectors SOAK BROKER artemis TIMEOUT 1800
-        COMMAND ${jms} --build ${PROJECT_BINARY_DIR}/jms-soak --selectors 5000 --seed 2)
+        COMMAND ${jms} --build ${PROJECT_BINARY_DIR}/jms-soak --selectors 5000)
 endif()

@@ -1,6 +1,7 @@
 // Selects that race and face each other, one after the other without end: of each exactly one case
 // is done, and what one side sent the other side has, once.
 #include "support/channel_rig.hpp"
+#include "support/seed.hpp"
 
 #include <gtest/gtest.h>
 
@@ -199,8 +200,7 @@ private:
 
 TEST(ChannelsSelects, HaveOneOutcomeEachAndLoseNothing)
 {
-    std::random_device source;
-    auto const seed = source();
+    auto const seed = sluice::test::test_seed();
     racing_selects w{seed};
     auto const rounds = rounds_wanted();
     while (w.done < rounds && w.fault.empty()) w.round();

@@ -10,6 +10,7 @@
 
 #include "backend_rig.hpp"
 #include "child_process.hpp"
+#include "support/seed.hpp"
 
 #include <gtest/gtest.h>
 #include <poll.h>
@@ -164,7 +165,7 @@ struct soak {
     std::vector<int> next{};  // of each sender
     std::vector<int> end{};
     std::multiset<int> received{};
-    unsigned seed = std::random_device{}();
+    unsigned seed = sluice::test::test_seed();
     std::minstd_rand random{seed};
 
     child_process sender(std::size_t i)

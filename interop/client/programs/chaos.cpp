@@ -2,13 +2,13 @@
 // accepted has to be received, in the order of its link, and no call may hang. The seed is printed.
 #include "load_run.hpp"
 #include "support/chaos_proxy.hpp"
+#include "support/seed.hpp"
 
 #include <sluice/node/node.hpp>
 
 #include <CLI/CLI.hpp>
 
 #include <optional>
-#include <random>
 
 namespace {
 
@@ -114,10 +114,10 @@ int run(settings s)
 int main(int argc, char** argv)
 {
     settings s;
-    s.seed = std::random_device{}();
+    s.seed = sluice::test::test_seed();
     CLI::App app{"Messages over connections that break all the time"};
     app.add_option("--seconds", s.seconds, "how long")->capture_default_str();
-    app.add_option("--seed", s.seed, "of what is drawn; default: another one each time");
+    app.add_option("--seed", s.seed, "default: SLUICE_TEST_SEED, or 1");
     app.add_option("--port", s.port, "of a broker on 127.0.0.1; default: a node in this process");
     app.add_option("--credentials", s.credentials, "such as guest:guest@");
     app.add_flag("--exactly-once", s.exactly_once, "nothing may come twice");
