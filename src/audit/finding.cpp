@@ -1,4 +1,6 @@
 // A finding as a line to read and as JSON.
+#include "codec/text_encoding.hpp"
+
 #include <sluice/audit/finding.hpp>
 
 namespace sluice::audit {
@@ -23,7 +25,6 @@ void append_seconds(std::string& to, time_point t)
 
 void append_json(std::string& to, std::string_view text)
 {
-    constexpr std::string_view hex = "0123456789abcdef";
     to += '"';
     for (char const c : text) {
         auto const octet = static_cast<unsigned char>(c);
@@ -32,8 +33,7 @@ void append_json(std::string& to, std::string_view text)
             to += c;
         } else if (octet < 0x20 || octet == 0x7f) {
             to += "\\u00";
-            to += hex[octet >> 4];
-            to += hex[octet & 15];
+            to += hex_text(octet, 2);
         } else {
             to += c;
         }

@@ -1,6 +1,8 @@
 // Collecting findings.
 #include "reporter.hpp"
 
+#include "codec/text_encoding.hpp"
+
 #include <utility>
 
 namespace sluice::audit::detail {
@@ -62,13 +64,8 @@ std::string quoted(std::string_view from_wire)
 
 std::string hex(bytes_view octets)
 {
-    constexpr std::string_view digits = "0123456789abcdef";
     constexpr std::size_t octets_max = 32;
-    std::string t;
-    for (auto const b : octets.first(std::min(octets.size(), octets_max))) {
-        t += digits[std::to_integer<std::size_t>(b) >> 4];
-        t += digits[std::to_integer<std::size_t>(b) & 15];
-    }
+    auto t = hex_text(octets.first(std::min(octets.size(), octets_max)));
     if (octets.size() > octets_max)
         t += "...";
     return t.empty() ? "nothing" : t;

@@ -1,5 +1,6 @@
 // Shared access signatures: HMAC-SHA256 over the resource and the expiry.
 #include "azure/values.hpp"
+#include "codec/text_encoding.hpp"
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -12,21 +13,6 @@ namespace {
 
 constexpr std::string_view signature_prefix = "SharedAccessSignature ";
 
-/// RFC 3986, 2.3
-std::string percent_encoded(std::string_view text)
-{
-    std::string out;
-    for (auto const c : text) {
-        auto const code = static_cast<unsigned char>(c);
-        if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
-            || std::string_view{"-._~"}.find(c) != text.npos)
-            out += c;
-        else
-            out += {'%', "0123456789ABCDEF"[code / 16], "0123456789ABCDEF"[code % 16]};
-    }
-    return out;
-}
-
 std::string base64_hmac(std::string const& key, std::string const& text)
 {
     std::array<unsigned char, 32> digest{};
@@ -34,9 +20,7 @@ std::string base64_hmac(std::string const& key, std::string const& text)
               reinterpret_cast<unsigned char const*>(text.data()), text.size(), digest.data(),
               nullptr))
         detail::fail(error::out_of_resources, "OpenSSL could not compute HMAC-SHA256");
-    std::array<unsigned char, 45> out{};
-    auto const size = EVP_EncodeBlock(out.data(), digest.data(), static_cast<int>(digest.size()));
-    return {out.begin(), out.begin() + size};
+    return to_base64(std::as_bytes(std::span{digest}));
 }
 
 std::string_view signature_field(std::string_view fields, std::string const& name)

@@ -1,6 +1,8 @@
 // Conversions between the service's values and the library's.
 #include "azure/values.hpp"
 
+#include "codec/text_encoding.hpp"
+
 #include <sluice/codec/validation.hpp>
 #include <sluice/net/error.hpp>
 
@@ -30,7 +32,7 @@ std::string random_id()
     auto next = random.begin();
     for (auto& c : out)
         if (c == '.')
-            c = "0123456789abcdef"[*next++ % 16];
+            c = hex_lower[*next++ % 16];
     return out;
 }
 

@@ -1,4 +1,6 @@
 // Escapes and shortens untrusted text.
+#include "codec/text_encoding.hpp"
+
 #include <sluice/codec/detail/wire.hpp>
 #include <sluice/codec/printable.hpp>
 
@@ -25,19 +27,13 @@ bool is_unicode_control(char32_t c) noexcept
     return c1 || separator || bidirectional;
 }
 
-void append_escape(std::string& to, char const* prefix, char32_t number, unsigned width)
-{
-    to += prefix;
-    while (width-- > 0) to += "0123456789abcdef"[number >> 4 * width & 15];
-}
-
 /// Appends the first character of `text`. @returns the number of bytes that it has in `text`.
 std::size_t append_printable_character(std::string& to, std::string_view text)
 {
     auto const size =
         detail::utf8_sequence_length(reinterpret_cast<std::byte const*>(text.data()), text.size());
     if (size == 0) {
-        append_escape(to, "\\x", static_cast<unsigned char>(text.front()), 2);
+        to.append("\\x").append(hex_text(static_cast<unsigned char>(text.front()), 2));
         return 1;
     }
     auto const c = code_point_of(text.substr(0, size));
@@ -48,9 +44,9 @@ std::size_t append_printable_character(std::string& to, std::string_view text)
     else if (c == U'\t')
         to += "\\t";
     else if (c < 0x20 || c == 0x7f)
-        append_escape(to, "\\x", c, 2);
+        to.append("\\x").append(hex_text(c, 2));
     else if (is_unicode_control(c))
-        append_escape(to, "\\u", c, 4);
+        to.append("\\u").append(hex_text(c, 4));
     else
         to += text.substr(0, size);
     return size;

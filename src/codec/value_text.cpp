@@ -1,4 +1,6 @@
 // The dynamic value: text for traces.
+#include "codec/text_encoding.hpp"
+
 #include <sluice/codec/printable.hpp>
 #include <sluice/codec/value.hpp>
 
@@ -6,16 +8,6 @@
 
 namespace sluice {
 namespace {
-
-constexpr char digits[] = "0123456789abcdef";
-
-void append_hex(std::string& to, bytes_view octets)
-{
-    for (auto const o : octets) {
-        to += digits[std::to_integer<unsigned>(o) >> 4];
-        to += digits[std::to_integer<unsigned>(o) & 15];
-    }
-}
 
 /// Control characters and quotes are escaped, so that a trace stays one line.
 void append_quoted(std::string& to, std::string_view text)
@@ -40,13 +32,13 @@ void append_float(std::string& to, double v, int precision)
 void append_uuid(std::string& to, uuid const& v)
 {
     bytes_view const octets{v.octets};
-    append_hex(to, octets.first(4));
+    to += hex_text(octets.first(4));
     for (std::size_t const at : {4u, 6u, 8u}) {
         to += '-';
-        append_hex(to, octets.subspan(at, 2));
+        to += hex_text(octets.subspan(at, 2));
     }
     to += '-';
-    append_hex(to, octets.subspan(10));
+    to += hex_text(octets.subspan(10));
 }
 
 void append_text(std::string& to, value const& v);
@@ -103,7 +95,7 @@ void append_scalar(std::string& to, T const& v)
         to += v ? "true" : "false";
     else if constexpr (std::is_same_v<T, char32_t>) {
         to += "U+";
-        for (auto i = v <= 0xffff ? 4u : 6u; i-- > 0;) to += "0123456789ABCDEF"[v >> 4 * i & 15];
+        to += hex_text(v, v <= 0xffff ? 4u : 6u, hex_upper);
     } else if constexpr (std::is_integral_v<T>)
         to += std::to_string(v);
     else if constexpr (std::is_same_v<T, float>)
@@ -116,7 +108,7 @@ void append_scalar(std::string& to, T const& v)
         append_uuid(to, v);
     else {
         to += "decimal:";
-        append_hex(to, v.octets);
+        to += hex_text(v.octets);
     }
 }
 
@@ -142,7 +134,7 @@ void append_text(std::string& to, value const& v)
     else if (auto const* const name = v.get_if<symbol_string>())
         to.append(":").append(printable(name->text, std::string::npos));
     else if (auto const* const octets = v.get_if<bytes>())
-        append_hex(to += "0x", *octets);
+        to.append("0x").append(hex_text(*octets));
     else if (auto const* const list = v.get_if<value_list>())
         append_items(to, *list);
     else if (auto const* const map = v.get_if<value_map>())

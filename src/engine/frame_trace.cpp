@@ -1,4 +1,6 @@
 // Frames as readable text: one line each, its fields by name.
+#include "codec/text_encoding.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/fields.hpp>
 #include <sluice/codec/frame.hpp>
@@ -17,17 +19,6 @@ template <class T>
 std::string number(T v)
 {
     return std::to_string(static_cast<std::uint64_t>(v));
-}
-
-std::string hex(bytes_view octets)
-{
-    static constexpr char digits[] = "0123456789abcdef";
-    std::string text;
-    for (auto const o : octets) {
-        text += digits[std::to_integer<unsigned>(o) >> 4];
-        text += digits[std::to_integer<unsigned>(o) & 15];
-    }
-    return text;
 }
 
 template <class T>
@@ -75,7 +66,7 @@ std::string text_of(raw_value raw)
 
 std::string text_of(std::string_view v) { return to_string(value{v}); }
 std::string text_of(symbol v) { return std::string{v.text}; }
-std::string text_of(bytes_view v) { return hex(v); }
+std::string text_of(bytes_view v) { return hex_text(v); }
 std::string text_of(bool v) { return v ? "true" : "false"; }
 std::string text_of(role v) { return v == role::sender ? "sender" : "receiver"; }
 std::string text_of(handle v) { return number(v.value); }
@@ -182,7 +173,7 @@ std::string start_of(bytes_view octets, frame_type type)
 {
     if (type == frame_type::sasl)
         return "<hidden>";
-    return hex(octets.first(std::min<std::size_t>(octets.size(), 32)));
+    return hex_text(octets.first(std::min<std::size_t>(octets.size(), 32)));
 }
 
 /// The performative's line without its prefix; `left` becomes what follows it, the payload.
@@ -269,7 +260,7 @@ std::size_t frame_trace::take(bytes_view octets, std::string& out)
         if (size_ < frame_header_size) {
             unreadable_ = true;
             out += prefix_ + "unreadable from here on: frame of " + number(size_)
-                   + " octets: " + hex(pending_) + "\n";
+                   + " octets: " + hex_text(pending_) + "\n";
             return count;
         }
         missing_ = size_ - frame_header_size;

@@ -43,8 +43,7 @@ result<http_proxy> parse_proxy(proxy_options const& options, std::string& fault)
             return refuse("headers has Proxy-Authorization, and a user is set; use only one");
         auto const credentials = user + ":" + password;
         proxy.headers.emplace_back("Proxy-Authorization",
-                                   "Basic "
-                                       + detail::to_base64(std::as_bytes(std::span{credentials})));
+                                   "Basic " + to_base64(std::as_bytes(std::span{credentials})));
     }
     if (auto const why = check_http_headers(proxy.headers); !why.empty())
         return refuse("headers: " + why);

@@ -1,4 +1,5 @@
 // Reading and writing users, and keys for those who are not there.
+#include "codec/text_encoding.hpp"
 #include "net/scram_messages.hpp"
 #include "net/small_file.hpp"
 
@@ -25,40 +26,19 @@ struct wrong {
 
 std::string encoded_word(std::string_view text)
 {
-    static constexpr char digits[] = "0123456789ABCDEF";
-    std::string out;
-    for (auto const c : text) {
-        auto const octet = static_cast<unsigned char>(c);
-        auto const leads = out.empty() && (c == '#' || c == '@');
-        if (octet > ' ' && octet != 0x7f && c != '%' && !leads) {
-            out += c;
-            continue;
-        }
-        out += '%';
-        out += digits[octet >> 4];
-        out += digits[octet & 15];
-    }
+    auto out = percent_encoded(
+        text, [](char c) { return static_cast<unsigned char>(c) > ' ' && c != 0x7f && c != '%'; });
+    if (out.starts_with('#') || out.starts_with('@'))
+        return percent_encoded(out.substr(0, 1)) + out.substr(1);
     return out;
 }
 
 std::string decoded_word(std::string_view text)
 {
-    std::string out;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        if (text[i] != '%') {
-            out += text[i];
-            continue;
-        }
-        unsigned octet = 0;
-        auto const digits = text.substr(i + 1, 2);
-        auto const* const end = digits.data() + digits.size();
-        auto const [stop, code] = std::from_chars(digits.data(), end, octet, 16);
-        if (digits.size() != 2 || code != std::errc{} || stop != end)
-            throw wrong{"a '%' without two hexadecimal digits; write %25 for the character itself"};
-        out += static_cast<char>(octet);
-        i += 2;
-    }
-    return out;
+    auto decoded = percent_decode(text);
+    if (decoded.stray_percent)
+        throw wrong{"a '%' without two hexadecimal digits; write %25 for the character itself"};
+    return std::move(decoded.text);
 }
 
 std::string_view take_until(std::string_view& left, char end)

@@ -1,4 +1,4 @@
-// Digests by OpenSSL, base64, and attributes.
+// Digests by OpenSSL, and attributes.
 #include "net/scram_messages.hpp"
 
 #include <openssl/crypto.h>
@@ -35,9 +35,6 @@ void require(bool done)
     if (!done)
         throw std::runtime_error{"OpenSSL cannot compute a digest; does this system allow it?"};
 }
-
-constexpr std::string_view alphabet =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 }  // namespace
 
@@ -78,47 +75,6 @@ bool same(bytes_view a, bytes_view b) noexcept
 
 void wipe(bytes& secret) noexcept { OPENSSL_cleanse(secret.data(), secret.size()); }
 void wipe(std::string& secret) noexcept { OPENSSL_cleanse(secret.data(), secret.size()); }
-
-std::string to_base64(bytes_view octets)
-{
-    constexpr std::size_t step = 3u << 20;  // OpenSSL counts in int; no padding before the end
-    std::string out;
-    out.reserve((octets.size() + 2) / 3 * 4);
-    while (!octets.empty()) {
-        auto const part = octets.first(std::min(step, octets.size()));
-        std::string text((part.size() + 2) / 3 * 4 + 1, '\0');  // and a null
-        auto const size = EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
-                                          reinterpret_cast<unsigned char const*>(part.data()),
-                                          static_cast<int>(part.size()));
-        out.append(text, 0, static_cast<std::size_t>(size));
-        octets = octets.subspan(part.size());
-    }
-    return out;
-}
-
-std::optional<bytes> from_base64(std::string_view text)
-{
-    if (text.size() % 4 != 0)
-        return std::nullopt;
-    bytes out;
-    out.reserve(text.size() / 4 * 3);
-    for (std::size_t i = 0; i < text.size(); i += 4) {
-        auto const last = i + 4 == text.size();
-        auto const padding = !last || text[i + 3] != '=' ? 0u : text[i + 2] != '=' ? 1u : 2u;
-        std::uint32_t group = 0;
-        for (std::size_t k = 0; k < 4; ++k) {
-            auto const at = k < 4 - padding ? alphabet.find(text[i + k]) : 0;
-            if (at == alphabet.npos)
-                return std::nullopt;
-            group = group << 6 | static_cast<std::uint32_t>(at);
-        }
-        if ((group & ((1u << 8 * padding) - 1)) != 0)
-            return std::nullopt;  // bits that no octet has
-        for (std::size_t k = 0; k < 3 - padding; ++k)
-            out.push_back(static_cast<std::byte>(group >> (16 - 8 * k)));
-    }
-    return out;
-}
 
 std::string escape_name(std::string_view name)
 {

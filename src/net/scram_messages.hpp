@@ -1,7 +1,7 @@
 // SCRAM's digests and the text of its messages: what both halves and the users' file need.
 #pragma once
 
-#include "net/base64.hpp"
+#include "codec/text_encoding.hpp"
 
 #include <sluice/net/sasl_scram.hpp>
 
@@ -30,9 +30,6 @@ bytes salted_password(scram_hash hash, std::string_view password, bytes_view sal
 bool same(bytes_view a, bytes_view b) noexcept;
 void wipe(bytes& secret) noexcept;
 void wipe(std::string& secret) noexcept;
-
-/// Strict: no blanks, the padding where it belongs.
-std::optional<bytes> from_base64(std::string_view text);
 
 /// ',' and '=' as "=2C" and "=3D". [RFC 5802, 5.1]
 std::string escape_name(std::string_view name);

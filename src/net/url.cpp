@@ -1,4 +1,6 @@
 // Reads AMQP URLs. Faults name a position and never repeat the text, which may hold a password.
+#include "codec/text_encoding.hpp"
+
 #include <sluice/net/url.hpp>
 
 #include <algorithm>
@@ -12,17 +14,6 @@ struct failed_at {
     std::size_t position = 0;  // of the character, from 0
     std::string what;
 };
-
-int hex_digit(char c) noexcept
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    if (c >= 'A' && c <= 'F')
-        return c - 'A' + 10;
-    return -1;
-}
 
 struct scheme_of {
     std::string_view name;
@@ -237,26 +228,16 @@ private:
 
     std::string decode(std::size_t from, std::size_t to) const
     {
-        std::string out;
-        out.reserve(to - from);
+        auto out = percent_decode(text_.substr(from, to - from));
         for (auto at = from; at < to; ++at) {
-            auto const c = text_[at];
-            if (is_blank_or_control(c))
+            if (is_blank_or_control(text_[at]))
                 throw failed_at{
                     at, "a blank or control character; write it as % and two hexadecimal digits"};
-            if (c != '%') {
-                out += c;
-                continue;
-            }
-            auto const high = at + 2 < to ? hex_digit(text_[at + 1]) : -1;
-            auto const low = at + 2 < to ? hex_digit(text_[at + 2]) : -1;
-            if (high < 0 || low < 0)
+            if (out.stray_percent == at - from)
                 throw failed_at{
                     at, "a '%' without two hexadecimal digits; write %25 for the character itself"};
-            out += static_cast<char>(high * 16 + low);
-            at += 2;
         }
-        return out;
+        return std::move(out.text);
     }
 
     std::string_view text_;

@@ -1,31 +1,27 @@
 // Creating, finding and deleting destinations, and routing messages to them.
 #include "node/address_space.hpp"
 
+#include "codec/text_encoding.hpp"
+#include "net/random_hex.hpp"
 #include "node/node_core.hpp"
 #include "node/peer.hpp"
-
-#include <random>
 
 namespace sluice::node::detail {
 namespace {
 
 constexpr std::string_view dynamic_word = "dynamic-";
-constexpr std::string_view dynamic_digits = "0123456789abcdef";
 constexpr std::size_t dynamic_random_end = dynamic_word.size() + 16;
 
 std::string random_dynamic_prefix()
 {
-    std::random_device random;
-    std::string out{dynamic_word};
-    while (out.size() < dynamic_random_end) out += dynamic_digits[random() % dynamic_digits.size()];
-    return out + '-';
+    return std::string{dynamic_word} + net::random_hex(16) + '-';
 }
 
 /// Also recognises the names that the node gave out before a restart.
 bool is_dynamic_name(std::string_view name) noexcept
 {
     return name.starts_with(dynamic_word)
-           && name.find_first_not_of(dynamic_digits, dynamic_word.size()) == dynamic_random_end
+           && name.find_first_not_of(hex_lower, dynamic_word.size()) == dynamic_random_end
            && name[dynamic_random_end] == '-';
 }
 

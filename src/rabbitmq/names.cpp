@@ -1,4 +1,4 @@
-// Checks and percent-encodes the names of queues and exchanges.
+// Checks the names of queues and exchanges.
 #include "rabbitmq/names.hpp"
 
 #include <sluice/codec/printable.hpp>
@@ -44,21 +44,6 @@ void require_supported(client::remote_open const& peer)
                        ? "unidentified"
                        : printable(peer.product + (peer.version.empty() ? "" : " ") + peer.version))
                 + "; this needs RabbitMQ 4 or later");
-}
-
-std::string percent_encoded(std::string_view text)
-{
-    constexpr std::string_view digits = "0123456789ABCDEF";
-    std::string out;
-    for (auto const c : text) {
-        auto const byte = static_cast<unsigned char>(c);
-        if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-'
-            || c == '.' || c == '_' || c == '~')
-            out += c;
-        else
-            out += {'%', digits[byte / 16u], digits[byte % 16u]};
-    }
-    return out;
 }
 
 }  // namespace sluice::rabbitmq

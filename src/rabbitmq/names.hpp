@@ -1,5 +1,7 @@
-// Checks and percent-encodes the names of queues and exchanges.
+// Checks the names of queues and exchanges.
 #pragma once
+
+#include "codec/text_encoding.hpp"
 
 #include <sluice/client/remote.hpp>
 
@@ -20,8 +22,5 @@ void check_value(value const& v, std::string const& part);
 
 /// @throws boost::system::system_error with error::precondition_failed unless is_supported(peer)
 void require_supported(client::remote_open const& peer);
-
-/// Encodes all but the unreserved characters of RFC 3986.
-std::string percent_encoded(std::string_view text);
 
 }  // namespace sluice::rabbitmq

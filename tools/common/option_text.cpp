@@ -1,6 +1,7 @@
 // Reading what stands after options.
 #include "tools/common/option_text.hpp"
 
+#include "codec/text_encoding.hpp"
 #include "tools/json/scalar_text.hpp"
 #include "tools/json/text.hpp"
 
@@ -33,23 +34,6 @@ value typed(std::string_view text)
     return value{text};
 }
 
-std::string percent_decoded(std::string_view text)
-{
-    std::string out;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        unsigned octet = 0;
-        auto const* const digits = text.data() + i + 1;
-        if (text[i] == '%' && i + 2 < text.size()
-            && std::from_chars(digits, digits + 2, octet, 16).ptr == digits + 2) {
-            out += static_cast<char>(octet);
-            i += 2;
-        } else {
-            out += text[i];
-        }
-    }
-    return out;
-}
-
 void set(node::queue_options& o, std::string_view name, std::string_view content,
          std::string_view all)
 {
@@ -73,7 +57,7 @@ void set(node::queue_options& o, std::string_view name, std::string_view content
             fail("deliveries_max must be a whole number, such as deliveries_max=10");
         o.deliveries_max = *n;
     } else if (name == "dead_letter") {
-        o.dead_letter = percent_decoded(content);
+        o.dead_letter = percent_decode(content).text;
         if (o.dead_letter.starts_with('$'))
             fail("dead_letter must not begin with '$'");
     } else {
@@ -129,7 +113,7 @@ std::pair<std::string, node::queue_options> parse_queue(std::string_view text,
 {
     auto const colon = std::min(text.find(':'), text.size());
     auto o = defaults;
-    auto name = percent_decoded(text.substr(0, colon));
+    auto name = percent_decode(text.substr(0, colon)).text;
     if (name.empty() || name.front() == '$')
         throw std::invalid_argument{
             fmt::format("queue '{}': a queue needs a name that does not begin with '$'", text)};

@@ -78,7 +78,7 @@ T section_content(json_tree const& json, json_tree const& hint,
 
 data_body read_data_sections(json_tree const& json, json_tree const& sizes)
 {
-    auto all = from_base64(require_kind(json, json_tree::kind::string).text);
+    auto all = parse_base64(require_kind(json, json_tree::kind::string).text);
     data_body out;
     if (sizes.items.empty()) {
         out.sections.push_back(std::move(all));

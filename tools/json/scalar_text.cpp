@@ -1,10 +1,10 @@
 // AMQP scalar values read from text.
 #include "tools/json/scalar_text.hpp"
 
+#include "codec/text_encoding.hpp"
 #include "tools/json/text.hpp"
 
 #include <fmt/format.h>
-#include <openssl/evp.h>
 
 #include <algorithm>
 #include <limits>
@@ -97,7 +97,7 @@ value parse_scalar(value_type type, std::string_view text)
     case value_type::char_: return in.character();
     case value_type::timestamp: return timestamp{in.numeric<std::int64_t>()};
     case value_type::uuid: return in.hexadecimal<uuid>();
-    case value_type::binary: return from_base64(text);
+    case value_type::binary: return parse_base64(text);
     case value_type::string: return text;
     case value_type::symbol:
         in.require(std::ranges::all_of(text, [](char c) { return (c & 0x80) == 0; }), "ASCII");
@@ -106,21 +106,12 @@ value parse_scalar(value_type type, std::string_view text)
     }
 }
 
-bytes from_base64(std::string_view text)
+bytes parse_base64(std::string_view text)
 {
-    bytes out((text.size() + 3) / 4 * 3);
-    auto const padding = text.ends_with("==") ? 2u : text.ends_with('=') ? 1u : 0u;
-    // OpenSSL decodes '=' as zero bits wherever it appears.
-    if (text.size() % 4 != 0 || text.size() > std::size_t{std::numeric_limits<int>::max()}
-        || text.find('=') < text.size() - padding
-        || (!text.empty()
-            && EVP_DecodeBlock(reinterpret_cast<unsigned char*>(out.data()),
-                               reinterpret_cast<unsigned char const*>(text.data()),
-                               static_cast<int>(text.size()))
-                   != static_cast<int>(out.size())))
+    auto out = from_base64(text, spare_bits::ignore);
+    if (!out)
         throw std::invalid_argument{fmt::format("'{}' is not valid base64", text.substr(0, 60))};
-    out.resize(out.size() - padding);
-    return out;
+    return std::move(*out);
 }
 
 }  // namespace sluice::tools

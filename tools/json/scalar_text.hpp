@@ -29,6 +29,6 @@ std::optional<value_type> type_named(std::string_view name) noexcept;
 value parse_scalar(value_type type, std::string_view text);
 
 /// @throws std::invalid_argument unless `text` is padded base64
-bytes from_base64(std::string_view text);
+bytes parse_base64(std::string_view text);
 
 }  // namespace sluice::tools

@@ -1,7 +1,7 @@
 // JSON as text.
 #include "tools/json/text.hpp"
 
-#include "net/base64.hpp"
+#include "codec/text_encoding.hpp"
 
 #include <sluice/codec/detail/wire.hpp>
 
@@ -68,7 +68,7 @@ void append_json(std::string& to, double number)
         to += fmt::format("{}", number);
 }
 
-std::string base64(bytes_view octets) { return net::detail::to_base64(octets); }
+std::string base64(bytes_view octets) { return to_base64(octets); }
 
 json_object& json_object::add(std::string_view name, std::string_view text)
 {

@@ -1,7 +1,7 @@
 // Lines in, lines out, and the file replaced in one step.
 #include "tools/node/user_file.hpp"
 
-#include "net/base64.hpp"
+#include "codec/text_encoding.hpp"
 #include "net/small_file.hpp"
 #include "tools/platform/platform.hpp"
 
@@ -69,7 +69,7 @@ std::string target_of(std::filesystem::path path)
 
 std::string new_user_file()
 {
-    auto const text = net::detail::to_base64(net::sasl_random(24));
+    auto const text = to_base64(net::sasl_random(24));
     return "# Users of a Sluice node: NAME, salted keys, and read=, write=, manage=ADDRESS, where "
            "'*'\n"
            "# at the end stands for any ending. `sluice passwd` writes the keys; the rest may be\n"

@@ -1,4 +1,6 @@
 // traceparent: version 00, 32 + 16 + 2 digits, lower case. [W3C Trace Context 1, 3.2]
+#include "codec/text_encoding.hpp"
+
 #include <sluice/client/trace_context.hpp>
 
 #include <algorithm>
@@ -12,28 +14,12 @@ constexpr char tracestate_key[] = "tracestate";
 constexpr char azure_traceparent_key[] = "Diagnostic-Id";
 constexpr std::size_t traceparent_size = 55;
 
-void append_hex(std::string& to, std::span<std::uint8_t const> octets)
-{
-    constexpr char digits[] = "0123456789abcdef";
-    for (auto const o : octets) {
-        to += digits[o >> 4];
-        to += digits[o & 15];
-    }
-}
-
-int digit(char c) noexcept
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;  // upper case is not allowed
-}
-
 bool read_hex(std::string_view text, std::span<std::uint8_t> out) noexcept
 {
     for (std::size_t i = 0; i < out.size(); ++i) {
-        auto const high = digit(text[2 * i]);
-        auto const low = digit(text[2 * i + 1]);
-        if (high < 0 || low < 0)
+        auto const high = hex_lower.find(text[2 * i]);  // upper case is not allowed
+        auto const low = hex_lower.find(text[2 * i + 1]);
+        if (high > 15 || low > 15)
             return false;
         out[i] = static_cast<std::uint8_t>(high * 16 + low);
     }
@@ -62,9 +48,9 @@ bool trace_context::valid() const noexcept { return !is_zero(trace_id) && !is_ze
 std::string trace_context::traceparent() const
 {
     std::string out = "00-";
-    append_hex(out, trace_id);
+    out += hex_text(std::as_bytes(std::span{trace_id}));
     out += '-';
-    append_hex(out, span_id);
+    out += hex_text(std::as_bytes(std::span{span_id}));
     out += sampled ? "-01" : "-00";
     return out;
 }

@@ -3,25 +3,17 @@
 
 #include "client/driver/connection_core.hpp"
 #include "net/platform/platform.hpp"
+#include "net/random_hex.hpp"
 
 #include <boost/asio/steady_timer.hpp>
 
 #include <cstdio>
-#include <random>
 
 namespace sluice::client::detail {
 namespace {
 
 constexpr unsigned own_threads_max = 16;
 constexpr milliseconds settlement_grace{1'000};
-
-std::string random_name()
-{
-    std::random_device source;
-    std::string out;
-    for (int i = 0; i < 12; ++i) out += "0123456789abcdef"[source() % 16];
-    return out;
-}
 
 /// Holds the log weakly, because the log holds the pool that holds this function.
 std::function<void(std::exception_ptr)> exceptions_to(std::weak_ptr<logger> to)
@@ -43,7 +35,7 @@ std::function<void(std::exception_ptr)> exceptions_to(std::weak_ptr<logger> to)
 }  // namespace
 
 container_core::container_core(container_options options)
-    : id_{options.id.empty() ? "sluice-" + random_name() : options.id},
+    : id_{options.id.empty() ? "sluice-" + net::random_hex(12) : options.id},
       process_{platform::process_id()},
       options_{std::move(options)},
       tracing_{trace_wanted()},
@@ -51,7 +43,7 @@ container_core::container_core(container_options options)
       sink_{std::make_shared<std::function<void(std::exception_ptr)>>(
           options_.on_exception ? options_.on_exception : exceptions_to(log_))},
       own_pool_{handler_pool::make(own_threads_max, sink_, [this] { retry_threads_later(); })},
-      unique_prefix_{random_name()}
+      unique_prefix_{net::random_hex(12)}
 {
     log_->run_on(own_executor());
     if (!options_.handler_executor)

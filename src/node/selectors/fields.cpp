@@ -1,6 +1,8 @@
 // The names and types of the AMQP JMS mapping.
 #include "node/selectors/fields.hpp"
 
+#include "codec/text_encoding.hpp"
+
 #include <algorithm>
 
 namespace sluice::node::detail {
@@ -24,16 +26,6 @@ selector_value property_value(raw_value raw) noexcept
     }
 }
 
-std::string hex_digits(bytes_view data, std::string_view digits)
-{
-    std::string out;
-    for (auto const b : data) {
-        out += digits[std::to_integer<unsigned>(b) >> 4];
-        out += digits[std::to_integer<unsigned>(b) & 15];
-    }
-    return out;
-}
-
 std::string jms_id(raw_value id)
 {
     if (auto const text = as_text(id))
@@ -41,12 +33,11 @@ std::string jms_id(raw_value id)
     if (auto const number = as<std::uint64_t>(id))
         return "ID:AMQP_ULONG:" + std::to_string(*number);
     if (auto const unique = as<uuid>(id)) {
-        auto text = hex_digits(unique->octets, "0123456789abcdef");
+        auto text = hex_text(unique->octets);
         for (auto const at : {20U, 16U, 12U, 8U}) text.insert(at, 1, '-');
         return "ID:AMQP_UUID:" + text;
     }
-    return "ID:AMQP_BINARY:"
-           + hex_digits(as<bytes_view>(id).value_or(bytes_view{}), "0123456789ABCDEF");
+    return "ID:AMQP_BINARY:" + hex_text(as<bytes_view>(id).value_or(bytes_view{}), hex_upper);
 }
 
 selector_value id_value(raw_value id, std::string& cache)
