@@ -57,7 +57,7 @@ if(SLUICE_HAS_NETWORK)
     target_compile_definitions(sluice_net INTERFACE ${SLUICE_ASIO_DEFINITIONS})
     sluice_add_layer(client DEPENDS engine net audit CONTAINS io)
     # Separate objects, so that a static program has the JSON parser only if it reads connect.json.
-    set_source_files_properties(src/client/api/connect_config.cpp src/client/api/json_settings.cpp
+    set_source_files_properties(src/client/api/connect_config.cpp src/client/api/json_tree.cpp
         PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
     sluice_add_layer(dispatch DEPENDS client)
     sluice_add_layer(node DEPENDS client)

@@ -29,7 +29,7 @@ USES = {
 }
 # Libraries, by the beginning of an include, and the layers from which on each may be used.
 LIBRARIES = {
-    'boost/json/src.hpp': ['client'],  # under another namespace; see json_settings.cpp
+    'boost/json/src.hpp': ['client'],  # under another namespace; see json_tree.cpp
     'boost/json': ['channel'],
     'boost/describe': ['channel'],
     'boost/': ['net'],

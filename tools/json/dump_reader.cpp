@@ -116,7 +116,7 @@ void read_dump_body(json_tree const& json, json_tree const& hint, message& m)
 void apply_json_body(json_tree json, message& m)
 {
     if (m.kind() == body_kind::none) {
-        auto const text = json.serialize();
+        auto const text = serialize(json);
         m.body = message{std::as_bytes(std::span{text})}.body;
         if (!m.properties.content_type)
             m.properties.content_type = symbol_string{"application/json"};
@@ -125,9 +125,9 @@ void apply_json_body(json_tree json, message& m)
     auto const text = m.body_text();
     if (text && is_embeddable_json(*text)) {
         auto body = json_parser{}.add_line(*text).value();
-        body.normalize();
-        json.normalize();
-        if (body.serialize() == json.serialize())
+        normalize(body);
+        normalize(json);
+        if (serialize(body) == serialize(json))
             return;
     }
     throw std::invalid_argument{

@@ -17,7 +17,7 @@ value_type hinted_type(json_tree const& hint)
 {
     auto const type = type_named(std::string_view{hint.text}.substr(0, hint.text.find(':')));
     if (!type)
-        throw std::invalid_argument{fmt::format("unknown type {} in \"types\"", hint.serialize())};
+        throw std::invalid_argument{fmt::format("unknown type {} in \"types\"", serialize(hint))};
     return *type;
 }
 

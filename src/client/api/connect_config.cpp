@@ -1,5 +1,5 @@
 // Finds connect.json and maps its keys, as in Qpid Proton's docs/connect-config.md.
-#include "client/api/json_settings.hpp"
+#include "client/api/json_tree.hpp"
 #include "net/platform/platform.hpp"
 #include "net/small_file.hpp"
 
@@ -14,6 +14,7 @@
 #include <charconv>
 #include <cstdlib>
 #include <filesystem>
+#include <map>
 #include <sstream>
 #include <stdexcept>
 
@@ -47,17 +48,34 @@ std::string config_names(Names const& names)
     return out;
 }
 
+detail::json_tree parse_config_json(std::string_view text)
+{
+    if (text.find_first_not_of(" \t\r\n") == std::string_view::npos)
+        reject_config("it is empty; write {} for the defaults");
+    detail::json_reader reader{{.depth_max = 4, .relaxed = true}};
+    auto const input = std::string{text} + '\n';  // ends a comment on the last line
+    boost::system::error_code code;
+    auto const used = reader.write(input, false, code);
+    if (!code && used == input.size())
+        return reader.take().value();
+
+    auto const before = text.substr(0, used);
+    auto const line = std::ranges::count(before, '\n') + 1;
+    auto const column = before.size() - (before.rfind('\n') + 1) + 1;
+    reject_config(
+        "invalid JSON at line " + std::to_string(line) + ", column " + std::to_string(column) + " ("
+        + (code ? code.message() : "text after the object")
+        + "); use UTF-8, double quotes, commas between members, and \\\\ for a backslash");
+}
+
 class config_reader {
 public:
-    explicit config_reader(std::string_view text) : settings_{detail::parse_json_settings(text)}
+    explicit config_reader(std::string_view text)
     {
-        for (auto const& [key, setting] : settings_) {
-            if (std::ranges::count(connect_config_keys, key) == 0)
-                reject_config("the key '" + printable(key, 60) + "' is unknown; use "
-                              + config_names(connect_config_keys));
-            if (setting.text.find('\0') != std::string::npos)
-                reject_config(key + " contains a NUL character");
-        }
+        auto const root = parse_config_json(text);
+        if (root.is != kind::object)
+            reject_config("the content must be a JSON object");
+        add_members("", root);
         // As in Qpid, null selects the default.
         std::erase_if(settings_, [](auto const& entry) { return entry.second.is == kind::null; });
         for (auto const* const key : {"sasl", "tls"})
@@ -77,9 +95,28 @@ public:
     }
 
 private:
-    using kind = detail::json_setting::kind;
+    using kind = detail::json_tree::kind;
 
-    detail::json_setting const* find(std::string_view key) const
+    /// A member whose name starts with `$`, `_`, `#` or `/` is a comment.
+    void add_members(std::string const& prefix, detail::json_tree const& object)
+    {
+        for (auto const& member : object.items) {
+            if (member.key.find_first_of("$_#/") == 0)
+                continue;
+            auto const path = prefix + member.key;
+            if (std::ranges::count(connect_config_keys, path) == 0)
+                reject_config("the key '" + printable(path, 60) + "' is unknown; use "
+                              + config_names(connect_config_keys));
+            if (member.text.find('\0') != std::string::npos)
+                reject_config(path + " contains a NUL character");
+            if (!settings_.emplace(path, member).second)
+                reject_config("the key '" + printable(path, 60) + "' appears twice");
+            if (member.is == kind::object)
+                add_members(path + ".", member);
+        }
+    }
+
+    detail::json_tree const* find(std::string_view key) const
     {
         auto const found = settings_.find(key);
         return found == settings_.end() ? nullptr : &found->second;
@@ -131,10 +168,13 @@ private:
         auto const* const setting = find("sasl.mechanisms");
         if (!setting)
             return {};
-        auto names = setting->items;
-        std::istringstream words{setting->text};
+        std::vector<std::string> names;
+        for (auto const& item : setting->items)
+            if (setting->is == kind::array && item.is == kind::string)
+                names.push_back(item.text);
+        std::istringstream words{setting->is == kind::string ? setting->text : ""};
         for (std::string word; words >> word;) names.push_back(word);
-        if (names.empty() || (setting->is != kind::string && setting->is != kind::strings))
+        if (names.empty() || names.size() < setting->items.size())
             reject_config("sasl.mechanisms must be a list of one or more names");
         for (auto const& name : names)
             if (std::ranges::count(net::sasl_known(), name) == 0)
@@ -173,7 +213,7 @@ private:
             reject_config("tls.key is set without tls.cert");
     }
 
-    detail::json_settings settings_;
+    std::map<std::string, detail::json_tree, std::less<>> settings_;  // by path: "tls.verify"
 };
 
 connect_config parse_labelled_config(std::string_view text, std::string const& label)
