@@ -8,14 +8,13 @@
 
 namespace sluice::tools {
 
-interrupt::interrupt() : pipe_{platform::make_pipe()}
+interrupt::interrupt([[maybe_unused]] hangups mode) : pipe_{platform::make_pipe()}
 {
-    signals_.async_wait([this](boost::system::error_code ec, int) {
-        if (ec)
-            return;
-        raise();
-        signals_.clear();
-    });
+#ifdef SIGHUP  // not on Windows
+    if (mode == hangups::caught)
+        signals_.add(SIGHUP);
+#endif
+    wait();
     thread_ = std::thread{[this] { io_.run(); }};
 }
 
@@ -25,6 +24,32 @@ interrupt::~interrupt()
     thread_.join();
     platform::close_file(pipe_[0]);
     platform::close_file(pipe_[1]);
+}
+
+void interrupt::wait()
+{
+    signals_.async_wait([this](boost::system::error_code ec, int number) {
+        if (ec)
+            return;
+        if (number == SIGINT || number == SIGTERM) {
+            raise();
+            signals_.remove(SIGINT);
+            signals_.remove(SIGTERM);
+            return;
+        }
+        if (!hangup_.exchange(true))
+            std::ignore = platform::write_file(pipe_[1], "", 1);
+        wait();
+    });
+}
+
+bool interrupt::take_hangup()
+{
+    if (!hangup_.exchange(false))
+        return false;
+    char wake_up = 0;
+    std::ignore = platform::read_file(pipe_[0], &wake_up, 1);
+    return true;
 }
 
 void interrupt::raise()

@@ -21,7 +21,10 @@ inline constexpr std::chrono::milliseconds glance{100};
 /// Thread-safe.
 class interrupt {
 public:
-    interrupt();
+    /// Whether to catch SIGHUP too, which asks a server to read its files again.
+    enum class hangups : bool { fatal, caught };
+
+    explicit interrupt(hangups = hangups::fatal);
     ~interrupt();
     interrupt(interrupt const&) = delete;
     interrupt& operator=(interrupt const&) = delete;
@@ -32,11 +35,16 @@ public:
     /// Calls `f` on this object's thread at the signal; at once if it has come already. An empty
     /// one ends that, and waits for a call under way.
     void on_request(std::function<void()> f);
+    /// Whether SIGHUP has arrived since the last call. Until then it keeps descriptor() readable.
+    /// For one thread only.
+    bool take_hangup();
 
 private:
+    void wait();
     void raise();
 
     std::atomic<bool> requested_{false};
+    std::atomic<bool> hangup_{false};
     std::array<int, 2> pipe_;
     std::mutex mutex_;
     std::function<void()> action_;  // guarded by it

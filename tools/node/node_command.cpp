@@ -1,7 +1,6 @@
 // `sluice node`: an in-memory message node to talk to.
 #include "tools/command.hpp"
 #include "tools/common/address.hpp"
-#include "tools/common/hangup.hpp"
 #include "tools/common/interrupt.hpp"
 #include "tools/common/option_text.hpp"
 #include "tools/common/progress.hpp"
@@ -256,6 +255,10 @@ private:
                                      std::chrono::seconds{1});
             if (stop_.requested())
                 return;
+            if (stop_.take_hangup()) {
+                reload();
+                continue;
+            }
             if (!s_.stats)
                 continue;
             auto const now = clock::now();
@@ -293,11 +296,10 @@ private:
 
     node_arguments const& s_;
     std::set<std::string> dead_letters_{s_.node.queue.dead_letter};
-    interrupt stop_;
+    interrupt stop_{interrupt::hangups::caught};
     terminal out_{stdout, stderr, terminal::when_full::drop};
     node::node node_;
     std::unique_ptr<http_metrics> metrics_;  // asks the node: goes first
-    hangup reload_{[this] { reload(); }};
 };
 
 int run_node(node_arguments const& s)
