@@ -111,11 +111,6 @@ public:
     counts const& count() const noexcept { return counts_; }
 
     // for the management
-    template <class F>
-    void each_channel(F f) const
-    {
-        for (auto const& [id, c] : channels_) f(*c);
-    }
     channel_state const* find(std::string_view name) const noexcept;
     protocol::state describe(channel_state const& c) const;
     /// @returns false if there is none of that name
