@@ -31,7 +31,7 @@ void consume(client::connection const& connection, std::string const& queue)
     std::set<std::string> done;  // A real service stores this with the results of its work.
     while (done.size() < orders) {
         auto const delivery = receiver.receive(30s);
-        auto const id = to_string(delivery.message().properties.message_id);
+        auto const id = id_text(delivery.message().properties.message_id);
         if (done.insert(id).second)
             std::cout << "processed " << id << '\n';
         // Accept only after the work is done. If this fails, the broker redelivers the message.

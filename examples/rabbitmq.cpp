@@ -32,10 +32,11 @@ void route(std::string const& url)
     management.declare_queue({.name = "orders", .type = rabbitmq::queue_type::quorum});
     management.bind({.source = "shop", .to_queue = "orders", .key = "order.#"});
 
-    client::sender_options durable;
-    durable.durable = true;
+    client::sender_options options;
+    options.durable = true;
+    options.text_as_data = true;  // for AMQP 0-9-1 consumers
     auto const sender =
-        connection.open_sender(rabbitmq::exchange_address("shop", "order.eu"), durable);
+        connection.open_sender(rabbitmq::exchange_address("shop", "order.eu"), options);
     sender.send("one tea").or_throw();
 
     auto const receiver = connection.open_receiver(rabbitmq::queue_address("orders"));
@@ -43,6 +44,27 @@ void route(std::string const& url)
     delivery.accept();
     // [topology]
     expect(delivery.message(), "one tea");
+}
+
+void dead_letter(client::connection const& connection, rabbitmq::management const& management)
+{
+    management.declare_queue({.name = "refused"});
+    management.declare_queue({.name = "teas",
+                              .type = rabbitmq::queue_type::quorum,
+                              .arguments = {{"x-dead-letter-exchange", ""},
+                                            {"x-dead-letter-routing-key", "refused"},
+                                            {"x-message-ttl", 10min}}});
+    connection.open_sender(rabbitmq::queue_address("teas")).send("blue tea").or_throw();
+    auto const teas = connection.open_receiver(rabbitmq::queue_address("teas"));
+    auto const delivery = teas.receive(30s);
+    // [dead letter]
+    delivery.modify({.undeliverable_here = true,
+                     .message_annotations = sluice::value_map{{"x-opt-reason", "no such tea"}}});
+    // [dead letter]
+    auto const refused = connection.open_receiver(rabbitmq::queue_address("refused"));
+    auto const letter = refused.receive(30s);
+    letter.accept();
+    expect(sluice::message{letter.message().message_annotations.at("x-opt-reason")}, "no such tea");
 }
 
 void read_a_stream(client::connection const& connection, rabbitmq::management const& management)
@@ -107,6 +129,7 @@ try {
     client::container container;
     auto const connection = container.connect(url);
     auto const management = rabbitmq::management::open(connection);
+    dead_letter(connection, management);
     read_a_stream(connection, management);
     ask(connection, management);
     if (argc > 3)

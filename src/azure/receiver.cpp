@@ -1,6 +1,7 @@
 // Service Bus receivers: locks, settlements, peeking and sessions.
 #include "azure/service.hpp"
 #include "azure/values.hpp"
+#include "codec/lenient_decoding.hpp"
 
 #include <sluice/client/source_filters.hpp>
 
@@ -58,7 +59,7 @@ std::vector<received_message> messages_in(message const& reply, bool locked)
         auto const* const fields = item.get_if<value_map>();
         auto const* const encoding = fields ? entry(*fields, "message").get_if<bytes>() : nullptr;
         message m;
-        if (!encoding || decode(bytes_view{*encoding}, m))
+        if (!encoding || decode_leniently(bytes_view{*encoding}, m))
             fail_malformed_reply("message");
         auto& added = out.emplace_back(annotated(std::move(m)));
         auto const* token = entry(*fields, "lock-token").get_if<uuid>();

@@ -1,4 +1,5 @@
 // The owning message: decoding, encoding, its body as text or octets.
+#include "codec/lenient_decoding.hpp"
 #include "detail/composite.hpp"
 #include "detail/quick_message.hpp"
 #include "detail/scalar_value.hpp"
@@ -191,12 +192,13 @@ public:
         return end_;
     }
 
-private:
     void skip() noexcept
     {
         at_ = put(at_, code::null);
         ++fields_;
     }
+
+private:
     void written(std::byte* end) noexcept
     {
         at_ = end_ = end;
@@ -214,7 +216,13 @@ private:
                                              message_properties const& properties) noexcept
 {
     properties_writer list{p};
-    all_fields(properties, [&list](auto const& field) { return list.add(field), true; });
+    all_fields(properties, [&]<class T>(T const& field) {
+        if constexpr (std::same_as<T, std::optional<symbol_string>>)
+            if (&field == &properties.content_encoding && field
+                && is_identity_encoding(field->text))
+                return list.skip(), true;
+        return list.add(field), true;
+    });
     return list.finish();
 }
 
@@ -331,11 +339,47 @@ plain_body plain_body_of(message const& m) noexcept
     return make_error_code(e);
 }
 
+/// The same message with valid text outside its body, or nothing if it is malformed otherwise.
+[[gnu::cold]] std::optional<bytes> with_valid_text(bytes_view encoded)
+{
+    bytes out;
+    for (auto rest = encoded; !rest.empty();) {
+        auto section = rest;
+        if (skip_value(rest))
+            return std::nullopt;
+        section = section.first(section.size() - rest.size());
+        auto const descriptor = peek_descriptor(section);
+        if (descriptor >= section_data && descriptor <= section_value)
+            out.insert(out.end(), section.begin(), section.end());
+        else if (value repaired; decode_repairing_text({section}, repaired) == error::none)
+            append(out, repaired);
+        else
+            return std::nullopt;
+    }
+    return out;
+}
+
+[[gnu::noinline]] std::error_code decode_any_leniently(bytes_view encoded, message& out,
+                                                       decode_fault* fault)
+{
+    auto const failed = decode_any(encoded, out, fault);
+    if (failed != error::invalid_utf8 && failed != error::invalid_value)
+        return failed;
+    auto const repaired = with_valid_text(encoded);
+    return repaired ? decode_any(*repaired, out, fault) : failed;
+}
+
 }  // namespace
 
 std::error_code decode(bytes_view encoded, message& out, decode_fault* fault)
 {
     return decode_usual_message(encoded, out) ? success() : decode_any(encoded, out, fault);
+}
+
+std::error_code decode_leniently(bytes_view encoded, message& out, decode_fault* fault)
+{
+    return decode_usual_message(encoded, out) ? success()
+                                              : decode_any_leniently(encoded, out, fault);
 }
 
 std::size_t encoded_size_bound(message const& m) noexcept

@@ -1,4 +1,6 @@
 // The owning message: text for traces.
+#include "codec/text_encoding.hpp"
+
 #include <sluice/codec/message.hpp>
 
 namespace sluice {
@@ -109,5 +111,14 @@ private:
 }  // namespace
 
 std::string to_string(message const& m) { return message_text{m}.take(); }
+
+std::string id_text(value const& id)
+{
+    if (auto const text = id.text())
+        return std::string{*text};
+    if (auto const* const binary = id.get_if<bytes>())
+        return hex_text(*binary);
+    return id.is_null() ? "" : to_string(id);
+}
 
 }  // namespace sluice

@@ -1,8 +1,11 @@
 // Sections of a message, found and checked in place. [3.2]
+#include "codec/lenient_decoding.hpp"
 #include "detail/composite.hpp"
 #include "detail/section_code.hpp"
 
 #include <sluice/codec/message_view.hpp>
+
+#include <utility>
 
 namespace sluice {
 namespace {
@@ -35,6 +38,37 @@ public:
             return error::invalid_section_order;
         last_ = code_;
         return read_content();
+    }
+
+    /// After next() has failed in the properties, reads them again without the invalid fields.
+    [[gnu::cold]] bool reread_properties() noexcept
+    {
+        in_.at = at_;
+        if (code_ != section_properties || last_ != code_ || std::exchange(reread_, true)
+            || read_descriptor() != error::none)
+            return false;
+        auto const* const list = in_.at;
+        if (skip(in_, decode_depth_max) != error::none)
+            return false;
+        list_reader fields{raw_value{{list, in_.at}}};
+        auto const next = [&fields] {
+            auto const field = fields.next();
+            return field && !is_null(*field) ? *field : raw_value{};
+        };
+        out_.properties = {.message_id = next(),
+                           .user_id = as<bytes_view>(next()),
+                           .to = next(),
+                           .subject = as<std::string_view>(next()),
+                           .reply_to = next(),
+                           .correlation_id = next(),
+                           .content_type = as<symbol>(next()).value_or(symbol{}),
+                           .content_encoding = as<symbol>(next()).value_or(symbol{}),
+                           .absolute_expiry_time = as<timestamp>(next()),
+                           .creation_time = as<timestamp>(next()),
+                           .group_id = as<std::string_view>(next()),
+                           .group_sequence = as<std::uint32_t>(next()),
+                           .reply_to_group_id = as<std::string_view>(next())};
+        return !fields.error();
     }
 
     bool done() const noexcept { return in_.at == in_.end; }
@@ -129,6 +163,7 @@ private:
     std::byte const* at_ = nullptr;
     std::uint8_t code_ = 0;
     std::uint8_t last_ = 0;
+    bool reread_ = false;
 };
 
 /// Names the section, and the field if it is one of a composite.
@@ -166,6 +201,19 @@ std::error_code decode(bytes_view encoded, message_view& out, decode_fault* faul
             return make_error_code(e);
         }
     }
+    return {};
+}
+
+std::error_code decode_leniently(bytes_view encoded, message_view& out,
+                                 decode_fault* fault) noexcept
+{
+    auto const failed = decode(encoded, out, fault);
+    if (!failed || (failed != error::invalid_utf8 && failed != error::invalid_value))
+        return failed;
+    out = {};
+    for (message_decoder decoder{encoded, out}; !decoder.done();)
+        if (decoder.next() != error::none && !decoder.reread_properties())
+            return failed;
     return {};
 }
 

@@ -1,4 +1,6 @@
 // The standard's rules for values and message sections. [1.6, 3.2]
+#include "detail/quick_message.hpp"
+
 #include <sluice/codec/printable.hpp>
 #include <sluice/codec/validation.hpp>
 
@@ -184,13 +186,10 @@ private:
 
     bool check_content_encoding(std::string_view encoding, body_kind body)
     {
-        if (encoding.empty())
+        if (encoding.empty() || detail::is_identity_encoding(encoding))
             return true;  // it is not sent
         if (!check_ascii(encoding))
             return false;
-        auto const lower = [](char c) { return static_cast<char>(c | 0x20); };
-        if (std::ranges::equal(encoding, std::string_view{"identity"}, {}, lower))
-            return fail(" must not be \"identity\"; leave it unset [3.2.4]");
         return body == body_kind::data
                || fail(" needs a data body; leave it unset, or send the body as bytes [3.2.4]");
     }

@@ -1,8 +1,12 @@
 // The dynamic value: comparing, looking up, decoding.
+#include "codec/text_encoding.hpp"
 #include "detail/scalar_value.hpp"
+
+#include <sluice/codec/printable.hpp>
 
 #include <algorithm>
 #include <bit>
+#include <stdexcept>
 #include <utility>
 
 namespace sluice {
@@ -77,6 +81,22 @@ value const* value_map::find(std::string_view key) const noexcept
     return nullptr;
 }
 
+value const& value_map::at(std::string_view key) const
+{
+    if (auto const* const found = find(key))
+        return *found;
+    throw std::out_of_range{"the map has no key '" + printable(key, 64) + "'"};
+}
+
+value_map::operator bytes() const
+{
+    if (empty())
+        return {};
+    bytes out(encoded_size_bound(*this));
+    out.resize(static_cast<std::size_t>(encode_annotations(*this, out.data()) - out.data()));
+    return out;
+}
+
 value const* value_map::find_key(value const& key) const noexcept
 {
     for (auto const& [name, content] : entries_)
@@ -137,9 +157,10 @@ using namespace detail;
 /// Builds values from input that `skip` has found well-formed: what is left to check are contents.
 class value_decoder {
 public:
-    explicit value_decoder(bytes_view in) noexcept
+    explicit value_decoder(bytes_view in, bool repairs_text = false) noexcept
         : in_{in.data(), in.data() + in.size()},
-          zero_width_left_{std::max<std::size_t>(in.size(), zero_width_elements_max)}
+          zero_width_left_{std::max<std::size_t>(in.size(), zero_width_elements_max)},
+          repairs_text_{repairs_text}
     {
     }
 
@@ -163,6 +184,7 @@ public:
 
 private:
     error read_rest(std::uint8_t c, value& out);
+    [[gnu::cold, gnu::noinline]] error read_repairing(std::uint8_t c, value& out);
     error read_described(value& out);
     error read_elements(std::uint8_t c, value_list& out);
     error read_entries(std::uint8_t c, value_map& out);
@@ -170,6 +192,7 @@ private:
 
     cursor in_;
     std::size_t zero_width_left_;
+    bool repairs_text_;
 };
 
 error value_decoder::read_rest(std::uint8_t c, value& out)
@@ -183,8 +206,25 @@ error value_decoder::read_rest(std::uint8_t c, value& out)
     case code::array8:
     case code::array32: return read_array(c, out);
     case code::described: return read_described(out);
-    default: return read_scalar_value(in_, c, out);
+    default: return repairs_text_ ? read_repairing(c, out) : read_scalar_value(in_, c, out);
     }
+}
+
+error value_decoder::read_repairing(std::uint8_t c, value& out)
+{
+    auto const start = in_;
+    auto const e = read_scalar_value(in_, c, out);
+    auto const is_symbol = c == code::sym8 || c == code::sym32;
+    if (e == error::none || !(is_symbol || c == code::str8 || c == code::str32))
+        return e;
+    in_ = start;
+    bytes_view invalid;
+    if (auto const cut = read_variable(in_, c, is_symbol ? code::sym8 : code::str8, invalid);
+        cut != error::none)
+        return cut;
+    auto text = percent_encoded(as_chars(invalid), [](char one) { return (one & 0x80) == 0; });
+    out = is_symbol ? value{symbol_string{std::move(text)}} : value{std::move(text)};
+    return error::none;
 }
 
 error value_decoder::read_described(value& out)
@@ -279,6 +319,11 @@ error detail::decode_checked(raw_value raw, value_list& out)
         return value_decoder{raw.encoded}.read(out);
     out.clear();
     return error::none;
+}
+
+error detail::decode_repairing_text(raw_value raw, value& out)
+{
+    return value_decoder{raw.encoded, true}.read(out);
 }
 
 std::error_code decode(bytes_view& in, value& out)

@@ -85,20 +85,13 @@ std::byte* write_fixed(std::byte* p, std::uint8_t format_code, value_array const
     return p;
 }
 
-/// Integers of one octet if all of them fit into it, else of full width. Never of none: peers have
-/// good reasons to limit the number of elements without octets.
+/// Always in full width: RabbitMQ 4.2 ends the session for an array of the one-byte forms.
 template <class T>
-std::byte* write_integers(std::byte* p, std::uint8_t small, std::uint8_t full,
-                          value_array const& a) noexcept
+std::byte* write_integers(std::byte* p, std::uint8_t format_code, value_array const& a) noexcept
 {
-    using octet_type = std::conditional_t<std::is_signed_v<T>, std::int8_t, std::uint8_t>;
-    bool all_small = true;
-    for (auto const& item : a.items) all_small &= std::in_range<octet_type>(item_as<T>(item));
-    p = put(p, all_small ? small : full);
-    for (auto const& item : a.items) {
-        auto const v = static_cast<std::make_unsigned_t<T>>(item_as<T>(item));
-        p = all_small ? put(p, static_cast<std::uint8_t>(v)) : store(p, v);
-    }
+    p = put(p, format_code);
+    for (auto const& item : a.items)
+        p = store(p, static_cast<std::make_unsigned_t<T>>(item_as<T>(item)));
     return p;
 }
 
@@ -125,14 +118,13 @@ std::byte* write_variables(std::byte* p, std::uint8_t code8, value_array const& 
 
 std::byte* write_array(std::byte* at, value_array const& a) noexcept;
 
-/// Compounds in an array have no format codes of their own. They are written in their long form;
-/// if all fit into the short one, they are written over in that.
+/// Compounds in an array have no format codes of their own. They are always written in their long
+/// form: RabbitMQ 4.2 ends the session for an array of list8, map8 or array8.
 template <class T, class Write>
 std::byte* write_compounds(std::byte* const at, std::uint8_t code8, value_array const& a,
                            Write write) noexcept
 {
-    bool all_short = true;
-    auto* p = at + 1;
+    auto* p = put(at, static_cast<std::uint8_t>(code8 + 0x10));
     for (auto const& item : a.items) {
         auto* const end = write(p, item_as<T>(item));
         auto const format_code = octet(p);
@@ -143,26 +135,11 @@ std::byte* write_compounds(std::byte* const at, std::uint8_t code8, value_array 
                            : header == short_header ? octet(p + 2)
                                                     : load<std::uint32_t>(p + 5);
         auto const size = static_cast<std::size_t>(end - p) - header;
-        all_short &= header != long_header;
         std::memmove(p + 8, p + header, size);
         store(store(p, static_cast<std::uint32_t>(size + 4)), static_cast<std::uint32_t>(count));
         p += 8 + size;
     }
-    put(at, static_cast<std::uint8_t>(all_short ? code8 : code8 + 0x10));
-    if (!all_short)
-        return p;
-
-    auto const* from = at + 1;
-    auto* to = at + 1;
-    for (std::size_t i = 0; i != a.items.size(); ++i) {
-        std::size_t const size = load<std::uint32_t>(from) - 4;
-        auto const count = load<std::uint32_t>(from + 4);
-        to = put(put(to, static_cast<std::uint8_t>(size + 1)), static_cast<std::uint8_t>(count));
-        std::memmove(to, from + 8, size);
-        to += size;
-        from += 8 + size;
-    }
-    return to;
+    return p;
 }
 
 std::byte* write_items(std::byte* p, value_array const& a) noexcept
@@ -175,13 +152,12 @@ std::byte* write_items(std::byte* p, value_array const& a) noexcept
         return p;
     case value_type::ubyte: return write_fixed<std::uint8_t>(p, code::ubyte, a);
     case value_type::ushort: return write_fixed<std::uint16_t>(p, code::ushort, a);
-    case value_type::uint: return write_integers<std::uint32_t>(p, code::smalluint, code::uint, a);
-    case value_type::ulong:
-        return write_integers<std::uint64_t>(p, code::smallulong, code::ulong, a);
+    case value_type::uint: return write_integers<std::uint32_t>(p, code::uint, a);
+    case value_type::ulong: return write_integers<std::uint64_t>(p, code::ulong, a);
     case value_type::byte: return write_fixed<std::int8_t>(p, code::byte, a);
     case value_type::short_: return write_fixed<std::int16_t>(p, code::short_, a);
-    case value_type::int_: return write_integers<std::int32_t>(p, code::smallint, code::int_, a);
-    case value_type::long_: return write_integers<std::int64_t>(p, code::smalllong, code::long_, a);
+    case value_type::int_: return write_integers<std::int32_t>(p, code::int_, a);
+    case value_type::long_: return write_integers<std::int64_t>(p, code::long_, a);
     case value_type::float_: return write_fixed<float>(p, code::float_, a);
     case value_type::double_: return write_fixed<double>(p, code::double_, a);
     case value_type::decimal32: return write_fixed<decimal32>(p, code::decimal32, a);

@@ -1,6 +1,8 @@
 // Decides from the peer's profile whether returning a message to it is safe.
 #include "dispatch/redelivery_policy.hpp"
 
+#include "codec/lenient_decoding.hpp"
+
 namespace sluice::dispatch::detail {
 
 bool redelivery_policy::keeps_after_rollback(redelivery choice, client::delivery const& d) const
@@ -19,7 +21,7 @@ bool redelivery_policy::keeps_after_failure(redelivery choice, client::delivery 
 std::optional<std::int64_t> redelivery_policy::stream_offset(client::delivery const& d) const
 {
     message_view sections;
-    if (!peer_.annotates_stream_offsets || decode(d.body(), sections))
+    if (!peer_.annotates_stream_offsets || decode_leniently(d.body(), sections))
         return std::nullopt;
     auto encoding = map_reader{sections.message_annotations}.find("x-stream-offset").encoded;
     value offset;

@@ -51,7 +51,8 @@ std::string file_label(std::string const& file)
     return printable(redact_credentials(file), 4096);
 }
 
-result<std::string> read_small_file(std::string const& file, file_kinds kinds, std::string* fault)
+result<std::string> read_small_file(std::string const& file, file_kinds kinds, std::string* fault,
+                                    std::size_t size_max)
 {
     auto const refuse = [&](std::error_code why, std::string const& reason) {
         if (fault)
@@ -75,9 +76,9 @@ result<std::string> read_small_file(std::string const& file, file_kinds kinds, s
         return refuse(make_error_code(std::errc::invalid_argument), "it is not a regular file");
     auto const too_large = [&] {
         return refuse(make_error_code(std::errc::file_too_large),
-                      "it is larger than the limit of 64 MiB");
+                      "it is larger than the limit of " + std::to_string(size_max >> 20) + " MiB");
     };
-    if (about->size > small_file_max)
+    if (about->size > size_max)
         return too_large();
     std::string out;
     std::array<char, std::size_t{16} << 10> part;
@@ -89,7 +90,7 @@ result<std::string> read_small_file(std::string const& file, file_kinds kinds, s
             return failed();
         if (got > 0)
             out.append(part.data(), static_cast<std::size_t>(got));
-        if (out.size() > small_file_max)
+        if (out.size() > size_max)
             return too_large();
     }
     try {

@@ -4,6 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <filesystem>
+#include <fstream>
+
 namespace sluice::test::connect_config_test {
 namespace {
 
@@ -95,9 +98,23 @@ TEST(ConnectConfig, AnErrorNamesTheKeyOrLineAndNoSecret)
         {R"({"sasl": {"mechanisms": ["GSSAPI"]}})", "'GSSAPI' is not supported"},
         {"{}" + std::string(std::size_t{1} << 20, ' '), "limit of 1 MiB"}};
     for (auto const& c : cases)
-        EXPECT_THAT([&] { parse_connect_config(c.first); },
-                    ThrowsMessage<boost::system::system_error>(
-                        AllOf(HasSubstr(c.second), Not(HasSubstr("hunter2")))));
+        EXPECT_THAT(
+            [&] { parse_connect_config(c.first); },
+            ThrowsMessage<boost::system::system_error>(
+                AllOf(HasSubstr(c.second), Not(HasSubstr("hunter2")), Not(HasSubstr("sluice:")))));
+}
+
+TEST(ConnectConfig, AFileOfAnySizeIsToldTheSameLimit)
+{
+    auto const file = testing::TempDir() + "sluice-large-connect.json";
+    std::ofstream{file}.close();
+    for (auto const mebibytes : {2U, 80U}) {
+        std::filesystem::resize_file(file, mebibytes << 20);
+        EXPECT_THAT(
+            [&] { client::read_connect_config(file); },
+            ThrowsMessage<boost::system::system_error>(testing::EndsWith("limit of 1 MiB")));
+    }
+    std::filesystem::remove(file);
 }
 
 }  // namespace

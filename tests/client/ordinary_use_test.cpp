@@ -146,6 +146,40 @@ TEST_F(OrdinaryUse, ADurableSenderMarksEveryMessageAndKeepsItsHeader)
     expect_error(error::invalid_argument, "durable", [&] { durable.stream(); });
 }
 
+TEST_F(OrdinaryUse, TextAsDataChangesOnlyAStringBody)
+{
+    client::sender_options options;
+    options.text_as_data = true;
+    auto const as_data = session.open_sender("q", options);
+    auto const from = session.open_receiver("q");
+    auto const sent = [&](message const& m) {
+        as_data.send(m).or_throw();
+        auto const d = from.receive(10s);
+        d.accept();
+        return d.message();
+    };
+    message m{"tea"};
+    m.properties.subject = "order";
+    m.footer[symbol{"x-opt-sum"}] = 1;
+    auto expected = m;
+    expected.body = data_body{{octets("tea")}};
+    EXPECT_EQ(sent(m), expected);
+    EXPECT_EQ(sent(message{value{5}}), message{value{5}});
+    expect_error(error::invalid_argument, "text_as_data", [&] { as_data.stream(); });
+    expect_error(error::invalid_argument, "text_as_data",
+                 [&] { as_data.send("x", {.message_format = 1}); });
+}
+
+TEST_F(OrdinaryUse, OptionsTakeAValueMapAndAnOutcomePrints)
+{
+    auto options = strict();
+    options.properties = value_map{{"product", "shop"}};
+    auto const from = container.connect(url, options).open_receiver("q");
+    EXPECT_EQ(testing::PrintToString(to.send("x")), "accepted");
+    from.receive(10s).modify({.message_annotations = value_map{{"x-opt-reason", "late"}}});
+    EXPECT_EQ(from.receive(10s).message().message_annotations.at("x-opt-reason"), value{"late"});
+}
+
 TEST_F(OrdinaryUse, ARequestMayHaveItsOwnIds)
 {
     auto const serving = client::responder::open(
@@ -284,6 +318,19 @@ TEST(ScriptedUse, BrowsingThatIsNotGrantedIsRefusedBeforeAnyCredit)
 TEST(ScriptedUse, ASubscriptionThatIsNotGrantedDoesNotOpen)
 {
     expect_refusal_before_credit(client::subscribe({.name = "audit", .durable = true}));
+}
+
+TEST(ScriptedUse, AContentTypeThatIsNotAsciiDoesNotHideTheBody)
+{
+    client_rig rig;
+    auto const from = rig.receiver();
+    rig.peer.skip_to<flow>();
+    message m{octets("tea")};
+    m.properties.content_type = "\xc3\xb6";
+    rig.peer.deliver(0, encoded(m));
+    auto const d = from.receive(10s);
+    EXPECT_EQ(d.message().body_text(), "tea");
+    EXPECT_EQ(text_of(d.view().data()), "tea");
 }
 
 TEST(ScriptedUse, ModifiedAnnotationsGetSymbolKeys)

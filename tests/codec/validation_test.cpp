@@ -155,8 +155,7 @@ TEST(Validation, AllowsAnErrorAsTheDeliveryAnnotationRejected)
 TEST(Validation, AllowsAContentEncodingForDataOnly)
 {
     EXPECT_EQ(of_properties({.content_encoding = symbol_string{"gzip"}}), "valid");
-    EXPECT_EQ(of_properties({.content_encoding = symbol_string{"Identity"}}),
-              R"(properties.content_encoding must not be "identity")");
+    EXPECT_EQ(of_properties({.content_encoding = symbol_string{"Identity"}}), "valid");
     message m{"text"};
     m.properties.content_encoding = "gzip";
     EXPECT_EQ(verdict(m), "properties.content_encoding needs a data body");

@@ -152,40 +152,25 @@ TEST(Value, ArraysOfEveryTypeRoundTrip)
     }
 }
 
-TEST(Value, AnArrayHasTheShortestConstructorThatFitsAllItems)
+TEST(Value, AnArrayOfIntegersOrCompoundsHasTheWideConstructorThatRabbitMqReads)
 {
     auto const of = [](value_type type, std::vector<value> items) {
         return codec_encoded_hex(value{value_array{type, {}, std::move(items)}});
     };
-    EXPECT_EQ(of(value_type::uint, {std::uint32_t{1}, std::uint32_t{255}}), "e00402"
-                                                                            "5201ff");
-    EXPECT_EQ(of(value_type::uint, {std::uint32_t{1}, std::uint32_t{256}}), "e00a02"
-                                                                            "70"
-                                                                            "00000001"
-                                                                            "00000100");
-    EXPECT_EQ(of(value_type::int_, {-128, 127}), "e00402"
-                                                 "54807f");
-    EXPECT_EQ(of(value_type::int_, {-129}), "e00601"
-                                            "71"
-                                            "ffffff7f");
-    EXPECT_EQ(of(value_type::long_, {std::int64_t{-1}}), "e00301"
-                                                         "55ff");
-    EXPECT_EQ(of(value_type::ulong, {std::uint64_t{0}}), "e00301"
-                                                         "5300");
+    EXPECT_EQ(of(value_type::uint, {std::uint32_t{1}, std::uint32_t{256}}),
+              "e00a02700000000100000100");
+    EXPECT_EQ(of(value_type::int_, {-128}), "e0060171ffffff80");
+    EXPECT_EQ(of(value_type::long_, {std::int64_t{-1}}), "e00a0181ffffffffffffffff");
+    EXPECT_EQ(of(value_type::ulong, {std::uint64_t{0}}), "e00a01800000000000000000");
     EXPECT_EQ(of(value_type::boolean, {true, false}), "e00402"
                                                       "560100");
     EXPECT_EQ(of(value_type::null, {nullptr, nullptr}), "e00202"
                                                         "40");
-    EXPECT_EQ(of(value_type::list, {value_list{}, value_list{true}}), "e00702"
-                                                                      "c0"
-                                                                      "0100"
-                                                                      "020141");
-    EXPECT_EQ(of(value_type::array, {value_array{value_type::ubyte, {}, {}}}), "e00501"
-                                                                               "e0"
-                                                                               "020050");
-    EXPECT_EQ(of(value_type::map, {value_map{}}), "e00401"
-                                                  "c1"
-                                                  "0100");
+    EXPECT_EQ(of(value_type::list, {value_list{}, value_list{true}}),
+              "e01302d00000000400000000000000050000000141");
+    EXPECT_EQ(of(value_type::array, {value_array{value_type::ubyte, {}, {}}}),
+              "e00b01f0000000050000000050");
+    EXPECT_EQ(of(value_type::map, {value_map{}}), "e00a01d10000000400000000");
 }
 
 TEST(Value, NestedArraysRoundTrip)
@@ -204,8 +189,7 @@ TEST(Value, NestedArraysRoundTrip)
 TEST(Value, AnItemOfAnotherTypeThanItsArrayIsWrittenAsZero)
 {
     auto const wire = encoded(value{value_array{value_type::int_, {}, {1, "text"}}});
-    EXPECT_EQ(codec_to_hex(wire), "e00402"
-                                  "540100");
+    EXPECT_EQ(codec_to_hex(wire), "e00a02710000000100000000");
 }
 
 TEST(Value, ContentIsCheckedWhileItIsDecoded)

@@ -45,8 +45,8 @@ PURE = ('codec', 'engine', 'audit')
 # The standard headers that they may use: the others bring in one of these things.
 PURE_HEADERS = set('''
     algorithm array bit cassert cctype charconv chrono climits cmath compare concepts coroutine cstddef cstdint cstdlib
-    cstring deque exception functional initializer_list iterator limits list map memory memory_resource new numbers
-    numeric optional queue ranges set source_location span stack stdexcept string string_view system_error tuple
+    cstring deque exception functional initializer_list iosfwd iterator limits list map memory memory_resource new
+    numbers numeric optional queue ranges set source_location span stack stdexcept string string_view system_error tuple
     type_traits typeindex typeinfo unordered_map unordered_set utility variant vector version
 '''.split())
 PURE_TOKENS = [(re.compile(pattern), what) for pattern, what in (

@@ -76,7 +76,7 @@ bytes outgoing_encoder::head(std::uint64_t number) const
 
 bytes outgoing_encoder::with_text(std::uint64_t number, std::string_view text) const
 {
-    if (!is_utf8(text))
+    if (sections_.text_as_data || !is_utf8(text))
         return with_data(number, std::as_bytes(std::span{text}));
     auto out = head(number);
     append_section(out, 0x77, text);

@@ -18,6 +18,7 @@ struct outgoing_sections {
     message_properties properties{};
     std::string message_id{};
     std::vector<std::pair<std::string, value>> application_properties{};
+    bool text_as_data = false;
 };
 
 /// Encodes messages with the same sections. Not thread-safe.
@@ -27,7 +28,8 @@ public:
 
     /// The sections before the body of message `number`, encoded.
     bytes head(std::uint64_t number) const;
-    /// A message whose body is a string, or one data section if `text` is not UTF-8.
+    /// A message whose body is a string, or one data section if `text` is not UTF-8 or
+    /// text_as_data is set.
     bytes with_text(std::uint64_t number, std::string_view text) const;
     bytes with_data(std::uint64_t number, bytes_view data) const;
     /// Sets the fields that the sections give, and keeps the others.

@@ -46,6 +46,9 @@ void choose_body(send_arguments& s)
     if ((!s.input.empty() || s.raw_lines) && s.dash.empty())
         throw std::invalid_argument{
             "send: --input and --raw-lines apply to the lines of standard input; write - < FILE"};
+    if (s.dump && s.sections.text_as_data)
+        throw std::invalid_argument{
+            "send: --as-data does not apply to --input json, which keeps the type of each body"};
     if (s.file == "-" && s.count.value_or(1) > 1)
         throw std::invalid_argument{"send: standard input can be sent only once; omit --count"};
     // Standard input is never read unasked, and never left lying unnoticed: one that is not a
@@ -137,6 +140,10 @@ void add_body_options(CLI::App& app, send_arguments& s)
     app.add_flag("--no-validate", s.unchecked,
                  "with --input json: also send messages that violate the standard")
         ->needs(input)
+        ->group(group);
+    app.add_flag("--as-data", s.sections.text_as_data,
+                 "send --body and lines as data sections, not as strings; AMQP 0-9-1 consumers on "
+                 "RabbitMQ need this")
         ->group(group);
     app.add_flag("--raw-lines", s.raw_lines,
                  "with -: keep carriage returns and byte order marks, and do not decode UTF-16")

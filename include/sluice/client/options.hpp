@@ -286,6 +286,9 @@ struct sender_options : link_options {
     /// error::queue_full; sender::wait_for_room() waits instead. Blocking sends are never refused
     /// for it. 0: half of the process's memory limit.
     std::size_t outstanding_bytes_max = 0;
+    /// Sends a body that is a string as a data section with the same bytes, which an AMQP 0-9-1
+    /// consumer on RabbitMQ reads as it is. Streams and other message formats are refused.
+    bool text_as_data = false;
 };
 
 /// Settings of a receiver. Assign its members: g++ warns of braces that leave the base out.

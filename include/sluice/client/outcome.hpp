@@ -9,6 +9,9 @@
 #include <sluice/engine/delivery.hpp>
 #endif
 
+#include <concepts>
+#include <iosfwd>
+
 namespace sluice::client {
 
 using engine::outcome_kind;
@@ -63,5 +66,13 @@ private:
     bool possible_duplicate_ = false;
     std::shared_ptr<details const> details_;
 };
+
+/// Prints an outcome as to_string() does.
+template <class Traits, std::same_as<outcome> Outcome>
+std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& out,
+                                             Outcome const& o)
+{
+    return out << o.to_string();
+}
 
 }  // namespace sluice::client

@@ -58,6 +58,11 @@ struct SLUICE_EXPORT message {
     message() = default;
     /// The body is one value: a string, a number, a map, …
     explicit message(value v) : body{std::move(v)} {}
+    /// A map also converts to bytes; as a body it is a value.
+    template <std::same_as<value_map> Map>
+    explicit message(Map map) : body{value{std::move(map)}}
+    {
+    }
     explicit message(std::nullptr_t) : body{value{}} {}
     explicit message(char const* text) : body{value{text}} {}
     explicit message(std::string text) : body{value{std::move(text)}} {}
@@ -91,7 +96,8 @@ SLUICE_EXPORT std::size_t encoded_size_bound(message const& m) noexcept;
 
 /// Writes the shortest encoding; sections in which nothing is set are left out. Annotations whose
 /// keys are strings are written with symbols as keys, and a message-id or correlation-id that is a
-/// non-negative integer as ulong. Nothing is checked: see find_violation().
+/// non-negative integer as ulong. The content-encoding "identity" is left out. Nothing is checked:
+/// see find_violation().
 /// @pre `out` has encoded_size_bound(m) bytes of room.
 /// @returns the end of what was written.
 SLUICE_EXPORT std::byte* encode(message const& m, std::byte* out) noexcept;
@@ -102,5 +108,17 @@ inline void append(bytes& to, message const& m) { encode(m, to); }
 
 /// Readable text for traces: sections that are set, one after the other.
 SLUICE_EXPORT std::string to_string(message const& m);
+
+/// Prints a message as to_string() does.
+template <class Traits, std::same_as<message> Message>
+std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& out,
+                                             Message const& m)
+{
+    return out << to_string(m);
+}
+
+/// The text of a message-id or correlation-id, for use as a key: a string as it is, a number in
+/// decimal, a uuid with hyphens, a binary in hexadecimal. Empty if the id is unset.
+SLUICE_EXPORT std::string id_text(value const& id);
 
 }  // namespace sluice

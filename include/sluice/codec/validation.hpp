@@ -18,7 +18,7 @@ namespace sluice {
 /// | | map keys are unique; the items of an array have its element type |
 /// | | at most `decode_depth_max` levels; less than 4 GiB |
 /// | message-id, correlation-id | a non-negative integer (sent as ulong), uuid, binary or string |
-/// | content-encoding | only with a data body, and not "identity" |
+/// | content-encoding | only with a data body; "identity" is not sent |
 /// | application properties | string keys; no list, map or array values |
 /// | annotations, footer | symbol or string keys (sent as symbols) that start with "x-" |
 ///

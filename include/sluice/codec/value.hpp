@@ -5,7 +5,11 @@
 #include <sluice/codec/reader.hpp>
 #include <sluice/export.hpp>
 
+#include <chrono>
+#include <concepts>
+#include <iosfwd>
 #include <memory>
+#include <utility>
 #include <variant>
 
 namespace sluice {
@@ -24,6 +28,13 @@ struct symbol_string {
     }
     operator symbol() const noexcept { return symbol{std::string_view{text}}; }  // NOLINT: implicit
     friend auto operator<=>(symbol_string const&, symbol_string const&) noexcept = default;
+    friend bool operator==(symbol_string const&, symbol_string const&) noexcept = default;
+    /// Allows `m.properties.content_type == "application/json"`.
+    template <std::convertible_to<std::string_view> Text>
+    friend bool operator==(symbol_string const& a, Text const& b)
+    {
+        return a.text == std::string_view{b};
+    }
 };
 
 using value_list = std::vector<value>;
@@ -54,7 +65,10 @@ public:
 
     /// The value of the first entry whose key is this string or symbol; nullptr if there is none.
     value const* find(std::string_view key) const noexcept;
-    /// The same for a key of any type, which must be equal.
+    /// As find(). @throws std::out_of_range, which names the key, if there is no such entry
+    value const& at(std::string_view key) const;
+    value& at(std::string_view key) { return const_cast<value&>(std::as_const(*this).at(key)); }
+    /// As find(), for a key of any type, which must be equal.
     value const* find_key(value const& key) const noexcept;
     bool contains(std::string_view key) const noexcept { return find(key) != nullptr; }
 
@@ -66,6 +80,10 @@ public:
 
     /// Appends an entry of two nulls, to be filled in.
     entry& add_null();
+
+    /// The encoding, for every option that takes an encoded map. String keys become symbols, and an
+    /// empty map becomes no bytes.
+    operator bytes() const;  // NOLINT(google-explicit-constructor)
 
     /// Same entries in the same order.
     friend SLUICE_EXPORT bool operator==(value_map const& a, value_map const& b) noexcept;
@@ -126,6 +144,13 @@ public:
         requires(!scalar<T> && sizeof(T) == sizeof(std::int64_t))
     value(T v) noexcept
         : held_{std::conditional_t<std::is_signed_v<T>, std::int64_t, std::uint64_t>{v}}
+    {
+    }
+    /// A duration is a long in milliseconds, as brokers expect for arguments such as x-message-ttl.
+    template <class Rep, class Period>
+        requires std::convertible_to<std::chrono::duration<Rep, Period>, std::chrono::milliseconds>
+    value(std::chrono::duration<Rep, Period> v) noexcept
+        : held_{std::int64_t{std::chrono::milliseconds{v}.count()}}
     {
     }
     value(std::string v) noexcept : held_{std::move(v)} {}
@@ -276,8 +301,9 @@ SLUICE_EXPORT std::error_code decode(bytes_view& in, value& out);
 /// An upper bound of what encode(v, out) writes.
 SLUICE_EXPORT std::size_t encoded_size_bound(value const& v) noexcept;
 
-/// Writes the shortest encoding. An array's elements have one constructor: the shortest that fits
-/// all of them. An item of another type than the array's is written as that type's zero.
+/// Writes the shortest encoding. In an array, integers, lists, maps and arrays have their wide
+/// form, because RabbitMQ reads no other. An item of another type than the array's is written as
+/// that type's zero.
 /// @pre `out` has encoded_size_bound(v) bytes of room; nesting is at most decode_depth_max.
 /// @returns the end of what was written.
 SLUICE_EXPORT std::byte* encode(value const& v, std::byte* out) noexcept;
@@ -295,5 +321,13 @@ SLUICE_EXPORT std::byte* encode_annotations(value_map const& v, std::byte* out) 
 SLUICE_EXPORT std::string to_string(value const& v);
 /// The same for an encoded value; says so if it is malformed.
 SLUICE_EXPORT std::string to_string(raw_value raw);
+
+/// Prints a value or a value_map as to_string() does.
+template <class Traits, class T>
+    requires std::same_as<T, value> || std::same_as<T, value_map>
+std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& out, T const& v)
+{
+    return out << to_string(static_cast<value const&>(v));
+}
 
 }  // namespace sluice

@@ -38,6 +38,19 @@ constexpr std::array<std::string_view, 14> connect_config_keys{"scheme",
                                                                "tls.ca",
                                                                "tls.verify"};
 
+/// Its text is for the person who edits the file, so it has no error number.
+class config_error final : public boost::system::system_error {
+public:
+    explicit config_error(std::string const& text)
+        : system_error{net::to_boost(error::invalid_argument)}, text_{text}
+    {
+    }
+    char const* what() const noexcept override { return text_.what(); }
+
+private:
+    std::runtime_error text_;  // can be copied without throwing
+};
+
 [[noreturn]] void reject_config(std::string const& why) { throw std::invalid_argument{why}; }
 
 template <class Names>
@@ -223,7 +236,7 @@ connect_config parse_labelled_config(std::string_view text, std::string const& l
             reject_config("it is larger than the limit of 1 MiB");
         return config_reader{text}.read();
     } catch (std::invalid_argument const& fault) {
-        net::throw_error(make_error_code(error::invalid_argument), label + ": " + fault.what());
+        throw config_error{label + ": " + fault.what()};
     }
 }
 
@@ -252,10 +265,10 @@ connect_config parse_connect_config(std::string_view text)
 connect_config read_connect_config(std::string const& file)
 {
     std::string fault;
-    auto const text =
-        net::detail::read_small_file(file, net::detail::file_kinds::pipes_too, &fault);
+    auto const text = net::detail::read_small_file(file, net::detail::file_kinds::pipes_too, &fault,
+                                                   connect_config_size_max);
     if (!text)
-        net::throw_error(make_error_code(error::invalid_argument), "connection settings: " + fault);
+        throw config_error{"connection settings: " + fault};
     auto config = parse_labelled_config(*text, net::detail::file_label(file));
     config.file = file;
     return config;

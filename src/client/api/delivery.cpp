@@ -1,6 +1,7 @@
 // Delivery handles.
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
+#include "codec/lenient_decoding.hpp"
 
 #include <sluice/client/delivery.hpp>
 #include <sluice/codec/codec.hpp>
@@ -40,7 +41,7 @@ message_view delivery::view() const
 {
     message_view out;
     decode_fault fault;
-    if (auto const failed = decode(body(), out, &fault))
+    if (auto const failed = decode_leniently(body(), out, &fault))
         net::throw_error(failed, "the message is malformed: " + fault.message());
     return out;
 }
@@ -49,7 +50,7 @@ sluice::message delivery::message() const
 {
     sluice::message out;
     decode_fault fault;
-    if (auto const failed = decode(body(), out, &fault))
+    if (auto const failed = decode_leniently(body(), out, &fault))
         net::throw_error(failed, "the message is malformed: " + fault.message());
     return out;
 }

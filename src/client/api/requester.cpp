@@ -3,6 +3,7 @@
 #include "client/driver/session_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
+#include "codec/lenient_decoding.hpp"
 
 #include <sluice/codec/validation.hpp>
 #include <sluice/net/never.hpp>
@@ -279,7 +280,7 @@ void requester_core::on_received(error_code code, delivery const& d)
 void requester_core::take(delivery const& d)
 {
     message m;
-    if (auto const malformed = decode(d.body(), m)) {
+    if (auto const malformed = decode_leniently(d.body(), m)) {
         unrelated_.fetch_add(1, std::memory_order_relaxed);
         return quietly([&] { d.reject({.condition = condition::decode_error}); });
     }

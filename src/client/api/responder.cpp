@@ -2,6 +2,7 @@
 #include "client/driver/session_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
+#include "codec/lenient_decoding.hpp"
 
 #include <sluice/client/responder.hpp>
 #include <sluice/codec/validation.hpp>
@@ -131,7 +132,7 @@ void responder_core::listen(std::shared_ptr<responder_core> const& self, sender 
             if (!live)
                 return;
             sluice::message m;
-            if (decode(d.body(), m))
+            if (decode_leniently(d.body(), m))
                 return d.settled() ? void() : d.reject({.condition = condition::decode_error});
             h(incoming_request{
                 std::make_shared<incoming_request::state>(std::move(d), std::move(m), live, to)});

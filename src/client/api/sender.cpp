@@ -2,6 +2,7 @@
 #include "client/driver/sender_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/driver/user_values.hpp"
+#include "codec/lenient_decoding.hpp"
 
 #include <sluice/client/sender.hpp>
 #include <sluice/codec/message_writer.hpp>
@@ -38,6 +39,32 @@ try {
     return no_memory_for_message();
 }
 
+/// Replaces a body that is one string by a data section. [3.2.6]
+failure_ptr make_text_data(bytes& encoded_sections, std::uint32_t message_format)
+try {
+    message_view view;
+    if (message_format != 0 || decode_leniently(encoded_sections, view))
+        return detail::refusal(
+            "sender_options::text_as_data needs a well-formed message of format 0");
+    auto const text = as<std::string_view>(view.value());
+    if (!text)
+        return nullptr;
+    auto const body =
+        encoded_sections.begin() + (view.encoded_body.data() - encoded_sections.data());
+    bytes changed(encoded_sections.begin(), body);
+    message_writer{changed}.data(std::as_bytes(std::span{*text}));
+    changed.insert(changed.end(), body + std::ssize(view.encoded_body), encoded_sections.end());
+    encoded_sections = std::move(changed);
+    return nullptr;
+} catch (std::bad_alloc const&) {
+    return no_memory_for_message();
+}
+
+bool changes_messages(sender_options const& options) noexcept
+{
+    return options.durable || options.text_as_data;
+}
+
 /// @returns false if the send is refused, and `r` is completed
 [[gnu::noinline]] bool check_and_adapt(detail::sender_core& link, detail::prepared_message& m,
                                        send_options const& options, detail::reply_ptr<outcome>& r)
@@ -46,6 +73,8 @@ try {
         m.refusal = detail::refusal(detail::fault_in(options));
     if (!m.refusal && link.options().durable)
         m.refusal = make_durable(m.octets, options.message_format);
+    if (!m.refusal && link.options().text_as_data)
+        m.refusal = make_text_data(m.octets, options.message_format);
     if (!m.refusal)
         return true;
     if (options.posts && !r->blocks())  // The caller may commit before it sees the error.
@@ -131,6 +160,9 @@ body_stream sender::stream(send_options options, std::size_t buffer_max) const
     if (core_->options().durable)
         detail::require_none("sender_options::durable cannot change a streamed message; use a "
                              "sender without it, and write a durable header first");
+    if (core_->options().text_as_data)
+        detail::require_none("sender_options::text_as_data cannot change a streamed message; use a "
+                             "sender without it, and write data sections");
     if (detail::may_have_fault(options))
         detail::require_none(detail::fault_in(options));
     return core_->start_stream(options, buffer_max);
@@ -160,7 +192,8 @@ executor const& sender::get_executor() const noexcept
 [[gnu::flatten]] void sender::start_send(detail::prepared_message m, send_options const& options,
                                          bool only_with_credit, detail::reply_ptr<outcome> r) const
 {
-    auto const usual = !m.refusal && !detail::may_have_fault(options) && !core_->options().durable;
+    auto const usual =
+        !m.refusal && !detail::may_have_fault(options) && !changes_messages(core_->options());
     if (usual || check_and_adapt(*core_, m, options, r))
         core_->start_send(std::move(m.octets), options, only_with_credit, std::move(r));
 }

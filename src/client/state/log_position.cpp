@@ -1,6 +1,8 @@
 // Tracks positions across a replay.
 #include "client/state/log_position.hpp"
 
+#include "codec/lenient_decoding.hpp"
+
 #include <sluice/codec/message_view.hpp>
 #include <sluice/codec/reader.hpp>
 
@@ -28,7 +30,7 @@ log_position::arrival log_position::on_message(bytes_view encoded,
                                                std::optional<std::int64_t>& position)
 {
     message_view view;
-    if (decode(encoded, view))
+    if (decode_leniently(encoded, view))
         return arrival::deliver;
     auto const annotations = view.message_annotations;
     position = decoded_or_null(map_reader{annotations}.find(annotation_).encoded).integer();

@@ -3,6 +3,8 @@
 
 #include <sluice/codec/message.hpp>
 
+#include <algorithm>
+
 namespace sluice::detail {
 
 /// Calls `f` with each field in the order of the wire, until it returns false. [3.2.4]
@@ -13,6 +15,13 @@ inline bool all_fields(Properties& p, F f)
            && f(p.correlation_id) && f(p.content_type) && f(p.content_encoding)
            && f(p.absolute_expiry_time) && f(p.creation_time) && f(p.group_id)
            && f(p.group_sequence) && f(p.reply_to_group_id);
+}
+
+/// The content-encoding that says nothing, and must not be sent. [3.2.4]
+inline bool is_identity_encoding(std::string_view encoding) noexcept
+{
+    return std::ranges::equal(encoding, std::string_view{"identity"}, {},
+                              [](char c) { return static_cast<char>(c | 0x20); });
 }
 
 /// @returns false at anything unusual or malformed. Then `out` is unspecified, and the general

@@ -34,6 +34,8 @@ error decode_checked(raw_value raw, value& out);
 error decode_checked(raw_value raw, value_map& out);
 /// The same for a list.
 error decode_checked(raw_value raw, value_list& out);
+/// The same for a value, with the bytes above 127 of invalid strings and symbols percent-encoded.
+error decode_repairing_text(raw_value raw, value& out);
 
 }  // namespace detail
 }  // namespace sluice
