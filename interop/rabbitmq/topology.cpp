@@ -124,8 +124,7 @@ TEST_F(RabbitMqNode, ManagementOutlivesAMissingPermission)
 TEST_F(RabbitMqNode, TakesCoroutinesAndManyRequestsAtOnce)
 {
     auto const declaring = [&]() -> boost::asio::awaitable<std::string> {
-        rabbitmq::management_options const options;
-        auto const opened = co_await rabbitmq::management::async_open(connection, options);
+        auto const opened = co_await rabbitmq::management::async_open(connection);
         rabbitmq::queue const unnamed{.exclusive = true};
         auto const info = co_await opened.async_declare_queue(unnamed);
         co_return info.name;

@@ -1,22 +1,13 @@
 // One management request, from its checks to its reply.
 #include "rabbitmq/management_state.hpp"
 
+#include "net/random_hex.hpp"
 #include "rabbitmq/http.hpp"
 
 #include <sluice/codec/printable.hpp>
 
-#include <random>
-
 namespace sluice::rabbitmq {
 namespace {
-
-std::string generated_queue_name()
-{
-    std::random_device random;
-    std::string name = "sluice.gen-";
-    for (int i = 0; i < 32; ++i) name += "0123456789abcdef"[random() % 16];
-    return name;
-}
 
 /// @pre `subject` is not a token
 declaration as_declaration(std::variant<std::string, queue, exchange, binding> const& subject)
@@ -88,7 +79,7 @@ message management::state::prepare(request& r)
     case verb::restore: break;
     }
     if (q && q->name.empty() && (q->exclusive || q->auto_delete))
-        q->name = generated_queue_name();
+        q->name = "sluice.gen-" + net::random_hex(32);
     auto const wanted = as_declaration(r.subject);
     auto outgoing = std::visit([](auto const& entity) { return http::declare(entity); }, wanted);
     std::lock_guard const lock{mutex};

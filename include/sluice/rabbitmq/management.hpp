@@ -45,7 +45,7 @@ public:
 
     static management open(client::connection const& on, management_options const& options = {});
     template <class Token = client::default_token>
-    static auto async_open(client::connection const& on, management_options const& options,
+    static auto async_open(client::connection const& on, management_options const& options = {},
                            Token&& token = {})
     {
         return client::detail::spawn(on.get_executor(), open_task(on, options),
