@@ -15,6 +15,7 @@
 #include <fstream>
 #include <future>
 #include <iostream>
+#include <thread>
 
 namespace client = sluice::client;
 namespace dispatch = sluice::dispatch;
@@ -186,6 +187,23 @@ void cancel(client::session const& session)
     expect(ended.get_future().get() == sluice::error::operation_aborted, "cancelled");
 }
 
+void work(client::session const& session)
+{
+    auto const receiver = session.open_receiver("jobs");
+    session.open_sender("jobs").send("paint").or_throw();
+    // [worker]
+    std::jthread const worker{[&](std::stop_token const& stop) {
+        try {
+            while (true) receiver.receive(stop).accept();
+        } catch (boost::system::system_error const& e) {
+            if (e.code() != sluice::error::operation_aborted)
+                std::cerr << e.what() << '\n';
+        }
+    }};
+    // [worker]
+    while (receiver.counters().received.accepted == 0) std::this_thread::yield();
+}
+
 void recovering(client::container& container, std::string const& url)
 {
     // [recovery]
@@ -239,13 +257,14 @@ void dispatched(client::session const& session)
 void requests(client::session const& session)
 {
     // [responder]
-    auto const serving = client::responder::open(session, "prices", [](sluice::message const& m) {
+    auto const address = client::queue_address("prices");
+    auto const serving = client::responder::open(session, address, [](sluice::message const& m) {
         // An exception rejects the request.
         return sluice::message{m.body_text().value_or("") == "tea" ? 3 : 5};
     });
     // [responder]
     // [requester]
-    auto const prices = client::requester::open(session, "prices");
+    auto const prices = client::requester::open(session, client::queue_address("prices"));
     sluice::message const reply = prices.request(sluice::message{"tea"}, 5s);
     // [requester]
     expect(*reply.body_value() == sluice::value{3}, "the price of tea");
@@ -409,6 +428,7 @@ try {
     handler(session);
     deadline(session);
     cancel(session);
+    work(session);
     recovering(container, url);
     transaction(session);
     dispatched(connection.begin());

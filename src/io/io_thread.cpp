@@ -4,6 +4,8 @@
 #include <sluice/net/detail/thread.hpp>
 
 #include <boost/asio/dispatch.hpp>
+#include <boost/asio/strand.hpp>
+#include <boost/asio/thread_pool.hpp>
 
 #include <algorithm>
 #include <future>
@@ -26,6 +28,26 @@ direct_loops& the_direct_loops()
     return *the;
 }
 
+template <class Inner>
+std::optional<boost::asio::any_io_executor> under_strand_of(boost::asio::any_io_executor const& e)
+{
+    using strand = boost::asio::strand<Inner>;
+    if (e.target_type() != typeid(strand))
+        return std::nullopt;
+    return e.target<strand>()->get_inner_executor();
+}
+
+/// @returns `e` itself unless it is one of Asio's usual strands
+boost::asio::any_io_executor without_strands(boost::asio::any_io_executor const& e)
+{
+    for (auto const under : {under_strand_of<boost::asio::io_context::executor_type>,
+                             under_strand_of<boost::asio::thread_pool::executor_type>,
+                             under_strand_of<boost::asio::any_io_executor>})
+        if (auto const inner = under(e))
+            return without_strands(*inner);
+    return e;
+}
+
 }  // namespace
 
 bool io_thread::any_direct_runs_here()
@@ -37,7 +59,10 @@ bool io_thread::any_direct_runs_here()
     return std::ranges::any_of(loops.all, &io_thread::runs_here);
 }
 
-io_thread::io_thread(boost::asio::any_io_executor users) : executor_{std::move(users)}
+/// Several threads may run the user's executor, so it gets a strand unless it has one.
+io_thread::io_thread(boost::asio::any_io_executor users)
+    : threads_{without_strands(users)},
+      executor_{threads_ == users ? boost::asio::make_strand(users) : users}
 {
     spares_.reserve(spares_max);
     auto& loops = the_direct_loops();
@@ -49,11 +74,11 @@ io_thread::io_thread(boost::asio::any_io_executor users) : executor_{std::move(u
 bool io_thread::runs_here() const
 {
     using plain = boost::asio::io_context::executor_type;
-    if (executor_.target_type() == typeid(plain))
-        return executor_.target<plain>()->running_in_this_thread();
+    if (threads_.target_type() == typeid(plain))
+        return threads_.target<plain>()->running_in_this_thread();
     // Any executor runs a dispatched function inline only on one of its own threads.
     auto const ran_on = std::make_shared<std::atomic<std::thread::id>>();
-    boost::asio::dispatch(executor_, [ran_on] { *ran_on = std::this_thread::get_id(); });
+    boost::asio::dispatch(threads_, [ran_on] { *ran_on = std::this_thread::get_id(); });
     return ran_on->load() == std::this_thread::get_id();
 }
 
@@ -76,7 +101,8 @@ void io_thread::leave_executor()
 
 io_thread::io_thread(exception_sink report)
     : context_{std::in_place, 1},
-      executor_{context_->get_executor()},
+      threads_{context_->get_executor()},
+      executor_{threads_},
       work_{context_->get_executor()},
       report_{std::move(report)}
 {

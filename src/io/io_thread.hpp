@@ -71,6 +71,7 @@ private:
         std::unique_ptr<std::byte[]> buffer;
     };
     std::optional<boost::asio::io_context> context_;
+    boost::asio::any_io_executor const threads_;  // what executor_ runs on, without any strand
     boost::asio::any_io_executor const executor_;
     std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> work_;
     std::mutex spares_mutex_;

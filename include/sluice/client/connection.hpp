@@ -87,10 +87,43 @@ public:
                                                      std::forward<Token>(token));
     }
 
-    /// Ends the sessions (answers given and messages begun are written first: finish or abort a
-    /// body_stream), then closes; calls still waiting end with error::closed_locally. Completes
-    /// with the peer's close, or the transport's end. On the deadline or when cancelled the
-    /// transport is closed at once. Harmless after the end.
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling the asynchronous form.
+    /// @param address a string or a typed_address
+    template <class Address, detail::stop_token Stop>
+    sender open_sender(Address&& address, sender_options options, Stop stop) const
+    {
+        return async_open_sender(std::forward<Address>(address), std::move(options),
+                                 detail::until_stopped{std::move(stop)});
+    }
+    template <class Address, detail::stop_token Stop>
+    sender open_sender(Address&& address, Stop stop) const
+    {
+        return open_sender(std::forward<Address>(address), sender_options{}, std::move(stop));
+    }
+    template <class Address, detail::stop_token Stop>
+    receiver open_receiver(Address&& address, receiver_options options, Stop stop) const
+    {
+        return async_open_receiver(std::forward<Address>(address), std::move(options),
+                                   detail::until_stopped{std::move(stop)});
+    }
+    template <class Address, detail::stop_token Stop>
+    receiver open_receiver(Address&& address, Stop stop) const
+    {
+        return open_receiver(std::forward<Address>(address), receiver_options{}, std::move(stop));
+    }
+    template <detail::stop_token Stop>
+    session begin(session_options options, Stop stop) const
+    {
+        return async_begin(std::move(options), detail::until_stopped{std::move(stop)});
+    }
+#endif
+
+    /// Closes the connection. No handler starts any more, and running ones may finish first
+    /// (docs/guides/shutdown.md). Settlements and messages that have begun are written, so finish
+    /// or abort a body_stream. Other calls fail with error::closed_locally. Completes with the
+    /// peer's close or the transport's end; on the deadline or when cancelled, the transport is
+    /// closed at once. Harmless after the end.
     template <detail::token Token = default_token>
     auto async_close(Token&& token = {}) const
     {

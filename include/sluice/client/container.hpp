@@ -9,10 +9,10 @@ namespace sluice::client {
 
 /// Owns the I/O threads and the threads for handlers. Thread-safe.
 ///
-/// Its destructor closes every connection, completes what waits with error::operation_aborted, lets
-/// handlers that run finish, and joins its threads (not the one that it is destroyed on). A
-/// connection that has settled deliveries gets up to one second to close gracefully, so that the
-/// peer does not redeliver them.
+/// Its destructor starts no more handlers, waits for those that are running, closes every
+/// connection, completes pending calls with error::operation_aborted, and joins its threads (except
+/// the one that it runs on). A connection that has settled deliveries gets up to one second to
+/// close gracefully, so that the peer does not redeliver them. See docs/guides/shutdown.md.
 ///
 /// Destroyed in the child of a fork(), by exit() say, it does nothing, and its connections stay the
 /// parent's: docs/guides/calls.md.
@@ -70,6 +70,20 @@ public:
     }
     /// Blocking. @throws boost::system::system_error
     connection connect(std::string url, connection_options options = {});
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_connect().
+    template <detail::stop_token Stop>
+    connection connect(std::string url, connection_options options, Stop stop)
+    {
+        return async_connect(std::move(url), std::move(options),
+                             detail::until_stopped{std::move(stop)});
+    }
+    template <detail::stop_token Stop>
+    connection connect(std::string url, Stop stop)
+    {
+        return connect(std::move(url), connection_options{}, std::move(stop));
+    }
+#endif
 
     /// Takes connections in at `host`:`port` (0: any port that is free) until the listener's last
     /// handle goes or it is closed. See listener.hpp.

@@ -197,9 +197,10 @@ public:
     /// The same with other files or texts.
     std::error_code reload_tls(net::tls_server_options const& options,
                                std::string* fault = nullptr) const;
-    /// Takes no more connections in, lets sends that are under way finish for at most
-    /// listener_options::stop_timeout, closes each connection with `why` and completes when all are
-    /// gone. Harmless when called again.
+    /// Stops accepting connections and starting handlers, and waits for the handlers that are
+    /// running (docs/guides/shutdown.md). Then it lets sends in flight finish for at most
+    /// listener_options::stop_timeout, and closes each connection with `why`. Completes when all
+    /// are gone and on_closed has returned. Harmless when called again.
     template <detail::token Token = default_token>
     auto async_stop(amqp_error why, Token&& token = {}) const
     {

@@ -44,11 +44,14 @@ class transaction_posts;
 
 /// Settings of a container: its name, its threads, and where your code runs.
 struct container_options {
-    std::string id{};         ///< container-id [2.7.1], UTF-8; empty: one is made up
-    unsigned io_threads = 1;  ///< connections are spread over them; no code of yours runs there
+    std::string id{};  ///< container-id [2.7.1], UTF-8; empty: one is made up
+    /// Connections are spread over them. Your code runs there only as reconnect_options::policy and
+    /// allow_redirect, receiver_options::before_reattach and connection_options::connector.
+    unsigned io_threads = 1;
     unsigned handler_threads_max =
         64;  ///< threads for your handlers: few, and more while those are blocked
     /// Handlers without an executor of their own run here instead of on the container's threads.
+    /// Its context must outlive the container and all handles.
     std::optional<boost::asio::any_io_executor> handler_executor{};
     /// Called with what a handler on the container's threads throws. Default: an error in the log.
     std::function<void(std::exception_ptr)> on_exception{};
@@ -60,9 +63,9 @@ struct container_options {
     log_function log{};
     log_level log_threshold = log_level::warning;  ///< lines below this level are dropped
     /// Direct mode, in which a handler that blocks also stalls reading and heartbeats. Connections,
-    /// listeners and handlers run on this executor, with no I/O thread. It must run one function at
-    /// a time (a single-threaded io_context, or a strand), and its context must outlive the
-    /// container and all handles. A blocking call on it throws error::invalid_state.
+    /// listeners and handlers run on this executor, with no I/O thread; any number of threads may
+    /// run it. Its context must outlive the container and all handles. A blocking call on one of
+    /// the context's threads throws error::invalid_state.
     std::optional<boost::asio::any_io_executor> io_executor{};
 };
 

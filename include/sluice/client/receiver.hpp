@@ -48,6 +48,19 @@ public:
     }
     /// Blocking. @throws boost::system::system_error
     delivery receive(milliseconds timeout = no_timeout) const;
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_receive().
+    template <detail::stop_token Stop>
+    delivery receive(milliseconds timeout, Stop stop) const
+    {
+        return async_receive(timeout, detail::until_stopped{std::move(stop)});
+    }
+    template <detail::stop_token Stop>
+    delivery receive(Stop stop) const
+    {
+        return receive(no_timeout, std::move(stop));
+    }
+#endif
     /// The next delivery if one is here, else an invalid one.
     delivery try_receive() const;
 
@@ -64,6 +77,14 @@ public:
     }
     std::vector<delivery> receive_batch(std::size_t count_max,
                                         milliseconds timeout = no_timeout) const;
+#ifdef __cpp_lib_jthread
+    template <detail::stop_token Stop>
+    std::vector<delivery> receive_batch(std::size_t count_max, milliseconds timeout,
+                                        Stop stop) const
+    {
+        return async_receive_batch(count_max, timeout, detail::until_stopped{std::move(stop)});
+    }
+#endif
 
     /// From now on `handler` gets each delivery, one after the other, on the session's executor. An
     /// empty handler ends that.
@@ -71,6 +92,7 @@ public:
     /// A handler may call anything from within: set another handler, close anything, drop the last
     /// handle. What it throws goes to container_options::on_exception; the delivery, unless
     /// settled, is returned as failed after a backoff (receiver_options::failure_backoff_max).
+    /// A delivery that it drops without an outcome is released after the same backoff.
     void on_message(std::function<void(delivery)> handler) const&;
     /// On a temporary that is the only handle, the link stays open until its session or connection
     /// is closed.
@@ -102,7 +124,8 @@ public:
     void drain() const;
 
     /// Graceful shutdown: stops delivering, releases prefetched messages, waits until the
-    /// deliveries that you hold are settled, and detaches. A durable subscription is kept.
+    /// deliveries that you hold are settled, detaches, and waits for a running handler. A durable
+    /// subscription is kept.
     /// Prefetched messages that were sent presettled are dropped. Pending and later receives fail
     /// with error::closed_locally. After `timeout`, or when cancelled, it detaches at once and
     /// fails.
@@ -116,7 +139,9 @@ public:
     }
     void stop(milliseconds timeout = default_timeout) const;
 
-    /// Detaches for good; deliveries not answered become stale. As sender::async_close.
+    /// Closes the link. The handler is not called again, and a running one may finish first
+    /// (docs/guides/shutdown.md). Prefetched messages are released, and other unsettled deliveries
+    /// become stale. Otherwise as sender::async_close().
     template <detail::token Token = default_token>
     auto async_close(Token&& token = {}) const
     {

@@ -69,6 +69,30 @@ public:
             start_open(on, std::move(address), std::move(options), std::move(r));
         });
     }
+    /// The same for queue_address() and topic_address().
+    template <detail::token Token = default_token>
+    static auto async_open(session const& on, typed_address address, requester_options options,
+                           Token&& token = {})
+    {
+        address.apply_to(options.sender.target);
+        return async_open(on, std::move(address.name), std::move(options),
+                          std::forward<Token>(token));
+    }
+    static requester open(session const& on, typed_address address, requester_options options = {})
+    {
+        address.apply_to(options.sender.target);
+        return open(on, std::move(address.name), std::move(options));
+    }
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_open().
+    template <class Address, detail::stop_token Stop>
+    static requester open(session const& on, Address&& address, requester_options options,
+                          Stop stop)
+    {
+        return async_open(on, std::forward<Address>(address), std::move(options),
+                          detail::until_stopped{std::move(stop)});
+    }
+#endif
 
     /// Sends `m` and completes with the message that answers it. Sets its reply-to, and its
     /// message-id if it has none; a reply's correlation-id has to be that, or the request's own
@@ -101,6 +125,19 @@ public:
             start_request(std::move(m), timeout, std::move(r));
         });
     }
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_request().
+    template <detail::stop_token Stop>
+    message request(message m, milliseconds timeout, Stop stop) const
+    {
+        return async_request(std::move(m), timeout, detail::until_stopped{std::move(stop)});
+    }
+    template <detail::stop_token Stop>
+    message request(message m, Stop stop) const
+    {
+        return request(std::move(m), milliseconds{0}, std::move(stop));
+    }
+#endif
 
     /// The address that replies are sent to, as of now.
     std::string reply_address() const;

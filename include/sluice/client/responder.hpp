@@ -83,6 +83,32 @@ public:
                 start_open(on, std::move(a), std::move(h), std::move(o), std::move(r));
             });
     }
+    /// The same for queue_address(), which Artemis needs for responders to share the requests.
+    template <class Serve, detail::token Token = default_token>
+    static auto async_open(session const& on, typed_address address, Serve serve,
+                           responder_options options, Token&& token = {})
+    {
+        address.apply_to(options.receiver.source);
+        return async_open(on, std::move(address.name), std::move(serve), std::move(options),
+                          std::forward<Token>(token));
+    }
+    template <class Serve>
+    static responder open(session const& on, typed_address const& address, Serve serve,
+                          responder_options options = {})
+    {
+        address.apply_to(options.receiver.source);
+        return open(on, address.name, std::move(serve), std::move(options));
+    }
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_open().
+    template <class Address, class Serve, detail::stop_token Stop>
+    static responder open(session const& on, Address&& address, Serve serve,
+                          responder_options options, Stop stop)
+    {
+        return async_open(on, std::forward<Address>(address), std::move(serve), std::move(options),
+                          detail::until_stopped{std::move(stop)});
+    }
+#endif
 
     std::uint64_t served() const noexcept;
     /// Replies that the peer did not accept, for example because the requester is gone.

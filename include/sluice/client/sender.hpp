@@ -97,6 +97,21 @@ public:
     outcome send(message const& m, send_options options = {}) const;
     /// Sends a message whose body is a string.
     outcome send(std::string_view text, send_options options = {}) const;
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_send().
+    /// @param m a message, an encoded_message or a string
+    template <class Message = message, detail::stop_token Stop>
+    outcome send(Message&& m, send_options options, Stop stop) const
+    {
+        return async_send(std::forward<Message>(m), std::move(options),
+                          detail::until_stopped{std::move(stop)});
+    }
+    template <class Message = message, detail::stop_token Stop>
+    outcome send(Message&& m, Stop stop) const
+    {
+        return send(std::forward<Message>(m), send_options{}, std::move(stop));
+    }
+#endif
 
     /// As async_send, but completes with error::no_credit instead of waiting for credit or for a
     /// closed session window. Whether there is some is known on the I/O thread only, so this is
@@ -196,6 +211,7 @@ private:
     friend class session;
     friend class send_pipeline;
     friend class detail::requester_core;
+    friend class detail::responder_core;
     friend class link_request;
     friend class detail::sender_core;
     friend class detail::transaction_controller;

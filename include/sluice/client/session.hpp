@@ -96,6 +96,32 @@ public:
                                    std::forward<Token>(token));
     }
     receiver open_receiver(typed_address address, receiver_options options = {}) const;
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling the asynchronous form.
+    /// @param address a string or a typed_address
+    template <class Address, detail::stop_token Stop>
+    sender open_sender(Address&& address, sender_options options, Stop stop) const
+    {
+        return async_open_sender(std::forward<Address>(address), std::move(options),
+                                 detail::until_stopped{std::move(stop)});
+    }
+    template <class Address, detail::stop_token Stop>
+    sender open_sender(Address&& address, Stop stop) const
+    {
+        return open_sender(std::forward<Address>(address), sender_options{}, std::move(stop));
+    }
+    template <class Address, detail::stop_token Stop>
+    receiver open_receiver(Address&& address, receiver_options options, Stop stop) const
+    {
+        return async_open_receiver(std::forward<Address>(address), std::move(options),
+                                   detail::until_stopped{std::move(stop)});
+    }
+    template <class Address, detail::stop_token Stop>
+    receiver open_receiver(Address&& address, Stop stop) const
+    {
+        return open_receiver(std::forward<Address>(address), receiver_options{}, std::move(stop));
+    }
+#endif
 
     /// Declares a transaction, over a link to the peer's coordinator that is opened with the first.
     /// Errors: error::link_refused with the peer's condition where it has no transactions,
@@ -114,9 +140,10 @@ public:
     /// Has a flow of the session sent; with `echo`, the peer answers it with one. Returns at once.
     void request_flow(bool echo = false) const;
 
-    /// Ends the session: deliveries that have begun are finished, other calls end with
-    /// error::closed_locally. Completes with the peer's end; on the deadline or when cancelled
-    /// without waiting for it. Harmless after the end.
+    /// Ends the session. No handler of its links starts any more, and running ones may finish first
+    /// (docs/guides/shutdown.md). Deliveries that have begun are finished, and other calls fail
+    /// with error::closed_locally. Completes with the peer's end, or without it on the deadline or
+    /// when cancelled. Harmless after the end.
     template <detail::token Token = default_token>
     auto async_end(Token&& token = {}) const
     {
@@ -143,6 +170,8 @@ public:
     /// Writes to the container's log, for components built on the client. Lines with the same
     /// `topic` share a rate limit.
     void log(log_level level, std::string_view topic, std::string_view text) const noexcept;
+    /// One notification with the cause when it ends, whichever side ends it.
+    notifications<failure_ptr> ended() const;
     /// Why it ended; null while it is open.
     failure_ptr error() const;
     executor const& get_executor() const noexcept;

@@ -52,10 +52,11 @@ public:
     void reject(delivery const& d, amqp_error why = {}) const;
     void modify(delivery const& d, modification how = {}) const;
 
-    /// Completes when the peer has done it. It waits for the outcomes of the sends in it that were
-    /// begun before, credit or not; if one of these comes to nothing, or they take too long, the
-    /// transaction is rolled back. Errors: error::transaction_rolled_back (the peer's condition in
-    /// error()), error::transaction_in_doubt, error::invalid_state if it is over.
+    /// Completes when the peer has committed. It first waits for the outcomes of the transaction's
+    /// sends. It rolls back if one of them fails or times out, or has failed without the
+    /// application having seen that: its completion handler has not started, or no flush has
+    /// reported it. Errors: error::transaction_rolled_back (the peer's condition is in error()),
+    /// error::transaction_in_doubt, error::invalid_state if it is over.
     /// While it waits for sends, the deadline (the session's time-out) and cancelling roll it back;
     /// once it is sent, they close the controller link, so that the peer rolls back what it has not
     /// committed, and the result is in doubt.

@@ -1,5 +1,5 @@
 // Connection handles.
-#include "client/api/blocking_close.hpp"
+#include "client/api/gated_close.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/session_core.hpp"
 #include "client/driver/user_values.hpp"
@@ -59,7 +59,17 @@ void connection::start_close(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
-    core_->start_close(std::move(why), std::move(r));
+    detail::close_through_gate(
+        core_->container(), core_->io(),
+        {.handlers = core_->completions()->handlers(),
+         .completions = core_->completions(),
+         .connection = core_->shared_from_this(),
+         .what = "connection to " + core_->where(),
+         .timeout = core_->options().timeout,
+         .waits_first = why.empty(),
+         .end = [core = core_,
+                 why](detail::reply_ptr<> done) { core->start_close(why, std::move(done)); }},
+        std::move(r));
 }
 
 session connection::begin(session_options options) const
@@ -88,17 +98,11 @@ receiver connection::open_receiver(typed_address address, receiver_options optio
     return default_session().open_receiver(std::move(address), std::move(options));
 }
 
-void connection::close() const
-{
-    detail::wait_for_close(core_->container(), core_.get(),
-                           [&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
-}
+void connection::close() const { close({}); }
 
 void connection::close(amqp_error why) const
 {
-    detail::wait_for_close(core_->container(), core_.get(), [&](detail::reply_ptr<> r) {
-        start_close(std::move(why), std::move(r));
-    });
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
 }
 
 }  // namespace sluice::client

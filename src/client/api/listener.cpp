@@ -1,5 +1,5 @@
 // Listeners and requests as users see them.
-#include "client/api/blocking_close.hpp"
+#include "client/api/gated_close.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
 #include "client/driver/user_values.hpp"
@@ -230,7 +230,16 @@ void listener::start_stop(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
-    core_->start_stop(std::move(why), std::move(r));
+    core_->close();
+    detail::close_through_gate(
+        core_->container(), *core_->io(),
+        {.handlers = core_->completions()->handlers(),
+         .completions = core_->completions(),
+         .what = "listener",
+         .timeout = std::max(core_->options().stop_timeout, milliseconds{1'000}),
+         .end = [core = core_,
+                 why](detail::reply_ptr<> done) { core->start_stop(why, std::move(done)); }},
+        std::move(r));
 }
 
 listener container::listen(std::string const& host, std::uint16_t port, listener_options options,
@@ -255,9 +264,7 @@ listener container::listen(std::string const& host, std::uint16_t port, listener
 
 void listener::stop(amqp_error why) const
 {
-    detail::wait_for_close(core_->container(), core_.get(), [&](detail::reply_ptr<> r) {
-        start_stop(std::move(why), std::move(r));
-    });
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_stop(std::move(why), std::move(r)); });
 }
 
 }  // namespace sluice::client

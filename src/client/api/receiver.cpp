@@ -1,5 +1,5 @@
 // Receiver handles.
-#include "client/api/blocking_close.hpp"
+#include "client/api/gated_close.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
@@ -9,6 +9,24 @@
 namespace sluice::client {
 
 using flags = detail::flow_request;
+
+namespace {
+
+void close_link(detail::receiver_core& link, milliseconds timeout, bool waits_first,
+                std::function<void(detail::reply_ptr<>)> end, detail::reply_ptr<> r)
+{
+    detail::close_through_gate(link.core().container(), link.core().io(),
+                               {.handlers = link.handlers(),
+                                .completions = link.completions(),
+                                .connection = link.connection(),
+                                .what = link.refers_to(),
+                                .timeout = timeout,
+                                .waits_first = waits_first,
+                                .end = std::move(end)},
+                               std::move(r));
+}
+
+}  // namespace
 
 delivery receiver::try_receive() const { return core_->try_receive(); }
 void receiver::on_message(std::function<void(delivery)> handler) const&
@@ -67,12 +85,18 @@ void receiver::start_close(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
-    core_->start_close(std::move(why), std::move(r));
+    auto end = [link = core_, why](detail::reply_ptr<> done) {
+        link->start_close(why, std::move(done));
+    };
+    close_link(*core_, core_->timeout(), why.empty(), std::move(end), std::move(r));
 }
 
 void receiver::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
 {
-    core_->start_stop(timeout, std::move(r));
+    auto end = [link = core_, timeout](detail::reply_ptr<> done) {
+        link->start_stop(timeout, std::move(done));
+    };
+    close_link(*core_, timeout, false, std::move(end), std::move(r));  // It waits for settlements.
 }
 void receiver::stop(milliseconds timeout) const
 {
@@ -117,17 +141,11 @@ void receiver::drain() const
     detail::wait_for<>([&](detail::reply_ptr<> r) { start_drain(std::move(r)); });
 }
 
-void receiver::close() const
-{
-    detail::wait_for_close(core_->core().container(), core_.get(),
-                           [&](detail::reply_ptr<> r) { start_close({}, std::move(r)); });
-}
+void receiver::close() const { close({}); }
 
 void receiver::close(amqp_error why) const
 {
-    detail::wait_for_close(core_->core().container(), core_.get(), [&](detail::reply_ptr<> r) {
-        start_close(std::move(why), std::move(r));
-    });
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_close(std::move(why), std::move(r)); });
 }
 
 }  // namespace sluice::client

@@ -1,17 +1,13 @@
 // Requests: sent, answered, given up.
 #include "client/api/requester_core.hpp"
-#include "client/driver/session_core.hpp"
+#include "client/driver/receiver_core.hpp"
+#include "client/driver/sender_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
 #include "codec/lenient_decoding.hpp"
 
 #include <sluice/codec/validation.hpp>
 #include <sluice/net/never.hpp>
-
-#include <boost/asio/bind_cancellation_slot.hpp>
-#include <boost/asio/bind_executor.hpp>
-#include <boost/asio/dispatch.hpp>
-#include <boost/asio/post.hpp>
 
 #include <algorithm>
 
@@ -30,8 +26,6 @@ executor requester::get_executor() const { return core_->get_executor(); }
 namespace detail {
 namespace {
 
-namespace asio = boost::asio;
-
 /// Ids that differ in type differ, and equal ones have the same octets.
 std::string key_of(value const& id)
 {
@@ -43,102 +37,80 @@ std::string key_of(value const& id)
     return out;
 }
 
-/// Its link may be gone by now: then the peer has it again, and nobody is left to be told. Thrown
-/// here, it would end the thread that runs handlers.
-template <class F>
-void quietly(F f)
+/// Without this annotation a JMS server takes the reply address for an ordinary queue.
+/// [AMQP JMS Mapping 5.2]
+void mark_reply_queue_as_temporary(message& m)
 {
-    try {
-        f();
-    } catch (boost::system::system_error const&) {
-    }
-}
-
-requester_core::clock::time_point time_after(milliseconds wait)
-{
-    using clock = requester_core::clock;
-    return wait >= net::never ? clock::time_point::max() : clock::now() + wait;
+    constexpr symbol key{"x-opt-jms-reply-to"};
+    constexpr std::int8_t temporary_queue = 2;
+    if (!m.message_annotations.contains(key.text))
+        m.message_annotations[key] = temporary_queue;
 }
 
 }  // namespace
 
-requester_core::requester_core(session on, receiver from, sender to, requester_options options)
-    : on_{std::move(on)},
+requester_core::requester_core(session on, receiver from, sender to,
+                               requester_options const& options)
+    : session_{on.core_->shared_from_this()},
       from_{std::move(from)},
       to_{std::move(to)},
-      options_{std::move(options)},
-      timeout_{options_.timeout.count() == 0 ? on_.core_->timeout() : options_.timeout},
-      own_{asio::make_strand(on_.core_->connection()->container().own_executor())}
+      reply_to_{options.reply_to},
+      waiting_max_{options.waiting_max},
+      timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout}
 {
 }
-
-requester_core::~requester_core() { fail_all(make_error_code(error::operation_aborted), nullptr); }
 
 // ---- any thread
 
-class requester_core::cancel_call final : public canceller {
-public:
-    explicit cancel_call(std::weak_ptr<requester_core> of) : of_{std::move(of)} {}
-    /// On the strand, before anything that was posted when it was cancelled.
-    void set_key(std::string key) { *key_ = std::move(key); }
-    void cancel_without_effect() noexcept override {}  // The request may be sent already.
-    void cancel() noexcept override
-    {
-        auto const core = of_.lock();
-        if (!core)
-            return;
-        asio::post(core->own_, [of = of_, key = key_] {
-            if (auto const live = of.lock())
-                live->give_up(*key, make_error_code(error::operation_aborted), nullptr);
-        });
-    }
-
-private:
-    std::weak_ptr<requester_core> of_;
-    std::shared_ptr<std::string> const key_ = std::make_shared<std::string>();
-};
-
-void requester_core::start_listening()
-{
-    asio::dispatch(own_, [self = shared_from_this()] { self->listen(); });
-}
-
 void requester_core::start(message m, milliseconds timeout, reply_ptr<message> r)
 {
-    if (auto const& on = *on_.core_; on.connection()->ended())  // Our executor may be gone too.
-        return refuse(*on.completions(), std::move(r), on.connection()->failure());
-    // Here, on the caller's thread: it may cancel as soon as this has returned.
-    std::shared_ptr<cancel_call> cancelling;
-    if (r->cancellable())
-        r->connect(cancelling = std::make_shared<cancel_call>(weak_from_this()));
-    asio::dispatch(own_, [self = shared_from_this(), m = std::move(m), timeout, r = std::move(r),
-                          cancelling = std::move(cancelling)]() mutable {
-        self->add(std::move(m), timeout, std::move(r), cancelling.get());
-    });
+    if (m.properties.message_id.is_null())
+        m.properties.message_id = from_.name() + '-' + std::to_string(next_id_++);
+    m.properties.reply_to = reply_address();
+    if (reply_to_.empty())
+        mark_reply_queue_as_temporary(m);
+    auto prepared = sender::encode(m);
+    if (prepared.refusal)
+        return answer(std::move(r), prepared.refusal);
+    request_call c{core().make_call(std::move(r)), key_of(m.properties.message_id)};
+    if (!m.properties.correlation_id.is_null())
+        c.correlation = key_of(m.properties.correlation_id);
+    auto const self = shared_from_this();
+    core().submit(
+        std::pair{std::move(c), std::move(prepared.octets)},
+        [self, timeout = timeout.count() == 0 ? timeout_ : timeout](connection_core&, auto given) {
+            self->add(std::move(given.first), std::move(given.second), timeout);
+        },
+        [self](auto given) { self->answer(std::move(given.first.reply), self->core().failure()); });
 }
 
 void requester_core::start_close(reply_ptr<> r)
 {
-    if (auto const& on = *on_.core_; on.connection()->ended())
-        return on.connection()->answer(*on.completions(), std::move(r), {}, nullptr);
-    asio::dispatch(own_, [self = shared_from_this(), r = std::move(r)]() mutable {
-        self->ended_ = make_failure(make_error_code(error::closed_locally),
-                                    "the requester was closed by this side");
-        self->fail_all(self->ended_->code, self->ended_);
-        auto closed = [on = self->on_.core_, r = std::move(r)](std::error_code code,
-                                                               failure_ptr why) mutable {
-            on->connection()->answer(*on->completions(), std::move(r), code, std::move(why));
-        };
-        self->to_.start_close({}, continue_with<>([from = self->from_, closed = std::move(closed)](
-                                                      std::error_code, failure_ptr const&) mutable {
-                                  from.start_close({}, continue_with<>(std::move(closed)));
-                              }));
+    core().post([self = shared_from_this()](connection_core&) {
+        self->end(make_failure(error::closed_locally, "the requester was closed by this side"));
+    });
+    auto closed = [on = session_, r = std::move(r)](std::error_code code, failure_ptr why) mutable {
+        on->connection()->answer(*on->completions(), std::move(r), code, std::move(why));
+    };
+    to_.start_close({}, continue_with<>([from = from_, closed = std::move(closed)](
+                                            std::error_code, failure_ptr const&) mutable {
+                        from.start_close({}, continue_with<>(std::move(closed)));
+                    }));
+}
+
+/// If the connection has ended, so have the requests and the links.
+void requester_core::abandon(std::shared_ptr<requester_core> self)
+{
+    core().post([self = std::move(self)](connection_core&) {
+        self->end(make_failure(error::operation_aborted, "the requester was destroyed"));
+        self->to_ = {};
+        self->from_ = {};
     });
 }
 
 std::string requester_core::reply_address() const
 {
-    return options_.reply_to.empty() ? from_.address() : options_.reply_to;
+    return reply_to_.empty() ? from_.address() : reply_to_;
 }
 
 requester_counters requester_core::counters() const noexcept
@@ -151,130 +123,91 @@ requester_counters requester_core::counters() const noexcept
             .waiting = waiting_.load(relaxed)};
 }
 
-// ---- own strand
-
-void requester_core::add(message m, milliseconds timeout, reply_ptr<message> r,
-                         cancel_call* cancelling)
+void requester_core::answer(reply_ptr<message> r, failure_ptr const& why, message m) const
 {
-    if (m.properties.message_id.is_null())
-        m.properties.message_id = from_.name() + '-' + std::to_string(next_id_++);
-    m.properties.reply_to = reply_address();
-    if (auto violation = find_violation(m)) {
-        auto const code = make_error_code(error::invalid_argument);
-        return answer(std::move(r), code, make_failure(code, std::move(*violation)));
-    }
-    auto key = key_of(m.properties.message_id);
+    core().answer(*session_->completions(), std::move(r), why ? why->code : std::error_code{}, why,
+                  std::move(m));
+}
+
+// ---- strand
+
+failure_ptr requester_core::why_refused(std::string const& key) const
+{
     if (ended_)
-        return answer(std::move(r), ended_->code, ended_);
-    if (auto const code = refusal(key)) {
-        auto text = code == error::queue_full
-                        ? std::to_string(options_.waiting_max)
-                              + " requests (waiting_max) have no reply yet; wait for some"
-                        : std::string{"a request with this message-id waits for its reply"};
-        return answer(std::move(r), code, make_failure(code, std::move(text)));
-    }
-    if (timeout.count() == 0)
-        timeout = timeout_;
-    auto const deadline = time_after(timeout);
-    if (cancelling)
-        cancelling->set_key(key);
-    auto const made = calls_.emplace(key, call{deadline, std::move(r), ++sent_}).first;
-    deadlines_.emplace(deadline, &made->first);
-    if (!m.properties.correlation_id.is_null()) {
-        made->second.correlation = key_of(m.properties.correlation_id);
-        correlations_.emplace(made->second.correlation, key);
-    }
+        return ended_;
+    if (by_key_.contains(key))
+        return make_failure(error::invalid_argument,
+                            "a request with this message-id waits for its reply");
+    if (by_key_.size() >= waiting_max_)
+        return make_failure(error::queue_full,
+                            std::to_string(waiting_max_)
+                                + " requests (waiting_max) have no reply yet; wait for some");
+    return nullptr;
+}
+
+void requester_core::add(request_call c, bytes payload, milliseconds timeout)
+{
+    if (auto const why = why_refused(c.key))
+        return answer(std::move(c.reply), why);
+    auto const sending = c.sending = std::make_shared<step_canceller>();
+    auto key = c.key;
+    auto const correlation = c.correlation;
+    if (!calls_.add(std::move(c), timeout, core().now()))
+        return;
+    by_key_.emplace(key, calls_.last());
+    if (!correlation.empty())
+        correlations_.emplace(correlation, key);
     requests_.fetch_add(1, std::memory_order_relaxed);
-    waiting_.store(calls_.size(), std::memory_order_relaxed);
-    if (deadline < listens_until_) {
-        rearming_ = true;
-        wake_->emit(asio::cancellation_type::terminal);
-    }
-    send(made, m, timeout);
-}
-
-std::error_code requester_core::refusal(std::string const& key) const
-{
-    if (calls_.contains(key))
-        return make_error_code(error::invalid_argument);
-    if (calls_.size() >= options_.waiting_max)
-        return make_error_code(error::queue_full);
-    return {};
-}
-
-void requester_core::send(calls::iterator which, message const& m, milliseconds timeout)
-{
-    auto& c = which->second;
-    c.sending = std::make_shared<asio::cancellation_signal>();
-    auto sent = [weak = weak_from_this(), key = which->first, number = c.number,
-                 kept = c.sending](error_code code, outcome const& o) {
-        if (auto const self = weak.lock())
-            self->on_sent(key, number, code, o);
+    waiting_.store(by_key_.size(), std::memory_order_relaxed);
+    auto sent = [self = shared_from_this(), key = std::move(key),
+                 of = sending.get()](std::error_code code, failure_ptr why, outcome const& o) {
+        self->on_sent(key, of, code, std::move(why), o);
     };
     // A responder may settle only when it has replied: the usual time comes on top.
     auto const patience = std::clamp<milliseconds>(timeout, {}, net::never) + default_timeout;
-    to_.async_send(m, {.timeout = patience},
-                   asio::bind_executor(
-                       own_, asio::bind_cancellation_slot(c.sending->slot(), std::move(sent))));
-}
-
-/// A request that was given up must not go out when credit comes. Any thread.
-void requester_core::withdraw(call const& c) const
-{
-    auto const cancel = [sending = c.sending] { sending->emit(asio::cancellation_type::terminal); };
-    if (own_.running_in_this_thread())
-        cancel();
-    else
-        asio::post(own_, cancel);
+    to_.start_send({std::move(payload)}, {.timeout = patience}, false,
+                   continue_with<outcome>(std::move(sent), sending));
 }
 
 /// The reply may be here before the outcome; then there is nothing left to say.
-void requester_core::on_sent(std::string const& key, std::uint64_t number, error_code code,
-                             outcome const& o)
+void requester_core::on_sent(std::string const& key, step_canceller const* sending,
+                             std::error_code code, failure_ptr why, outcome const& o)
 {
-    if (auto const it = calls_.find(key); it == calls_.end() || it->second.number != number)
+    auto const found = by_key_.find(key);
+    if (found == by_key_.end() || calls_.at(found->second).sending.get() != sending)
         return;
     if (code)
-        return give_up(key, code, to_.error());
-    if (auto const refused = o.code())
-        give_up(key, refused,
-                make_failure(refused, "the peer did not accept the request: " + o.to_string(),
-                             o.error()));
+        fail(remove(key), why ? why : make_failure(code, to_.core_->refers_to()));
+    else if (auto const refused = o.code())
+        fail(remove(key),
+             make_failure(refused, "the peer did not accept the request: " + o.to_string(),
+                          o.error()));
+    else
+        calls_.at(found->second).awaited_at = reply_address();
 }
 
-/// One receive waits at any time, until the next deadline: so that the library's own clock is the
-/// only one.
 void requester_core::listen()
 {
-    auto const wait = until_next();
-    listens_until_ = time_after(wait);
-    from_.async_receive(
-        wait, asio::bind_executor(own_, asio::bind_cancellation_slot(
-                                            wake_->slot(), [weak = weak_from_this(), kept = wake_](
-                                                               error_code code, delivery d) {
-                                                if (auto const self = weak.lock())
-                                                    self->on_received(code, d);
-                                            })));
+    auto received = [self = shared_from_this()](std::error_code code, failure_ptr const& why,
+                                                delivery d) {
+        self->on_received(code, why, std::move(d));
+    };
+    from_.start_receive(no_timeout, continue_with<delivery>(std::move(received)));
 }
 
-void requester_core::on_received(error_code code, delivery const& d)
+void requester_core::on_received(std::error_code code, failure_ptr const& why, delivery d)
 {
-    if (!code) {
-        take(d);
-        expire();  // while replies keep coming, no receive times out
-    } else if (code == make_error_code(error::timed_out)) {
-        expire();
-    } else if (code == make_error_code(error::operation_aborted) && rearming_) {
-        rearming_ = false;
-    } else {
-        if (!ended_) {
-            auto const why = from_.error();
-            ended_ = make_failure(code, why ? "no more replies: " + why->text : "no more replies",
-                                  why ? why->error : amqp_error{});
-        }
-        return fail_all(ended_->code, ended_);
-    }
-    listen();
+    if (code)
+        return end(make_failure(code, why ? "no more replies: " + why->text : "no more replies",
+                                why ? why->error : amqp_error{}));
+    if (!from_)
+        return;
+    for (; d; d = from_.try_receive()) take(d);
+    // Not from here: the receiver may be in the middle of serving this call.
+    core().submit(
+        shared_from_this(),
+        [](connection_core&, auto const& self) { self->from_ ? self->listen() : void(); },
+        [](auto const& self) { self->end(self->core().failure()); });
 }
 
 void requester_core::take(delivery const& d)
@@ -282,106 +215,82 @@ void requester_core::take(delivery const& d)
     message m;
     if (auto const malformed = decode_leniently(d.body(), m)) {
         unrelated_.fetch_add(1, std::memory_order_relaxed);
-        return quietly([&] { d.reject({.condition = condition::decode_error}); });
-    }
-    quietly([&] { d.accept(); });
-    auto const& id = m.properties.correlation_id;
-    auto const found = find_call(key_of(id));
-    if (id.is_null() || found == calls_.end()) {
-        auto const text = id.text().value_or(std::string_view{});
-        auto& count = text.starts_with(from_.name() + '-') ? late_ : unrelated_;
-        count.fetch_add(1, std::memory_order_relaxed);
+        std::ignore = d.try_reject({.condition = condition::decode_error});
         return;
     }
-    auto reply = remove(found);
-    replies_.fetch_add(1, std::memory_order_relaxed);
-    answer(std::move(reply), {}, nullptr, std::move(m));
+    std::ignore = d.try_accept();
+    auto const& id = m.properties.correlation_id;
+    if (auto c = id.is_null() ? std::nullopt : take_call(key_of(id))) {
+        replies_.fetch_add(1, std::memory_order_relaxed);
+        return answer(std::move(c->reply), nullptr, std::move(m));
+    }
+    auto const text = id.text().value_or(std::string_view{});
+    auto& count = text.starts_with(from_.name() + '-') ? late_ : unrelated_;
+    count.fetch_add(1, std::memory_order_relaxed);
 }
 
 /// Responders reply with the request's message-id, or with its correlation-id if it has one.
-requester_core::calls::iterator requester_core::find_call(std::string const& id)
+std::optional<requester_core::request_call> requester_core::take_call(std::string const& id)
 {
-    if (auto const found = calls_.find(id); found != calls_.end())
-        return found;
+    if (by_key_.contains(id))
+        return remove(id);
     std::vector<std::string> keys;
     for (auto it = correlations_.lower_bound({id, {}});
          it != correlations_.end() && it->first == id; ++it)
         keys.push_back(it->second);
     if (keys.size() == 1)
-        return calls_.find(keys.front());
-    auto const code = make_error_code(error::invalid_argument);
+        return remove(keys.front());
     for (auto const& key : keys)
-        give_up(key, code,
-                make_failure(code, "several pending requests have the reply's correlation_id; make "
-                                   "it unique, or leave it unset"));
-    return calls_.end();
+        fail(remove(key), make_failure(error::invalid_argument,
+                                       "several pending requests have the reply's correlation_id; "
+                                       "make it unique, or leave it unset"));
+    return std::nullopt;
 }
 
-void requester_core::expire()
+requester_core::request_call requester_core::remove(std::string const& key)
 {
-    auto const now = clock::now();
-    while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
-        auto const code = make_error_code(error::timed_out);
-        give_up(*deadlines_.begin()->second, code,
-                make_failure(
-                    code,
-                    "no reply from '" + to_.address()
-                        + "' in time; check that a responder is running. A late reply is dropped"));
+    auto c = calls_.pop(by_key_.at(key));
+    forget(c);
+    return c;
+}
+
+void requester_core::forget(request_call const& c)
+{
+    correlations_.erase({c.correlation, c.key});
+    by_key_.erase(c.key);
+    waiting_.store(by_key_.size(), std::memory_order_relaxed);
+}
+
+void requester_core::give_up(request_call c, std::error_code why)
+{
+    forget(c);
+    auto const lost = reply_to_.empty() && !c.awaited_at.empty()
+                      && (from_.core_->away() || c.awaited_at != reply_address());
+    auto const* const cause =
+        lost ? "its temporary reply queue was lost in a reconnect. The request may have been "
+               "processed; requester_options::reply_to names a queue that outlives the connection"
+             : "check that a responder is running. A late reply is dropped";
+    fail(std::move(c),
+         make_failure(why, why == error::timed_out
+                               ? "no reply from '" + to_.address() + "' in time; " + cause
+                               : "the request to '" + to_.address() + "' was cancelled"));
+}
+
+/// A request that was given up must not go out when credit comes.
+void requester_core::fail(request_call c, failure_ptr const& why) const
+{
+    c.sending->cancel();
+    answer(std::move(c.reply), why);
+}
+
+void requester_core::end(failure_ptr why)
+{
+    if (!ended_)
+        ended_ = std::move(why);
+    while (auto c = calls_.pop()) {
+        forget(*c);
+        fail(std::move(*c), ended_);
     }
-}
-
-reply_ptr<message> requester_core::remove(calls::iterator which)
-{
-    auto reply = std::move(which->second.reply);
-    deadlines_.erase({which->second.deadline, &which->first});
-    if (!which->second.correlation.empty())
-        correlations_.erase({which->second.correlation, which->first});
-    calls_.erase(which);
-    waiting_.store(calls_.size(), std::memory_order_relaxed);
-    return reply;
-}
-
-/// Until the first deadline; without one, as long as the usual request may take, so that the next
-/// one finds a receive that ends early enough.
-milliseconds requester_core::until_next() const
-{
-    auto first = time_after(timeout_);
-    if (!deadlines_.empty())
-        first = std::min(first, deadlines_.begin()->first);
-    if (first == clock::time_point::max())
-        return no_timeout;
-    auto const left = std::chrono::ceil<milliseconds>(first - clock::now());
-    return std::max(left, milliseconds{1});
-}
-
-void requester_core::give_up(std::string const& key, std::error_code why, failure_ptr text)
-{
-    auto const found = calls_.find(key);
-    if (found == calls_.end())
-        return;
-    withdraw(found->second);
-    auto reply = remove(found);
-    answer(std::move(reply), why, std::move(text));
-}
-
-void requester_core::fail_all(std::error_code why, failure_ptr const& text)
-{
-    auto left = std::exchange(calls_, {});
-    deadlines_.clear();
-    correlations_.clear();
-    waiting_.store(0, std::memory_order_relaxed);
-    for (auto& [key, c] : left) {
-        withdraw(c);
-        answer(std::move(c.reply), why, text);
-    }
-}
-
-void requester_core::answer(reply_ptr<message> r, std::error_code code, failure_ptr why,
-                            message m) const
-{
-    auto const& core = on_.core_;
-    core->connection()->answer(*core->completions(), std::move(r), code, std::move(why),
-                               std::move(m));
 }
 
 }  // namespace detail

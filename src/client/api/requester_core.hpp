@@ -1,13 +1,11 @@
-// The requests that wait: all on one strand of the library's own threads, for each handler there is
-// may wait for a reply.
+// The requests that wait for a reply. They live on the connection's strand, like other calls.
 #pragma once
+
+#include "client/driver/session_core.hpp"
 
 #include <sluice/client/requester.hpp>
 
-#include <boost/asio/cancellation_signal.hpp>
-
 #include <atomic>
-#include <chrono>
 #include <set>
 #include <unordered_map>
 
@@ -15,69 +13,61 @@ namespace sluice::client::detail {
 
 class requester_core : public std::enable_shared_from_this<requester_core> {
 public:
-    using clock = std::chrono::steady_clock;
-
-    requester_core(session on, receiver from, sender to, requester_options options);
-    ~requester_core();
+    requester_core(session on, receiver from, sender to, requester_options const& options);
 
     // ---- any thread
 
     static void open(session const& on, std::string address, requester_options options,
                      reply_ptr<requester> r);
-    void start_listening();
     void start(message m, milliseconds timeout, reply_ptr<message> r);
     void start_close(reply_ptr<> r);
+    /// The last handle is gone.
+    void abandon(std::shared_ptr<requester_core> self);
     std::string reply_address() const;
     requester_counters counters() const noexcept;
-    executor get_executor() const { return on_.get_executor(); }
+    executor get_executor() const { return session_->completions()->get_executor(); }
 
 private:
-    class cancel_call;
-    class opening;
-
-    struct call {
-        clock::time_point deadline;
-        reply_ptr<message> reply;
-        std::uint64_t number = 0;  // an earlier one may have had the same message-id
-        std::shared_ptr<boost::asio::cancellation_signal> sending{};  // shared with its send
-        std::string correlation{};  // the request's own correlation-id, encoded
+    struct request_call : call<message> {
+        std::string key{};                          ///< its message-id, encoded
+        std::string correlation{};                  ///< its own correlation-id, encoded
+        std::shared_ptr<step_canceller> sending{};  ///< also tells it from others with this key
+        std::string awaited_at{};  ///< the reply address when the peer took the request
     };
-    using calls = std::unordered_map<std::string, call>;  // pointers to keys stay good
+    using request_list = call_list<request_call>;
 
-    // own strand
-    void add(message m, milliseconds timeout, reply_ptr<message> r, cancel_call* cancelling);
-    std::error_code refusal(std::string const& key) const;
-    void send(calls::iterator which, message const& m, milliseconds timeout);
-    void withdraw(call const& c) const;
-    void on_sent(std::string const& key, std::uint64_t number, error_code code, outcome const& o);
+    connection_core& core() const noexcept { return *session_->connection(); }
+    void answer(reply_ptr<message> r, failure_ptr const& why, message m = {}) const;
+
+    // strand
+    void add(request_call c, bytes payload, milliseconds timeout);
+    failure_ptr why_refused(std::string const& key) const;
+    void on_sent(std::string const& key, step_canceller const* sending, std::error_code code,
+                 failure_ptr why, outcome const& o);
     void listen();
-    void on_received(error_code code, delivery const& d);
+    void on_received(std::error_code code, failure_ptr const& why, delivery d);
     void take(delivery const& d);
-    calls::iterator find_call(std::string const& id);
-    void expire();
-    milliseconds until_next() const;
-    reply_ptr<message> remove(calls::iterator which);
-    void give_up(std::string const& key, std::error_code why, failure_ptr text);
-    void fail_all(std::error_code why, failure_ptr const& text);
-    void answer(reply_ptr<message> r, std::error_code code, failure_ptr why, message m = {}) const;
+    std::optional<request_call> take_call(std::string const& id);
+    request_call remove(std::string const& key);
+    void forget(request_call const& c);
+    void give_up(request_call c, std::error_code why);
+    void fail(request_call c, failure_ptr const& why) const;
+    void end(failure_ptr why);
 
-    session on_;
-    receiver from_;
+    std::shared_ptr<session_core> const session_;
+    receiver from_;  // These two keep the links open until the last handle is gone.
     sender to_;
-    requester_options const options_;
-    milliseconds timeout_;
-    executor own_;
-    /// Shared with the receive that waits, which outlives this.
-    std::shared_ptr<boost::asio::cancellation_signal> const wake_ =
-        std::make_shared<boost::asio::cancellation_signal>();
-    clock::time_point listens_until_{};
-    calls calls_;
-    std::set<std::pair<clock::time_point, std::string const*>> deadlines_;  // of calls_
-    std::set<std::pair<std::string, std::string>> correlations_;  // correlation-id, key of calls_
+    std::string const reply_to_;  // empty: the reply link has a dynamic source
+    std::size_t const waiting_max_;
+    milliseconds const timeout_;
+    std::atomic<std::uint64_t> next_id_{0};
+
+    // strand
+    request_list calls_{core().deadlines(), retraction::impossible,
+                        std::bind_front(&requester_core::give_up, this)};
+    std::unordered_map<std::string, request_list::position> by_key_;
+    std::set<std::pair<std::string, std::string>> correlations_;  // correlation-id, key
     failure_ptr ended_;
-    std::uint64_t next_id_ = 0;
-    std::uint64_t sent_ = 0;
-    bool rearming_ = false;
 
     // read anywhere
     std::atomic<std::uint64_t> requests_{0};

@@ -3,11 +3,6 @@
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
 
-#include <boost/asio/bind_cancellation_slot.hpp>
-#include <boost/asio/bind_executor.hpp>
-#include <boost/asio/dispatch.hpp>
-#include <boost/asio/post.hpp>
-
 namespace sluice::client {
 
 void requester::start_open(session const& on, std::string address, requester_options options,
@@ -17,8 +12,6 @@ void requester::start_open(session const& on, std::string address, requester_opt
 }
 
 namespace detail {
-
-namespace asio = boost::asio;
 
 namespace {
 
@@ -59,109 +52,39 @@ void choose_reply_route(requester_options& o, std::string const& address, connec
 
 }  // namespace
 
-/// The receiver first, for its address goes into each request; then the sender.
-class requester_core::opening : public std::enable_shared_from_this<opening> {
-public:
-    opening(session on, std::string address, requester_options options, reply_ptr<requester> r)
-        : on_{std::move(on)},
-          own_{asio::make_strand(on_.core_->connection()->container().own_executor())},
-          address_{std::move(address)},
-          options_{std::move(options)},
-          reply_{std::move(r)}
-    {
-    }
-
-    template <class F>
-    auto bound(F f)
-    {
-        return asio::bind_executor(own_,
-                                   asio::bind_cancellation_slot(signal_.slot(), std::move(f)));
-    }
-
-    void start()
-    {
-        if (reply_->cancellable())
-            reply_->connect(std::make_shared<cancel_open>(weak_from_this(), own_));
-        choose_reply_route(options_, address_, *on_.core_->connection());
-        asio::dispatch(own_, [self = shared_from_this()] {
-            auto const& from = self->options_.receiver;
-            self->on_.async_open_receiver(from.source.address, from,
-                                          self->bound([self](error_code code, receiver r) {
-                                              self->on_receiver(code, std::move(r));
-                                          }));
-        });
-    }
-
-private:
-    class cancel_open final : public canceller {
-    public:
-        cancel_open(std::weak_ptr<opening> of, executor own)
-            : of_{std::move(of)}, own_{std::move(own)}
-        {
-        }
-        void cancel() noexcept override
-        {
-            asio::post(own_, [of = of_] {
-                if (auto const o = of.lock()) {
-                    o->cancelled_ = true;
-                    o->signal_.emit(asio::cancellation_type::terminal);
-                }
-            });
-        }
-
-    private:
-        std::weak_ptr<opening> of_;
-        executor own_;
-    };
-
-    void on_receiver(error_code code, receiver r)
-    {
-        if (!code && cancelled_)
-            code = net::to_boost(error::operation_aborted);
-        if (code)
-            return finish(code, r ? r.error() : nullptr, {});
-        from_ = std::move(r);
-        auto to = options_.sender;
-        to.replies = from_.core_;
-        on_.async_open_sender(address_, std::move(to),
-                              bound([self = shared_from_this()](error_code failed, sender s) {
-                                  self->on_sender(failed, std::move(s));
-                              }));
-    }
-
-    void on_sender(error_code code, sender s)
-    {
-        if (code)
-            return finish(code, s ? s.error() : nullptr, {});
-        auto core = std::make_shared<requester_core>(on_, std::move(from_), std::move(s),
-                                                     std::move(options_));
-        core->start_listening();
-        finish({}, nullptr, requester{std::move(core)});
-    }
-
-    void finish(error_code code, failure_ptr why, requester made)
-    {
-        auto const& core = on_.core_;
-        core->connection()->answer(*core->completions(), std::move(reply_), code, std::move(why),
-                                   std::move(made));
-    }
-
-    session on_;
-    executor own_;
-    std::string address_;
-    requester_options options_;
-    reply_ptr<requester> reply_;
-    asio::cancellation_signal signal_;
-    receiver from_;
-    bool cancelled_ = false;
-};
-
+/// The receiver comes first, because its address goes into each request.
 void requester_core::open(session const& on, std::string address, requester_options options,
                           reply_ptr<requester> r)
 {
-    if (auto const& core = *on.core_; core.connection()->ended())  // Our executor may be gone too.
-        return refuse(*core.completions(), std::move(r), core.connection()->failure());
-    std::make_shared<opening>(on, std::move(address), std::move(options), std::move(r))->start();
+    choose_reply_route(options, address, *on.core_->connection());
+    options.sender.target.address = std::move(address);
+    auto const cancelling = step_canceller::of(r.get(), true);
+    auto finish = [on, options, r = std::move(r)](std::error_code code, failure_ptr why,
+                                                  receiver from, sender to) mutable {
+        auto& connection = *on.core_->connection();
+        requester out;
+        if (!code) {
+            auto made =
+                std::make_shared<requester_core>(on, std::move(from), std::move(to), options);
+            connection.post([made](connection_core&) { made->listen(); });
+            out.core_ = make_user_pointer(std::move(made));
+        }
+        connection.answer(*on.core_->completions(), std::move(r), code, std::move(why),
+                          std::move(out));
+    };
+    auto open_sender = [on, o = options.sender, finish = std::move(finish),
+                        cancelling](std::error_code code, failure_ptr why, receiver from) mutable {
+        if (code)
+            return finish(code, std::move(why), {}, {});
+        o.replies = from.core_;
+        auto opened = [finish = std::move(finish), from = std::move(from)](
+                          std::error_code failed, failure_ptr cause, sender to) mutable {
+            finish(failed, std::move(cause), std::move(from), std::move(to));
+        };
+        on.start_sender(std::move(o), continue_with<sender>(std::move(opened), cancelling));
+    };
+    on.start_receiver(std::move(options.receiver),
+                      continue_with<receiver>(std::move(open_sender), cancelling));
 }
 
 }  // namespace detail

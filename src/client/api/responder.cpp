@@ -1,5 +1,5 @@
 // Requests in, replies out.
-#include "client/driver/session_core.hpp"
+#include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
 #include "codec/lenient_decoding.hpp"
@@ -13,27 +13,29 @@ namespace sluice::client {
 
 namespace detail {
 
+/// What the requests in progress share. It does not keep the responder's receiver open.
+struct responder_replies {
+    void settle(sender const& to, delivery const& request, std::string const& reply_to,
+                std::error_code code, outcome const& o);
+
+    std::atomic<std::uint64_t> served{0};
+    std::atomic<std::uint64_t> undelivered{0};
+};
+
+/// Owned by the handles alone, so that the last one closes the receiver's gate.
 class responder_core {
 public:
-    responder_core(session on, receiver from) : on_{std::move(on)}, from_{std::move(from)} {}
+    responder_core(receiver requests, sender to, responder::handler h);
+    static void send(std::shared_ptr<incoming_request::state> const& request, message const& m);
 
-    static void listen(std::shared_ptr<responder_core> const& self, sender to,
-                       responder::handler h);
-
-    void settle(sender const& to, delivery const& request, std::string const& reply_to,
-                error_code code, outcome const& o);
-
-    session on_;
-    receiver from_;
-
-    std::atomic<std::uint64_t> served_{0};
-    std::atomic<std::uint64_t> undelivered_{0};
+    receiver const from;
+    std::shared_ptr<responder_replies> const replies = std::make_shared<responder_replies>();
 };
 
 }  // namespace detail
 
 struct incoming_request::state {
-    state(client::delivery d, sluice::message m, std::shared_ptr<detail::responder_core> c,
+    state(client::delivery d, sluice::message m, std::shared_ptr<detail::responder_replies> c,
           sender s)
         : delivery{std::move(d)}, message{std::move(m)}, core{std::move(c)}, replies{std::move(s)}
     {
@@ -43,27 +45,13 @@ struct incoming_request::state {
 
     client::delivery delivery;  // released when the last handle goes
     sluice::message message;
-    std::shared_ptr<detail::responder_core> core;
+    std::shared_ptr<detail::responder_replies> core;
     sender replies;  // detached when the handler and the last request are gone
     std::atomic<bool> answered{false};
 };
 
 sluice::message const& incoming_request::message() const noexcept { return state_->message; }
 client::delivery const& incoming_request::delivery() const noexcept { return state_->delivery; }
-
-namespace {
-
-/// The link may be gone by now: then the request comes again by itself.
-template <class F>
-void quietly(F f) noexcept
-{
-    try {
-        f();
-    } catch (boost::system::system_error const&) {
-    }
-}
-
-}  // namespace
 
 void incoming_request::reply(sluice::message m) const
 {
@@ -75,68 +63,71 @@ void incoming_request::reply(sluice::message m) const
         detail::require_none(find_violation(m).value_or(""));
     if (!state_->take())
         return;
-    state_->core->served_.fetch_add(1, std::memory_order_relaxed);
-    if (!asked.reply_to)
-        return quietly([this] { state_->delivery.accept(); });
-    state_->replies.async_send(
-        encoded_message{encoded(m)}, [s = state_](client::error_code code, outcome const& o) {
-            quietly([&] {
-                s->core->settle(s->replies, s->delivery, *s->message.properties.reply_to, code, o);
-            });
-        });
+    state_->core->served.fetch_add(1, std::memory_order_relaxed);
+    if (asked.reply_to)
+        detail::responder_core::send(state_, m);
+    else
+        std::ignore = state_->delivery.try_accept();  // If its link is gone, it is redelivered.
 }
 
 void incoming_request::reject(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
     if (state_->take())
-        quietly([&] { state_->delivery.reject(std::move(why)); });
+        std::ignore = state_->delivery.try_reject(std::move(why));
 }
 
 namespace detail {
 
-/// Releases a request only if serving it again could succeed; otherwise it would spin.
-void responder_core::settle(sender const& to, delivery const& request, std::string const& reply_to,
-                            error_code code, outcome const& o)
+/// The request is settled on the I/O thread, so that this does not wait behind other handlers.
+void responder_core::send(std::shared_ptr<incoming_request::state> const& request, message const& m)
 {
-    if (!code && !o.code())
-        return request.accept();
-    undelivered_.fetch_add(1, std::memory_order_relaxed);
-    if (auto const ended = to.error(); ended && !o.code()) {
-        from_.on_message({});
-        request.release();
-        from_.async_close([](error_code) {});
-        if (ended->code != error::closed_locally && ended->code != error::operation_aborted)
-            on_.log(log_level::error, "stopped responders",
-                    "the responder on '" + from_.address() + "' stopped: " + ended->text);
-        return;
-    }
-    on_.log(log_level::warning, "undelivered replies",
-            "the reply to '" + reply_to
-                + "' was not delivered: " + (o.code() ? o.to_string() : code.message()));
-    if (o.code())
-        request.accept();
-    else if (code == make_error_code(error::message_size_exceeded))
-        request.reject(
-            {.condition = condition::internal_error, .description = "the reply is too large"});
-    else
-        request.release();
+    auto sent = [s = request](std::error_code code, failure_ptr const&, outcome const& o) {
+        s->core->settle(s->replies, s->delivery, *s->message.properties.reply_to, code, o);
+    };
+    request->replies.start_send({encoded(m)}, {}, false, continue_with<outcome>(std::move(sent)));
 }
 
-void responder_core::listen(std::shared_ptr<responder_core> const& self, sender to,
-                            responder::handler h)
+/// Releases a request only if serving it again could succeed; otherwise it would spin.
+void responder_replies::settle(sender const& to, delivery const& request,
+                               std::string const& reply_to, std::error_code code, outcome const& o)
 {
-    self->from_.on_message(
-        [weak = std::weak_ptr{self}, to = std::move(to), h = std::move(h)](delivery d) {
-            auto const live = weak.lock();
-            if (!live)
-                return;
-            sluice::message m;
-            if (decode_leniently(d.body(), m))
-                return d.settled() ? void() : d.reject({.condition = condition::decode_error});
-            h(incoming_request{
-                std::make_shared<incoming_request::state>(std::move(d), std::move(m), live, to)});
-        });
+    if (!code && !o.code())
+        return void(request.try_accept());
+    undelivered.fetch_add(1, std::memory_order_relaxed);
+    auto& from = *delivery_core::of(request).link;
+    auto& log = *from.core().container().log();
+    if (auto const ended = to.error(); ended && !o.code()) {
+        from.handlers()->close();
+        std::ignore = request.try_release();
+        from.start_close({}, nullptr);
+        if (ended->code != error::closed_locally && ended->code != error::operation_aborted)
+            log.write(log_level::error, "stopped responders",
+                      "the responder on '" + from.address() + "' stopped: " + ended->text);
+        return;
+    }
+    log.write(log_level::warning, "undelivered replies",
+              "the reply to '" + reply_to
+                  + "' was not delivered: " + (o.code() ? o.to_string() : code.message()));
+    if (o.code())
+        std::ignore = request.try_accept();
+    else if (code == error::message_size_exceeded)
+        std::ignore = request.try_reject(
+            {.condition = condition::internal_error, .description = "the reply is too large"});
+    else
+        std::ignore = request.try_release();
+}
+
+responder_core::responder_core(receiver requests, sender to, responder::handler h)
+    : from{std::move(requests)}
+{
+    from.on_message([shared = replies, to = std::move(to), h = std::move(h)](delivery d) {
+        sluice::message m;
+        if (decode_leniently(d.body(), m))
+            return d.settled() ? void() : d.reject({.condition = condition::decode_error});
+        h(incoming_request{
+            std::make_shared<incoming_request::state>(std::move(d), std::move(m), shared, to)});
+    });
 }
 
 }  // namespace detail
@@ -157,12 +148,11 @@ void responder::start_open(session const& on, std::string address, handler h,
                                                            sender to, receiver from) mutable {
         auto& connection = *on.core_->connection();
         responder out;
-        if (code) {
+        if (code)
             detail::let_go_at(connection.container().own_executor(), std::move(h));
-        } else {
-            out.core_ = std::make_shared<detail::responder_core>(on, std::move(from));
-            detail::responder_core::listen(out.core_, std::move(to), std::move(h));
-        }
+        else
+            out.core_ = std::make_shared<detail::responder_core>(std::move(from), std::move(to),
+                                                                 std::move(h));
         connection.answer(*on.core_->completions(), std::move(r), code, std::move(why),
                           std::move(out));
     };
@@ -207,18 +197,17 @@ responder::handler responder::as_handler(function f)
 
 std::uint64_t responder::served() const noexcept
 {
-    return core_->served_.load(std::memory_order_relaxed);
+    return core_->replies->served.load(std::memory_order_relaxed);
 }
 
 std::uint64_t responder::undelivered() const noexcept
 {
-    return core_->undelivered_.load(std::memory_order_relaxed);
+    return core_->replies->undelivered.load(std::memory_order_relaxed);
 }
 
 void responder::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
 {
-    core_->from_.on_message({});
-    core_->from_.start_stop(timeout, std::move(r));
+    core_->from.start_stop(timeout, std::move(r));
 }
 
 void responder::stop(milliseconds timeout) const
@@ -229,6 +218,6 @@ void responder::close() const
 {
     async_close([](error_code) {});
 }
-executor responder::get_executor() const { return core_->on_.get_executor(); }
+executor responder::get_executor() const { return core_->from.get_executor(); }
 
 }  // namespace sluice::client

@@ -1,5 +1,6 @@
 // The window of a send pipeline, and the calls that wait on it.
 #include "client/driver/sender_core.hpp"
+#include "client/driver/transaction_posts.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
 
@@ -8,6 +9,7 @@
 #include <algorithm>
 #include <list>
 #include <mutex>
+#include <vector>
 
 namespace sluice::client {
 namespace detail {
@@ -28,12 +30,15 @@ public:
     }
     ~pipeline_window()
     {
-        if (!results_.failures.empty())
-            session_->connection()->container().log()->write(
-                log_level::warning, "unflushed pipelines",
-                std::to_string(results_.failures.size())
-                    + " pipelined sends failed and no flush reported them; the first: "
-                    + results_.failures.front().why->text);
+        if (results_.failures.empty())
+            return;
+        auto const& first = results_.failures.front().why;
+        if (options_.send.posts)
+            options_.send.posts->doom(first);
+        session_->connection()->container().log()->write(
+            log_level::warning, "unflushed pipelines",
+            std::to_string(results_.failures.size())
+                + " pipelined sends failed and no flush reported them; the first: " + first->text);
     }
 
     send_options const& send() const noexcept { return options_.send; }
@@ -48,15 +53,18 @@ public:
         full = ++messages_ >= options_.messages_max || bytes_ >= options_.bytes_max;
         return next_index_++;
     }
-    void remove(std::uint64_t index, std::size_t size, failure_ptr why)
+    /// @param unseen tells a transaction when a flush has reported the failure
+    void remove(std::uint64_t index, std::size_t size, failure_ptr why, failure_ptr unseen)
     {
         std::unique_lock lock{mutex_};
         --messages_;
         bytes_ -= size;
-        if (why)
+        if (why) {
             results_.failures.push_back({index, std::move(why)});
-        else
+            unseen_.push_back(std::move(unseen));
+        } else {
             ++results_.succeeded;
+        }
         wake(lock);
     }
     void wait(waiter w)
@@ -69,11 +77,13 @@ public:
         waiters_.push_back(std::move(w));
         wake(lock);
     }
-    void complete(waiter w, std::error_code code = {}, flush_result results = {}) const
+    void complete(waiter w, std::error_code code = {}, flush_result results = {},
+                  failure_ptr unseen = nullptr) const
     {
         auto& on = *session_->connection();
         on.answer(*session_->completions(), std::move(w.push), code, nullptr);
-        on.answer(*session_->completions(), std::move(w.flush), code, nullptr, std::move(results));
+        on.answer(*session_->completions(), std::move(w.flush), code, std::move(unseen),
+                  std::move(results));
     }
 
 private:
@@ -111,6 +121,14 @@ private:
         lock.unlock();
         complete(std::move(w), make_error_code(error::operation_aborted));
     }
+    /// @returns one pointer that holds them all
+    failure_ptr take_unseen()
+    {
+        if (unseen_.empty())
+            return nullptr;
+        auto const all = std::make_shared<std::vector<failure_ptr>>(std::exchange(unseen_, {}));
+        return {all, all->front().get()};
+    }
     void wake(std::unique_lock<std::mutex>& lock)
     {
         while (messages_ <= options_.messages_max / 2 && bytes_ <= options_.bytes_max / 2) {
@@ -121,9 +139,10 @@ private:
             auto w = std::move(*due);
             waiters_.erase(due);
             auto results = w.flush ? std::exchange(results_, {}) : flush_result{};
+            auto unseen = w.flush ? take_unseen() : nullptr;
             lock.unlock();
             std::ranges::sort(results.failures, {}, &failed_send::index);
-            complete(std::move(w), {}, std::move(results));
+            complete(std::move(w), {}, std::move(results), std::move(unseen));
             lock.lock();
         }
     }
@@ -136,6 +155,7 @@ private:
     std::uint64_t next_index_ = 0;
     std::uint64_t last_waiter_ = 0;
     flush_result results_;
+    std::vector<failure_ptr> unseen_;  // one for each of results_.failures
     std::list<waiter> waiters_;
 };
 
@@ -194,12 +214,14 @@ bool send_pipeline::queue(detail::prepared_message& m, failure_ptr& refusal) con
         return false;
     }
     auto done = [window = shared_->window, index = *index,
-                 size](std::error_code code, failure_ptr why, outcome const& o) {
-        if (code && !why)
-            why = detail::make_failure(code, code.message());
-        else if (!code && o.code())
+                 size](std::error_code code, failure_ptr cause, outcome const& o) {
+        failure_ptr why;
+        if (code)
+            why = cause ? std::make_shared<failure const>(*cause)
+                        : detail::make_failure(code, code.message());
+        else if (o.code())
             why = detail::make_failure(o.code(), o.to_string(), o.error());
-        window->remove(index, size, std::move(why));
+        window->remove(index, size, std::move(why), std::move(cause));
     };
     link.core().lone().suspend();  // A pipeline is meant to batch its writes.
     shared_->to.start_send(std::move(m), shared_->window->send(), false,
@@ -224,10 +246,12 @@ void send_pipeline::start_wait(detail::reply_ptr<> r) const
 void send_pipeline::start_push(detail::prepared_message m, detail::reply_ptr<> r) const
 {
     failure_ptr refusal;
+    auto const& posts = shared_->window->send().posts;
     if (queue(m, refusal))
         shared_->window->complete({.push = std::move(r)});
     else if (refusal)
-        detail::refuse(*shared_->to.core_->completions(), std::move(r), refusal);
+        detail::refuse(*shared_->to.core_->completions(), std::move(r),
+                       posts ? posts->note_failure(refusal) : refusal);
     else
         start_wait(std::move(r));
 }

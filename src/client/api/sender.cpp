@@ -77,8 +77,10 @@ bool changes_messages(sender_options const& options) noexcept
         m.refusal = make_text_data(m.octets, options.message_format);
     if (!m.refusal)
         return true;
-    if (options.posts && !r->blocks())  // The caller may commit before it sees the error.
+    if (options.posts && (r->is_detached() || r->is_future()))  // The caller may never look.
         options.posts->doom(m.refusal);
+    else if (options.posts)
+        m.refusal = options.posts->note_failure(m.refusal);
     detail::refuse(*link.completions(), std::move(r), m.refusal);
     return false;
 }

@@ -1,5 +1,5 @@
 // Session handles.
-#include "client/api/blocking_close.hpp"
+#include "client/api/gated_close.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
@@ -15,6 +15,10 @@ remote_open session::remote_connection() const { return core_->connection()->rem
 void session::log(log_level level, std::string_view topic, std::string_view text) const noexcept
 {
     core_->connection()->container().log()->write(level, topic, text);
+}
+notifications<failure_ptr> session::ended() const
+{
+    return notifications<failure_ptr>{core_->ends()};
 }
 failure_ptr session::error() const { return core_->failure(); }
 executor const& session::get_executor() const noexcept
@@ -50,7 +54,18 @@ void session::start_end(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
-    core_->start_end(std::move(why), std::move(r));
+    auto const& on = core_->connection();
+    detail::close_through_gate(
+        on->container(), on->io(),
+        {.handlers = core_->completions()->handlers(),
+         .completions = core_->completions(),
+         .connection = on,
+         .what = "session",
+         .timeout = core_->timeout(),
+         .waits_first = why.empty(),
+         .end = [core = core_,
+                 why](detail::reply_ptr<> done) { core->start_end(why, std::move(done)); }},
+        std::move(r));
 }
 
 struct answers_together::scope {
@@ -99,16 +114,11 @@ transaction session::begin_transaction() const
         [&](detail::reply_ptr<transaction> r) { start_transaction(std::move(r)); });
 }
 
-void session::end() const
-{
-    detail::wait_for_close(core_->connection()->container(), core_.get(),
-                           [&](detail::reply_ptr<> r) { start_end({}, std::move(r)); });
-}
+void session::end() const { end({}); }
 
 void session::end(amqp_error why) const
 {
-    detail::wait_for_close(core_->connection()->container(), core_.get(),
-                           [&](detail::reply_ptr<> r) { start_end(std::move(why), std::move(r)); });
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_end(std::move(why), std::move(r)); });
 }
 
 }  // namespace sluice::client

@@ -1,8 +1,6 @@
 // Findings on their way to the user.
 #include "client/driver/audit_watch.hpp"
 
-#include <boost/asio/post.hpp>
-
 #include <exception>
 
 namespace sluice::client::detail {
@@ -19,8 +17,8 @@ audit_mode audit_watch::mode_of(connection_options const& o) noexcept
 
 // Our own clock tells when octets were read, not when they came: being busy is no violation.
 audit_watch::audit_watch(connection_options const& o, bool is_server, std::string where,
-                         boost::asio::any_io_executor tell_on, std::shared_ptr<audit_tally> tally,
-                         std::shared_ptr<logger> log)
+                         std::shared_ptr<completion_queue> tell_on,
+                         std::shared_ptr<audit_tally> tally, std::shared_ptr<logger> log)
     : checker_{{.idle_slack = std::chrono::seconds{10}}},
       incoming_{is_server ? audit::direction::from_client : audit::direction::from_server},
       ends_{mode_of(o) == audit_mode::fatal},
@@ -57,22 +55,22 @@ void audit_watch::tell(audit::finding f)
         return;
     }
     tally_->on_their_way.fetch_add(1, std::memory_order_relaxed);
-    boost::asio::post(tell_on_,
-                      [f = std::move(f), told = told_, tally = tally_, where = where_, log = log_] {
-                          tally->on_their_way.fetch_sub(1, std::memory_order_relaxed);
-                          if (!told)
-                              return log->write(log_level::warning, "audit findings",
-                                                "audit of " + where + ": " + f.text());
-                          try {
-                              (*told)(f);
-                          } catch (std::exception const& e) {
-                              log->write(log_level::error, "handler exceptions",
-                                         std::string{"on_finding threw: "} + e.what());
-                          } catch (...) {
-                              log->write(log_level::error, "handler exceptions",
-                                         "on_finding threw something that is not a std::exception");
-                          }
-                      });
+    tell_on_->post_report(
+        [f = std::move(f), told = told_, tally = tally_, where = where_, log = log_] {
+            tally->on_their_way.fetch_sub(1, std::memory_order_relaxed);
+            if (!told)
+                return log->write(log_level::warning, "audit findings",
+                                  "audit of " + where + ": " + f.text());
+            try {
+                (*told)(f);
+            } catch (std::exception const& e) {
+                log->write(log_level::error, "handler exceptions",
+                           std::string{"on_finding threw: "} + e.what());
+            } catch (...) {
+                log->write(log_level::error, "handler exceptions",
+                           "on_finding threw something that is not a std::exception");
+            }
+        });
 }
 
 }  // namespace sluice::client::detail

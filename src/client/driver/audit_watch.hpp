@@ -1,13 +1,12 @@
 // The auditor of one connection of ours: on its strand, but told elsewhere.
 #pragma once
 
+#include "client/threads/completion_queue.hpp"
 #include "client/threads/logger.hpp"
 
 #include <sluice/audit/checker.hpp>
 #include <sluice/client/counters.hpp>
 #include <sluice/client/options.hpp>
-
-#include <boost/asio/any_io_executor.hpp>
 
 #include <atomic>
 #include <memory>
@@ -42,7 +41,7 @@ public:
     static audit_mode mode_of(connection_options const& o) noexcept;
 
     audit_watch(connection_options const& o, bool is_server, std::string where,
-                boost::asio::any_io_executor tell_on, std::shared_ptr<audit_tally> tally,
+                std::shared_ptr<completion_queue> tell_on, std::shared_ptr<audit_tally> tally,
                 std::shared_ptr<logger> log);
 
     void feed(bool incoming, bytes_view octets, audit::time_point now);
@@ -61,7 +60,7 @@ private:
     std::string fatal_;
     std::uint64_t lines_ = 0;
     std::shared_ptr<std::function<void(audit::finding const&)> const> told_;
-    boost::asio::any_io_executor tell_on_;
+    std::shared_ptr<completion_queue> tell_on_;
     std::shared_ptr<audit_tally> tally_;
     std::shared_ptr<logger> log_;
 };

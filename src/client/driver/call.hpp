@@ -60,7 +60,12 @@ enum class retraction : bool { impossible, possible };
 /// @tparam Call call<...>, or a struct derived from it
 template <class Call = call<>>
 class call_list {
+    struct waiter;
+    using waiters = std::list<waiter, recycling_allocator<waiter>>;
+
 public:
+    /// Valid until its call leaves the list.
+    using position = waiter*;
     /// Receives a call whose deadline has passed (error::timed_out) or that was cancelled
     /// (error::operation_aborted), and completes it.
     using give_up = std::function<void(Call, std::error_code)>;
@@ -73,6 +78,9 @@ public:
 
     bool empty() const noexcept { return waiting_.empty(); }
     Call& front() noexcept { return waiting_.front().held; }
+    position last() noexcept { return &waiting_.back(); }
+    Call& at(position p) noexcept { return p->held; }
+    Call pop(position p) noexcept { return take(*p); }
 
     /// @returns false if it was cancelled on its way, and has been given up
     bool add(Call c, milliseconds timeout, clock_time now)
@@ -105,9 +113,6 @@ public:
     }
 
 private:
-    struct waiter;
-    using waiters = std::list<waiter, recycling_allocator<waiter>>;
-
     struct waiter final : timed, cancel_target {
         waiter(call_list& of, Call c) : list{of}, held{std::move(c)} {}
         void on_time() override { list.expel(*this, error::timed_out); }

@@ -33,10 +33,10 @@ void keep_capacity(std::vector<T>& done, std::vector<T>& next) noexcept
 }  // namespace
 
 command_loop::command_loop(std::shared_ptr<container_core> container,
-                           std::shared_ptr<io_thread> const& io)
+                           std::shared_ptr<io_thread> const& io, completion_queue const* listener)
     : turn_loop{io, {.shared = !io->direct()}},
       container_{std::move(container)},
-      completions_{container_->make_completions()}
+      completions_{container_->make_completions(listener)}
 {
 }
 

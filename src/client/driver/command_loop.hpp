@@ -78,19 +78,6 @@ public:
         r->set(code, std::move(why), std::move(results)...);
         answer(queue, std::move(r));
     }
-    /// Runs after what was posted before for this connection, or for the session of `queue`.
-    template <class F>
-    void run_handler(F f, completion_queue const* queue = nullptr) const
-    {
-        boost::asio::post((queue ? *queue : *completions_).get_executor(),
-                          [container = container_, f = std::move(f)]() mutable {
-                              try {
-                                  f();
-                              } catch (...) {
-                                  container->report(std::current_exception());
-                              }
-                          });
-    }
 
     /// This thread runs handlers for the connection's messages, one after the other.
     class handling_scope {
@@ -118,7 +105,8 @@ public:
     }
 
 protected:
-    command_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> const& io);
+    command_loop(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> const& io,
+                 completion_queue const* listener = nullptr);
     ~command_loop() = default;
 
     virtual void run(task& work) = 0;

@@ -35,9 +35,9 @@ connection_core::connection_core(std::shared_ptr<container_core> const& containe
 
 connection_core::connection_core(
     std::shared_ptr<container_core> container, std::shared_ptr<io_thread> const& io,
-    connection_options options,
+    completion_queue const& listener, connection_options options,
     std::function<std::unique_ptr<server_role>(connection_core&)> const& make_role)
-    : command_loop{std::move(container), io},
+    : command_loop{std::move(container), io, &listener},
       options_{std::move(options)},
       server_{make_role(*this)}
 {
@@ -164,9 +164,8 @@ void connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
                                  .brakes_floods = is_server()},
                   std::move(stream), std::move(options));
     if (audited)
-        audit_ = std::make_unique<audit_watch>(options_, is_server(), where(),
-                                               completions()->get_executor(), reports_.audit(),
-                                               container().log());
+        audit_ = std::make_unique<audit_watch>(options_, is_server(), where(), completions(),
+                                               reports_.audit(), container().log());
 }
 
 void connection_core::dial()
@@ -587,6 +586,7 @@ void connection_core::begin_close(amqp_error why, bool overtake)
         explain(prefix + " while opening", closed);
     else if (!why.empty())
         explain(prefix + " by this side", closed);
+    for (auto const& s : std::vector{sessions_}) s->before_close(!overtake);
     advance(life_event::close_requested);
     steps_.stop();
     std::ignore = engine().close(std::move(why), overtake);
@@ -682,12 +682,12 @@ void connection_core::finish(failure_ptr const& why)
     if (auto c = connecting_.pop())
         complete(std::move(*c), why);
     for (auto const& s : std::vector{sessions_}) s->on_ended(why);
-    while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
     while (auto c = sleeping_.pop()) complete(std::move(*c), why);
     close_mailbox();
     reports_.on_state(connection_state::closed, why);
     if (server_)
         server_->on_closed();
+    while (auto c = closing_.pop()) complete(std::move(*c), nullptr);  // It waits for the reports.
     std::shared_ptr<session_core> gone;
     {
         std::lock_guard const lock{default_session_mutex_};

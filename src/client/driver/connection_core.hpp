@@ -27,7 +27,7 @@ public:
                     connection_options options);
     /// One that a listener has accepted, on the listener's thread.
     connection_core(std::shared_ptr<container_core> container, std::shared_ptr<io_thread> const& io,
-                    connection_options options,
+                    completion_queue const& listener, connection_options options,
                     std::function<std::unique_ptr<server_role>(connection_core&)> const& make_role);
     ~connection_core() override;
 
@@ -86,7 +86,11 @@ public:
     void start_close(amqp_error why, reply_ptr<> r);
     void start_sleep(milliseconds delay, reply_ptr<> r);
     /// The last handle is gone.
-    void abandon(std::shared_ptr<connection_core> const&) { start_close({}, nullptr); }
+    void abandon(std::shared_ptr<connection_core> const&)
+    {
+        handlers().close_alone();
+        start_close({}, nullptr);
+    }
     /// The container is being destroyed.
     /// @param grace the time for a graceful close, if deliveries were settled
     void start_abort(milliseconds grace = {}) noexcept;
@@ -153,7 +157,11 @@ private:
     {
         post([f = std::move(f)](connection_core&) { f(); });
     }
-    void run_as_handler(std::function<void()> f) override { run_handler(std::move(f)); }
+    void run_as_handler(std::function<void()> f) override
+    {
+        completions()->post_report(std::move(f));
+    }
+    gate& handlers() override { return *completions()->handlers(); }
 
     // the steps of a turn
     void run(task& work) override { work.run(*this); }

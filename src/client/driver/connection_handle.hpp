@@ -1,6 +1,8 @@
 // The few calls that the parts of a connection make on it.
 #pragma once
 
+#include "client/threads/gate.hpp"
+
 #include <functional>
 #include <memory>
 #include <string>
@@ -18,6 +20,8 @@ public:
     virtual void run_in_turn(std::function<void()> f) = 0;
     /// Any thread. Calls the application's `f` where the connection's handlers run.
     virtual void run_as_handler(std::function<void()> f) = 0;
+    /// Any thread. The application's other callbacks enter it, so that a close waits for them.
+    virtual gate& handlers() = 0;
     /// Strand. Drops the transport at once. The engine's events then end or suspend everything.
     virtual void lose(std::error_code code, std::string text) = 0;
 

@@ -2,6 +2,7 @@
 #include "client/driver/container_core.hpp"
 
 #include "client/driver/connection_core.hpp"
+#include "client/threads/handler_wait.hpp"
 #include "net/platform/platform.hpp"
 #include "net/random_hex.hpp"
 
@@ -107,12 +108,14 @@ void container_core::retry_threads_later()
     });
 }
 
-std::shared_ptr<completion_queue> container_core::make_completions() const
+std::shared_ptr<completion_queue> container_core::make_completions(
+    completion_queue const* parent) const
 {
     auto const under = options_.handler_executor
                            ? *options_.handler_executor
                            : boost::asio::any_io_executor{pool_->get_executor()};
-    return std::make_shared<completion_queue>(boost::asio::make_strand(under), sink_);
+    return std::make_shared<completion_queue>(boost::asio::make_strand(under), sink_,
+                                              parent ? parent->handlers() : gate_, pool_);
 }
 
 std::shared_ptr<io_thread> container_core::next_io_thread() noexcept
@@ -164,7 +167,12 @@ void container_core::stop()
         if (std::exchange(stopping_, true))
             return;
     }
-    for (auto const& hook : stop_hooks_)  // The lists no longer change.
+    auto const waiting = mark_waiting();  // A close may be waiting for the handler that calls this.
+    gate_->close();
+    handler_wait::settings how{
+        .timeout = default_timeout, .except = std::this_thread::get_id(), .counts_queued = false};
+    handler_wait{gate_, how}.wait_here();  // Running handlers can still settle.
+    for (auto const& hook : stop_hooks_)   // The lists no longer change.
         if (auto const live = hook.lock())
             (*live)();
     for (auto const& l : listeners_)
@@ -175,8 +183,14 @@ void container_core::stop()
             live->start_abort(settlement_grace);
     for (auto const& io : io_) io->stop();
     own_pool_->stop();
-    if (pool_)
+    if (pool_) {
         pool_->stop();
+    } else {
+        how.up_to = gate::code::completion;
+        handler_wait running{gate_, how};
+        running.wait_here();
+        running.report(*log_, "container");
+    }
     log_->close();
 }
 

@@ -5,7 +5,6 @@
 #include "client/threads/completion_queue.hpp"
 #include "client/threads/handler_pool.hpp"
 #include "client/threads/logger.hpp"
-#include "client/threads/running_handlers.hpp"
 #include "io/acceptor.hpp"
 
 #include <sluice/client/options.hpp>
@@ -38,9 +37,10 @@ public:
     bool tracing() const noexcept { return tracing_; }
     completion_queue& completions() noexcept { return *completions_; }
     std::shared_ptr<client::observer> const& observer() const noexcept { return options_.observer; }
-    running_handlers& handlers_running() noexcept { return running_; }
     /// A queue whose handlers run one after the other.
-    std::shared_ptr<completion_queue> make_completions() const;
+    /// @param parent the queue of the connection or listener that its owner belongs to
+    std::shared_ptr<completion_queue> make_completions(
+        completion_queue const* parent = nullptr) const;
 
     /// For what handlers may be waiting for, such as a login: were it to wait behind them, nobody
     /// would go on.
@@ -73,7 +73,7 @@ private:
     bool tracing_ = false;
     std::shared_ptr<logger> const log_;
     exception_sink sink_;
-    running_handlers running_;
+    std::shared_ptr<gate> const gate_ = std::make_shared<gate>();
     std::shared_ptr<handler_pool> pool_;
     std::shared_ptr<handler_pool> const
         own_pool_;  // no handlers; no thread while it has nothing to do

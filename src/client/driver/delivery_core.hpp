@@ -76,7 +76,9 @@ public:
 
     // Written by the thread that has claimed it, before it is queued.
     outcome_kind outcome = outcome_kind::none;
-    bool failed = false;  ///< an exception destroyed its last handle
+    bool backs_off = false;    ///< an exception destroyed its last handle, or a handler dropped it
+    bool failed = false;       ///< it was an exception
+    bool for_handler = false;  ///< set before the first handle is made
     bytes outcome_state;
     std::shared_ptr<transaction_posts> transaction;
 

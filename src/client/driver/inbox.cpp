@@ -51,6 +51,13 @@ std::optional<inbox::taken> inbox::take_for_handler(handler& current, handler& r
     return std::nullopt;
 }
 
+inbox::handler inbox::stop_dispatch()
+{
+    std::lock_guard const lock{mutex_};
+    dispatching_ = false;
+    return std::move(handler_);
+}
+
 handover_list<delivery_ref> inbox::clear(handler& dropped)
 {
     std::lock_guard const lock{mutex_};

@@ -37,6 +37,8 @@ public:
     /// @param may_take false to check only whether dispatching goes on
     /// @returns nothing once dispatching has stopped
     std::optional<taken> take_for_handler(handler& current, handler& replaced, bool may_take);
+    /// Ends dispatching without another delivery. @returns the handler
+    handler stop_dispatch();
     /// Removes all deliveries, and moves the handler to `dropped`.
     handover_list<delivery_ref> clear(handler& dropped);
     level filled() const;

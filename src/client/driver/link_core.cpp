@@ -264,6 +264,7 @@ void link_core::begin_close(amqp_error why, bool overtake)
         return;
     if (reason_is_late())
         return on_ended(held_back_);
+    before_close(!overtake);
     advance(life_event::close_requested);
     std::ignore = engine_link_->detach(closed, std::move(why), overtake);
 }

@@ -86,6 +86,9 @@ public:
     tally& counted() noexcept { return tally_; }
     /// After the events at hand: see command_loop::schedule_flush().
     virtual void on_events_done() {}
+    /// This side is about to close the link, its session or its connection.
+    /// @param orderly queued frames are still written
+    virtual void before_close(bool /*orderly*/) {}
     /// Takes back the sends of a transaction that is rolled back, as far as they have not begun.
     virtual void withdraw(transaction_posts const&) {}
 

@@ -117,6 +117,9 @@ void login::fetch_token(std::string mechanism)
         std::string fault{};
     };
     auto fetch = [this]() -> fetched {
+        gate::entry const running{owner_.handlers()};
+        if (owner_.handlers().is_closed())
+            return {.fault = "was not called, because the connection is closing"};
         try {
             auto token = options_.token();
             return token.empty() ? fetched{.fault = "returned an empty token"}

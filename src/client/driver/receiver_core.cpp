@@ -342,8 +342,8 @@ void receiver_core::on_events_done()
         discard_withdrawn();
     if (engine())
         fill_inbox();
-    if (abandoned() && unsettled_.count() == 0)
-        close_abandoned();
+    if (abandoned())
+        close_if_done();
 }
 
 /// @returns nothing for a message that the peer has taken back, or a replayed one that was settled
@@ -530,24 +530,31 @@ owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> 
     return owned_reply{this};
 }
 
+/// Runs the handler until the inbox is empty, or the session's other handlers are due.
 [[gnu::flatten]] void receiver_core::dispatch()
 {
-    constexpr int batch_max = 64;  // before the session's other handlers have their turn
+    using clock = std::chrono::steady_clock;
+    constexpr int batch_max = 64;
+    constexpr std::chrono::milliseconds batch_time_max{1};
+    constexpr int clock_every = 8;  // Reading it costs as much as a short handler.
     auto const continue_later = [&] { completions()->push(dispatcher_.for_queue(self())); };
-    running_handlers::scope const running{
-        core().container().handlers_running(),
-        {this, session().get(), &core(),
-         core().is_server() ? core().server().listener() : nullptr}};
+    gate::entry const running{*gate_};
     connection_core::handling_scope const scope{core()};
     inbox::handler handler;
-    for (int i = 0;; ++i) {
+    auto const until = clock::now() + batch_time_max;
+    for (int i = 0; !gate_->is_closed(); ++i) {
+        auto const is_over =
+            i == batch_max || ((i == 1 || (i > 0 && i % clock_every == 0)) && clock::now() > until);
         inbox::handler replaced;
-        auto next = inbox_.take_for_handler(handler, replaced, i < batch_max);
+        auto next = inbox_.take_for_handler(handler, replaced, !is_over);
         replaced.reset();  // before the new one runs
         if (!next)
             return;
         if (!next->delivery)
             return continue_later();
+        if (taken_back_.load(std::memory_order_relaxed) && !next->delivery->settled) [[unlikely]]
+            continue;
+        next->delivery->for_handler = true;
         try {
             (*handler)(hand_out(std::move(*next)));
         } catch (...) {
@@ -555,9 +562,69 @@ owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> 
             throw;
         }
     }
+    inbox_.stop_dispatch();
 }
 
 // ---- loss and end
+
+void receiver_core::abandon(std::shared_ptr<link_core> self)
+{
+    gate_->close();
+    link_core::abandon(std::move(self));
+}
+
+void receiver_core::before_close(bool orderly)
+{
+    unsettled_.on_link_ending();
+    // A listener's peer would take `released` for the final outcome, and not send it again.
+    if (orderly && phase() == detail::phase::open && engine() && !engine()->over()
+        && !core().is_server())
+        release_unseen();
+}
+
+/// A broker counts an unsettled message as a failed delivery, although the application never saw
+/// it. The messages stay in the inbox, stale, as after any other end.
+void receiver_core::release_unseen()
+{
+    fill_inbox(true);
+    std::vector<delivery_ref> unseen;
+    inbox_.extract_if([&](delivery_core& d) {
+        if (d.incoming && !d.incoming->settled() && !d.claim()) {
+            d.stale = true;
+            unseen.emplace_back(&d);
+        }
+        return false;
+    });
+    unsettled_.flush_failed();
+    if (unseen.empty())
+        return;
+    plan_.stop();
+    engine()->set_credit(0);
+    for (auto const& d : unseen) {
+        d->outcome = outcome_kind::released;
+        unsettled_.settle(d);
+    }
+}
+
+/// The peer redelivers what is unsettled, so a handler would do that work twice.
+void receiver_core::drop_stale_for_handler()
+{
+    inbox_.extract_if([](delivery_core& d) {
+        if (d.incoming && d.incoming->settled() && d.incoming->complete())
+            d.settled = true;
+        return false;
+    });
+    taken_back_ = true;
+}
+
+/// A settlement in a transaction counts only with the commit, which some brokers cannot complete
+/// after the link has gone. stop() does not wait for it, because its caller may be the committer.
+void receiver_core::close_if_done()
+{
+    auto const was_stopped = failure() != nullptr;
+    if (unsettled_.count() == 0 && (was_stopped || !unsettled_.in_transaction()))
+        close_abandoned();
+}
 
 /// The peer sends the untaken deliveries again, unless it sent them settled.
 void receiver_core::on_lost()
@@ -581,7 +648,7 @@ void receiver_core::on_lost()
 /// A handler is destroyed where handlers run, because its captures are the application's.
 void receiver_core::close_inbox(failure_ptr const& why)
 {
-    let_go_at(completions()->get_executor(), inbox_.close());
+    completions()->let_go(inbox_.close());
     while (auto c = receiving_.pop()) fail_receive(std::move(c->reply), why);
 }
 
@@ -589,14 +656,21 @@ handover_list<delivery_ref> receiver_core::drop_inbox()
 {
     inbox::handler handler;
     auto untaken = inbox_.clear(handler);
-    let_go_at(completions()->get_executor(), std::move(handler));
+    completions()->let_go(std::move(handler));
     return untaken;
 }
 
 void receiver_core::on_detached(failure_ptr const& why)
 {
+    auto const is_orderly =
+        why && why->error.empty()
+        && (why->code == error::link_detached_by_peer || why->code == error::session_ended_by_peer
+            || why->code == error::connection_closed_by_peer);
+    if (!is_orderly)
+        drop_stale_for_handler();
     if (engine() && !abandoned())
         fill_inbox(true);  // What came before the end can still be received.
+    unsettled_.on_link_ending();
     close_inbox(why);
     complete_drains(why ? why : make_failure(error::link_not_attached, refers_to()));
     unsettled_.end_reads();
@@ -625,8 +699,7 @@ void receiver_core::on_abandoned()
         d->outcome = outcome_kind::released;
         unsettled_.settle(d);
     }
-    if (unsettled_.count() == 0)
-        close_abandoned();
+    close_if_done();
 }
 
 void receiver_core::on_released()

@@ -28,6 +28,9 @@ public:
     /// @returns false if the outcome of `d` has to go through the mailbox
     bool try_settle_here(delivery_core& d) noexcept;
     void set_handler(std::function<void(client::delivery)> handler);
+    std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
+    /// The last handle is gone.
+    void abandon(std::shared_ptr<link_core> self);
     void start_drain(reply_ptr<> r);
     /// @param what flags and a value, as flow_request encodes them
     void request_credit(std::uint64_t what);
@@ -54,6 +57,7 @@ public:
     bool awaits_delivery() const;
     void publish() noexcept override;
     void on_events_done() override;
+    void before_close(bool orderly) override;
 
 private:
     struct receive_call : call<client::delivery> {
@@ -128,10 +132,15 @@ private:
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();
     void dispatch();
+    void release_unseen();
+    void drop_stale_for_handler();
+    void close_if_done();
     void close_inbox(failure_ptr const& why);
     handover_list<delivery_ref> drop_inbox();
 
     receiver_options options_;
+    std::shared_ptr<gate> const gate_ = std::make_shared<gate>(completions()->handlers());
+    std::atomic<bool> taken_back_{false};  // the peer has its unsettled messages again
     std::atomic<std::uint32_t> credit_{0};
     std::atomic<std::uint32_t> in_order_{0};  // drains, and credit requests queued behind them
 

@@ -94,15 +94,17 @@ void reconnect_steps::run_next()
     }
     auto progress = std::make_shared<step_progress>(owner_.hold(), *this, ++round_);
     start_timeout();
-    boost::asio::post(container_.token_executor(),
-                      [next = std::move(due_.front()), progress = std::move(progress)] {
-                          try {
-                              if (auto const live = next.lock())
-                                  (*live)(reconnect_step{progress});
-                          } catch (...) {
-                              progress->fail("it " + what_was_thrown());
-                          }
-                      });
+    boost::asio::post(
+        container_.token_executor(),
+        [&of = owner_.handlers(), next = std::move(due_.front()), progress = std::move(progress)] {
+            gate::entry const running{of};
+            try {
+                if (auto const live = next.lock(); live && !of.is_closed())
+                    (*live)(reconnect_step{progress});
+            } catch (...) {
+                progress->fail("it " + what_was_thrown());
+            }
+        });
     due_.pop_front();
 }
 

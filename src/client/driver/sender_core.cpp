@@ -32,6 +32,18 @@ bool keeps_link(attach const& theirs)
            && (t.timeout > 0 || t.expiry_policy == symbol{"never"});
 }
 
+/// @returns as transaction_posts::end()
+failure_ptr end_post(send_call const& call, std::error_code code, failure_ptr const& why,
+                     outcome const& o)
+{
+    auto& posts = *call.posts();
+    if (call.stream() && call.stream()->was_aborted())  // The application knows of it.
+        return posts.end({}, nullptr, {});
+    if (call.reply && call.reply->is_detached() && (code || o.code()))
+        posts.doom(why ? why : make_failure(code ? code : o.code(), "a send failed"));
+    return posts.end(code, why, o);
+}
+
 bool needs_extras(send_options const& o) noexcept
 {
     return o.message_format != 0 || !o.tag.empty() || !o.state.empty() || o.posts
@@ -193,8 +205,6 @@ void sender_core::refuse_as_full(send_call& call, bool too_many)
 [[gnu::noinline]] void sender_core::report(send_call& call, std::error_code code, failure_ptr why,
                                            outcome o)
 {
-    if (auto* const posts = call.posts())
-        posts->end(code, why, o);
     if (code) {
         tally_.add_anywhere(tally::sent_failed);
         messages_.withdraw(1);
@@ -213,10 +223,12 @@ void sender_core::refuse_as_full(send_call& call, bool too_many)
         code = o.code();
         why = make_failure(code, refers_to() + ": " + o.to_string(), o.error());
     }
+    auto unseen = call.posts() ? end_post(call, code, why, o) : nullptr;
     if (auto* const stream = call.stream())
-        stream->on_done(code, std::move(why), std::move(o));
+        stream->on_done(code, std::move(why), std::move(o), std::move(unseen));
     else
-        complete(std::move(call.reply), code, std::move(why), std::move(o));
+        complete(std::move(call.reply), code, unseen ? std::move(unseen) : std::move(why),
+                 std::move(o));
 }
 
 bool sender_core::has_room() const noexcept
@@ -516,7 +528,7 @@ void sender_core::finish(send& s, failure_ptr why, outcome o)
     auto const code = why ? why->code : std::error_code{};
     report(s.call, code, std::move(why), std::move(o));
     sends_.apply(s, send_event::completed);
-    if (discarding_ || (abandoned() && outstanding() == 0))
+    if (discarding_ || (abandoned() && outstanding() == 0) || !room_waiters_.empty())
         core().schedule_flush(shared_from_this());
 }
 
@@ -818,6 +830,7 @@ bool sender_core::conclude(send& s, raw_value state)
 
 void sender_core::on_events_done()
 {
+    serve_room_waiters();  // publish() does it too, but only while there is a transport
     if (engine() && !ended()) {
         on_credit();
         if (discarding_)

@@ -19,8 +19,6 @@ public:
     virtual void on_turn_end() = 0;
     virtual void on_closed() = 0;
 
-    /// Identifies the listener. Any thread.
-    virtual void const* listener() const noexcept = 0;
     /// Bytes in the inboxes of detached receivers, which no session lists any more. Any thread.
     virtual std::atomic<std::size_t>& detached_bytes() noexcept = 0;
 };

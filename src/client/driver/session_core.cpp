@@ -45,7 +45,7 @@ session_core::session_core(std::shared_ptr<connection_core> connection,
     : connection_{std::move(connection)},
       weak_user_{user},
       user_{holds ? user : nullptr},
-      completions_{connection_->container().make_completions()},
+      completions_{connection_->container().make_completions(connection_->completions().get())},
       options_{std::move(options)},
       timeout_{options_.timeout.count() == 0 ? connection_->options().timeout : options_.timeout},
       transactions_{std::make_shared<transaction_controller>()},
@@ -95,12 +95,32 @@ void session_core::start_end(amqp_error why, reply_ptr<> r)
 
 void session_core::abandon(std::shared_ptr<session_core> self)
 {
+    completions_->handlers()->close_alone();
     auto const queued = connection_->post([self](connection_core&) {
         self->begin_end({}, false);
         self->user_.reset();
     });
     if (!queued)
         connection_->release_later(std::move(self));
+}
+
+/// One that is asked for after the end has the notification too.
+std::shared_ptr<notice_channel<failure_ptr>> session_core::ends()
+{
+    auto made = ends_.subscribe(completions_, 1);
+    if (!ended())
+        return made;
+    made = std::make_shared<notice_channel<failure_ptr>>(completions_, 1);
+    made->publish(failure());
+    made->close(failure());
+    return made;
+}
+
+void session_core::announce_end(failure_ptr const& why)
+{
+    set_ended(why);
+    ends_.publish(why);
+    ends_.close(why);
 }
 
 void session_core::request_flow(bool with_echo)
@@ -283,8 +303,14 @@ void session_core::begin_end(amqp_error why, bool overtake)
                                      "session ended by this side"));
     if (ended() || !engine_)
         return;
+    before_close(!overtake);
     advance(life_event::close_requested);
     std::ignore = engine_->end(std::move(why), overtake);
+}
+
+void session_core::before_close(bool orderly)
+{
+    for (auto const& l : std::vector{links_}) l->before_close(orderly);
 }
 
 /// The peer's state of the session is not known: it is ended at once, and what the peer may still
@@ -310,7 +336,7 @@ void session_core::fail(failure_ptr const& why)
 void session_core::end_as(failure_ptr why)
 {
     auto const begun = phase() >= detail::phase::open;
-    set_ended(why);
+    announce_end(why);
     if (auto* const o = connection_->observed(); o && begun)
         o->tell(observed_end{connection_->where(), std::move(why)});
 }

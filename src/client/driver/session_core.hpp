@@ -28,6 +28,7 @@ public:
     std::shared_ptr<connection_core> user_connection() const { return weak_user_.lock(); }
     session_counters counters() const noexcept;
     void request_flow(bool echo);
+    std::shared_ptr<notice_channel<failure_ptr>> ends();
     void abandon(std::shared_ptr<session_core> self);
     void start_begin(std::shared_ptr<session_core> user, reply_ptr<client::session> r);
     void start_end(amqp_error why, reply_ptr<> r);
@@ -61,6 +62,8 @@ public:
     /// The engine's session is gone, or never was.
     void on_ended(failure_ptr why);
     void begin_end(amqp_error why, bool overtake);
+    /// See link_core::before_close().
+    void before_close(bool orderly);
     std::vector<std::shared_ptr<link_core>> const& links() const noexcept { return links_; }
     /// The peer asks for more than its inbox holds: it alone is ended.
     void overflow(amqp_error why);
@@ -68,7 +71,7 @@ public:
     /// A session that the peer began is this one's from here on.
     void adopt(engine::session& s);
     /// Its connection has ended before the strand saw it. Any thread.
-    void end_unbegun() noexcept { set_ended(connection_->failure()); }
+    void end_unbegun() noexcept { announce_end(connection_->failure()); }
     /// The handle that a server's user has of one that was adopted; set before it is pushed.
     std::weak_ptr<session_core> user_pointer;
     void publish() noexcept;
@@ -88,6 +91,7 @@ private:
     void on_unanswered();
     /// Over, and the observer is told.
     void end_as(failure_ptr why);
+    void announce_end(failure_ptr const& why);
     void settle_calls(failure_ptr const& why);
 
     std::shared_ptr<connection_core> connection_;
@@ -108,6 +112,7 @@ private:
     call_list<> ending_{connection_->deadlines(), retraction::impossible,
                         std::bind_front(&session_core::give_up_end, this)};
     std::vector<std::shared_ptr<link_core>> links_;
+    notice_board<failure_ptr> ends_;
     tally tally_;
     static constexpr auto counter_count = session_counter_count;
     session_values published_{};

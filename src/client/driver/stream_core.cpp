@@ -69,7 +69,7 @@ void stream_core::start_write(bytes_view data, bool as_section, reply_ptr<std::s
             buffer_.reset(new (std::nothrow) std::byte[capacity_]);
         if (done_ || finished_ || aborted_) {
             code = code_ ? code_ : make_error_code(sluice::error::invalid_state);
-            why = why_;
+            why = unseen_ ? std::exchange(unseen_, nullptr) : why_;
         } else if (!buffer_) {
             code = make_error_code(sluice::error::out_of_resources);
         } else if (writers_ > 0 || header_size + data.size() > capacity_ - size_) {
@@ -121,8 +121,20 @@ bool stream_core::complete_if_done(call<outcome>& c)
 {
     if (std::lock_guard const lock{mutex_}; !done_)
         return false;
-    link_->complete(std::move(c.reply), code_, why_, outcome_);  // These no longer change.
+    link_->complete(std::move(c.reply), code_, take_cause(), outcome_);  // These no longer change.
     return true;
+}
+
+failure_ptr stream_core::take_cause()
+{
+    std::lock_guard const lock{mutex_};
+    return unseen_ ? std::exchange(unseen_, nullptr) : why_;
+}
+
+bool stream_core::was_aborted()
+{
+    std::lock_guard const lock{mutex_};
+    return aborted_;
 }
 
 void stream_core::complete_write(write_call w, std::error_code code, failure_ptr why)
@@ -221,7 +233,7 @@ void stream_core::serve_writers()
     while (!writing_.empty()) {
         if (std::lock_guard const lock{mutex_}; !done_ && !advance(writing_.front()))
             return;
-        complete_write(*writing_.pop(), code_, why_);
+        complete_write(*writing_.pop(), code_, code_ ? take_cause() : nullptr);
     }
 }
 
@@ -251,13 +263,14 @@ void stream_core::give_up_finish(call<outcome> c, std::error_code why)
     complete_if_done(c);
 }
 
-void stream_core::on_done(std::error_code code, failure_ptr why, outcome o)
+void stream_core::on_done(std::error_code code, failure_ptr why, outcome o, failure_ptr unseen)
 {
     {
         std::lock_guard const lock{mutex_};
         done_ = true;
         code_ = code;
         why_ = std::move(why);
+        unseen_ = std::move(unseen);
         outcome_ = std::move(o);
     }
     serve_writers();

@@ -27,7 +27,9 @@ public:
 
     engine::pull_result pull(std::span<std::byte> into) noexcept override;
     /// The delivery has its outcome, or failed.
-    void on_done(std::error_code code, failure_ptr why, outcome o);
+    /// @param unseen for its transaction; it goes with the first call that reports the failure
+    void on_done(std::error_code code, failure_ptr why, outcome o, failure_ptr unseen);
+    bool was_aborted();
     /// Its send has entered the sender's ledger under this key.
     void on_queued(std::uint64_t send) noexcept { send_ = send; }
     std::uint64_t pulled() const noexcept { return pulled_; }  ///< octets
@@ -49,6 +51,7 @@ private:
     /// @returns false, and leaves `c`, if there is no result yet
     bool complete_if_done(call<outcome>& c);
     void give_up_finish(call<outcome> c, std::error_code why);
+    failure_ptr take_cause();
     std::size_t put(bytes_view data) noexcept;
     void tell_strand() noexcept;
     void feed_engine();
@@ -68,6 +71,7 @@ private:
     bool done_ = false;
     std::error_code code_;
     failure_ptr why_;
+    failure_ptr unseen_;
     outcome outcome_;
 
     // strand

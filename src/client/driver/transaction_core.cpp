@@ -173,8 +173,11 @@ void transaction_core::answer(reply_ptr<> r, std::error_code code, failure_ptr w
 void transaction_core::start_discharge(bool fail, reply_ptr<> r)
 {
     auto expected = state::active;
-    if (state_.compare_exchange_strong(expected, state::discharging))
+    if (state_.compare_exchange_strong(expected, state::discharging)) {
+        if (!fail)
+            posts_->on_commit();
         return controller_->discharge(shared_from_this(), fail, std::move(r));
+    }
     if (fail)
         return answer(std::move(r), {}, nullptr);
     auto why = failure();
@@ -220,6 +223,7 @@ void transaction_core::on_discharged(bool fail, std::error_code code, failure_pt
             failure_ = why;
     }
     state_.store(state::over, std::memory_order_release);
+    posts_->on_over();
     if (r)
         answer(std::move(r), out, std::move(why));
 }

@@ -4,6 +4,8 @@
 
 #include "client/threads/endpoint.hpp"
 
+#include <utility>
+
 namespace sluice::client::detail {
 
 void transaction_posts::begin() noexcept
@@ -19,23 +21,60 @@ void transaction_posts::doom(failure_ptr const& why) noexcept
         failed_ = why;
 }
 
-void transaction_posts::end(std::error_code code, failure_ptr const& why, outcome const& o)
+failure_ptr transaction_posts::note_failure(failure_ptr const& why)
 {
+    std::unique_lock lock{mutex_};
+    if (committing_ && !failed_)
+        failed_ = why;
+    auto const place = unseen_.insert(unseen_.end(), why);
+    lock.unlock();
+    return {why.get(), [self = shared_from_this(), place](client::failure const*) {
+                std::lock_guard const erasing{self->mutex_};
+                self->unseen_.erase(place);
+            }};
+}
+
+void transaction_posts::on_commit() noexcept
+{
+    std::lock_guard const lock{mutex_};
+    committing_ = true;
+    if (!failed_ && !unseen_.empty())
+        failed_ = unseen_.front();
+}
+
+failure_ptr transaction_posts::end(std::error_code code, failure_ptr const& why, outcome const& o)
+{
+    failure_ptr unseen;
+    if (code)
+        unseen = note_failure(why ? why : make_failure(code, code.message()));
+    else if (o.rejected() || o.released() || o.modified())
+        unseen = note_failure(make_failure(make_error_code(sluice::error::rejected),
+                                           "the peer " + o.to_string(), o.error()));
     std::function<void()> then;
     {
         std::lock_guard const lock{mutex_};
-        if (then_ && !failed_) {
-            if (code)
-                failed_ = why ? why : make_failure(code, code.message());
-            else if (o.rejected() || o.released() || o.modified())
-                failed_ = make_failure(make_error_code(sluice::error::rejected),
-                                       "the peer " + o.to_string(), o.error());
-        }
         if (--count_ == 0)
             then.swap(then_);
     }
     if (then)
         then();
+    return unseen;
+}
+
+void transaction_posts::when_over(std::function<void()> then)
+{
+    if (std::lock_guard const lock{mutex_}; !over_)
+        return when_over_.push_back(std::move(then));
+    then();
+}
+
+void transaction_posts::on_over()
+{
+    std::unique_lock lock{mutex_};
+    over_ = true;
+    auto const all = std::exchange(when_over_, {});
+    lock.unlock();
+    for (auto const& then : all) then();
 }
 
 bool transaction_posts::when_none(std::function<void()> then)

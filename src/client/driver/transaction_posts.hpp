@@ -1,4 +1,4 @@
-// What a transaction's commit waits for: the sends in it.
+// What a transaction's commit depends on: the sends and settlements in it.
 #pragma once
 
 #include <sluice/client/error.hpp>
@@ -6,17 +6,27 @@
 
 #include <atomic>
 #include <functional>
+#include <list>
+#include <memory>
 #include <mutex>
+#include <vector>
 
 namespace sluice::client::detail {
 
-/// Counts the sends of one transaction that have no outcome yet. Thread-safe.
-class transaction_posts {
+/// Counts the sends of one transaction that have no outcome yet, and the failures that the
+/// application has not seen. Thread-safe.
+class transaction_posts : public std::enable_shared_from_this<transaction_posts> {
 public:
     void begin() noexcept;
     /// A send or settlement never reached the peer, so a commit must roll back.
     void doom(failure_ptr const& why) noexcept;
-    void end(std::error_code code, failure_ptr const& why, outcome const& o);
+    /// A send is over. @returns as note_failure() if it failed, else null
+    failure_ptr end(std::error_code code, failure_ptr const& why, outcome const& o);
+    /// @returns a copy of `why`, to be released when the application sees the failure. A commit
+    ///     that is called before that rolls back.
+    failure_ptr note_failure(failure_ptr const& why);
+    /// The application has called commit().
+    void on_commit() noexcept;
 
     /// Calls `then` once none is left, on the thread of the last answer.
     /// @returns false, and keeps nothing, if there is none now.
@@ -29,14 +39,23 @@ public:
     void close(bool fail) noexcept { fate_ = fail ? fate::rolled_back : fate::committed; }
     /// Why nothing more can be sent in it; none while something can.
     std::error_code closed() const noexcept;
-    /// Of the first send that came to nothing while somebody waited; null if all is well.
+    /// Why a commit must roll back; null if all is well.
     failure_ptr failed() const;
+
+    /// Calls `then` after the discharge has completed or failed, which may be at once.
+    void when_over(std::function<void()> then);
+    void on_over();
+    bool is_over() const noexcept { return over_; }
 
 private:
     mutable std::mutex mutex_;
     std::size_t count_ = 0;
     std::function<void()> then_;
     failure_ptr failed_;
+    std::list<failure_ptr> unseen_;
+    std::vector<std::function<void()>> when_over_;
+    bool committing_ = false;
+    std::atomic<bool> over_{false};
     enum class fate : std::uint8_t { open, committed, rolled_back };
     std::atomic<fate> fate_{fate::open};
 };

@@ -150,7 +150,7 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
 {
     if (d->incoming && !d->has_handles())
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
-    if (d->failed) [[unlikely]]
+    if (d->backs_off) [[unlikely]]
         hold_failed(d);
     else if (!try_settle_plainly(*d))
         settle(d);
@@ -161,8 +161,14 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
     constexpr milliseconds first_delay{10};
     constexpr milliseconds healthy_after{5'000};
     failed_.push_back(d);
-    if (link_.abandoned() || link_.ended())
+    if (link_.abandoned() || link_.ended() || link_.handlers()->is_closed())
         return flush_failed();
+    if (!d->failed)
+        link_.core().container().log()->write(log_level::warning, "unsettled deliveries",
+                                              "the handler of the " + link_.refers_to()
+                                                  + " dropped a delivery without settling it, so "
+                                                    "it is released and comes again; call "
+                                                    "accept(), reject(), modify() or release()");
     if (failure_backoff_.armed())
         return;
     auto const continues = link_.core().now() - flushed_at_ < healthy_after;
@@ -179,7 +185,8 @@ void unsettled_deliveries::flush_failed()
     flushed_at_ = link_.core().now();
     auto const modifies = link_.core().profile().supports_modified(link_.remote().source);
     for (auto const& d : std::exchange(failed_, {})) {
-        if (modifies) {  // A failed attempt counts towards the broker's redelivery limit. [3.4.5]
+        if (modifies && d->failed) {  // A failed attempt counts towards the broker's redelivery
+                                      // limit. [3.4.5]
             d->outcome = outcome_kind::modified;
             d->outcome_state = encoded(delivery_state{modified{.delivery_failed = true}});
         }
@@ -201,6 +208,8 @@ void unsettled_deliveries::flush_failed()
     if (d->transaction && (!incoming || incoming->link().over()))  // The commit would omit it.
         d->transaction->doom(make_failure(
             error::stale_delivery, link_.refers_to() + " was lost before a delivery was settled"));
+    else if (d->transaction)
+        join(d->transaction);
     if (d->away)  // Its transaction will be over when the link is back.
         return d->is_transactional() ? forget(d) : apply(d, delivery_event::answered);
     if (!incoming)
@@ -211,6 +220,32 @@ void unsettled_deliveries::flush_failed()
         && (link_.core().recovers() || d->awaited);
     apply(d, stays ? delivery_event::answered : delivery_event::settled);
     tell(*incoming, state);
+}
+
+void unsettled_deliveries::join(std::shared_ptr<transaction_posts> const& transaction)
+{
+    if (std::ranges::count(transactions_, transaction) > 0)
+        return;
+    transactions_.push_back(transaction);
+    transaction->when_over([this, weak = link_.weak_from_this(), over = transaction.get()] {
+        if (auto const link = weak.lock())
+            link->core().post([this, link, over](connection_core&) {
+                std::erase_if(transactions_,
+                              [&](auto const& t) { return t.get() == over && t->is_over(); });
+                if (link->abandoned())
+                    link->on_events_done();
+            });
+    });
+}
+
+void unsettled_deliveries::on_link_ending()
+{
+    for (auto const& t : std::exchange(transactions_, {}))
+        if (link_.core().profile().drops_transactional_outcomes_on_detach)
+            t->doom(make_failure(error::stale_delivery,
+                                 link_.refers_to()
+                                     + " ended before the commit, and the peer forgets its "
+                                       "settlements; commit before closing the receiver"));
 }
 
 /// A state that fits no frame is shortened, or the peer would wait for it and keep its credit.
@@ -322,6 +357,7 @@ void unsettled_deliveries::suspend_if_unheard(delivery_ref const& d)
 
 void unsettled_deliveries::on_lost()
 {
+    on_link_ending();
     ledger_.for_each([&](delivery_ref const& d) {
         // A transaction ends with its connection, and the peer has the message again. [4.4.2]
         auto const rolled_back = has_outcome(ledger_.status(d->key)) && d->is_transactional();

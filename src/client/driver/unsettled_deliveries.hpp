@@ -28,7 +28,11 @@ public:
     void on_aborted(delivery_ref const& d);
     /// The sender has taken `d` back. It is settled, and stale for the application.
     void on_withdrawn(delivery_ref const& d);
-    /// Returns the deliveries whose handlers threw, without waiting for their backoff.
+    /// Whether an outcome was given in a transaction that is not over.
+    bool in_transaction() const noexcept { return !transactions_.empty(); }
+    /// Makes those transactions roll back if the peer would commit them without their outcomes.
+    void on_link_ending();
+    /// Returns the deliveries whose handlers failed, without waiting for their backoff.
     void flush_failed();
     /// No more parts come for the streamed deliveries.
     void end_reads();
@@ -51,6 +55,7 @@ private:
 
     bool try_settle_plainly(delivery_core& d);
     void hold_failed(delivery_ref const& d);
+    void join(std::shared_ptr<transaction_posts> const& transaction);
     void apply(delivery_ref const& d, delivery_event event);
     void begin_settle(settle_call c);
     void complete_settle(delivery_ref const& d, failure_ptr const& why);
@@ -63,6 +68,7 @@ private:
     delivery_ledger<delivery_ref> ledger_;
     std::atomic<std::uint64_t> count_{0};
     call_list<settle_call> settling_;
+    std::vector<std::shared_ptr<transaction_posts>> transactions_;
 
     // Failed deliveries are held back, so that a poison message does not spin.
     std::vector<delivery_ref> failed_;

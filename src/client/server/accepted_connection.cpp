@@ -4,6 +4,11 @@
 #include "client/driver/session_core.hpp"
 
 namespace sluice::client::detail {
+namespace {
+
+amqp_error server_is_stopping() { return {condition::connection_forced, "the server is stopping"}; }
+
+}  // namespace
 
 accepted_connection::accepted_connection(connection_core& owner,
                                          std::shared_ptr<listener_core> listener)
@@ -57,7 +62,7 @@ void accepted_connection::on_sasl(engine::event_kind kind)
     auto check = login_->on_event(owner_.engine(), kind, listener_->password_checks());
     if (!check)
         return;
-    owner_.run_handler([this, self = connection(), check = std::move(check)] {
+    owner_.completions()->post_request([this, self = connection(), check = std::move(check)] {
         self->post([this, result = check()](connection_core& on) {
             if (on.has_transport() && !on.ended() && login_)
                 login_->respond(on.engine(), result);
@@ -71,16 +76,19 @@ void accepted_connection::on_open()
 {
     auto const login = std::move(login_);
     owner_.note_remote_open();
-    if (listener_->stopping())
-        return refuse({condition::connection_forced, "the server is stopping"});
+    if (owner_.completions()->handlers()->is_closed())
+        return refuse(server_is_stopping());
     if (!listener_->handlers().on_connection)
         return accept(nullptr);
     auto asked = std::make_shared<connection_asked>(*this, owner_.engine().remote_open());
     asked->user = login->user();
     asked->peer = owner_.peer();
-    owner_.run_handler([listener = listener_, asked = std::move(asked)]() mutable {
-        listener->handlers().on_connection(
-            connection_core::make_handle<connection_request>(std::move(asked)));
+    owner_.completions()->post_request([listener = listener_, asked = std::move(asked)]() mutable {
+        auto request = connection_core::make_handle<connection_request>(std::move(asked));
+        if (listener->completions()->handlers()->is_closed())
+            request.refuse(server_is_stopping());
+        else
+            listener->handlers().on_connection(std::move(request));
     });
 }
 
@@ -116,7 +124,7 @@ std::shared_ptr<peer_asked> accepted_connection::ask(engine::session& s, withdra
     }
     auto const asked = std::make_shared<session_asked>(*this, s);
     asked->withdrawn = std::move(withdrawn);
-    owner_.run_handler([listener = listener_, asked = asked]() mutable {
+    owner_.completions()->post_request([listener = listener_, asked = asked]() mutable {
         if (asked->hand_over())
             listener->handlers().on_session(
                 connection_core::make_handle<session_request>(std::move(asked)));
@@ -132,13 +140,11 @@ std::shared_ptr<peer_asked> accepted_connection::ask(engine::link& l, withdrawn_
     }
     auto const asked = std::make_shared<link_asked>(*this, l);
     asked->withdrawn = std::move(withdrawn);
-    owner_.run_handler(
-        [listener = listener_, asked = asked]() mutable {
-            if (asked->hand_over())
-                listener->handlers().on_link(
-                    connection_core::make_handle<link_request>(std::move(asked)));
-        },
-        asked->session->completions().get());
+    asked->session->completions()->post_request([listener = listener_, asked = asked]() mutable {
+        if (asked->hand_over())
+            listener->handlers().on_link(
+                connection_core::make_handle<link_request>(std::move(asked)));
+    });
     return asked;
 }
 
@@ -193,7 +199,7 @@ void accepted_connection::on_closed()
     listener_->on_ended(owner_);
     if (!accepted_ || !listener_->handlers().on_closed)
         return;
-    owner_.run_handler([self = connection(), listener = listener_] {
+    owner_.completions()->post_report([self = connection(), listener = listener_] {
         listener->handlers().on_closed(connection_core::make_handle<client::connection>(self),
                                        self->failure());
     });

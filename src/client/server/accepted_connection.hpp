@@ -27,7 +27,6 @@ private:
     bool on_event(engine::event const& e) override;
     void on_turn_end() override;
     void on_closed() override;
-    void const* listener() const noexcept override { return listener_.get(); }
     std::atomic<std::size_t>& detached_bytes() noexcept override { return detached_bytes_; }
     std::shared_ptr<peer_asked> ask(engine::session& s, withdrawn_count withdrawn) override;
     std::shared_ptr<peer_asked> ask(engine::link& l, withdrawn_count withdrawn) override;

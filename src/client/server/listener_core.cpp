@@ -72,16 +72,11 @@ void listener_core::on_handshake_failed(std::string const& text)
     auto ticket = options_.on_handshake_failed ? reports_.take() : nullptr;
     if (!ticket)
         return;
-    boost::asio::post(completions_->get_executor(),
-                      [container = container_, report = options_.on_handshake_failed,
-                       ticket = std::move(ticket), text]() mutable {
-                          ticket.reset();
-                          try {
-                              report(text);
-                          } catch (...) {
-                              container->report(std::current_exception());
-                          }
-                      });
+    completions_->post_report(
+        [report = options_.on_handshake_failed, ticket = std::move(ticket), text]() mutable {
+            ticket.reset();
+            report(text);
+        });
 }
 
 void listener_core::on_out_of_memory()
@@ -98,8 +93,8 @@ void listener_core::on_connection(std::unique_ptr<net::byte_stream> stream, cloc
         accepted = role.get();
         return role;
     };
-    auto const made =
-        std::make_shared<connection_core>(container_, io(), options_.connection, make_role);
+    auto const made = std::make_shared<connection_core>(container_, io(), *completions_,
+                                                        options_.connection, make_role);
     if (!container_->add(made))
         return;
     connections_.insert(made);
@@ -121,6 +116,7 @@ void listener_core::close() { abandon(self()); }
 
 void listener_core::abandon(std::shared_ptr<listener_core> self)
 {
+    completions_->handlers()->close_alone();  // Open connections keep their handlers.
     io()->post([held = std::move(self)] { held->stop_listening(); });
 }
 

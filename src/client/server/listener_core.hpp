@@ -22,6 +22,7 @@ public:
 
     /// @returns error::resolve_failed, error::listen_failed, error::tls_setup_failed
     std::error_code open(std::string const& host, std::uint16_t port, std::string& fault);
+    using io::acceptor::io;
     container_core& container() const noexcept { return *container_; }
     std::uint16_t port() const noexcept { return socket_->port(); }
     std::string address() const { return socket_->address(); }

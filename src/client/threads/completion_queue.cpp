@@ -6,6 +6,7 @@
 #include <boost/asio/post.hpp>
 
 #include <chrono>
+#include <optional>
 
 namespace sluice::client::detail {
 namespace {
@@ -81,17 +82,26 @@ void completion_queue::schedule(std::unique_lock<std::mutex> lock, bool may_run_
     if (std::exchange(scheduled_, true))
         return;
     lock.unlock();
-    if (may_run_here)
+    if (may_run_here && !pool_)
         boost::asio::dispatch(executor_, runner{shared_from_this()});
     else
-        boost::asio::post(executor_, runner{shared_from_this()});
+        post(runner{shared_from_this()});
+}
+
+void completion_queue::let_go(std::shared_ptr<void> held) const noexcept
+try {
+    if (held)
+        post([held = std::move(held)] {});
+} catch (std::exception const&) {  // Without memory it is destroyed here.
 }
 
 void completion_queue::run()
 {
     using clock = std::chrono::steady_clock;
-    for (auto until = clock::time_point::max();;) {
-        run_gathered();
+    std::optional<gate::entry> running;  // The container joins its own threads instead.
+    if (!pool_)
+        running.emplace(*gate_, gate::code::completion);
+    for (auto until = clock::time_point::max(); run_gathered();) {
         {
             std::lock_guard const lock{mutex_};
             if (gathered_.empty()) {
@@ -109,7 +119,8 @@ void completion_queue::run()
     boost::asio::post(executor_, runner{shared_from_this()});
 }
 
-[[gnu::flatten]] void completion_queue::run_gathered()
+/// @returns false if on_exception has thrown
+[[gnu::flatten]] bool completion_queue::run_gathered()
 {
     handover_list<owned_reply> taken;
     {
@@ -121,18 +132,27 @@ void completion_queue::run()
         auto r = taken.pop();
         if (auto const* const soon = taken.soon())  // the heap gives it to the next message
             prefetch((*soon)->spent);
-        run_one(*r.release());
+        try {
+            auto run_one = [&] { r.release()->run(); };
+            call(run_one, sink_);
+        } catch (...) {
+            rethrow_later(taken);
+            return false;
+        }
     }
+    return true;
 }
 
-/// What one handler throws is no other handler's business.
-void completion_queue::run_one(reply_base& r)
+/// The exception leaves the executor's run() from a function of its own, so that it unwinds neither
+/// this queue nor a turn that ran it inline. The rest follows when run() is called again.
+[[gnu::noinline]] void completion_queue::rethrow_later(handover_list<owned_reply>& rest)
 {
-    try {
-        r.run();
-    } catch (...) {
-        (*sink_)(std::current_exception());
+    {
+        std::lock_guard const lock{mutex_};
+        rest.splice(gathered_);
+        gathered_.splice(rest);
     }
+    post([thrown = std::current_exception()] { std::rethrow_exception(thrown); });
 }
 
 // ---- for channels of facts, whose templates stand in headers of users

@@ -1,6 +1,7 @@
 // Answers on their way to the user's side: gathered, and run one after the other on one executor.
 #pragma once
 
+#include "client/threads/gate.hpp"
 #include "client/threads/handler_pool.hpp"
 #include "client/threads/handover_list.hpp"
 
@@ -25,12 +26,51 @@ inline void prefetch_target(owned_reply const& r) noexcept
 /// One wake-up of the executor runs all that has gathered. Thread-safe, except defer() and flush().
 class completion_queue : public std::enable_shared_from_this<completion_queue> {
 public:
-    completion_queue(executor ex, exception_sink sink)
-        : executor_{std::move(ex)}, sink_{std::move(sink)}
+    /// @param parent the gate of the object that contains this queue's owner
+    /// @param pool what `ex` runs on; null for an executor of the application's
+    completion_queue(executor ex, exception_sink sink, std::shared_ptr<gate> parent = nullptr,
+                     std::shared_ptr<handler_pool> pool = nullptr)
+        : executor_{std::move(ex)},
+          sink_{std::move(sink)},
+          gate_{std::make_shared<gate>(std::move(parent))},
+          pool_{std::move(pool)}
     {
     }
 
     executor const& get_executor() const noexcept { return executor_; }
+    /// The gate of the session, connection or listener that owns this queue.
+    std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
+
+    /// Runs `f` on the executor. It is destroyed instead if the container is gone.
+    template <class F>
+    void post(F&& f) const
+    {
+        auto const now = [&] { boost::asio::post(executor_, std::forward<F>(f)); };
+        pool_ ? pool_->unless_stopped(now) : now();
+    }
+    /// Runs the handler of a peer's request, unless the gate is closed by then.
+    template <class F>
+    void post_request(F f) const
+    {
+        post([of = gate_, sink = sink_, f = std::move(f)]() mutable {
+            gate::entry const running{*of};
+            if (!of->is_closed())
+                call(f, sink);
+        });
+    }
+    /// Runs a handler that reports an event or an end. A close waits for it.
+    template <class F>
+    void post_report(F f) const
+    {
+        post([of = gate_, sink = sink_, queued = gate::expect_report(gate_),
+              f = std::move(f)]() mutable {
+            gate::entry const running{*of};
+            queued.reset();
+            call(f, sink);
+        });
+    }
+    /// Destroys an object of the application's where its handlers run.
+    void let_go(std::shared_ptr<void> held) const noexcept;
 
     /// Any thread.
     void push(owned_reply r);
@@ -50,15 +90,26 @@ public:
     }
 
 private:
+    template <class F>
+    static void call(F& f, exception_sink const& sink)
+    {
+        try {
+            f();
+        } catch (...) {
+            (*sink)(std::current_exception());
+        }
+    }
     void schedule(std::unique_lock<std::mutex> lock, bool may_run_here);
     void limit_spent(bytes& spent) noexcept;
     class runner;
     void run();
-    void run_gathered();
-    void run_one(reply_base& r);
+    bool run_gathered();
+    void rethrow_later(handover_list<owned_reply>& rest);
 
     executor executor_;
     exception_sink sink_;
+    std::shared_ptr<gate> const gate_;
+    std::shared_ptr<handler_pool> const pool_;
     handover_list<owned_reply> deferred_;
 
     std::mutex mutex_;  // of what follows

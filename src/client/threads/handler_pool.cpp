@@ -11,6 +11,7 @@
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
+#include <list>
 #include <mutex>
 #include <thread>
 
@@ -22,6 +23,7 @@ constexpr auto blocked_after = 5ms;
 constexpr auto idle_max = 10s;
 
 thread_local pool_state const* worker_of = nullptr;
+thread_local unsigned running_generation = 0;
 
 }  // namespace
 
@@ -35,11 +37,22 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     {
     }
 
+    enum class stage : std::uint8_t {
+        running,
+        draining,
+        last_thread,  ///< stop() was called in a task, whose thread runs what is left
+        stopped,
+    };
+    using thread_list = std::list<std::thread>;
+
     void push(std::unique_ptr<pool_task> t)
     {
         std::unique_lock lock{mutex};
-        if (stopping)
-            return lock.unlock();  // before the task is destroyed
+        if (now != stage::running) [[unlikely]] {
+            t->generation = worker_of == this ? running_generation + 1 : ++pushed_from_outside;
+            if (now == stage::stopped || t->generation > handler_pool::generations_max)
+                return lock.unlock();  // before the task is destroyed
+        }
         tasks.push_back(std::move(t));
         ++waiting;
         auto const sleeps = idle >= waiting;
@@ -52,7 +65,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     /// @pre locked
     void grow()
     {
-        if (idle >= waiting)
+        if (idle >= waiting || is_over())
             return;
         if (threads < threads_usual)
             add_thread();
@@ -60,19 +73,38 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
             watch_from_now_on();
     }
 
+    bool is_over() const noexcept { return now >= stage::last_thread; }
+
     /// @returns false if the system has no thread or no memory for one
     bool start(void (pool_state::*job)())
     {
         try {
-            net::detail::start_thread([self = shared_from_this(), job] {
+            thread_list made(1);
+            made.front() = net::detail::start_thread([self = shared_from_this(), job] {
                 ((*self).*job)();
-            }).detach();
+                self->retire();
+            });
+            live.splice(live.end(), made);
             return true;
         } catch (std::exception const&) {
-            if (starved && !stopping)
+            if (starved && now == stage::running)
                 starved();
             return false;
         }
+    }
+
+    /// A thread that ends early joins the one that ended before it, and stop() joins the last.
+    void retire()
+    {
+        std::unique_lock lock{mutex};
+        auto const own = std::ranges::find(live, std::this_thread::get_id(), &std::thread::get_id);
+        if (own == live.end())
+            return;
+        auto earlier = std::exchange(retired, std::move(*own));
+        live.erase(own);
+        lock.unlock();
+        if (earlier.joinable())
+            earlier.join();
     }
 
     void add_thread()
@@ -89,8 +121,31 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
             return;
         }
         watching = start(&pool_state::watch);
-        if (watching)
-            ++watchers;
+    }
+
+    /// @pre locked, and there is a task
+    void run_next(std::unique_lock<std::mutex>& lock)
+    {
+        auto t = std::move(tasks.front());
+        tasks.pop_front();
+        --waiting;
+        ++taken;
+        ++busy;
+        lock.unlock();
+        {
+            // The task may hold the last executor, and a strand needs its pool longer than that.
+            auto const keep = pool.lock();
+            running_generation = t->generation;
+            try {
+                std::exchange(t, nullptr)->run();
+            } catch (...) {
+                (*sink)(std::current_exception());
+            }
+        }
+        lock.lock();
+        --busy;
+        if (now == stage::draining)
+            drained.notify_all();
     }
 
     void work()
@@ -99,80 +154,76 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         std::unique_lock lock{mutex};
         while (true) {
             ++idle;
-            work_here.wait_for(lock, idle_max, [this] { return !tasks.empty() || stopping; });
+            work_here.wait_for(lock, idle_max, [this] { return !tasks.empty() || is_over(); });
             --idle;
-            if (tasks.empty())
-                break;  // stopping, or nothing to do for long
-            auto t = std::move(tasks.front());
-            tasks.pop_front();
-            --waiting;
-            ++taken;
-            lock.unlock();
-            {
-                // The task may hold the last executor, and a strand needs its pool longer than
-                // that.
-                auto const keep = pool.lock();
-                try {
-                    std::exchange(t, nullptr)->run();
-                } catch (...) {
-                    (*sink)(std::current_exception());
-                }
-            }
-            lock.lock();
+            if (tasks.empty() || is_over())
+                break;
+            run_next(lock);
+            if (now == stage::last_thread)
+                finish(lock);
         }
         --threads;
-        if (threads == 0 || stopping)
-            gone.notify_all();
     }
 
     void watch()
     {
         std::unique_lock lock{mutex};
-        while (!stopping) {
+        while (!is_over()) {
             // Who was called for a task that is gone by then sleeps on, and has to be called again.
             auto const pressed = [this] {
-                auto const now = stopping || (waiting > idle && threads < threads_max);
-                watcher_sleeps = !now;
-                return now;
+                watcher_sleeps = !is_over() && (waiting <= idle || threads >= threads_max);
+                return !watcher_sleeps;
             };
             auto const called = watch_here.wait_for(lock, idle_max, pressed);
             watcher_sleeps = false;
             if (!called)
                 break;
             auto const before = taken;
-            watch_here.wait_for(lock, blocked_after, [this] { return stopping; });
-            if (!stopping && waiting > idle && taken == before && threads < threads_max)
+            watch_here.wait_for(lock, blocked_after, [this] { return is_over(); });
+            if (!is_over() && waiting > idle && taken == before && threads < threads_max)
                 add_thread();
         }
         watching = false;
-        --watchers;
-        gone.notify_all();
     }
 
     void stop()
     {
         std::unique_lock lock{mutex};
-        stopping = true;
-        if (!tasks.empty() && threads == 0)
-            add_thread();
-        if (!tasks.empty()
-            && threads == 0) {  // None can be started, so the caller runs what waits.
-            ++threads;
-            auto const* const before = worker_of;
-            lock.unlock();
-            work();
-            lock.lock();
-            worker_of = before;
-        }
+        if (now != stage::running)
+            return;
+        now = stage::draining;
+        grow();
+        auto const self = worker_of == this ? 1u : 0u;
+        drained.wait(lock, [&] { return busy == self && (tasks.empty() || threads == self); });
+        now = stage::last_thread;
         work_here.notify_all();
         watch_here.notify_all();
-        auto const self = worker_of == this ? 1u : 0u;
-        gone.wait(lock, [&] { return threads <= self && watchers == 0; });
-        auto dropped = std::exchange(tasks, {});  // if the one thread left is the one that stops
+        auto all = std::exchange(live, {});
+        auto earlier = std::move(retired);
         lock.unlock();
-        dropped.clear();
+        auto const end = [](std::thread& t) {
+            if (t.joinable())
+                t.get_id() == std::this_thread::get_id() ? t.detach() : t.join();
+        };
+        std::ranges::for_each(all, end);
+        end(earlier);
+        if (self != 0)
+            return;
         lock.lock();
-        waiting = 0;
+        auto const* const before = std::exchange(worker_of, this);
+        finish(lock);  // Tasks are left if no thread could be started.
+        worker_of = before;
+    }
+
+    void finish(std::unique_lock<std::mutex>& lock)
+    {
+        while (!tasks.empty()) run_next(lock);
+        now = stage::stopped;
+        lock.unlock();
+        // What waits on a strand or a timer holds that strand, and with it the pool.
+        if (auto const live_pool = pool.lock())
+            live_pool->shutdown();
+        lock.lock();
     }
 
     std::weak_ptr<handler_pool> pool;
@@ -183,16 +234,19 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     std::mutex mutex;
     std::condition_variable work_here;
     std::condition_variable watch_here;
-    std::condition_variable gone;
+    std::condition_variable drained;
+    thread_list live;
+    std::thread retired;
     std::deque<std::unique_ptr<pool_task>> tasks;
     std::uint64_t taken = 0;
     std::size_t waiting = 0;
     unsigned threads = 0;
     unsigned idle = 0;
-    unsigned watchers = 0;
+    unsigned busy = 0;
+    unsigned pushed_from_outside = 0;  // since it began to stop
     bool watching = false;
     bool watcher_sleeps = false;  // until there are more tasks than threads
-    bool stopping = false;
+    stage now = stage::running;
 };
 
 handler_pool::handler_pool(unsigned threads_max, exception_sink sink)
@@ -222,7 +276,7 @@ void handler_pool::push(std::unique_ptr<pool_task> t) { state_->push(std::move(t
 void handler_pool::retry()
 {
     std::lock_guard const lock{state_->mutex};
-    if (state_->stopping)
+    if (state_->is_over())
         return;
     state_->grow();
     if (state_->waiting > state_->idle + 1)  // The one new thread may block.
@@ -231,11 +285,12 @@ void handler_pool::retry()
 
 void handler_pool::stop()
 {
+    sealed_ = true;
+    while (posting_ > 0) std::this_thread::sleep_for(50us);
     state_->stop();
-    // What still waits on a strand, because the strand's own handler is who stops the pool, keeps
-    // that strand and with it the pool: without this neither would ever go.
-    shutdown();
 }
+
+bool handler_pool::runs_here() const noexcept { return worker_of == state_.get(); }
 
 unsigned handler_pool::threads() const
 {

@@ -17,6 +17,8 @@ class pool_task {
 public:
     virtual ~pool_task() = default;
     virtual void run() = 0;
+
+    unsigned generation = 0;  ///< how many tasks led to this one since the pool began to stop
 };
 
 /// Where what handlers throw goes.
@@ -47,8 +49,26 @@ public:
     class executor_type;
     executor_type get_executor() noexcept;
 
-    /// Runs what waits already, takes nothing more, and waits for all threads but the calling one.
+    /// Runs the queued tasks and those that they queue in turn, for `generations_max` steps, and
+    /// joins the threads. Called on a pool thread, it leaves the rest of this to that thread.
     void stop();
+    /// Limits handlers that keep restarting a failed call.
+    static constexpr unsigned generations_max = 16;
+
+    /// Calls `post`, which posts to a strand over this pool, unless another thread has called
+    /// stop(). That shuts the strands down, which Asio does not allow during a post.
+    template <class F>
+    void unless_stopped(F post)
+    {
+        struct leave {
+            std::atomic<unsigned>& count;
+            ~leave() { --count; }
+        };
+        ++posting_;
+        leave const guard{posting_};
+        if (!sealed_ || runs_here())
+            post();
+    }
 
     /// Starts a thread if tasks wait for one.
     void retry();
@@ -67,9 +87,13 @@ private:
     private:
         F function_;
     };
+    friend pool_state;
     void push(std::unique_ptr<pool_task> t);
+    bool runs_here() const noexcept;
 
     std::shared_ptr<pool_state> state_;
+    std::atomic<unsigned> posting_{0};
+    std::atomic<bool> sealed_{false};
 };
 
 class handler_pool::executor_type {

@@ -28,6 +28,11 @@ public:
             cancel();
     }
     void on_step(std::shared_ptr<canceller> next);
+    bool cancelled()
+    {
+        std::lock_guard const lock{mutex_};
+        return cancelled_;
+    }
 
 private:
     bool retractable_ = false;

@@ -31,6 +31,7 @@ void set_flag(std::atomic<std::uint32_t>& flag) noexcept
 void wait_for_flag(std::atomic<std::uint32_t>& flag) noexcept
 {
     auto const is_set = [&] { return flag.load(std::memory_order_acquire) == flag_set; };
+    auto const waiting = mark_waiting();
     auto expected = flag_clear;
     flag.compare_exchange_strong(expected, flag_slept_on, std::memory_order_relaxed);
     while (!is_set()) platform::futex::wait(flag, flag_slept_on);

@@ -73,6 +73,7 @@ public:
     }
     std::optional<T> next(milliseconds timeout)
     {
+        auto const waiting = mark_waiting();
         std::unique_lock lock{mutex_};
         auto const ready = [this] { return closed_ || !facts_.empty(); };
         if (timeout >= net::never)

@@ -12,6 +12,7 @@
 #include <boost/asio/associated_cancellation_slot.hpp>
 #include <boost/asio/associated_executor.hpp>
 #include <boost/asio/async_result.hpp>
+#include <boost/asio/detached.hpp>
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/prefer.hpp>
@@ -19,10 +20,16 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include <atomic>
+#include <concepts>
 #include <cstdint>
 #include <optional>
 #include <tuple>
 #include <utility>
+#include <version>
+
+#ifdef __cpp_lib_jthread
+#include <stop_token>
+#endif
 
 // Declarations of Asio's own classes would miss its optional version namespace.
 #if !defined(SLUICE_DETAIL_LEAN) || defined(BOOST_ASIO_VERSION_NAMESPACE)  // see lean.hpp
@@ -74,6 +81,9 @@ SLUICE_EXPORT std::exception_ptr exception_of(std::error_code code,
 SLUICE_EXPORT std::shared_ptr<void const> work_on(executor const& handlers);
 /// @throws boost::system::system_error with error::invalid_state on a container's io_executor
 SLUICE_EXPORT void require_blocking_allowed();
+/// While the result exists, a handler that runs on this thread counts as blocked in a Sluice call,
+/// and a close waits only briefly for it. Null outside of handlers.
+SLUICE_EXPORT std::shared_ptr<void const> mark_waiting() noexcept;
 
 class connection_core;
 class session_core;
@@ -115,6 +125,10 @@ public:
     virtual void discard() noexcept = 0;
     /// Whether a thread is blocked on this reply.
     virtual bool blocks() const noexcept { return false; }
+    /// Whether the result is ignored, as with asio::detached.
+    virtual bool is_detached() const noexcept { return false; }
+    /// Whether the result goes to a std::future, which the caller may never look at.
+    virtual bool is_future() const noexcept { return false; }
     /// Whether the caller may cancel.
     virtual bool cancellable() const noexcept { return false; }
     /// Lets the caller's signal reach `what`. @pre cancellable(); before the call can complete
@@ -212,6 +226,11 @@ public:
         destroy();
     }
 
+    bool is_detached() const noexcept override
+    {
+        return std::is_same_v<Handler, boost::asio::detail::detached_handler>;
+    }
+    bool is_future() const noexcept override { return is_promise<Handler>; }
     bool cancellable() const noexcept override
     {
         return (uses_buffer && !this->batched())
@@ -239,6 +258,7 @@ private:
         Handler handler;
         Error code;
         std::tuple<Results...> results;
+        failure_ptr why;  // A transaction counts a failure as reported when this is released.
 
         using allocator_type = base_allocator;
         allocator_type get_allocator() const noexcept
@@ -250,6 +270,7 @@ private:
             if (auto slot = boost::asio::get_associated_cancellation_slot(handler);
                 slot.is_connected())
                 slot.clear();
+            why.reset();
             std::apply([&](Results&... r) { std::move(handler)(code, std::move(r)...); }, results);
         }
     };
@@ -262,7 +283,9 @@ private:
         namespace execution = boost::asio::execution;
         if (this->batched()) {
             work_ = work_on(fallback);
-        } else if constexpr (!has_none && !is_promise<Handler>) {
+        } else if constexpr (is_promise<Handler>) {
+            work_ = mark_waiting();
+        } else if constexpr (!has_none) {
             executor_.emplace(
                 boost::asio::prefer(boost::asio::get_associated_executor(*handler_, fallback),
                                     execution::outstanding_work.tracked));
@@ -309,12 +332,12 @@ private:
 
     bound release() noexcept
     {
-        bound out{std::move(*handler_), {}, std::move(this->results_)};
+        bound out{std::move(*handler_), {}, std::move(this->results_), std::move(this->why_)};
         if (this->code_) {  // Converting looks at the category, however good the news.
             if constexpr (std::is_same_v<Error, error_code>)
                 out.code = error_code{this->code_};
             else
-                out.code = exception_of(this->code_, this->why_);
+                out.code = exception_of(this->code_, out.why);
         }
         destroy();
         return out;
@@ -346,10 +369,9 @@ SLUICE_EXPORT void wait_for_flag(std::atomic<std::uint32_t>& flag) noexcept;
 
 /// For the blocking forms: lives on the waiting thread's stack.
 template <class... Results>
-class sync_reply final : public reply<Results...> {
+class blocking_reply : public reply<Results...> {
 public:
-    sync_reply() noexcept : reply<Results...>{false} {}
-    ~sync_reply() = default;
+    blocking_reply() noexcept : reply<Results...>{false} {}
 
     bool blocks() const noexcept override { return true; }
     void run() override { deliver(); }
@@ -370,16 +392,26 @@ public:
             return std::move(std::get<0>(this->results_));
     }
 
+protected:
+    ~blocking_reply() = default;
+
 private:
     /// No mutex: held while waking, it would send the woken thread to sleep again.
     std::atomic<std::uint32_t> done_{0};
 };
 
+template <class... Results>
+class sync_reply final : public blocking_reply<Results...> {};
+
+struct until_stopped;
+
 /// A token that is its own handler: Asio has no special async_result for it.
 template <class Token, class... Results>
-concept is_callback = std::is_base_of_v<
-    boost::asio::detail::completion_handler_async_result<Token, void(error_code, Results...)>,
-    boost::asio::async_result<Token, void(error_code, Results...)>>;
+concept is_callback =
+    !std::is_same_v<Token, until_stopped>
+    && std::is_base_of_v<
+        boost::asio::detail::completion_handler_async_result<Token, void(error_code, Results...)>,
+        boost::asio::async_result<Token, void(error_code, Results...)>>;
 
 /// The body of every `async_x`: `start` gets the reply.
 template <class... Results, class Token, class Start>
@@ -409,6 +441,46 @@ auto wait_for(Start start)
     start(reply_ptr<Results...>{&answer});
     return answer.get();
 }
+
+#ifdef __cpp_lib_jthread
+
+/// A parameter of this type does not match `{}`, which keeps calls like `send(m, {})` unambiguous.
+template <class T>
+concept stop_token = std::same_as<T, std::stop_token>;
+
+/// A completion token that makes an asynchronous function block until it completes or is stopped.
+struct until_stopped {
+    std::stop_token stop;
+};
+
+template <class... Results>
+class stoppable_reply final : public blocking_reply<Results...> {
+public:
+    bool cancellable() const noexcept override { return true; }
+    void connect(std::shared_ptr<canceller> what) override { canceller_ = std::move(what); }
+    void cancel() const noexcept
+    {
+        if (canceller_)
+            canceller_->cancel();
+    }
+
+private:
+    std::shared_ptr<canceller> canceller_;
+};
+
+template <class... Results, class Start>
+auto initiate(executor const&, until_stopped&& token, Start start)
+{
+    require_blocking_allowed();
+    if (token.stop.stop_requested())
+        net::throw_error(make_error_code(sluice::error::operation_aborted), "a stop was requested");
+    stoppable_reply<Results...> answer;
+    start(reply_ptr<Results...>{&answer});
+    std::stop_callback const on_stop{token.stop, [&] { answer.cancel(); }};
+    return answer.get();
+}
+
+#endif
 
 }  // namespace detail
 }  // namespace sluice::client

@@ -1,0 +1,81 @@
+// Knows whether an object may start handlers, and which of them are still running.
+#pragma once
+
+#include <boost/intrusive/list.hpp>
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <thread>
+
+namespace sluice::client::detail {
+
+/// Each receiver, session, connection, listener and container has one, and they form a tree.
+/// Running a handler locks only its own gate; closing and inspecting walk the tree. Thread-safe.
+class gate : public boost::intrusive::list_base_hook<> {
+public:
+    enum class code : std::uint8_t { handler, completion };
+
+    /// Application code that runs on this thread. Check is_closed() after constructing it.
+    class entry : public boost::intrusive::list_base_hook<> {
+    public:
+        explicit entry(gate& of, code kind = code::handler) noexcept;
+        entry(entry const&) = delete;
+        entry& operator=(entry const&) = delete;
+        ~entry();
+
+        /// See mark_waiting().
+        std::shared_ptr<void const> mark() noexcept;
+
+    private:
+        friend gate;
+        bool is_waiting() const noexcept;
+
+        gate& of_;
+        entry& outermost_;  // of this thread; it holds the marks
+        code const kind_;
+        std::thread::id const thread_ = std::this_thread::get_id();
+        std::shared_ptr<void const> mark_;  // constant once `marks_` is above 0
+        std::atomic<std::uint64_t> marks_{0};
+    };
+
+    /// The application code of a gate and its descendants at one moment.
+    struct activity {
+        unsigned working = 0;
+        unsigned waiting = 0;     ///< in a Sluice call
+        unsigned queued = 0;      ///< reports that have not started
+        std::uint64_t calls = 0;  ///< changes when one that waits begins another call
+    };
+
+    /// A child of a closed gate starts closed.
+    explicit gate(std::shared_ptr<gate> parent = nullptr);
+    gate(gate const&) = delete;
+    gate& operator=(gate const&) = delete;
+    ~gate();
+
+    bool is_closed() const noexcept { return closed_.load(std::memory_order_acquire); }
+    /// Closes it and its descendants.
+    void close() noexcept;
+    /// Leaves the descendants open: a link can still have its last messages to deliver.
+    void close_alone() noexcept { closed_.store(true, std::memory_order_release); }
+
+    /// Counts a report as queued while the result exists.
+    static std::shared_ptr<void> expect_report(std::shared_ptr<gate> const& of);
+    /// @param up_to code::completion counts completion handlers too
+    /// @param except a thread whose entries do not count
+    activity inspect(code up_to, std::thread::id except) const noexcept;
+
+private:
+    void add_to(activity& sum, code up_to, std::thread::id except) const noexcept;
+
+    std::shared_ptr<gate> const parent_;
+    std::atomic<bool> closed_{false};
+    std::atomic<unsigned> queued_{0};
+    mutable std::mutex mutex_;  // guards the members below; a parent's is locked first
+    boost::intrusive::list<entry> entries_;
+    boost::intrusive::list<gate> children_;
+    bool closes_children_ = false;
+};
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,57 @@
+// Polls a gate with a growing pause.
+#include "client/threads/handler_wait.hpp"
+
+#include <algorithm>
+#include <string>
+
+namespace sluice::client::detail {
+
+std::optional<handler_wait::duration> handler_wait::poll()
+{
+    constexpr duration pause_max{10'000};
+    auto const now = of_->inspect(how_.up_to, how_.except);
+    if (now.working + now.waiting + (how_.counts_queued ? now.queued : 0) == 0)
+        return end_round(result::returned);
+    auto& r = round_ ? *round_ : round_.emplace(round{.began = clock::now()});
+    // Sums of pauses, not the clock: a thread that was woken but has no CPU is not blocked.
+    if (std::exchange(r.calls, now.calls) != now.calls || now.working > 0)
+        r.in_one_call = {};
+    if (now.working == 0) {
+        r.in_one_call += r.pause;
+        r.in_all_calls += r.pause;
+        if (r.in_one_call >= one_call_max || r.in_all_calls >= all_calls_max)
+            return end_round(result::blocked);
+    }
+    if (std::chrono::floor<std::chrono::milliseconds>(spent_ + (clock::now() - r.began))
+        >= how_.timeout)
+        return end_round(result::timed_out);
+    return r.pause = std::min(2 * r.pause, pause_max);
+}
+
+std::nullopt_t handler_wait::end_round(result how)
+{
+    if (round_)
+        spent_ += clock::now() - round_->began;
+    round_.reset();
+    last_ = how;
+    return std::nullopt;
+}
+
+void handler_wait::wait_here()
+{
+    while (auto const pause = poll()) std::this_thread::sleep_for(*pause);
+}
+
+void handler_wait::report(logger& log, std::string_view what) const
+{
+    if (last_ == result::returned)
+        return;
+    auto const late = last_ == result::timed_out;
+    log.write(late ? log_level::error : log_level::warning, "unfinished handlers",
+              "a handler of the " + std::string{what}
+                  + (late ? " was still running when the timeout for closing passed"
+                          : " was still blocked in a Sluice call, or queued, after closing")
+                  + "; keep the objects that it uses alive until it returns");
+}
+
+}  // namespace sluice::client::detail

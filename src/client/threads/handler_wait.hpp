@@ -1,0 +1,63 @@
+// Decides how long a close waits for the application code behind a gate.
+#pragma once
+
+#include "client/threads/gate.hpp"
+#include "client/threads/logger.hpp"
+
+#include <chrono>
+#include <optional>
+#include <string_view>
+
+namespace sluice::client::detail {
+
+/// The caller polls. That costs nothing if no handler runs, and keeps handlers free of wake-ups.
+///
+/// A handler that is blocked in a Sluice call may be waiting for this very close, so the wait ends
+/// early when only such handlers are left.
+class handler_wait {
+public:
+    using duration = std::chrono::microseconds;
+
+    /// The limits on waiting for a blocked handler: in one call, and in all its calls together.
+    static constexpr std::chrono::milliseconds one_call_max{500};
+    static constexpr std::chrono::milliseconds all_calls_max{3'000};
+
+    struct settings {
+        std::chrono::milliseconds timeout{};  ///< for all rounds together
+        std::thread::id except{};             ///< the caller's, if it blocks
+        gate::code up_to = gate::code::handler;
+        bool counts_queued = true;
+    };
+
+    handler_wait(std::shared_ptr<gate> of, settings how) : of_{std::move(of)}, how_{how} {}
+
+    /// @returns the time to sleep before the next poll, or nothing if this round is over
+    std::optional<duration> poll();
+    /// A whole round on this thread.
+    void wait_here();
+    /// Later rounds look once and do not wait.
+    void expire() noexcept { how_.timeout = {}; }
+    /// Logs it if the last round ended with a handler that had not returned.
+    void report(logger& log, std::string_view what) const;
+
+private:
+    using clock = std::chrono::steady_clock;
+    enum class result : std::uint8_t { returned, blocked, timed_out };
+    struct round {
+        clock::time_point began;
+        duration pause{50};
+        duration in_one_call{0};
+        duration in_all_calls{0};
+        std::uint64_t calls = 0;
+    };
+
+    std::nullopt_t end_round(result how);
+
+    std::shared_ptr<gate> of_;
+    settings how_;
+    std::optional<round> round_;
+    clock::duration spent_{};  // in earlier rounds
+    result last_ = result::returned;
+};
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,87 @@
+// How handlers share their session's executor, and what becomes of a delivery that one drops.
+#include "support/node_rig.hpp"
+#include "support/recovery_rig.hpp"
+
+#include <sluice/client/requester.hpp>
+#include <sluice/client/responder.hpp>
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <latch>
+
+namespace sluice::test::handler_turns_test {
+namespace {
+
+using namespace std::chrono_literals;
+using clock = std::chrono::steady_clock;
+using std::this_thread::sleep_for;
+
+TEST(HandlerTurns, ADeliveryThatAHandlerDropsComesBackAfterABackoff)
+{
+    std::atomic<int> calls{0};
+    node_rig rig;
+    auto const from = rig.prefetched("q", 1);
+    auto const began = clock::now();
+    from.on_message([&](client::delivery const&) { ++calls; });
+    node_rig::eventually([&] { return calls >= 6; });
+    EXPECT_GE(clock::now() - began, 300ms);  // 10 ms, doubled four times
+    EXPECT_THAT(rig.log.wait_for("without settling"), testing::HasSubstr("receiver from 'q'"));
+    from.close();
+    EXPECT_EQ(from.counters().modified, 0u);
+}
+
+TEST(HandlerTurns, ASlowHandlerLetsTheSessionsOtherHandlersRun)
+{
+    std::atomic<int> slow_calls{0};
+    std::promise<int> when;
+    node_rig rig;
+    auto const slow = rig.prefetched("slow", 100);
+    auto const other = rig.prefetched("other", 1);
+    slow.on_message([&](client::delivery const& d) {
+        if (++slow_calls == 1)
+            other.on_message([&](client::delivery const& e) {
+                e.accept();
+                when.set_value(slow_calls);
+            });
+        sleep_for(5ms);
+        d.accept();
+    });
+    EXPECT_EQ(get(when.get_future()), 1);
+    rig.connection.close();
+}
+
+TEST(HandlerTurns, ARequestIsAcceptedWhileTheNextOneIsServed)
+{
+    std::latch checked{1};
+    std::atomic<int> calls{0};
+    node_rig rig;
+    auto const asking = client::requester::open(rig.connection.begin(), "prices");
+    for (int i = 0; i < 100; ++i) asking.async_request(message{"tea"}, asio::detached);
+    node_rig::eventually([&] { return rig.length("prices") == 100; });
+    auto const serving = client::responder::open(rig.session, "prices", [&](message const& m) {
+        if (++calls == 21)
+            checked.wait();
+        return m;
+    });
+    node_rig::eventually([&] { return rig.session.counters().received.accepted == 20; });
+    EXPECT_LE(calls, 21);
+    checked.count_down();
+    serving.stop();
+}
+
+TEST(HandlerTurns, ASendThatTimesOutDuringAReconnectMakesRoom)
+{
+    recovery_rig rig;
+    client::sender_options one;
+    one.outstanding_max = 1;
+    auto const to = rig.sender(0, one);
+    auto const detached = rig.connection.state_changes();
+    rig.peer.reset();
+    ASSERT_TRUE(detached.next(10s));
+    to.async_send("x", {.total_timeout = 200ms}, asio::detached);
+    EXPECT_EQ(get(in_background([&] { to.wait_for_room(); })).code, error_code{});
+}
+
+}  // namespace
+}  // namespace sluice::test::handler_turns_test

@@ -1,0 +1,144 @@
+// A transaction takes effect whole or not at all.
+#include "support/node_rig.hpp"
+
+#include <boost/asio/bind_executor.hpp>
+#include <gtest/gtest.h>
+
+#include <latch>
+
+namespace sluice::test::whole_transactions_test {
+namespace {
+
+using namespace std::chrono_literals;
+
+/// A transaction with one good send. The queue `full` rejects every further message.
+struct WholeTransaction : testing::Test, node_rig {
+    WholeTransaction()
+    {
+        std::ignore = broker.declare("full", {.length_max = 1});
+        fill("full", 1);
+        full = session.open_sender("full");
+        tx = session.begin_transaction();
+        to.send("debit", tx.posting()).or_throw();
+    }
+    void await_outcomes() const
+    {
+        eventually([&] { return full.outstanding() == 0; });
+        connection.begin().end();  // The turn that counted the outcome is over.
+    }
+    void expect_rollback()
+    {
+        EXPECT_EQ(get(in_background([&] { tx.commit(); })).code, error::transaction_rolled_back);
+        eventually([this] { return length("q") == 0; });  // The rollback follows.
+    }
+    void expect_commit()
+    {
+        tx.commit();
+        EXPECT_EQ(length("q"), 1u);
+    }
+    /// No completion handler of the session runs while the result exists.
+    std::promise<void> hold_handlers() const
+    {
+        std::promise<void> hold;
+        asio::post(session.get_executor(), [held = hold.get_future()] { held.wait(); });
+        return hold;
+    }
+
+    client::sender to = session.open_sender("q");
+    client::sender full;
+    client::transaction tx;
+};
+
+void ignore(error_code, client::outcome const&) {}
+
+TEST_F(WholeTransaction, RollsBackIfTheHandlerOfAFailedSendHasNotRun)
+{
+    auto const held = hold_handlers();
+    full.async_send("credit", tx.posting(), ignore);
+    await_outcomes();
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, RollsBackIfTheFailureWaitsOnTheHandlersOwnExecutor)
+{
+    asio::io_context io;
+    full.async_send("credit", tx.posting(), asio::bind_executor(io, ignore));
+    await_outcomes();
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, RollsBackIfASendWasRefusedAndItsHandlerHasNotRun)
+{
+    auto const held = hold_handlers();
+    to.async_send("\xff", tx.posting(), ignore);
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, RollsBackIfADetachedSendFailed)
+{
+    full.async_send("credit", tx.posting(), asio::detached);
+    await_outcomes();
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, RollsBackIfNoFlushHasReportedAFailure)
+{
+    client::send_pipeline const pipeline{full, {.send = tx.posting()}};
+    pipeline.push("credit");
+    await_outcomes();
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, RollsBackIfAStreamFailedUnnoticed)
+{
+    auto const stream = full.stream(tx.posting());
+    full.close();
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, CommitsAfterTheApplicationHasSeenEachFailure)
+{
+    auto const rejected = full.send("blocking", tx.posting());
+    EXPECT_TRUE(rejected.rejected());
+    EXPECT_TRUE(get(full.async_send("future", tx.posting(), asio::use_future)).rejected());
+    std::latch seen{2};
+    auto const see = [&](error_code, client::outcome const&) { seen.count_down(); };
+    full.async_send("callback", tx.posting(), see);
+    full.async_send("\xff", tx.posting(), see);
+    seen.wait();
+    client::send_pipeline const pipeline{full, {.send = tx.posting()}};
+    pipeline.push("pipelined");
+    auto const flushed = pipeline.flush();
+    EXPECT_EQ(flushed.failures.size(), 1u);
+    auto const finished = full.stream(tx.posting());
+    finished.write(octets("streamed"));
+    EXPECT_TRUE(finished.finish().rejected());
+    auto const aborted = to.stream(tx.posting());
+    aborted.abort();
+    expect_commit();
+}
+
+TEST_F(WholeTransaction, KeepsTheLinkOfAReceiverWhoseLastHandleIsGone)
+{
+    auto from = prefetched("in", 1);
+    auto const detached = from.detached();
+    tx.accept(from.receive());
+    from = {};
+    for (int i = 0; i < 2; ++i) connection.begin().end();
+    EXPECT_FALSE(detached.try_next());
+    expect_commit();
+    EXPECT_TRUE(detached.next(10s));
+    EXPECT_EQ(length("in"), 0u);
+}
+
+TEST_F(WholeTransaction, DoesNotHoldUpTheStopOfAReceiver)
+{
+    auto const from = prefetched("in", 1);
+    tx.accept(from.receive());
+    get(from.async_stop(60s, asio::use_future));
+    expect_commit();
+    EXPECT_EQ(length("in"), 0u);
+}
+
+}  // namespace
+}  // namespace sluice::test::whole_transactions_test
