@@ -50,7 +50,8 @@ def run_programs(toolchain: Toolchain, folder: Path, layers: list[str]) -> None:
 
 
 def layers_with_tests() -> list[str]:
-    return sorted(path.name for path in (ROOT / 'src').iterdir() if any((ROOT / 'tests' / path.name).glob('*.cpp')))
+    layers = [path.name for path in (ROOT / 'src').iterdir()] + ['tools']
+    return sorted(layer for layer in layers if any((ROOT / 'tests' / layer).glob('*.cpp')))
 
 
 def native(make: Callable[[], Toolchain], standard: int, folder: Path) -> Outcome:
