@@ -42,7 +42,7 @@ endif()
 # The program of `./dev demo`, for a build without the other interop programs.
 if(NOT SLUICE_INTEROP AND NOT WIN32)
     add_executable(interop_reproducer EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/interop/flow/reproducer.cpp)
-    target_include_directories(interop_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/interop)
+    target_include_directories(interop_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/tests)
     target_link_libraries(interop_reproducer PRIVATE sluice_client fmt::fmt CLI11::CLI11)
     set_target_properties(interop_reproducer PROPERTIES
         CXX_EXTENSIONS OFF

@@ -9,6 +9,9 @@
 
 namespace interop {
 
+using sluice::test::audited;
+using sluice::test::audited_relay;
+
 enum class body_form : std::uint8_t { small, multiframe, streamed, mixed };
 
 /// What to do; plain numbers of the command line.

@@ -19,7 +19,7 @@ int main(int argc, char** argv)
     app.add_option("--port", port, "of the broker")->required();
     CLI11_PARSE(app, argc, argv);
     try {
-        interop::audited_relay relay{host, port};
+        sluice::test::audited_relay relay{host, port};
         fmt::print("port={}\n", relay.port());
         std::fflush(stdout);
         while (std::getchar() != EOF) {}

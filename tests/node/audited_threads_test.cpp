@@ -1,6 +1,6 @@
 // Real threads on real sockets, with the auditor in between: whatever users do at the same time on
 // one session, what goes over the wire is exact.
-#include "support/audit_tap.hpp"
+#include "support/audited_relay.hpp"
 
 #include <sluice/client/client.hpp>
 #include <sluice/node/node.hpp>
@@ -43,7 +43,7 @@ class AuditedThreads : public ::testing::Test {
 protected:
     AuditedThreads()
         : port_{node_.listen("127.0.0.1", 0).value()},
-          tap_{port_},
+          tap_{"127.0.0.1", port_},
           connection_{container_.connect("amqp://127.0.0.1:" + std::to_string(tap_.port()),
                                          frames_of(4'096))}
           // Just below the wrap, and a window that shuts often.
@@ -84,26 +84,18 @@ protected:
     void expect_clean(std::uint64_t transfers, std::uint64_t flows)
     {
         connection_.close();
-        auto const v = tap_.stop();
-        EXPECT_EQ(v.totals.violations, 0u);
-        EXPECT_EQ(v.totals.suspicious, 0u);
-        for (auto const& f : v.faults) ADD_FAILURE() << f;
-        std::uint64_t unchecked = 0;
-        for (auto const& d : v.totals.directions) {
-            EXPECT_GE(d.transfers, transfers);
-            unchecked += d.unchecked;
-        }
-        EXPECT_EQ(unchecked, 0u);
-        EXPECT_GE(v.totals.directions[0].flows, flows);
-        std::cout << "client: " << v.totals.directions[0].transfers << " transfers, "
-                  << v.totals.directions[0].flows
-                  << " flows; node: " << v.totals.directions[1].transfers << " transfers, "
-                  << v.totals.directions[1].flows << " flows\n";
+        auto const& seen = tap_.stop();
+        EXPECT_EQ(seen.findings, 0u);
+        for (auto const& text : seen.texts) ADD_FAILURE() << text;
+        EXPECT_EQ(seen.unchecked, 0u);
+        EXPECT_GE(seen.transfers, transfers);
+        EXPECT_GE(seen.server_transfers, transfers);
+        EXPECT_GE(seen.flows, flows);
     }
 
     node::node node_;
     std::uint16_t port_;
-    audit_tap tap_;
+    audited_relay tap_;
     client::container container_;
     client::connection connection_;
     client::session session_;

@@ -24,9 +24,10 @@
 #include <memory>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
-namespace interop {
+namespace sluice::test {
 
 /// What the auditor saw of all connections together.
 struct audited {
@@ -37,6 +38,7 @@ struct audited {
     std::uint64_t stale_flows = 0;  ///< flows of the client whose next-outgoing-id was not exact
     std::uint64_t client_violations = 0;  ///< breaches by the client, stale flows included
     std::uint64_t findings = 0;           ///< of any kind, by either side
+    std::uint64_t server_transfers = 0;   ///< frames from the server
     std::vector<std::string> texts;       ///< the first `texts_max` of them, one line each
 };
 
@@ -73,7 +75,7 @@ public:
         io_.stop();
         if (thread_.joinable())
             thread_.join();
-        for (auto& p : pairs_) finish(*p, sluice::audit::ending::cut);
+        for (auto& p : pairs_) finish(*p, audit::ending::cut);
         pairs_.clear();
         return totals_;
     }
@@ -88,7 +90,7 @@ private:
         explicit pair(tcp::socket c) : client{std::move(c)}, server{client.get_executor()} {}
         tcp::socket client;
         tcp::socket server;
-        sluice::audit::checker checker;
+        audit::checker checker;
         int open_ways = 2;
         bool finished = false;
     };
@@ -125,7 +127,7 @@ private:
         pairs_.push_back(p);
         ++live_;
         ++totals_.connections;
-        using sluice::audit::direction;
+        using audit::direction;
         boost::asio::co_spawn(io_, pump(p, p->client, p->server, direction::from_client),
                               boost::asio::detached);
         boost::asio::co_spawn(io_, pump(p, p->server, p->client, direction::from_server),
@@ -134,8 +136,7 @@ private:
 
     /// One way of one connection. Octets are audited before they are passed on, so that what they
     /// cause is seen later.
-    task<> pump(std::shared_ptr<pair> p, tcp::socket& from, tcp::socket& to,
-                sluice::audit::direction way)
+    task<> pump(std::shared_ptr<pair> p, tcp::socket& from, tcp::socket& to, audit::direction way)
     {
         std::vector<std::byte> buffer(256 * 1024);
         error_code ec;
@@ -157,48 +158,49 @@ private:
         }
         if (--p->open_ways > 0)
             co_return;
-        finish(*p, clean ? sluice::audit::ending::complete : sluice::audit::ending::cut);
+        finish(*p, clean ? audit::ending::complete : audit::ending::cut);
         std::erase(pairs_, p);
         --live_;
     }
 
     void collect(pair& p)
     {
-        sluice::audit::finding f;
+        audit::finding f;
         while (p.checker.poll_finding(f)) {
             ++totals_.findings;
             if (totals_.texts.size() < texts_max)
                 totals_.texts.push_back(f.text());
-            if (f.direction != sluice::audit::direction::from_client)
+            if (f.direction != audit::direction::from_client)
                 continue;
-            if (f.severity == sluice::audit::severity::violation)
+            if (f.severity == audit::severity::violation)
                 ++totals_.client_violations;
-            if (f.rule != sluice::audit::rule::next_outgoing_id)
+            if (f.rule != audit::rule::next_outgoing_id)
                 continue;
             ++totals_.stale_flows;
             stale_flows_.fetch_add(1, std::memory_order_relaxed);
         }
     }
 
-    void finish(pair& p, sluice::audit::ending how)
+    void finish(pair& p, audit::ending how)
     {
         if (std::exchange(p.finished, true))
             return;
         p.checker.finish(how);
         collect(p);
         auto const& c = p.checker.totals();
-        auto const& mine =
-            c.directions[static_cast<std::size_t>(sluice::audit::direction::from_client)];
+        auto const& mine = c.directions[static_cast<std::size_t>(audit::direction::from_client)];
         totals_.transfers += mine.transfers;
         totals_.flows += mine.flows;
+        totals_.server_transfers +=
+            c.directions[static_cast<std::size_t>(audit::direction::from_server)].transfers;
         for (auto const& d : c.directions) totals_.unchecked += d.unchecked;
         totals_.findings += c.findings_dropped;
     }
 
-    sluice::audit::time_point now() const
+    audit::time_point now() const
     {
-        return std::chrono::duration_cast<sluice::audit::time_point>(
-            std::chrono::steady_clock::now() - started_);
+        return std::chrono::duration_cast<audit::time_point>(std::chrono::steady_clock::now()
+                                                             - started_);
     }
 
     std::string host_;
@@ -214,4 +216,4 @@ private:
     std::thread thread_;
 };
 
-}  // namespace interop
+}  // namespace sluice::test
