@@ -139,8 +139,8 @@ foreach(layer IN LISTS tested_layers)
     if(layer MATCHES "^(client|dispatch|channel)$" AND TARGET sluice_node)
         target_link_libraries(${target} PRIVATE sluice_node)  # the peer
     endif()
-    if(layer STREQUAL "client")
-        target_link_libraries(${target} PRIVATE sluice_test)
+    if(layer MATCHES "^(client|dispatch|node|channel|rabbitmq|azure)$")
+        target_link_libraries(${target} PRIVATE sluice_test)  # under the scripted peer
     endif()
     target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/tests)
     if(layer MATCHES "^(client|node)$")

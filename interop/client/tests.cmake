@@ -4,7 +4,7 @@ sluice_need(GTest SLUICE_INTEROP libgtest-dev)
 include(GoogleTest)
 file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/client/*.cpp)
 sluice_add_program(interop_client NAME client FOLDER interop SOURCES ${sources}
-    LIBRARIES sluice_node sluice_dispatch GTest::gtest_main GTest::gmock)
+    LIBRARIES sluice_node sluice_dispatch sluice_test GTest::gtest_main GTest::gmock)
 target_include_directories(interop_client PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 sluice_unite(interop_client 0)
 sluice_compile_quickly(interop_client)

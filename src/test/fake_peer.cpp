@@ -4,25 +4,13 @@
 #include <sluice/test/fake_peer.hpp>
 
 #include <deque>
+#include <utility>
 
 namespace sluice::test {
 
-namespace detail {
+namespace {
 
-class raw_end {
-public:
-    explicit raw_end(pipe_pair pipes) : pipes_{std::move(pipes)} {}
-    ~raw_end()
-    {
-        pipes_.out->end_writing();
-        pipes_.in->end_reading();
-    }
-    memory_pipe& in() const noexcept { return *pipes_.in; }
-    memory_pipe& out() const noexcept { return *pipes_.out; }
-
-private:
-    pipe_pair pipes_;
-};
+using detail::pipe_pair;
 
 /// Connections that have come and are not taken yet.
 class raw_listener {
@@ -42,7 +30,6 @@ public:
         waiting_.pop_front();
         return p;
     }
-    std::uint16_t port = 0;
 
 private:
     std::mutex mutex_;
@@ -50,25 +37,110 @@ private:
     std::deque<pipe_pair> waiting_;
 };
 
-}  // namespace detail
+class memory_transport final : public detail::peer_transport {
+public:
+    memory_transport(std::shared_ptr<detail::memory_hub> hub, std::chrono::milliseconds patience)
+        : hub_{std::move(hub)},
+          patience_{patience},
+          port_{hub_->listen(0, [weak = std::weak_ptr{listener_}](pipe_pair p) {
+              if (auto const live = weak.lock())
+                  live->put(std::move(p));
+          })}
+    {
+    }
+    ~memory_transport() override
+    {
+        hub_->forget(port_);
+        close();
+    }
+
+    std::uint16_t port() const noexcept override { return port_; }
+    void accept() override
+    {
+        use(listener_->take(patience_), "nobody has connected to the peer in time");
+    }
+    void connect_to(std::uint16_t port) override
+    {
+        use(hub_->connect(port),
+            "nobody listens at port " + std::to_string(port) + " of this memory_network");
+    }
+
+    void write(bytes_view data) override
+    {
+        auto& out = *connected().out;
+        auto const until = std::chrono::steady_clock::now() + patience_;
+        while (!data.empty()) {
+            net::error_code ec;
+            data = data.subspan(out.write_some(data.data(), data.size(), ec));
+            if (ec && ec != boost::asio::error::would_block)
+                throw std::runtime_error{"the other side has closed the connection"};
+            if (std::chrono::steady_clock::now() > until)
+                throw std::runtime_error{"the other side does not read"};
+        }
+    }
+
+    std::size_t read_some(std::span<std::byte> into) override
+    {
+        auto const n = connected().in->read_within(into.data(), into.size(), patience_);
+        if (!n)
+            throw std::runtime_error{"the other side says nothing"};
+        if (*n == 0)
+            throw std::runtime_error{"the other side has closed the connection"};
+        return *n;
+    }
+
+    bool at_end() override
+    {
+        std::byte one{};
+        return !pipes_ || pipes_->in->read_within(&one, 1, patience_) == std::size_t{0};
+    }
+
+    void close() override
+    {
+        if (auto const pipes = std::exchange(pipes_, std::nullopt)) {
+            pipes->out->end_writing();
+            pipes->in->end_reading();
+        }
+    }
+
+private:
+    void use(std::optional<pipe_pair> pipes, std::string const& otherwise)
+    {
+        if (!pipes)
+            throw std::runtime_error{otherwise};
+        close();
+        pipes_ = std::move(pipes);
+    }
+
+    pipe_pair const& connected() const
+    {
+        if (!pipes_)
+            throw std::runtime_error{"the peer has no connection: accept() or connect_to() first"};
+        return *pipes_;
+    }
+
+    std::shared_ptr<detail::memory_hub> hub_;
+    std::chrono::milliseconds patience_;
+    std::shared_ptr<raw_listener> listener_ = std::make_shared<raw_listener>();
+    std::uint16_t port_;
+    std::optional<pipe_pair> pipes_;
+};
+
+}  // namespace
 
 fake_peer::fake_peer(memory_network const& on, std::chrono::milliseconds patience)
-    : network_{on}, patience_{patience}, listener_{std::make_shared<detail::raw_listener>()}
+    : fake_peer{std::make_unique<memory_transport>(on.hub_, patience)}
 {
-    listener_->port =
-        network_.hub_->listen(0, [weak = std::weak_ptr{listener_}](detail::pipe_pair p) {
-            if (auto const live = weak.lock())
-                live->put(std::move(p));
-        });
 }
 
-fake_peer::~fake_peer()
+fake_peer::fake_peer(std::unique_ptr<detail::peer_transport> transport)
+    : transport_{std::move(transport)}
 {
-    network_.hub_->forget(listener_->port);
-    shut();
 }
 
-std::uint16_t fake_peer::port() const noexcept { return listener_->port; }
+fake_peer::~fake_peer() = default;
+
+std::uint16_t fake_peer::port() const noexcept { return transport_->port(); }
 
 std::string fake_peer::url(std::string const& query) const
 {
@@ -77,37 +149,17 @@ std::string fake_peer::url(std::string const& query) const
 
 void fake_peer::accept()
 {
-    auto taken = listener_->take(patience_);
-    if (!taken)
-        throw std::runtime_error{"nobody has connected to the peer in time"};
-    end_ = std::make_unique<detail::raw_end>(std::move(*taken));
+    transport_->accept();
     sent_ = 0;
 }
 
 void fake_peer::connect_to(std::uint16_t port)
 {
-    auto made = network_.hub_->connect(port);
-    if (!made)
-        throw std::runtime_error{"nobody listens at port " + std::to_string(port)
-                                 + " of this memory_network"};
-    end_ = std::make_unique<detail::raw_end>(std::move(*made));
+    transport_->connect_to(port);
     sent_ = 0;
 }
 
-void fake_peer::send_octets(bytes_view octets)
-{
-    if (!end_)
-        throw std::runtime_error{"the peer has no connection: accept() or connect_to() first"};
-    auto const until = std::chrono::steady_clock::now() + patience_;
-    while (!octets.empty()) {
-        net::error_code ec;
-        octets = octets.subspan(end_->out().write_some(octets.data(), octets.size(), ec));
-        if (ec && ec != boost::asio::error::would_block)
-            throw std::runtime_error{"the other side has closed the connection"};
-        if (std::chrono::steady_clock::now() > until)
-            throw std::runtime_error{"the other side does not read"};
-    }
-}
+void fake_peer::send_octets(bytes_view octets) { transport_->write(octets); }
 
 void fake_peer::expect_header(protocol_id id)
 {
@@ -118,17 +170,8 @@ void fake_peer::expect_header(protocol_id id)
 
 bytes fake_peer::read(std::size_t size)
 {
-    if (!end_)
-        throw std::runtime_error{"the peer has no connection: accept() or connect_to() first"};
     bytes out(size);
-    for (std::size_t done = 0; done < size;) {
-        auto const n = end_->in().read_within(out.data() + done, size - done, patience_);
-        if (!n)
-            throw std::runtime_error{"the other side says nothing"};
-        if (*n == 0)
-            throw std::runtime_error{"the other side has closed the connection"};
-        done += *n;
-    }
+    for (std::span left{out}; !left.empty();) left = left.subspan(transport_->read_some(left));
     return out;
 }
 
@@ -156,12 +199,12 @@ void fake_peer::open_connection(open const& ours)
     send(ours);
 }
 
-received_frame<begin> fake_peer::begin_session(std::uint32_t window)
+received_frame<begin> fake_peer::begin_session(std::uint32_t window, std::uint32_t next_outgoing_id)
 {
     auto theirs = expect<begin>();
     auto const channel = theirs.frame.header.channel;
     send(begin{.remote_channel = channel,
-               .next_outgoing_id = transfer_id{0},
+               .next_outgoing_id = transfer_id{next_outgoing_id},
                .incoming_window = window,
                .outgoing_window = window},
          channel);
@@ -179,25 +222,27 @@ received_frame<attach> fake_peer::attach_link()
     return theirs;
 }
 
-void fake_peer::grant(std::uint32_t credit, std::uint32_t next_incoming_id, handle h)
+void fake_peer::grant(std::uint32_t credit, std::uint32_t next_incoming_id, handle h,
+                      std::uint32_t window, std::uint32_t delivery_count)
 {
     send(flow{.next_incoming_id = transfer_id{next_incoming_id},
-              .incoming_window = 2048,
+              .incoming_window = window,
               .next_outgoing_id = transfer_id{sent_},
               .outgoing_window = 2048,
               .handle = h,
-              .delivery_count = sequence_number{0},
+              .delivery_count = sequence_number{delivery_count},
               .link_credit = credit});
 }
 
-void fake_peer::deliver(std::uint32_t id, bytes_view payload, bool settled, handle h)
+void fake_peer::deliver(std::uint32_t id, bytes_view payload, bool settled, handle h, bool more)
 {
     std::array<std::byte, 1> const tag{static_cast<std::byte>(id)};
     send(transfer{.handle = h,
                   .delivery_id = delivery_number{id},
                   .delivery_tag = bytes_view{tag},
                   .message_format = 0,
-                  .settled = settled},
+                  .settled = settled,
+                  .more = more},
          0, payload);
     ++sent_;
 }
@@ -211,13 +256,8 @@ void fake_peer::settle(std::uint32_t first, std::uint32_t last, bytes_view state
                      .state = {state}});
 }
 
-void fake_peer::shut() { end_.reset(); }
+void fake_peer::shut() { transport_->close(); }
 
-bool fake_peer::at_end()
-{
-    std::byte one{};
-    auto const n = end_ ? end_->in().read_within(&one, 1, patience_) : std::size_t{0};
-    return n && *n == 0;
-}
+bool fake_peer::at_end() { return transport_->at_end(); }
 
 }  // namespace sluice::test

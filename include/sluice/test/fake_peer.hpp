@@ -8,13 +8,28 @@
 
 #include <chrono>
 #include <cstdint>
+#include <memory>
+#include <span>
 #include <stdexcept>
 
 namespace sluice::test {
 
 namespace detail {
-class raw_end;
-class raw_listener;
+
+/// The blocking byte stream under a fake_peer. A call that waits in vain throws std::runtime_error.
+class peer_transport {
+public:
+    virtual ~peer_transport() = default;
+    virtual std::uint16_t port() const noexcept = 0;
+    virtual void accept() = 0;
+    virtual void connect_to(std::uint16_t port) = 0;
+    virtual void write(bytes_view data) = 0;
+    /// @returns the number of bytes read, at least 1; throws at the end of the stream
+    virtual std::size_t read_some(std::span<std::byte> into) = 0;
+    virtual bool at_end() = 0;
+    virtual void close() = 0;
+};
+
 }  // namespace detail
 
 /// One frame as it came.
@@ -109,12 +124,15 @@ public:
 
     /// Accepts, without a SASL layer, up to the open.
     void open_connection(open const& ours = {.container_id = "peer"});
-    received_frame<begin> begin_session(std::uint32_t window = 2048);
+    received_frame<begin> begin_session(std::uint32_t window = 2048,
+                                        std::uint32_t next_outgoing_id = 0);
     /// Answers an attach in kind, with the same handle.
     received_frame<attach> attach_link();
-    void grant(std::uint32_t credit, std::uint32_t next_incoming_id, handle h = {});
-    /// One delivery in one frame. `id` is also its tag.
-    void deliver(std::uint32_t id, bytes_view payload, bool settled = false, handle h = {});
+    void grant(std::uint32_t credit, std::uint32_t next_incoming_id, handle h = {},
+               std::uint32_t window = 2048, std::uint32_t delivery_count = 0);
+    /// One frame of a delivery, the last unless `more` is set. `id` is also its tag.
+    void deliver(std::uint32_t id, bytes_view payload, bool settled = false, handle h = {},
+                 bool more = false);
     void settle(std::uint32_t first, std::uint32_t last, bytes_view state = encoded_accepted);
 
     // ---- the end
@@ -123,6 +141,10 @@ public:
     void shut();
     /// Whether the other side says nothing more and ends.
     bool at_end();
+
+protected:
+    explicit fake_peer(std::unique_ptr<detail::peer_transport> transport);
+    detail::peer_transport& transport() const noexcept { return *transport_; }
 
 private:
     bytes read(std::size_t size);
@@ -137,10 +159,7 @@ private:
         return g;
     }
 
-    memory_network network_;
-    std::chrono::milliseconds patience_;
-    std::shared_ptr<detail::raw_listener> listener_;
-    std::unique_ptr<detail::raw_end> end_;
+    std::unique_ptr<detail::peer_transport> transport_;
     std::uint32_t sent_ = 0;
 };
 
