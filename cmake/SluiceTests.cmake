@@ -143,9 +143,7 @@ foreach(layer IN LISTS tested_layers)
         target_link_libraries(${target} PRIVATE sluice_test)  # under the scripted peer
     endif()
     target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/tests)
-    if(layer MATCHES "^(client|node)$")
-        target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)  # some of their inside is tested
-    endif()
+    target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)  # private parts are tested too
     sluice_link_proton(${target})
     if(WIN32)
         target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/tests/support/windows)

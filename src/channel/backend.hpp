@@ -2,8 +2,7 @@
 #pragma once
 
 #include "channel/deadline_thread.hpp"
-
-#include <sluice/channel/detail/port_core.hpp>
+#include "channel/port_core.hpp"
 
 #include <memory>
 #include <mutex>

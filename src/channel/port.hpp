@@ -2,9 +2,8 @@
 #pragma once
 
 #include "channel/backend.hpp"
-
-#include <sluice/channel/detail/link_retries.hpp>
-#include <sluice/channel/detail/port_core.hpp>
+#include "channel/link_retries.hpp"
+#include "channel/port_core.hpp"
 
 #include <boost/asio/bind_executor.hpp>
 

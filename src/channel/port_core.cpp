@@ -1,5 +1,5 @@
 // Calls: where they wait, when they go to the node, what cancelling does.
-#include <sluice/channel/detail/port_core.hpp>
+#include "channel/port_core.hpp"
 
 #include <algorithm>
 

@@ -1,5 +1,6 @@
 // When a call goes to the node: in its order, with its handle open, within the window.
-#include <sluice/channel/detail/port_core.hpp>
+#include "channel/port_core.hpp"
+
 #include <sluice/net/never.hpp>
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // Links that come and go: what is repeated, and what cannot be.
-#include <sluice/channel/detail/port_core.hpp>
+#include "channel/port_core.hpp"
 
 #include <algorithm>
 

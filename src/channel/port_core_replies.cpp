@@ -1,5 +1,5 @@
 // What the node says.
-#include <sluice/channel/detail/port_core.hpp>
+#include "channel/port_core.hpp"
 
 #include <algorithm>
 

@@ -1,5 +1,5 @@
 // How long a port waits before it attaches its links again.
-#include <sluice/channel/detail/link_retries.hpp>
+#include "channel/link_retries.hpp"
 
 #include <gtest/gtest.h>
 

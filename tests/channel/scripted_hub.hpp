@@ -1,7 +1,7 @@
 // A port_core and, by hand, the node: requests as text, replies as the test wants them.
 #pragma once
 
-#include <sluice/channel/detail/port_core.hpp>
+#include "channel/port_core.hpp"
 
 #include <map>
 #include <string>

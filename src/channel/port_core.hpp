@@ -2,8 +2,9 @@
 // in, requests and answers come out. docs/internals/channel-protocol.md says what it has to do.
 #pragma once
 
+#include "channel/send_budget.hpp"
+
 #include <sluice/channel/detail/operation.hpp>
-#include <sluice/channel/detail/send_budget.hpp>
 
 #include <set>
 #include <span>
