@@ -5,9 +5,10 @@
 
 namespace sluice::channels::detail {
 
-backend::backend(std::shared_ptr<client::detail::completion_queue> completions,
+backend::backend(std::shared_ptr<io::io_thread> io,
+                 std::shared_ptr<client::detail::completion_queue> completions,
                  port_settings settings)
-    : core_{settings}, completions_{std::move(completions)}, deadlines_{deadline_thread::shared()}
+    : io_{std::move(io)}, core_{settings}, completions_{std::move(completions)}
 {
 }
 
@@ -18,16 +19,29 @@ void backend::leave(std::unique_lock<std::mutex> lock)
     if (transmits)
         transmit(std::move(requests));
     auto done = core_.take_finished();
-    auto const next = std::min(core_.next_time(), own_deadline());
-    auto const arms = next < armed_;
-    if (arms)
-        armed_ = next;
+    set_timer();
     lock.unlock();
     if (transmits)
         after_transmit();
-    if (arms)
-        deadlines_->call(weak_self(), next);
     for (auto& d : done) d.to->finish(std::move(d.what));
+}
+
+void backend::set_timer()
+{
+    // A waiting timer would keep the I/O thread, and thus its container, from stopping.
+    if (core_.ended()) {
+        timer_.cancel();
+        return;
+    }
+    auto const next = std::min(core_.next_time(), own_deadline());
+    if (next >= armed_)
+        return;
+    armed_ = next;
+    timer_.expires_at(next);
+    timer_.async_wait([weak = weak_self()](boost::system::error_code ec) {
+        if (auto const self = ec ? nullptr : weak.lock())
+            self->on_time();
+    });
 }
 
 void backend::on_time()

@@ -1,8 +1,10 @@
 // The interface between channel<T> and the server that stores channels.
 #pragma once
 
-#include "channel/deadline_thread.hpp"
 #include "channel/port_core.hpp"
+#include "io/io_thread.hpp"
+
+#include <boost/asio/steady_timer.hpp>
 
 #include <memory>
 #include <mutex>
@@ -14,8 +16,9 @@ namespace sluice::channels::detail {
 /// back end. The implementations are `port` (a node) and the Redis component.
 ///
 /// Thread-safe. No user code runs under its lock.
-class backend : public timed {
+class backend {
 public:
+    virtual ~backend() = default;
     virtual client::executor get_executor() const = 0;
     /// Closes the underlying connection and waits until it is closed.
     virtual void close() = 0;
@@ -44,29 +47,34 @@ public:
         }
     }
 
-    void on_time() override;
-
 protected:
-    backend(std::shared_ptr<client::detail::completion_queue> completions, port_settings settings);
+    /// @param io runs the timer
+    backend(std::shared_ptr<io::io_thread> io,
+            std::shared_ptr<client::detail::completion_queue> completions, port_settings settings);
 
     /// Sends encoded requests in order. Called under the lock, so it must not block.
     virtual void transmit(std::vector<bytes> requests) = 0;
     /// Called after transmit(), without the lock. A thread that is woken under the lock may preempt
     /// its holder, only to wait for it.
     virtual void after_transmit() {}
-    virtual std::weak_ptr<timed> weak_self() = 0;
+    virtual std::weak_ptr<backend> weak_self() = 0;
+    /// A deadline has come. It runs on the I/O thread, so it must not block.
+    virtual void on_time();
     /// When the implementation itself next needs on_time(). Called under the lock.
     virtual time_point own_deadline() const noexcept { return never; }
 
     /// Sends new requests, releases the lock and completes finished calls.
     void leave(std::unique_lock<std::mutex> lock);
 
-    std::mutex mutex_;  // guards core_, armed_ and the state of the implementation
+    std::shared_ptr<io::io_thread> const io_;  // outlives the timers
+    std::mutex mutex_;  // guards core_, the timer and the state of the implementation
     port_core core_;
 
 private:
+    void set_timer();
+
     std::shared_ptr<client::detail::completion_queue> const completions_;
-    std::shared_ptr<deadline_thread> const deadlines_;
+    boost::asio::steady_timer timer_{io_->executor()};
     time_point armed_ = never;
 };
 

@@ -1,9 +1,10 @@
 // When a port's links are attached again.
 #pragma once
 
+#include "io/backoff.hpp"
+
 #include <sluice/channel/detail/operation.hpp>
 
-#include <algorithm>
 #include <utility>
 
 namespace sluice::channels::detail {
@@ -19,20 +20,18 @@ public:
 
     void on_open(time_point now) noexcept { opened_ = now; }
     /// They are gone, or did not come. @returns how long to wait
-    std::chrono::milliseconds on_failed(time_point now) noexcept
+    std::chrono::milliseconds on_failed(time_point now)
     {
         auto const were_there = std::exchange(opened_, never);
         if (were_there != never && now - were_there >= lasting)
-            failures_ = 0;
-        auto const n = failures_++;
-        if (n == 0 && were_there != never)
-            return std::chrono::milliseconds{0};
-        return std::min(most, first * (1 << std::min(n, 7U)));
+            delays_.reset();
+        auto const delay = delays_.next();
+        return delays_.failures == 1 && were_there != never ? std::chrono::milliseconds{0} : delay;
     }
 
 private:
     time_point opened_ = never;
-    unsigned failures_ = 0;  // since they lasted
+    io::backoff delays_{.first = first, .max = most};
 };
 
 }  // namespace sluice::channels::detail

@@ -118,7 +118,7 @@ std::shared_ptr<port> port::of(client::connection const& c)
 }
 
 port::port(client::connection c)
-    : backend{core_of(c).completions(), {}},
+    : backend{core_of(c).shared_io(), core_of(c).completions(), {}},
       connection_{std::move(c)},
       own_{boost::asio::make_strand(core_of(connection_).container().own_executor())}
 {
@@ -332,6 +332,8 @@ void port::failed(std::uint64_t attempt, client::error_code code, std::string co
     auto const now = std::chrono::steady_clock::now();
     again_ = now + retries_.on_failed(now);
     leave(std::move(lock));
+    if (connection_.error())  // The I/O thread may have stopped before the timer was set.
+        failed(attempt + 1, code, text);
 }
 
 void port::end(std::unique_lock<std::mutex> lock, std::error_code code, std::string text)

@@ -22,11 +22,11 @@ public:
 
     client::executor get_executor() const override { return connection_.get_executor(); }
     void close() override { connection_.close(); }
-    void on_time() override;
 
 private:
+    void on_time() override;
     void transmit(std::vector<bytes> requests) override;
-    std::weak_ptr<timed> weak_self() override { return weak_from_this(); }
+    std::weak_ptr<backend> weak_self() override { return weak_from_this(); }
     time_point own_deadline() const noexcept override { return again_; }
     void start();
     void open_links(std::uint64_t attempt, client::session s);

@@ -90,10 +90,10 @@ operation* port_core::find(operation_id id)
 void port_core::arm(operation& o, time_point due)
 {
     if (o.due != never)
-        due_.erase({o.due, o.id});
+        due_.remove(o.due, o.id);
     o.due = due;
     if (due != never)
-        due_.insert({due, o.id});
+        due_.add(due, o.id);
 }
 
 /// `o` is gone afterwards.
@@ -281,9 +281,9 @@ void port_core::abandon(operation& o)
 
 void port_core::on_time(time_point now)
 {
-    while (!due_.empty() && due_.begin()->first <= now) {
-        auto* const o = find(due_.begin()->second);
-        arm(*o, never);
+    while (auto const id = due_.take_due(now)) {
+        auto* const o = find(*id);
+        o->due = never;
         if (o->given_up)
             abandon(*o);
         else
@@ -301,7 +301,7 @@ void port_core::on_time(time_point now)
 
 time_point port_core::next_time() const noexcept
 {
-    return std::min({due_.empty() ? never : due_.begin()->first, ack_due_, budget_.next_probe()});
+    return std::min({due_.next(), ack_due_, budget_.next_probe()});
 }
 
 }  // namespace sluice::channels::detail

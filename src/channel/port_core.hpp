@@ -3,10 +3,10 @@
 #pragma once
 
 #include "channel/send_budget.hpp"
+#include "io/deadline_set.hpp"
 
 #include <sluice/channel/detail/operation.hpp>
 
-#include <set>
 #include <span>
 #include <unordered_map>
 
@@ -22,7 +22,7 @@ struct port_settings {
 
 /// Not for several threads at once. After any call take_requests() and take_finished() have what
 /// came of it.
-class SLUICE_EXPORT port_core {
+class port_core {
 public:
     /// Sends of one handle that the node has at once, and how many of them only those that do not
     /// wait may use, so that a try_send never queues behind parked ones.
@@ -148,7 +148,7 @@ private:
     handle_key last_key_ = 0;
     std::unordered_map<operation_id, operation> operations_;
     std::unordered_map<handle_key, handle_record> handles_;
-    std::set<std::pair<time_point, operation_id>> due_;
+    io::deadline_set<time_point, operation_id> due_;
     std::vector<handle_key> changed_;  // whose queues may go on
     ranges acks_;                      // tokens done with, not told yet
     ranges pickups_;

@@ -20,6 +20,7 @@ public:
     // ---- any thread
 
     io_thread& io() const noexcept { return *io_; }
+    std::shared_ptr<io_thread> const& shared_io() const noexcept { return io_; }
     /// Schedules a turn, unless one is scheduled or running.
     void wake() noexcept
     {

@@ -61,9 +61,10 @@ class redis_backend final : public channels::detail::backend,
 public:
     redis_backend(client::detail::container_core& container,
                   std::shared_ptr<client::detail::completion_queue> const& completions)
-        : backend{completions, {.parks_sends = false, .ack_linger = ack_linger}},
-          executor_{completions->get_executor()},
-          io_{container.next_io_thread()}
+        : backend{container.next_io_thread(),
+                  completions,
+                  {.parks_sends = false, .ack_linger = ack_linger}},
+          executor_{completions->get_executor()}
     {
         core_.on_open();  // the driver hides lost connections
     }
@@ -117,7 +118,7 @@ public:
     }
 
 private:
-    std::weak_ptr<timed> weak_self() override { return weak_from_this(); }
+    std::weak_ptr<backend> weak_self() override { return weak_from_this(); }
     /// While values keep arriving, the timer of lingering acknowledgements restarts itself.
     /// Otherwise the receiving thread would have to wake the timer's thread to start it.
     void on_time() override
@@ -170,7 +171,6 @@ private:
     }
 
     client::executor const executor_;
-    std::shared_ptr<io::io_thread> const io_;  // outlives the driver's timers
     std::shared_ptr<request_mailbox> const mailbox_ = std::make_shared<request_mailbox>();
     std::shared_ptr<driver> driver_;
     std::function<void()> on_container_stop_;

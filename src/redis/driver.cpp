@@ -1,6 +1,8 @@
 // Scheduling, attachment and recovery of handles.
 #include "redis/driver.hpp"
 
+#include "io/backoff.hpp"
+
 #include <sluice/channel/error.hpp>
 
 #include <algorithm>
@@ -411,7 +413,8 @@ void driver::on_failure(handle_ptr const& h, reply const& r)
     ledger_.enqueue(h);
     route.backing_off = route.failures > 1;
     if (route.backing_off)
-        wake_after(*h, milliseconds{4 << std::min(route.failures, 8U)});
+        wake_after(*h, io::backoff{.first = milliseconds{4}, .max = milliseconds{1'024}}.delay(
+                           route.failures));
 }
 
 // ---- time

@@ -1,5 +1,5 @@
 // Local redelivery, failing listeners, signals, and running out of threads or memory.
-#include "../../src/dispatch/failure_backoff.hpp"
+#include "dispatch/failure_backoff.hpp"
 #include "support/chaos_proxy.hpp"
 #include "support/client_rig.hpp"
 #include "support/heap.hpp"

@@ -2,6 +2,7 @@
 // what it does. Sans-I/O: requests and the time go in, replies come out through interfaces.
 #pragma once
 
+#include "io/deadline_set.hpp"
 #include "node/channels/channel_state.hpp"
 
 #include <deque>
@@ -216,9 +217,9 @@ private:
     std::unordered_map<protocol::channel_id, std::unique_ptr<channel_state>> channels_;
     std::unordered_map<std::string_view, channel_state*> names_;
     std::unordered_map<protocol::handle_id, std::unique_ptr<channel_handle>, hash> handles_;
-    channel_list<channel_handle, &channel_handle::at_port> lost_;      // by `until`
-    std::set<std::pair<clock_time, protocol::channel_id>> deadlines_;  // of channels that are there
-    std::unordered_set<protocol::channel_id> destroyed_;               // the last ones
+    channel_list<channel_handle, &channel_handle::at_port> lost_;   // by `until`
+    io::deadline_set<clock_time, protocol::channel_id> deadlines_;  // of channels that are there
+    std::unordered_set<protocol::channel_id> destroyed_;            // the last ones
     std::deque<protocol::channel_id> destroyed_in_order_;
     std::vector<channel_state*> dirty_;
     std::vector<std::pair<channel_port*, protocol::request_id>> tries_;  // whose pickup failed

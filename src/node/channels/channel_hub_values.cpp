@@ -334,21 +334,20 @@ void channel_hub::arm(channel_state& c)
         return;
     c.armed = true;
     c.armed_for = c.held.front().until;
-    deadlines_.emplace(c.armed_for, c.id);
+    deadlines_.add(c.armed_for, c.id);
 }
 
 clock_time channel_hub::next_deadline() const noexcept
 {
     auto const handles = lost_.empty() ? clock_time::max() : lost_.front().until;
-    return std::min(handles, deadlines_.empty() ? clock_time::max() : deadlines_.begin()->first);
+    return std::min(handles, deadlines_.next());
 }
 
 void channel_hub::on_time(clock_time now)
 {
     now_ = now;
-    while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
-        auto* const c = find(deadlines_.begin()->second);
-        deadlines_.erase(deadlines_.begin());
+    while (auto const id = deadlines_.take_due(now)) {
+        auto* const c = find(*id);
         c->armed = false;
         std::vector<channel_value*> late;
         for (auto& v : c->held) {
