@@ -164,6 +164,11 @@ class Captures(AuditTest):
         self.assertRegex(out, r'\n>> .* \|<- transfer, channel 1 -+\|\n.*delivery-id=97 +\|\n\n')
         self.assertNotIn('channel 8', out)
 
+    def test_a_stale_flow_is_shown_with_transfer_ids_and_its_offset(self):
+        out = ' '.join(self.audit(pcap(conversation()))[1].split())
+        self.assertIn('the flow is 1 behind', out)
+        self.assertRegex(out, r'transfer-id=\d+')
+
     def test_output_fits_80_columns_and_peer_text_stays_text(self):
         text = '\x1b[2J\r\n\x9b\u202e' + 'long' * 100
         capture = pcap(conversation(address=text, container_id=text)[3:])

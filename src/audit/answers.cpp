@@ -21,7 +21,7 @@ void connection_audit::check_time()
         return;
     check_idle(direction::from_client);
     check_idle(direction::from_server);
-    check_answers(false);
+    check_answers();
 }
 
 /// `d`'s side has to send something within what the other side's open asks for.
@@ -53,8 +53,8 @@ void connection_audit::check_idle(direction d)
                        + " ms");
 }
 
-/// Reports what is due, or everything that is open.
-void connection_audit::check_answers(bool all)
+/// The standard sets no deadline [2.7.4], so the end of the connection makes nothing overdue.
+void connection_audit::check_answers()
 {
     if (sides_[0].closed || sides_[1].closed)
         return;
@@ -62,22 +62,22 @@ void connection_audit::check_answers(bool all)
         if (s->learned || s->loose)
             continue;
         for (auto const asker : {direction::from_client, direction::from_server}) {
-            overdue(rule::echo_unanswered, s->echo[index(asker)], asker, *s, nullptr, all);
+            overdue(rule::echo_unanswered, s->echo[index(asker)], asker, *s, nullptr);
             for (auto const& l : s->links)
-                overdue(rule::echo_unanswered, l->echo[index(asker)], asker, *s, l.get(), all);
+                overdue(rule::echo_unanswered, l->echo[index(asker)], asker, *s, l.get());
         }
         for (auto const& l : s->links)
-            overdue(rule::drain_unanswered, l->draining, opposite(l->direction), *s, l.get(), all);
+            overdue(rule::drain_unanswered, l->draining, opposite(l->direction), *s, l.get());
     }
 }
 
 void connection_audit::overdue(rule r, request& asked, direction asker, session const& s,
-                               link const* l, bool all)
+                               link const* l)
 {
     if (!asked.open)
         return;
     auto const due = asked.since + options_.answer_due;
-    if (!all && report_.now < due) {
+    if (report_.now < due) {
         next_check_ = std::min(next_check_, due);
         return;
     }

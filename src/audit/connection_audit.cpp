@@ -132,7 +132,6 @@ void connection_audit::finish(ending how)
             report_.report(rule::truncated_stream, "whole frames",
                            text(s.frames.pending()) + " octets of one");
         }
-        check_answers(true);
     }
     finished_ = true;
 }

@@ -143,9 +143,8 @@ private:
     void answer(request& r) noexcept { r.open = false; }
     void check_time();
     void check_idle(direction d);
-    void check_answers(bool all);
-    void overdue(rule r, request& asked, direction asker, session const& s, link const* l,
-                 bool all);
+    void check_answers();
+    void overdue(rule r, request& asked, direction asker, session const& s, link const* l);
 
     options options_;
     reporter report_;

@@ -8,7 +8,14 @@ namespace {
 
 std::string counted(std::uint32_t initial, std::int64_t n, std::string_view what)
 {
-    return "initial " + text(initial) + " + " + text(n) + " " + std::string{what};
+    auto const wrapped = initial + n > std::int64_t{0xffff'ffff};
+    return "initial " + text(initial) + " + " + text(n) + " " + std::string{what}
+           + (wrapped ? ", wrapped at 2^32" : "");
+}
+
+std::string offset_text(std::int64_t ahead)
+{
+    return "; the flow is " + (ahead < 0 ? text(-ahead) + " behind" : text(ahead) + " ahead");
 }
 
 }  // namespace
@@ -69,7 +76,7 @@ void connection_audit::check_outgoing_id(direction d, session& s, flow const& f)
     if (wrong != 0) [[unlikely]]
         report_.report(rule::next_outgoing_id, text(mine.id(mine.sent)),
                        text(f.next_outgoing_id.value()),
-                       counted(mine.initial, mine.sent, "transfer frames"));
+                       counted(mine.initial, mine.sent, "transfer frames") + offset_text(wrong));
 }
 
 void connection_audit::check_incoming_id(direction d, session& s, flow const& f)
@@ -95,7 +102,9 @@ void connection_audit::check_incoming_id(direction d, session& s, flow const& f)
         s.knows_begin[index(d)] = true;
         if (number > theirs.sent + said.lead) {
             report_.report(rule::next_incoming_id_ahead, "at most " + text(theirs.id(theirs.sent)),
-                           text(id), counted(theirs.initial, theirs.sent, "transfer frames sent"));
+                           text(id),
+                           counted(theirs.initial, theirs.sent, "transfer frames sent")
+                               + offset_text(number - theirs.sent));
         } else {
             if (number < said.last && !said.wavered)
                 report_.report(rule::next_incoming_id_back,

@@ -32,14 +32,17 @@ TEST(Answers, SuspectsAnEchoThatIsNotAnsweredInTime)
     EXPECT_EQ(s.found()[0].channel, c);
 }
 
-TEST(Answers, SuspectsAnEchoThatIsNotAnsweredAtTheEnd)
+TEST(Answers, AreNotDueEarlyBecauseTheConnectionEnds)
 {
     scene s;
     s.ready();
     s.send(server, v, echo(s.server_flow(10)));
+    auto drain = s.credit_flow(10, 0);
+    drain.drain = true;
+    s.send(server, v, drain);
+    s.wait(29s);
     s.finish();
-    EXPECT_EQ(s.findings(),
-              "client echo-unanswered: expected a flow in answer, actual none for 0 ms");
+    EXPECT_EQ(s.findings(), "");
 }
 
 TEST(Answers, SaysNothingOfAnEchoWhenTheConnectionIsCut)
@@ -60,7 +63,7 @@ TEST(Answers, TakesAnyFlowOfTheSessionForItsEcho)
     f.handle = handle{scene::sender};
     f.delivery_count = sequence_number{0};
     s.send(client, c, f);
-    s.finish();
+    s.wait(30s);
     EXPECT_EQ(s.findings(), "");
 }
 
@@ -70,9 +73,9 @@ TEST(Answers, ExpectsTheLinksFlowForTheLinksEcho)
     s.ready();
     s.send(server, v, echo(s.credit_flow(50, 0)));
     s.send(client, c, s.client_flow(10));
-    s.finish();
+    s.wait(30s);
     EXPECT_EQ(s.findings(),
-              "client echo-unanswered: expected a flow in answer, actual none for 0 ms");
+              "client echo-unanswered: expected a flow in answer, actual none for 30000 ms");
     EXPECT_EQ(s.found()[0].handle, scene::sender);
 }
 
@@ -85,7 +88,7 @@ TEST(Answers, ExpectsNoAnswerFromALinkOrSessionThatIsGone)
     s.send(server, v, echo(s.server_flow(10)));
     s.send(client, c, end{});
     s.send(server, v, echo(s.server_flow(10)));
-    s.finish();
+    s.wait(30s);
     EXPECT_EQ(s.findings(), "");
 }
 
@@ -112,7 +115,7 @@ TEST(Answers, TakesMessagesThatUseUpTheCreditForTheAnswerToADrain)
     drain.drain = true;
     s.send(server, v, drain);
     s.deliver(scene::first(1));
-    s.finish();
+    s.wait(30s);
     EXPECT_EQ(s.findings(), "");
 }
 
@@ -131,7 +134,7 @@ TEST(Answers, TakeAnyCreditThatIsGivenBackInADrain)
         answer.link_credit = 0;
         answer.drain = true;
         s.send(client, c, answer);
-        s.finish();
+        s.wait(30s);
         EXPECT_EQ(s.findings(), "") << credit;
     }
 }
@@ -144,7 +147,7 @@ TEST(Answers, ForgetsADrainThatIsWithdrawn)
     drain.drain = true;
     s.send(server, v, drain);
     s.credit(2);
-    s.finish();
+    s.wait(30s);
     EXPECT_EQ(s.findings(), "");
 }
 

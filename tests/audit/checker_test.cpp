@@ -89,13 +89,13 @@ TEST(Checker, TellsAFindingInOneLineWithPlaceAndNumbers)
     ASSERT_EQ(s.found().size(), 1u);
     EXPECT_EQ(s.found()[0].text(),
               "1.250000 client->server frame 5 channel 1 flow: next-outgoing-id [2.5.6] violation: "
-              "expected 11 (initial 10 + 1 transfer frames), actual 10");
+              "expected 11 (initial 10 + 1 transfer frames; the flow is 1 behind), actual 10");
     EXPECT_EQ(s.found()[0].json(),
               R"({"time":1.250000,"direction":"client->server","frame":5,"offset":)"
                   + std::to_string(s.found()[0].offset)
                   + R"(,"channel":1,"performative":"flow","rule":"next-outgoing-id",)"
                     R"("section":"2.5.6","severity":"violation","expected":"11","actual":"10",)"
-                    R"("detail":"initial 10 + 1 transfer frames","text":")"
+                    R"("detail":"initial 10 + 1 transfer frames; the flow is 1 behind","text":")"
                   + s.found()[0].text() + R"("})");
 }
 

@@ -67,6 +67,6 @@ inline std::vector<piece> conversation(std::uint32_t flow_says = 1)
 /// The finding about that flow, as far as it does not depend on where and when it was seen.
 inline constexpr auto stale_flow_finding =
     "client->server frame 7 channel 1 flow: next-outgoing-id [2.5.6] violation: expected 1 "
-    "(initial 4294967294 + 3 transfer frames), actual 0";
+    "(initial 4294967294 + 3 transfer frames, wrapped at 2^32; the flow is 1 behind), actual 0";
 
 }  // namespace sluice::audit::testing

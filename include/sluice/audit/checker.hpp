@@ -44,7 +44,7 @@ struct options {
 /// How the connection ended.
 enum class ending : std::uint8_t {
     complete,  ///< everything that was sent has been fed
-    cut,  ///< the transport or the recording broke off: open requests are not held against anybody
+    cut,       ///< the transport or the recording broke off: a partial frame is not a finding
 };
 
 /// Who one side says that it is, in its open: for reports. Printable ASCII, cut to 64 octets each.

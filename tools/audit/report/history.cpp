@@ -11,6 +11,13 @@ namespace {
 
 constexpr std::string_view gap_title = "(missing from the capture)";
 
+bool is_about_transfer_ids(audit::rule r) noexcept
+{
+    using enum audit::rule;
+    return r == next_outgoing_id || r == next_incoming_id_ahead || r == next_incoming_id_back
+           || r == next_incoming_id_missing || r == session_window;
+}
+
 }  // namespace
 
 void frame_history::add(traced_frame const& frame)
@@ -29,8 +36,16 @@ void frame_history::add(traced_frame const& frame)
         added.performative.assign(frame.performative.begin(), frame.performative.end());
     else
         added.fields = frame.fields();
-    if (auto const* const t = std::get_if<transfer>(&frame.content))
+    auto& next_ids = next_ids_[static_cast<std::size_t>(frame.direction)];
+    if (auto const* const t = std::get_if<transfer>(&frame.content)) {
         added.handle = t->handle.value;
+        if (auto const next = next_ids.find(frame.header.channel); next != next_ids.end())
+            added.id = std::exchange(next->second, next->second + 1);
+    }
+    if (auto const* const b = std::get_if<begin>(&frame.content))
+        next_ids[frame.header.channel] = b->next_outgoing_id;
+    if (name == "end")
+        next_ids.erase(frame.header.channel);
     if (auto const* const b = std::get_if<begin>(&frame.content); b && b->remote_channel) {
         if (frame.direction == audit::direction::from_server)
             channels_[frame.header.channel] = *b->remote_channel;
@@ -42,6 +57,7 @@ void frame_history::add(traced_frame const& frame)
 
 void frame_history::add_gap(audit::direction d, audit::time_point time)
 {
+    next_ids_[static_cast<std::size_t>(d)].clear();
     push({.time = time, .direction = d, .name = gap_title});
 }
 
@@ -98,6 +114,11 @@ sequence_row frame_history::row_of(entry const& e, audit::finding const* finding
         .time = e.time, .direction = e.direction, .title = std::string{e.name}, .fields = e.fields};
     if (!e.performative.empty())
         row.fields = traced_frame{{.number = e.last, .body = e.performative}}.fields();
+    if (e.id && finding != nullptr && is_about_transfer_ids(finding->rule)) {
+        auto const first = e.id->value() - static_cast<std::uint32_t>(e.count - 1);
+        auto const run = e.count == 1 ? "" : fmt::format(" (first: {})", first);
+        row.fields.insert(0, fmt::format("transfer-id={}{} ", e.id->value(), run));
+    }
     if (e.last != 0)
         row.frames = std::to_string(e.last);
     if (e.first != e.last) {

@@ -47,6 +47,7 @@ private:
         std::uint64_t count = 1;
         std::optional<std::uint16_t> channel{};
         std::uint32_t handle = 0;
+        std::optional<transfer_id> id{};  ///< of the latest transfer, counted from its begin
         bytes performative{};  ///< of frequent frames, which are described only when shown
         std::string fields{};
     };
@@ -60,6 +61,7 @@ private:
     std::deque<entry> entries_;
     std::vector<entry> older_flows_;                   ///< the last one evicted of each direction
     std::map<std::uint16_t, std::uint16_t> channels_;  ///< the client's, by the server's
+    std::array<std::map<std::uint16_t, transfer_id>, 2> next_ids_;  ///< by direction and channel
 };
 
 }  // namespace sluice::tools
