@@ -10,7 +10,7 @@ endif()
 if(TARGET sluice_command)
     # The reproducer on an engine with the fault that this project is about.
     set(mutant flow_between_bytes_and_count)
-    set(original ${PROJECT_SOURCE_DIR}/src/engine/write_queue_transfers.cpp)
+    set(original ${PROJECT_SOURCE_DIR}/src/engine/write_queue.cpp)
     add_custom_command(OUTPUT ${mutant}.cpp
         COMMAND python3 -B ${PROJECT_SOURCE_DIR}/tests/mutants/apply.py ${mutant} ${mutant}.cpp
         DEPENDS ${original} ${PROJECT_SOURCE_DIR}/tests/mutants/${mutant}.mutant)
@@ -19,6 +19,7 @@ if(TARGET sluice_command)
     sluice_add_program(interop_wrong_reproducer NAME wrong_reproducer FOLDER interop
         SOURCES $<TARGET_OBJECTS:interop_reproducer> ${sources} ${PROJECT_BINARY_DIR}/${mutant}.cpp
         LIBRARIES sluice_sluice fmt::fmt)
+    target_include_directories(interop_wrong_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/src/engine)
     sluice_unite(interop_wrong_reproducer 0)
     sluice_compile_quickly(interop_wrong_reproducer)
     sluice_add_interop_test(audit_wrong_client SERIAL BROKER broker-j

@@ -1,5 +1,6 @@
 // Commands of a connection, its channels, its events and how it ends.
 #include "detail/body_assembler.hpp"
+#include "detail/creation_order.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/engine/connection.hpp>
@@ -68,7 +69,7 @@ std::error_code connection::close(amqp_error why, bool overtake)
     if (error_.empty())
         error_ = close_error_;
     if (!close_overtakes_)
-        for (auto& s : sessions_) s->end();
+        for (auto* const s : detail::creation_order::of(sessions_)) s->end();
     return {};
 }
 
@@ -79,12 +80,12 @@ result<session*> connection::begin(session_options options)
     std::unique_ptr<session> made{new session{*this, std::move(options)}};
     if (!bind_channel(*made))
         return unexpected{error::channel_max_exceeded};
-    if (made->queue_.begin_frame().size() > frame_size_max()) {
+    if (made->control_.begin_frame().size() > frame_size_max()) {
         release_local_channel(*made);
         return unexpected{error::too_large};
     }
     auto& s = keep(std::move(made));
-    s.begin_queued_ = true;
+    s.control_.push_begin();
     activate(s);
     return &s;
 }
@@ -92,6 +93,7 @@ result<session*> connection::begin(session_options options)
 session& connection::keep(std::unique_ptr<session> made)
 {
     made->place_ = sessions_.size();
+    made->serial_ = next_serial_++;
     sessions_.push_back(std::move(made));
     return *sessions_.back();
 }
@@ -142,13 +144,14 @@ void connection::unmap(session& s) noexcept
 /// Of the sessions that the peer ended while no channel was free to answer them.
 void connection::answer_next()
 {
-    for (auto const& s : sessions_) {
-        if (s->state_ != session_state::end_received || has_channel(*s) || !bind_channel(*s))
-            continue;
-        --unanswered_;
-        s->begin_queued_ = true;
-        return s->queue_.push_end(true);
-    }
+    auto* const s = detail::creation_order::first(sessions_, [this](session const& waiting) {
+        return waiting.state_ == session_state::end_received && !has_channel(waiting);
+    });
+    if (!s || !bind_channel(*s))
+        return;
+    --unanswered_;
+    s->control_.push_begin();
+    s->queue_.push_end(true);
 }
 
 /// A link or session that the peer has ended keeps its number until our answer is written.
@@ -236,6 +239,54 @@ void connection::free_gone()
         sessions_.pop_back();
     }
     unsure_ = false;
+}
+
+// ---- SASL
+
+std::error_code connection::count_sasl_frame(bool queued) noexcept
+{
+    if (!queued)
+        return make_error_code(error::invalid_state);
+    ++counters_.frames_written;
+    return {};
+}
+
+void connection::sasl_offer(std::vector<std::string> mechanisms)
+{
+    sasl_.offer(std::move(mechanisms));
+}
+
+std::error_code connection::sasl_init(std::string_view mechanism,
+                                      std::optional<bytes_view> initial_response,
+                                      std::string_view hostname)
+{
+    return count_sasl_frame(sasl_.init(mechanism, initial_response, hostname, preamble_));
+}
+
+std::error_code connection::sasl_response(bytes_view response)
+{
+    return count_sasl_frame(sasl_.respond(response, preamble_));
+}
+
+std::error_code connection::sasl_challenge(bytes_view challenge)
+{
+    return count_sasl_frame(sasl_.challenge(challenge, preamble_));
+}
+
+std::error_code connection::sasl_outcome(sasl_code code, bytes_view additional)
+{
+    if (auto const failed = count_sasl_frame(sasl_.conclude(code, additional, preamble_)))
+        return failed;
+    if (code == sasl_code::ok) {
+        layer_in_ = layer::sasl_header;
+        return {};
+    }
+    error_ = {.condition = condition::unauthorized_access,
+              .description = "SASL authentication was refused",
+              .info = {}};
+    step(connection_event::transport_lost);
+    finish(make_error_code(error::sasl_auth_failed));
+    return {};
 }
 
 // ---- large bodies
@@ -339,7 +390,7 @@ void connection::end_output(sluice::error code, std::string text, std::string_vi
 {
     if (!reported_)  // else it has ended for another reason
         error_ = {.condition = std::string{condition}, .description = std::move(text), .info = {}};
-    state_ = connection_state::ended;
+    step(connection_event::transport_lost);
     output_ended_ = true;
     finish(make_error_code(code));
 }
@@ -364,10 +415,9 @@ void connection::finish(std::error_code code)
     if (events_.empty())
         free_gone();  // not one by one while the table is gone through
     auto const why = code ? code : make_error_code(error::closed_locally);
-    for (std::size_t i = sessions_.size(); i-- > 0;) {  // one that was forgotten leaves the table
-        auto& s = *sessions_[i];
-        s.on_connection_lost(why, error_);
-    }
+    auto const sessions = detail::creation_order::of(sessions_);
+    for (auto s = sessions.rbegin(); s != sessions.rend(); ++s)
+        (*s)->on_connection_lost(why, error_);
     free_spare();
     emit({.kind = event_kind::connection_closed, .code = code});
 }
@@ -377,7 +427,6 @@ void connection::transport_closed(std::error_code why)
     output_ended_ = true;
     auto const clean = state_ == connection_state::ended || (close_wanted_ && close_error_.empty());
     step(connection_event::transport_lost);
-    state_ = connection_state::ended;
     finish(clean ? std::error_code{} : why);
 }
 

@@ -1,5 +1,6 @@
 // Octets into frames, frames to where they belong. [2.2, 2.3, 2.4]
 #include "detail/body_assembler.hpp"
+#include "detail/creation_order.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
@@ -15,15 +16,6 @@
 namespace sluice::engine {
 namespace {
 
-/// How much of a large frame is collected before the rest is staged. It usually covers the transfer
-/// and the sections before the body.
-constexpr std::size_t frame_start_size = 1024;
-
-bool is_worth_staging(std::size_t frame_size) noexcept
-{
-    return frame_size > frame_start_size + detail::small_body_max;
-}
-
 std::string hex_of(bytes_view octets)
 {
     static constexpr char digits[] = "0123456789abcdef";
@@ -33,15 +25,6 @@ std::string hex_of(bytes_view octets)
         out += digits[std::to_integer<unsigned>(b) & 15];
     }
     return out;
-}
-
-/// Nothing that follows makes a protocol header of these octets. Other protocols' answers may be
-/// shorter than one, and the last that comes: an alert of TLS has seven octets.
-bool begins_no_header(bytes_view octets)
-{
-    auto const amqp = protocol_header(protocol_id::amqp);
-    auto const name = bytes_view{amqp}.first(std::min<std::size_t>(octets.size(), 4));
-    return !same_bytes(octets.first(name.size()), name);
 }
 
 /// What somebody speaks whose first octets, in hexadecimal, are no header of AMQP 1.0; or nothing.
@@ -61,15 +44,6 @@ std::string guess(std::string_view hex, bool listener)
 }
 
 }  // namespace
-
-/// Octets that the unit starting here has in all, as far as `start` tells: 8 until its size is
-/// known.
-std::size_t connection::wanted(bytes_view start) const noexcept
-{
-    if (awaits_header() || start.size() < frame_header_size)
-        return frame_header_size;
-    return read_frame_header(start.data()).size;
-}
 
 /// A listener holds its peers to the size that SASL frames may have; what servers say may be
 /// longer. [5.3.1]
@@ -118,102 +92,63 @@ std::size_t connection::receive(bytes_view in, time_point now)
     std::size_t taken = 0;
     auto const between = options_.writes_between;
     while (taken < in.size() && events_.size() < options_.events_max && !(between && must_wait()))
-        taken += partial_.empty() ? take(in.subspan(taken)) : take_partial(in.subspan(taken));
+        taken += reader_.empty() ? take(in.subspan(taken)) : take_any(in.subspan(taken));
     if (taken > 0)
         last_received_ = now;
     counters_.bytes_received += taken;
     return taken;
 }
 
-/// Whole frames lie in the input and are used where they lie; the start of one is kept.
 std::size_t connection::take_any(bytes_view in)
 {
+    using found = detail::frame_reader::found;
     if (state_ == connection_state::ended || output_ended_)
-        return in.size();  // nothing is said any more
-    auto const size = wanted(in);
-    if (in.size() >= frame_header_size && size < frame_header_size) {
-        fail(error::frame_too_small, condition::framing_error,
-             "frame of " + std::to_string(size) + " bytes; the header alone has 8 [2.3.1]");
-        return in.size();
-    }
-    if (in.size() >= frame_header_size && size > frame_size_limit()) {
-        fail(error::frame_too_large, condition::framing_error,
-             "frame of " + std::to_string(size) + " bytes; max-frame-size is "
-                 + std::to_string(frame_size_limit()) + " [2.7.1, 5.3.1]");
-        return in.size();
-    }
-    if (in.size() < size && awaits_header() && begins_no_header(in)) {
-        on_protocol_header(in);
-        return in.size();
-    }
-    if (in.size() < size) {
-        if (is_worth_staging(size))
-            in = in.first(std::min(in.size(), frame_start_size));
-        partial_.assign(in.begin(), in.end());
-        return in.size();
-    }
-    on_octets(in.first(size));
-    return size;
-}
-
-/// The rest of a unit that came in pieces. Its size is checked before more than a header is kept.
-std::size_t connection::take_partial(bytes_view in)
-{
-    if (state_ == connection_state::ended || output_ended_)
-        return in.size();
+        return in.size();  // input is discarded
     if (bodies_ && bodies_->is_staging())
         return take_staged(in);
-    auto const had = partial_.size();
-    auto const fill = [&](std::size_t size) {
-        auto const missing = size > partial_.size() ? size - partial_.size() : 0;
-        auto const n = std::min(missing, in.size() - (partial_.size() - had));
-        auto const from = in.begin() + static_cast<std::ptrdiff_t>(partial_.size() - had);
-        partial_.insert(partial_.end(), from, from + static_cast<std::ptrdiff_t>(n));
-    };
-    fill(frame_header_size);
-    if (partial_.size() < frame_header_size) {
-        if (awaits_header() && begins_no_header(partial_))
-            on_protocol_header(std::exchange(partial_, {}));
-        return in.size();
-    }
-    auto const size = wanted(partial_);
-    if (had <= frame_start_size && is_worth_staging(size) && size <= frame_size_limit()) {
-        fill(frame_start_size);
-        if (partial_.size() == frame_start_size && stage_transfer(size))
-            return frame_start_size - had;
-    }
-    if (size >= frame_header_size && size <= frame_size_limit())
-        fill(size);
-    auto const used = partial_.size() - had;
-    if (partial_.size() < size && size <= frame_size_limit())
-        return used;
-    auto whole = std::move(partial_);
-    partial_.clear();
-    take_any(whole);
-    whole.clear();
-    if (partial_.empty())
-        partial_ = std::move(whole);  // keeps its capacity
-    return used;
+    auto const read = reader_.read(in, awaits_header(), frame_size_limit());
+    if (read.what == found::large_start)
+        stage_transfer(read.size);
+    if (read.what == found::nothing || read.what == found::large_start)
+        return read.used;
+    if (read.what == found::bad_size)
+        refuse_size(read.size);
+    else if (awaits_header())
+        on_protocol_header(read.data);
+    else
+        on_frame(read.data);
+    reader_.clear();
+    return read.used;
 }
 
-/// If `partial_` begins a transfer frame of this size, keeps only its performative there.
-bool connection::stage_transfer(std::size_t size)
+void connection::refuse_size(std::size_t size)
 {
+    auto const frame = "frame of " + std::to_string(size) + " bytes; ";
+    if (size < frame_header_size)
+        return fail(error::frame_too_small, condition::framing_error,
+                    frame + "the header alone has 8 [2.3.1]");
+    fail(error::frame_too_large, condition::framing_error,
+         frame + "max-frame-size is " + std::to_string(frame_size_limit()) + " [2.7.1, 5.3.1]");
+}
+
+/// If the reader holds the start of a transfer, its payload goes straight to its delivery.
+void connection::stage_transfer(std::size_t size)
+{
+    auto const frame = reader_.buffered();
     std::uint64_t start = 0;
-    std::memcpy(&start, partial_.data() + 4, sizeof start);
-    auto* const s = find_remote(read_frame_header(partial_.data()).channel);
+    std::memcpy(&start, frame.data() + 4, sizeof start);
+    auto* const s = find_remote(read_frame_header(frame.data()).channel);
     if (!opened() || reported_ || (start & transfer_mask) != transfer_start || !s)
-        return false;
-    auto piece = bytes_view{partial_}.subspan(frame_header_size);
+        return;
+    auto piece = frame.subspan(frame_header_size);
     transfer t;
     if (decode(piece, t) || piece.empty())
-        return false;
+        return;
     auto* const l = s->find_remote(t.handle);
-    auto const head = partial_.size() - piece.size();
+    auto const head = frame.size() - piece.size();
     s->inbox_.stage(l && l->role() == role::receiver ? static_cast<receiver*>(l) : nullptr, t,
                     piece, size - head);
-    partial_.resize(head);
-    return true;
+    reader_.keep(head);
 }
 
 std::size_t connection::take_staged(bytes_view in)
@@ -222,26 +157,19 @@ std::size_t connection::take_staged(bytes_view in)
     if (bodies_->is_staging())
         return used;
     auto const payload = bodies_->staged();
-    auto* const s = find_remote(read_frame_header(partial_.data()).channel);
+    auto* const s = find_remote(read_frame_header(reader_.buffered().data()).channel);
     if (opened() && !reported_ && s) {
         ++counters_.frames_received;
         if (s->takes_frames())
-            s->on_staged_transfer(bytes_view{partial_}.subspan(frame_header_size), payload);
+            s->on_staged_transfer(reader_.buffered().subspan(frame_header_size), payload);
     } else {  // something has ended meanwhile
-        partial_.insert(partial_.end(), payload.begin(), payload.end());
+        auto const frame = reader_.join(payload);
         bodies_->end_frame();
-        take_any(partial_);
+        on_frame(frame);
     }
     bodies_->end_frame();
-    partial_.clear();
+    reader_.clear();
     return used;
-}
-
-void connection::on_octets(bytes_view whole)
-{
-    if (awaits_header())
-        return on_protocol_header(whole);
-    on_frame(whole);
 }
 
 void connection::refuse_header(std::string text, sluice::error code)
@@ -252,7 +180,7 @@ void connection::refuse_header(std::string text, sluice::error code)
         queue_header(options_.sasl == sasl_mode::none || after_sasl ? protocol_id::amqp
                                                                     : protocol_id::sasl);
     error_ = {.condition = condition::framing_error, .description = std::move(text), .info = {}};
-    state_ = connection_state::ended;
+    step(connection_event::transport_lost);
     finish(make_error_code(code));
 }
 
@@ -274,20 +202,34 @@ void connection::on_sasl_header()
                              options_.listener ? error::invalid_protocol_header
                                                : error::sasl_required);
     layer_in_ = layer::sasl;
-    if (!options_.listener) {
-        sasl_ = sasl_step::wait_mechanisms;
-        return;
+    if (options_.listener) {
+        queue_header(protocol_id::sasl);
+        ++counters_.frames_written;  // the mechanisms
     }
-    queue_header(protocol_id::sasl);
-    std::vector<symbol> offered(sasl_offer_.begin(), sasl_offer_.end());
-    queue_sasl(
-        sluice::sasl_mechanisms{.sasl_server_mechanisms = {std::span<symbol const>{offered}}});
-    sasl_ = sasl_step::wait_init;
+    sasl_.start(options_.listener, preamble_);
+}
+
+void connection::on_sasl_frame(bytes_view body)
+{
+    auto const queued = preamble_.size();
+    auto next = sasl_.on_frame(body, preamble_);
+    if (preamble_.size() > queued)
+        ++counters_.frames_written;
+    if (next.event == event_kind::sasl_outcome && !next.failure) {
+        layer_in_ = layer::sasl_header;  // only an AMQP header may follow
+        queue_header(protocol_id::amqp);
+    }
+    if (next.event && next.failure)
+        emit({.kind = *next.event, .code = make_error_code(*next.failure)});
+    else if (next.event)
+        emit({.kind = *next.event});
+    if (next.failure)
+        end_output(*next.failure, std::move(next.text), next.condition);
 }
 
 void connection::on_amqp_header()
 {
-    auto const without_sasl = sasl_ == sasl_step::none;
+    auto const without_sasl = !sasl_.started();
     if (without_sasl && options_.sasl == sasl_mode::required && options_.listener)
         return refuse_header("the peer skipped SASL, which is required here [5.3.1]");
     if (without_sasl && options_.sasl != sasl_mode::none && !options_.listener)
@@ -388,7 +330,7 @@ void connection::on_open(bytes_view body)
     for (std::size_t i = local_channels_.size(); i-- > std::size_t{channel_max_} + 1;)
         if (auto* const s = local_channels_[i])
             s->on_connection_lost(make_error_code(error::channel_max_exceeded), {});
-    for (std::size_t i = sessions_.size(); i-- > 0;) sessions_[i]->drop_too_large();
+    for (auto* const s : detail::creation_order::of(sessions_)) s->drop_too_large();
 }
 
 void connection::on_begin(std::uint16_t channel, bytes_view body)

@@ -65,7 +65,7 @@ bool connection::close_is_due() const noexcept
         return true;
     return std::none_of(sessions_.begin(), sessions_.end(), [](auto const& s) {
         return s->state_ == session_state::mapped || s->state_ == session_state::begin_sent
-               || s->begin_queued_ || s->state_ == session_state::end_received;
+               || s->control_.begin_queued() || s->state_ == session_state::end_received;
     });
 }
 

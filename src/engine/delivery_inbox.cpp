@@ -1,5 +1,6 @@
 // Counting, checking and putting together what a session receives.
 #include "detail/body_assembler.hpp"
+#include "detail/transition.hpp"
 
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/delivery_inbox.hpp>
@@ -266,9 +267,7 @@ inline void delivery_inbox::append(receiver& link, incoming_delivery& d, bytes_v
     if (link.minds_settled_ && !check_settled(link, d, t)) [[unlikely]]
         return true;
     append(link, d, payload, true, false);
-    static_assert(incoming_table.next(incoming_state::none, incoming_event::frame_last)
-                  == incoming_state::complete);
-    d.state_ = incoming_state::complete;
+    detail::enter(incoming_table, d.state_, incoming_event::frame_last, incoming_state::complete);
     d.complete_ = true;
     ++session_.counters_.deliveries_received;
     session_.connection_.emit_delivery(event_kind::delivery, session_, link, nullptr, &d, false);
@@ -353,7 +352,7 @@ void delivery_inbox::abort(receiver& link, incoming_delivery& d)
     if (d.indexed_)
         session_.incoming_.remove(d.id_);
     d.indexed_ = false;
-    d.state_ = incoming_state::aborted;
+    detail::enter(incoming_table, d.state_, incoming_event::frame_aborted, incoming_state::aborted);
     d.remotely_settled_ = true;
     link.partial_ = nullptr;
     --partial_;

@@ -228,6 +228,14 @@ std::uint32_t receiver::credit_to_write() noexcept
     return written;
 }
 
+void receiver::fill_flow(flow& f) noexcept
+{
+    f.link_credit = credit_to_write();
+    if (knows_count_)
+        f.delivery_count = delivery_count_;
+    f.drain = drain_ && !drain_paused_;
+}
+
 /// The owner holds it no longer: its place in the credit window is free.
 void receiver::let_go(incoming_delivery& d)
 {
@@ -273,7 +281,7 @@ std::error_code receiver::update(incoming_delivery& d, raw_value state)
         return make_error_code(error::already_settled);
     if (!fits(state))
         return make_error_code(error::too_large);
-    session_->queue_.push_disposition(role::receiver, d.id_, false, state);
+    session_->control_.push_disposition(role::receiver, d.id_, false, state);
     if (!says_outcome(state))
         return {};  // `received` leaves everything to be said
     if (auto const next = incoming_table.next(d.state_, incoming_event::answer))
@@ -306,7 +314,7 @@ std::error_code receiver::settle(incoming_delivery& d, raw_value state)
     if (!fits(state))
         return make_error_code(error::too_large);
     if (!gone && !d.remotely_settled_)
-        session_->queue_.push_disposition(role::receiver, d.id_, !second, state);
+        session_->control_.push_disposition(role::receiver, d.id_, !second, state);
     if (!gone && !d.complete_) {
         if (d.noted_)
             session_->connection_.purge(d);

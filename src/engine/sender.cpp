@@ -1,4 +1,6 @@
 // The sending end of a link.
+#include "detail/transition.hpp"
+
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/sender.hpp>
 
@@ -24,7 +26,7 @@ inline std::error_code sender::check(std::size_t size, send_options const& optio
 {
     // One branch for what is hardly ever true.
     auto const closing =
-        (detach_queued_ | refused_ | reported_ | session_->queue_.end_queued_) != 0;
+        (detach_queued_ | refused_ | reported_ | session_->control_.end_queued()) != 0;
     if (state_ >= link_state::detach_sent || closing) [[unlikely]]
         return make_error_code(error::link_not_attached);
     if (options.tag.size() > 32 || (options.resume && options.tag.empty()))
@@ -103,22 +105,13 @@ std::error_code sender::cancel(outgoing_delivery& d)
     auto const next = outgoing_table.next(d.state_, outgoing_event::cancel);
     if (!next)
         return make_error_code(error::invalid_state);
-    if (session_->queue_.writing_transfer_ && session_->queue_.ready_.front() == this
-        && queue_.front() == &d)
+    if (session_->pulling_ == &d)
         return make_error_code(
             error::invalid_state);  // asked by its own source, which can answer `failed`
     if (*next == outgoing_state::withdrawn) {
-        queue_.remove(d);
-        --unbegun_;
-        d.state_ = *next;
-        session_->emit({.kind = event_kind::aborted,
-                        .final = true,
-                        .code = make_error_code(error::operation_aborted),
-                        .session = session_,
-                        .link = this,
-                        .outgoing = &d});
+        withdraw(d, make_error_code(error::operation_aborted));
         if (drain_)
-            session_->queue_.answer_drain(*this);
+            answer_drain();
         if (!sendable())
             session_->queue_.unschedule(*this);
         else
@@ -138,7 +131,7 @@ std::error_code sender::settle(outgoing_delivery& d)
     if (!next)
         return make_error_code(error::invalid_state);
     d.state_ = *next;
-    session_->queue_.push_disposition(role::sender, d.id_, true, d.remote_state());
+    session_->control_.push_disposition(role::sender, d.id_, true, d.remote_state());
     if (d.indexed_)
         session_->outgoing_.remove(d.id_);
     sent_.remove(d);
@@ -188,7 +181,7 @@ void sender::on_flow(flow const& peer)
     drain_waits_ = false;
     if (peer.echo)
         session_->queue_.request_flow(this, false);
-    if (scheduled_ && !sendable())
+    if (scheduled && !sendable())
         session_->queue_.unschedule(*this);  // credit was taken back
     wake();
     if (drain_ && state_ == link_state::attached)
@@ -201,13 +194,60 @@ void sender::on_drain()
     if (drain_waits_)
         session_->emit({.kind = event_kind::drain_requested, .session = session_, .link = this});
     else
-        session_->queue_.answer_drain(*this);
+        answer_drain();
 }
 
 void sender::drained()
 {
     drain_waits_ = false;
-    session_->queue_.answer_drain(*this);
+    answer_drain();
+}
+
+/// Returns the remaining credit once there is nothing more to send. [2.6.7]
+void sender::answer_drain()
+{
+    if (!drain_ || drain_answered_ || drain_waits_ || state_ != link_state::attached)
+        return;
+    auto const ready = unbegun_ > 0 && queue_.front()->source_ready_;
+    if (begun() || (ready && credit_ > 0))
+        return;  // called again after each transfer
+    delivery_count_ += credit_;
+    credit_ = 0;
+    drain_answered_ = true;
+    session_->queue_.request_flow(this, false);
+}
+
+void sender::fill_flow(flow& f) const noexcept
+{
+    f.delivery_count = delivery_count_;
+    f.link_credit = credit_;
+    f.available = static_cast<std::uint32_t>(unbegun_) + available_;
+    f.drain = drain_;
+}
+
+/// The failed frame is not written. If earlier frames were, an abort follows.
+void sender::on_body_failed(outgoing_delivery& d)
+{
+    if (d.state_ == outgoing_state::queued)
+        return withdraw(d, make_error_code(d.failure_));
+    detail::enter(outgoing_table, d.state_, outgoing_event::cancel, outgoing_state::aborting);
+}
+
+void sender::on_abort_frame(outgoing_delivery& d)
+{
+    queue_.remove(d);
+    if (d.indexed_)
+        session_->outgoing_.remove(d.id_);  // the abort settles it [2.7.5]
+    d.indexed_ = false;
+    // A detach that overtakes the delivery cancels it only now.
+    detail::enter(outgoing_table, d.state_, outgoing_event::cancel, outgoing_state::aborting);
+    detail::enter(outgoing_table, d.state_, outgoing_event::abort_frame, outgoing_state::aborted);
+    session_->emit({.kind = event_kind::aborted,
+                    .final = true,
+                    .code = make_error_code(d.failure_),
+                    .session = session_,
+                    .link = this,
+                    .outgoing = &d});
 }
 
 /// It was never there: no id, no credit.
@@ -215,7 +255,7 @@ void sender::withdraw(outgoing_delivery& d, std::error_code why)
 {
     queue_.remove(d);
     --unbegun_;
-    d.state_ = outgoing_state::withdrawn;
+    detail::enter(outgoing_table, d.state_, outgoing_event::cancel, outgoing_state::withdrawn);
     session_->emit({.kind = event_kind::aborted,
                     .final = true,
                     .code = why,
@@ -238,7 +278,7 @@ void sender::withdraw_unbegun(std::error_code why)
 
 void sender::wake() noexcept
 {
-    if (!scheduled_ && sendable())
+    if (!scheduled && sendable())
         session_->queue_.schedule(*this);
 }
 

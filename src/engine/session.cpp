@@ -1,4 +1,6 @@
 // Commands of a session, its tables of links, and how it ends.
+#include "detail/creation_order.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/detail/fit_error.hpp>
@@ -30,7 +32,7 @@ bool session::step(session_event on) noexcept
 
 std::error_code session::begin(session_options options)
 {
-    if (state_ != session_state::begin_received || begin_queued_ || queue_.end_queued_)
+    if (state_ != session_state::begin_received || control_.begin_queued() || control_.end_queued())
         return make_error_code(error::invalid_state);
     // The peer cannot have sent a transfer before it knew our window: what it may send is set up
     // here. [2.5.1]
@@ -45,14 +47,14 @@ std::error_code session::begin(session_options options)
     queue_.restart(options_);
     if (!connection_.bind_channel(*this))
         return make_error_code(error::channel_max_exceeded);
-    if (queue_.begin_frame().size() > connection_.frame_size_max()) {
+    if (control_.begin_frame().size() > connection_.frame_size_max()) {
         connection_.release_local_channel(*this);
         options_.offered_capabilities.clear();  // so that it can be refused
         options_.desired_capabilities.clear();
         options_.properties.clear();
         return make_error_code(error::too_large);
     }
-    begin_queued_ = true;
+    control_.push_begin();
     wake();
     if (connection_.close_wanted_)
         return end();  // the close waits for all sessions, those that crossed with it too
@@ -62,10 +64,10 @@ std::error_code session::begin(session_options options)
 std::error_code session::end(amqp_error why, bool overtake)
 {
     auto const open = state_ == session_state::mapped || state_ == session_state::begin_sent
-                      || begin_queued_ || state_ == session_state::begin_received;
+                      || control_.begin_queued() || state_ == session_state::begin_received;
     if (!open)
         return make_error_code(error::invalid_state);
-    if (queue_.end_queued_) {
+    if (control_.end_queued()) {
         if (!overtake && why.empty())
             return make_error_code(error::invalid_state);
         if (end_error_.empty()) {
@@ -76,10 +78,10 @@ std::error_code session::end(amqp_error why, bool overtake)
         return {};
     }
     if (state_ == session_state::begin_received
-        && !begin_queued_) {  // refused: begin, then end [2.5.1]
+        && !control_.begin_queued()) {  // refused: begin, then end [2.5.1]
         if (!connection_.bind_channel(*this))
             return make_error_code(error::channel_max_exceeded);
-        begin_queued_ = true;
+        control_.push_begin();
     }
     overtake = overtake || !why.empty();
     detail::fit(why, connection_.outgoing_frame_max_);
@@ -87,7 +89,7 @@ std::error_code session::end(amqp_error why, bool overtake)
     if (error_.empty())
         error_ = end_error_;
     end_code_ = make_error_code(error::closed_locally);
-    for (auto& l : links_)
+    for (auto* const l : detail::creation_order::of(links_))
         if (l->role_ == role::sender)
             static_cast<sender&>(*l).withdraw_unbegun(end_code_);
     queue_.push_end(overtake);
@@ -98,9 +100,9 @@ template <class Link>
 result<Link*> session::attach_link(link_options options)
 {
     constexpr auto r = std::is_same_v<Link, sender> ? role::sender : role::receiver;
-    auto const ended =
-        state_ != session_state::mapped && state_ != session_state::begin_sent && !begin_queued_;
-    if (ended || queue_.end_queued_)
+    auto const ended = state_ != session_state::mapped && state_ != session_state::begin_sent
+                       && !control_.begin_queued();
+    if (ended || control_.end_queued())
         return unexpected{error::session_not_open};
     for (auto const& l : links_)
         if (l->role_ == r && l->name() == options.name && l->state_ != link_state::ended
@@ -109,7 +111,7 @@ result<Link*> session::attach_link(link_options options)
     std::unique_ptr<Link> made{new Link{*this, std::move(options)}};
     if (!bind_local(*made))
         return unexpected{error::handle_max_exceeded};
-    if (queue_.attach_frame(*made).size() > connection_.frame_size_max()) {
+    if (control_.attach_frame(*made).size() > connection_.frame_size_max()) {
         release_local(*made);
         return unexpected{error::too_large};
     }
@@ -127,6 +129,7 @@ result<Link*> session::attach_link(link_options options)
 link& session::keep(std::unique_ptr<link> made)
 {
     made->place_ = links_.size();
+    made->serial_ = connection_.next_serial_++;
     links_.push_back(std::move(made));
     return *links_.back();
 }
@@ -200,12 +203,13 @@ void session::unbind(link& l) noexcept
 /// Of the links that the peer detached while no handle was free to answer them.
 void session::answer_next()
 {
-    for (auto const& l : links_) {
-        if (l->state_ != link_state::detach_received || l->has_local_handle_ || !bind_local(*l))
-            continue;
-        --unanswered_;
-        return queue_.push_attach(*l);
-    }
+    auto* const l = detail::creation_order::first(links_, [](link const& waiting) {
+        return waiting.state_ == link_state::detach_received && !waiting.has_local_handle_;
+    });
+    if (!l || !bind_local(*l))
+        return;
+    --unanswered_;
+    queue_.push_attach(*l);
 }
 
 link* session::find_half_attached(std::string_view name, role of) const noexcept
@@ -340,7 +344,7 @@ void session::finish(std::error_code code)
 {
     if (!reported_) {
         reported_ = true;
-        for (auto& l : links_) {
+        for (auto* const l : detail::creation_order::of(links_)) {
             l->reported_ = true;
             lose_deliveries(*l);
             if (l->error_.empty())
@@ -361,8 +365,7 @@ void session::on_connection_lost(std::error_code code, amqp_error const& why)
     if (error_.empty())
         error_ = why;
     step(session_event::connection_lost);
-    begin_queued_ = false;
-    queue_.end_queued_ = false;  // a session that was never begun has no end
+    control_.abandon();  // a session that was never begun has no end
     finish(code);
 }
 
@@ -371,10 +374,10 @@ void session::on_connection_lost(std::error_code code, amqp_error const& why)
 void session::drop_too_large()
 {
     auto const max = connection_.outgoing_frame_max_;
-    if (begin_queued_ && queue_.begin_frame().size() > max)
+    if (control_.begin_queued() && control_.begin_frame().size() > max)
         return on_connection_lost(make_error_code(error::too_large), {});
-    for (auto& l : links_)
-        if (l->attach_queued_ && !l->reported_ && queue_.attach_frame(*l).size() > max)
+    for (auto* const l : detail::creation_order::of(links_))
+        if (l->attach_queued_ && !l->reported_ && control_.attach_frame(*l).size() > max)
             drop_unsent(*l, error::too_large);
 }
 

@@ -1,4 +1,6 @@
 // Dispositions: outcomes of what was sent, settlement of what came. [2.6.12, 2.7.6]
+#include "detail/transition.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/session.hpp>
@@ -42,7 +44,7 @@ void session::settle_answered(outgoing_delivery& d)
 {
     if (d.settled_ || d.remotely_settled_ || !settles_answered(d))
         return;
-    queue_.push_disposition(role::sender, d.id_, true, d.remote_state());
+    control_.push_disposition(role::sender, d.id_, true, d.remote_state());
     outgoing_.remove(d.id_);
     d.indexed_ = false;
     d.remotely_settled_ = true;
@@ -63,8 +65,8 @@ void session::apply_outcome(outgoing_delivery& d, disposition const& what)
     }
     auto settled = what.settled;
     if (!settled && settles_answered(d) && d.state_ != outgoing_state::begun) {
-        queue_.push_disposition(role::sender, d.id_, true,
-                                what.state);  // mode second: the last word is ours [2.6.12]
+        control_.push_disposition(role::sender, d.id_, true,
+                                  what.state);  // mode second: the last word is ours [2.6.12]
         settled = true;
     }
     if (settled) {
@@ -75,7 +77,7 @@ void session::apply_outcome(outgoing_delivery& d, disposition const& what)
     if (d.state_ == outgoing_state::begun || d.state_ == outgoing_state::aborting)
         return;  // told at its end: until then its owner keeps the octets
     if (settled) {
-        d.state_ = outgoing_state::settled;
+        detail::enter(outgoing_table, d.state_, outgoing_event::settle, outgoing_state::settled);
         s.sent_.remove(d);
     } else if (auto const next = outgoing_table.next(d.state_, outgoing_event::outcome)) {
         d.state_ = *next;

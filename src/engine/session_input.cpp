@@ -1,5 +1,7 @@
 // What a session does with the frames of its peer, and what it answers to those that break a rule.
 // [2.5, 2.6]
+#include "detail/creation_order.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/detail/fault_of.hpp>
@@ -38,7 +40,7 @@ void session::on_begin(sluice::begin const& b, bytes_view encoded)
     emit({.kind = event_kind::session_begun, .session = this});
     // Links whose attach waited for the peer's handle-max and lie beyond it fail here, unsent.
     // [2.7.2]
-    for (auto& l : links_) {
+    for (auto* const l : detail::creation_order::of(links_)) {
         if (!l->attach_queued_ || l->local_handle_.value <= remote_.handle_max.value)
             continue;
         drop_unsent(*l, error::handle_max_exceeded);
@@ -329,16 +331,16 @@ void session::on_end(bytes_view body)
                                     + " of a session that has not begun [2.5.5]");
     connection_.release_remote_channel(*this);
     auto const asked_for =
-        queue_.end_queued_ && end_error_.empty() && !e.error;  // both sides ended at once
+        control_.end_queued() && end_error_.empty() && !e.error;  // both sides ended at once
     if (state_ == session_state::ended) {
         auto const code =
             e.error ? make_error_code(error::session_ended_by_peer) : std::error_code{};
         return finish(code);
     }
-    if (!begin_queued_
+    if (!control_.begin_queued()
         && !connection_.has_channel(*this)) {  // never accepted: begin, then end [2.5.1]
         if (connection_.bind_channel(*this))
-            begin_queued_ = true;
+            control_.push_begin();
         else if (connection_.unanswered_ >= unanswered_max)  // the peer takes no answer to this one
             return on_connection_lost(make_error_code(error::session_ended_by_peer), {});
     }

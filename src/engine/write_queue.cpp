@@ -1,4 +1,6 @@
-// What goes next: requests are merged here, and write_next() takes turns between them.
+// The write rules W1 to W7 of docs/architecture.md.
+#include "detail/transfer_writer.hpp"
+
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/write_queue.hpp>
 
@@ -7,12 +9,14 @@
 
 namespace sluice::engine {
 
-write_queue::write_queue(session& owner, session_options const& options) noexcept
-    : session_{owner},
-      initial_outgoing_id_{options.next_outgoing_id},
+using detail::session_status;
+using detail::transfer_result;
+using detail::write_slot;
+
+write_queue::write_queue(session_options const& options) noexcept
+    : initial_outgoing_id_{options.next_outgoing_id},
       next_outgoing_id_{options.next_outgoing_id},
-      next_delivery_id_{options.next_delivery_id},
-      outgoing_window_{options.outgoing_window}
+      next_delivery_id_{options.next_delivery_id}
 {
 }
 
@@ -21,123 +25,56 @@ void write_queue::restart(session_options const& options) noexcept
     initial_outgoing_id_ = options.next_outgoing_id;
     next_outgoing_id_ = options.next_outgoing_id;
     next_delivery_id_ = options.next_delivery_id;
-    outgoing_window_ = options.outgoing_window;
-    remote_window_ =
-        last_peer_window_;  // the peer counted from our first id, which it did not know yet
-    window_at_last_news_ = last_peer_window_;
+    remote_window_ = last_peer_window_;  // the peer's window starts at our first id
+    low_window_ = std::max(1u, remote_window_ / 2);
 }
 
-void write_queue::push_attach(link& l)
-{
-    l.attach_queued_ = true;
-    control_.push_back({.attach = &l});
-    session_.wake();
-}
+// ---- requests
 
-void write_queue::push_disposition(role of, delivery_number id, bool settled, raw_value state)
+void write_queue::add_flow(write_slot* slot, bool echo, bool held)
 {
-    constexpr std::size_t least = 64;  // of a disposition without its state
-    // A sender only repeats what its peer said: what that cannot take itself is left out. [2.7.1]
-    if (of == role::sender
-        && state.encoded.size() + least > session_.connection_.outgoing_frame_max_)
-        state = {};
-    auto const accepts = is_accepted(state);
-    if (!control_.empty()) {
-        auto& last = control_.back();
-        auto const same_state = last.is_accepted == accepts && last.has_state == !state.empty()
-                                && (accepts || same_bytes(last.state, state.encoded));
-        if (!last.attach && last.of == of && last.settled == settled && same_state
-            && last.last + 1 == id) {
-            last.last = id;
-            return;
-        }
-    }
-    control c{.of = of,
-              .settled = settled,
-              .is_accepted = accepts,
-              .has_state = !state.empty(),
-              .first = id,
-              .last = id};
-    if (!accepts)
-        c.state.assign(state.encoded.begin(), state.encoded.end());
-    control_.push_back(std::move(c));
-    session_.wake();
-}
-
-void write_queue::push_detach(link& l) noexcept
-{
-    l.detach_queued_ = true;
-    detaching_.push_back(l);
-    session_.wake();
-}
-
-void write_queue::push_end(bool overtake) noexcept
-{
-    end_queued_ = true;
-    end_overtakes_ = end_overtakes_ || overtake;
-    session_.wake();
-}
-
-void write_queue::request_flow(link* l, bool echo)
-{
-    auto& pending = l ? l->flow_pending_ : session_flow_pending_;
-    auto& echo_pending = l ? l->echo_pending_ : session_echo_;
-    echo_pending = echo_pending || echo;
-    if (pending)
+    auto& request = slot ? *slot : session_slot_;
+    request.echo_pending = request.echo_pending || echo;
+    if (request.flow_pending)
         return;
-    pending = true;
-    if (writing_transfer_)
-        ++session_.counters_.flows_deferred;
+    request.flow_pending = true;
+    if (session_ && session_->pulling_)
+        ++session_->counters_.flows_deferred;
     if (round_ > 0)
-        owes_transfer_ = true;  // asked for during a round: waits for the next [rule W3]
-    // A link whose attach is not written yet joins when it is.
-    if (!l || l->state_ != link_state::detached) {
-        if (l && l->state_ == link_state::attach_received)
-            return;
-        flows_.push_back(l);
-        session_.wake();
-    }
+        owes_transfer_ = true;  // it waits for the next round [rule W3]
+    if (held)
+        return;
+    flows_.push_back(slot);
+    wake();
 }
 
-void write_queue::schedule(sender& s) noexcept
+void write_queue::release_flow(write_slot& slot)
 {
-    if (s.scheduled_)
+    if (slot.flow_pending)
+        flows_.push_back(&slot);
+}
+
+void write_queue::add_turn(write_slot& slot) noexcept
+{
+    if (slot.scheduled)
         return;
-    s.scheduled_ = true;
-    ready_.push_back(s);
-    session_.wake();
-    if (remote_window_ < std::max(1u, window_at_last_news_ / 2))
+    slot.scheduled = true;
+    ready_.push_back(slot);
+    wake();
+    if (remote_window_ < low_window_)
         ask_for_window();
 }
 
-void write_queue::unschedule(sender& s) noexcept
+void write_queue::remove_turn(write_slot& slot) noexcept
 {
-    if (!s.scheduled_)
+    if (!slot.scheduled)
         return;
-    s.scheduled_ = false;
-    ready_.remove(s);
-}
-
-void write_queue::forget(link& l) noexcept
-{
-    if (l.role_ == role::sender)
-        unschedule(static_cast<sender&>(l));
-    for (std::size_t i = 0; l.flow_pending_ && i < flows_.size(); ++i)
-        if (flows_[i] == &l)
-            flows_[i] = nullptr;
-    for (std::size_t i = 0; l.attach_queued_ && i < control_.size(); ++i) {
-        if (control_[i].attach != &l)
-            continue;
-        control_[i] = {};  // an empty disposition range, skipped when it comes up
-        control_[i].of = role::receiver;
-        control_[i].last = control_[i].first - 1;
-    }
-    if (l.detach_queued_ && l.state_ != link_state::detach_sent && l.state_ != link_state::ended)
-        detaching_.remove(l);
+    slot.scheduled = false;
+    ready_.remove(slot);
 }
 
 /// [2.5.6]: remote-incoming-window = next-incoming-id + incoming-window - next-outgoing-id, never
-/// below 0. 64 bits, for the difference can be negative and the window any 32-bit number.
+/// below 0. It takes 64 bits: the difference can be negative and the window any 32-bit number.
 std::error_code write_queue::on_peer_window(std::optional<transfer_id> next_incoming_id,
                                             std::uint32_t window) noexcept
 {
@@ -147,125 +84,229 @@ std::error_code write_queue::on_peer_window(std::optional<transfer_id> next_inco
         return make_error_code(error::unsent_transfer_acknowledged);
     auto const open = static_cast<std::int64_t>(lead) + static_cast<std::int64_t>(window);
     remote_window_ = static_cast<std::uint32_t>(std::max<std::int64_t>(open, 0));
-    window_at_last_news_ = remote_window_;
+    low_window_ = std::max(1u, remote_window_ / 2);
     last_peer_window_ = window;
     asked_for_window_ = false;
-    session_.wake();
+    wake();
     return {};
 }
 
-bool write_queue::may_transfer() const noexcept
+/// Some peers renew their window only on request, so send one echo for each window. [rule W6]
+[[gnu::noinline]] void write_queue::ask_for_window() noexcept
 {
-    return !ready_.empty() && remote_window_ > 0 && session_.state_ == session_state::mapped;
+    if (asked_for_window_ || ready_.empty()
+        || (session_ && session_->state() != session_state::mapped))
+        return;
+    asked_for_window_ = true;
+    add_flow(nullptr, true);
 }
 
-bool write_queue::flows_due() const noexcept
+// ---- the decision
+
+[[gnu::always_inline]] inline write_queue::step write_queue::next_step(
+    session_status const& status) const noexcept
 {
-    if (flows_.empty())
-        return false;
-    return round_ > 0 || !owes_transfer_ || !may_transfer();
+    // A detach aborts its link's partial delivery first, if the window admits a frame. [rule W4]
+    if (status.control_due) [[unlikely]]
+        return status.unfinished && remote_window_ > 0 ? step::abort : step::control;
+    auto const flow_waits = !flows_.empty() && status.allows_flows;
+    if (flow_waits && (round_ > 0 || !owes_transfer_))  // [rule W3]
+        return step::flow;
+    if (!ready_.empty() && remote_window_ > 0 && status.allows_transfers) [[likely]]
+        return step::transfer;
+    return flow_waits ? step::flow : step::idle;
 }
 
-/// Before the peer's begin its handle-max is unknown; handle 0 is always allowed. [2.7.2]
-bool write_queue::attach_must_wait(link const& l) const noexcept
+// ---- writing
+
+inline void write_queue::count_transfer() noexcept
 {
-    return session_.state_ == session_state::begin_sent && l.local_handle_.value > 0;
+    ++next_outgoing_id_;  // [2.5.6] before any other frame of this session
+    --remote_window_;
+    if (next_outgoing_id_.value() == 0 && session_) [[unlikely]]
+        ++session_->counters_.wraps;
 }
 
-link* write_queue::finished_detach() const noexcept
+/// Counts the link's frame, if it wrote one, and passes the turn on. [rules W1, W5, W7]
+[[gnu::always_inline]] inline write_result write_queue::end_turn(write_slot& slot,
+                                                                 transfer_result frame) noexcept
 {
-    for (auto* l = detaching_.front(); l; l = decltype(detaching_)::after(l)) {
-        if (l->attach_queued_)
-            continue;
-        if (l->role_ == role::receiver || l->overtake_ || !static_cast<sender*>(l)->begun())
-            return l;
+    if (frame.status != write_status::wrote) [[unlikely]] {
+        if (frame.status == write_status::idle && !frame.has_more)
+            remove_turn(slot);
+        return {.status = frame.status};
     }
-    return nullptr;
+    count_transfer();
+    if (frame.first_frame)
+        ++next_delivery_id_;
+    if (!frame.has_more) {
+        remove_turn(slot);
+    } else if (ready_.size() > 1 && slot.scheduled) {
+        ready_.remove(slot);
+        ready_.push_back(slot);
+    }
+    owes_transfer_ = false;
+    if (remote_window_ < low_window_)
+        ask_for_window();
+    return {.status = write_status::wrote, .size = frame.size};
 }
 
-bool write_queue::end_is_due() const noexcept
+template <class Sink>
+[[gnu::noinline]] write_result write_queue::write_flow(Sink& sink, std::span<std::byte> out)
 {
-    if (!end_queued_)
-        return false;
-    if (end_overtakes_)
-        return true;
-    if (!control_.empty() || !detaching_.empty())
-        return false;
-    // Deliveries that have begun are finished first. [rule W4]
-    return std::none_of(session_.links_.begin(), session_.links_.end(), [](auto const& l) {
-        return l->role_ == role::sender && l->state_ == link_state::attached
-               && static_cast<sender const&>(*l).begun();
-    });
+    if (round_ == 0) {
+        round_ = flows_.size();
+        owes_transfer_ = false;
+    }
+    auto* const slot = flows_.front();
+    write_result written;
+    // Any link's flow also satisfies the session's request. [rule W2]
+    if (slot || (session_slot_.flow_pending && round_ == 1)) {
+        written = sink.write_flow(slot, next_outgoing_id_, session_slot_.echo_pending, out);
+        if (written.status != write_status::wrote)
+            return written;
+        for (auto* const request : {slot, &session_slot_})
+            if (request)
+                request->flow_pending = request->echo_pending = false;
+    }
+    flows_.pop_front();
+    --round_;
+    return written;
+}
+
+/// A step that returns idle has changed the queue without writing, so the loop decides again.
+template <class Sink>
+[[gnu::always_inline]] inline write_result write_queue::write_frames(Sink& sink,
+                                                                     std::span<std::byte> out,
+                                                                     bool many)
+{
+    auto room = out;
+    while (true) {
+        auto const status = sink.status();
+        auto const next = next_step(status);
+        write_result last;
+        if (next == step::transfer) [[likely]] {
+            auto& slot = *ready_.front();
+            last = end_turn(slot, sink.write_transfer(slot, next_delivery_id_, room));
+        } else if (next == step::flow) {
+            last = write_flow(sink, room);
+        } else if (next == step::control) {
+            last = sink.write_control(room);
+        } else if (next == step::abort) {
+            last = end_turn(*status.unfinished, sink.write_abort(*status.unfinished, room));
+        } else {
+            return {.size = out.size() - room.size()};
+        }
+        room = room.subspan(last.size);
+        if (last.status == write_status::no_room || (!many && last.status == write_status::wrote))
+            return {.status = last.status, .size = out.size() - room.size()};
+    }
+}
+
+write_result write_queue::write_next(detail::frame_sink& sink, std::span<std::byte> out)
+{
+    return write_frames(sink, out, false);
+}
+
+// ---- within a session
+
+/// A frame_sink without virtual calls, so that the transfer path is inlined.
+class write_queue::session_sink {
+public:
+    explicit session_sink(session& s) noexcept : session_{s}
+    {
+        assert(!s.pulling_);  // a body source must not write
+    }
+
+    [[gnu::always_inline]] session_status status() const noexcept
+    {
+        if (session_.control_.empty() && session_.state() == session_state::mapped) [[likely]]
+            return {};
+        auto const now = session_.control_.status();  // by member, so that the case above folds
+        return {now.unfinished, now.control_due, now.allows_flows, now.allows_transfers};
+    }
+    write_result write_control(std::span<std::byte> out) { return session_.control_.write(out); }
+    write_result write_flow(write_slot* slot, transfer_id next_outgoing_id, bool echo,
+                            std::span<std::byte> out)
+    {
+        return session_.control_.write_flow(static_cast<link*>(slot), next_outgoing_id, echo, out);
+    }
+    [[gnu::always_inline]] static transfer_result write_transfer(write_slot& slot,
+                                                                 delivery_number id,
+                                                                 std::span<std::byte> out)
+    {
+        return detail::transfer_writer{sender_of(slot)}.write(id, out);
+    }
+    static transfer_result write_abort(write_slot& slot, std::span<std::byte> out)
+    {
+        return detail::transfer_writer{sender_of(slot)}.write_abort(out);
+    }
+
+private:
+    static sender& sender_of(write_slot& slot) noexcept
+    {
+        return static_cast<sender&>(static_cast<link&>(slot));
+    }
+
+    session& session_;
+};
+
+write_queue::write_queue(session& owner, session_options const& options) noexcept
+    : write_queue{options}
+{
+    session_ = &owner;
+}
+
+inline void write_queue::wake() noexcept
+{
+    if (session_)
+        session_->wake();
+}
+
+void write_queue::push_attach(link& l) { session_->control_.push_attach(l); }
+void write_queue::push_detach(link& l) noexcept { session_->control_.push_detach(l); }
+void write_queue::push_end(bool overtake) noexcept { session_->control_.push_end(overtake); }
+void write_queue::push_disposition(role of, delivery_number id, bool settled, raw_value state)
+{
+    session_->control_.push_disposition(of, id, settled, state);
+}
+std::size_t write_queue::answers_waiting() const noexcept { return session_->control_.size(); }
+
+void write_queue::request_flow(link* l, bool echo)
+{
+    auto const before_attach =
+        l && (l->state() == link_state::detached || l->state() == link_state::attach_received);
+    add_flow(l, echo, before_attach);
+}
+
+void write_queue::schedule(sender& s) noexcept { add_turn(static_cast<link&>(s)); }
+void write_queue::unschedule(sender& s) noexcept { remove_turn(static_cast<link&>(s)); }
+
+void write_queue::forget(link& l) noexcept
+{
+    write_slot& slot = l;
+    remove_turn(slot);
+    for (std::size_t i = 0; slot.flow_pending && i < flows_.size(); ++i)
+        if (flows_[i] == &slot)
+            flows_[i] = nullptr;
+    session_->control_.forget(l);
 }
 
 bool write_queue::wants_write() const noexcept
 {
-    auto const s = session_.state_;
-    if (session_.begin_queued_ || end_is_due())
-        return true;
-    if (s != session_state::mapped && s != session_state::begin_sent
-        && s != session_state::end_received)
-        return false;
-    if (s == session_state::end_received)
-        return end_queued_;
-    if (!control_.empty()) {
-        auto const& c = control_[0];
-        if (!c.attach || !attach_must_wait(*c.attach))
-            return true;
-    }
-    return !flows_.empty() || finished_detach() || may_transfer();
+    return next_step(session_->control_.status()) != step::idle;
 }
 
 write_result write_queue::write_next(std::span<std::byte> out)
 {
-    assert(!writing_transfer_);  // a body source must not call back in here
-    if (needs_attention()) {
-        auto const written = write_other(out);
-        if (written.status != write_status::idle)
-            return written;
-    }
-    if (!may_transfer())
-        return {};
-    return write_transfer(*ready_.front(), out);
+    session_sink sink{*session_};
+    return write_frames(sink, out, false);
 }
 
-/// Everything but transfers, in the order of rule W4.
-write_result write_queue::write_other(std::span<std::byte> out)
+write_result write_queue::write_many(std::span<std::byte> out)
 {
-    if (session_.begin_queued_)
-        return write_begin(out);
-    if (end_is_due())
-        return write_end(out);
-    if (session_.state_ != session_state::mapped && session_.state_ != session_state::begin_sent)
-        return {};
-    if (!control_.empty()) {
-        auto const written = write_control(out);
-        if (written.status != write_status::idle)
-            return written;
-    }
-    if (auto* const l = finished_detach()) {
-        auto* const s = l->role_ == role::sender ? static_cast<sender*>(l) : nullptr;
-        // Given up: the half delivery is aborted if the window admits the frame, else detach
-        // overtakes it.
-        if (s && !s->reported_ && s->begun() && remote_window_ > 0)
-            return write_abort(*s, *s->queue_.front(), out);
-        return write_detach(*l, out);
-    }
-    return flows_due() ? write_flow(out) : write_result{};
-}
-
-/// The sender has nothing more to send: it gives the rest of the credit back. [2.6.7]
-void write_queue::answer_drain(sender& s)
-{
-    if (!s.drain_ || s.drain_answered_ || s.drain_waits_ || s.state_ != link_state::attached)
-        return;
-    auto const ready = s.unbegun_ > 0 && s.queue_.front()->source_ready_;
-    if (s.begun() || (ready && s.credit_ > 0))
-        return;  // asked again after each transfer
-    s.delivery_count_ += s.credit_;
-    s.credit_ = 0;
-    s.drain_answered_ = true;
-    request_flow(&s, false);
+    session_sink sink{*session_};
+    return write_frames(sink, out, true);
 }
 
 }  // namespace sluice::engine

@@ -6,9 +6,10 @@ import re
 # The write queue, the windows and the credit of links.
 FILES = (
     'src/engine/write_queue.cpp',
-    'src/engine/write_queue_frames.cpp',
-    'src/engine/write_queue_transfers.cpp',
-    'include/sluice/engine/detail/write_queue_put.hpp',
+    'src/engine/control_writer.cpp',
+    'src/engine/detail/transfer_writer.cpp',
+    'src/engine/detail/transfer_writer.hpp',
+    'src/engine/detail/sender_frames.hpp',
     'src/engine/delivery_inbox.cpp',
     'src/engine/delivery_inbox_waiting.cpp',
     'src/engine/sender.cpp',

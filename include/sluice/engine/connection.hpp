@@ -3,7 +3,9 @@
 
 #include <sluice/codec/frame.hpp>
 #include <sluice/codec/number_map.hpp>
+#include <sluice/engine/detail/frame_reader.hpp>
 #include <sluice/engine/detail/pool.hpp>
+#include <sluice/engine/detail/sasl_exchange.hpp>
 #include <sluice/engine/session.hpp>
 #include <sluice/export.hpp>
 
@@ -129,16 +131,16 @@ public:
     /// Why the connection ended: the peer's error if it named one, else ours.
     amqp_error const& error() const noexcept { return error_; }
     bool closed_by_peer() const noexcept { return closed_by_peer_; }
-    std::vector<std::string> const& sasl_mechanisms() const noexcept { return sasl_mechanisms_; }
-    std::string const& sasl_mechanism() const noexcept { return sasl_mechanism_; }
-    bytes const& sasl_bytes() const noexcept { return sasl_bytes_; }
+    std::vector<std::string> const& sasl_mechanisms() const noexcept { return sasl_.mechanisms(); }
+    std::string const& sasl_mechanism() const noexcept { return sasl_.mechanism(); }
+    bytes const& sasl_bytes() const noexcept { return sasl_.data(); }
     connection_counters const& counters() const noexcept { return counters_; }
     /// Attaches and dispositions of all sessions that wait to be written.
     std::size_t answers_waiting() const noexcept
     {
         std::size_t count = 0;
         for (auto* s = active_.front(); s; s = session::active_list::after(s))
-            count += s->queue_.answers_waiting();
+            count += s->control_.size();
         return count;
     }
     /// Bytes that count towards connection_options::spare_bytes_max.
@@ -159,21 +161,11 @@ private:
     friend class link;
     friend class sender;
     friend class receiver;
-    friend class write_queue;
+    friend class detail::control_writer;
+    friend class detail::transfer_writer;
     friend class delivery_inbox;
 
     enum class layer : std::uint8_t { header, sasl_header, sasl, amqp };
-    enum class sasl_step : std::uint8_t {
-        none,
-        wait_mechanisms,
-        choose,
-        wait_init,
-        decide,
-        wait_challenge,
-        respond,
-        wait_response,
-        done
-    };
 
     /// A property of an open behind which a close with the reason comes: brokers and clients of the
     /// JMS mapping know it.
@@ -182,15 +174,13 @@ private:
     // input, step by step
     std::size_t take(bytes_view in);
     std::size_t take_any(bytes_view in);
-    std::size_t take_partial(bytes_view in);
-    bool stage_transfer(std::size_t size);
+    void stage_transfer(std::size_t size);
+    void refuse_size(std::size_t size);
     std::size_t take_staged(bytes_view in);
     detail::body_assembler& bodies();
     void discard_large_body(incoming_delivery& d) noexcept;
     [[gnu::cold]] void unstage(incoming_delivery& d);
     time_point tick_protocol(time_point now);
-    void on_octets(bytes_view whole);
-    std::size_t wanted(bytes_view start) const noexcept;
     bool awaits_header() const noexcept
     {
         return layer_in_ == layer::header || layer_in_ == layer::sasl_header;
@@ -200,8 +190,7 @@ private:
     bool must_wait() const noexcept
     {
         return must_write_first_ || stray_.has_value()
-               || (layer_in_ == layer::sasl && options_.writes_between
-                   && (sasl_ == sasl_step::decide || sasl_ == sasl_step::choose));
+               || (layer_in_ == layer::sasl && options_.writes_between && sasl_.waits_for_owner());
     }
     bool channels_are_used_up() const noexcept;
     bool numbers_are_used_up() const noexcept;
@@ -214,9 +203,7 @@ private:
                        sluice::error code = sluice::error::invalid_protocol_header);
     void on_frame(bytes_view frame);
     void on_sasl_frame(bytes_view body);
-    template <class Frame>
-    bool decode_sasl(bytes_view body, Frame& out);
-    void on_sasl_outcome(struct sasl_outcome const& o);
+    std::error_code count_sasl_frame(bool queued) noexcept;
     void on_amqp_frame(std::uint16_t channel, bytes_view body);
     void on_open(bytes_view body);
     void tell_opened();
@@ -266,8 +253,6 @@ private:
     std::size_t put(frame_type type, std::uint16_t channel, Performative const& p,
                     std::span<std::byte> out);
     void queue_header(protocol_id id);
-    template <class Frame>
-    void queue_sasl(Frame const& frame);
     bool may_write_sessions() const noexcept;
 
     void activate(session& s) noexcept;
@@ -287,7 +272,6 @@ private:
     connection_options options_;
     connection_state state_ = connection_state::start;
     layer layer_in_ = layer::header;
-    sasl_step sasl_ = sasl_step::none;
     bool output_started_ = false;
     bool header_sent_ = false;
     bool open_sent_ = false;
@@ -309,13 +293,10 @@ private:
     std::uint32_t outgoing_frame_max_ = 512;
     std::uint16_t channel_max_ = 0;
 
-    std::vector<std::string> sasl_mechanisms_;
-    std::vector<std::string> sasl_offer_{"ANONYMOUS"};
-    std::string sasl_mechanism_;
-    bytes sasl_bytes_;
+    detail::sasl_exchange sasl_;
     bytes preamble_;  // protocol headers and SASL frames to send
 
-    bytes partial_;  // the start of a frame that has not come whole
+    detail::frame_reader reader_;
     std::unique_ptr<detail::body_assembler> bodies_;  // created for the first large body
     detail::ring<event> events_;
     struct {  // of the last event given out: to be recycled with the next
@@ -335,6 +316,7 @@ private:
     std::uint32_t heartbeat_ms_ = 0;  // largest gap we leave; 0: none
 
     std::vector<std::unique_ptr<session>> sessions_;
+    std::uint64_t next_serial_ = 0;  // for sessions and links
     std::vector<session*> local_channels_;
     std::size_t lowest_free_channel_ = 0;  // none below it is
     std::size_t unanswered_ = 0;           // sessions that the peer has ended: no channel is free
@@ -352,12 +334,6 @@ private:
 
 inline void session::emit(event const& e) { connection_.emit(e); }
 inline void session::wake() noexcept { connection_.activate(*this); }
-
-inline bool write_queue::needs_attention() const noexcept
-{
-    return session_.begin_queued_ || end_queued_ || !control_.empty() || !detaching_.empty()
-           || !flows_.empty() || session_.state_ != session_state::mapped;
-}
 
 inline void connection::activate(session& s) noexcept
 {

@@ -21,6 +21,9 @@ class delivery_inbox;
 namespace detail {
 
 class body_assembler;
+class control_writer;
+class transfer_writer;
+struct creation_order;
 
 /// A pooled delivery keeps a buffer up to this size. Larger ones are shared by the connection.
 inline constexpr std::size_t small_body_max = 4096;
@@ -91,7 +94,7 @@ public:
 
 private:
     friend class sender;
-    friend class write_queue;
+    friend class detail::transfer_writer;
     friend class session;
     friend class detail::pool<outgoing_delivery>;
 
@@ -156,7 +159,6 @@ private:
     friend class receiver;
     friend class session;
     friend class delivery_inbox;
-    friend class write_queue;
     friend class connection;
     friend class detail::body_assembler;
     friend class detail::pool<incoming_delivery>;

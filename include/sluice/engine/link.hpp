@@ -3,6 +3,7 @@
 
 #include <sluice/engine/condition.hpp>
 #include <sluice/engine/delivery.hpp>
+#include <sluice/engine/detail/write_slot.hpp>
 #include <sluice/engine/options.hpp>
 #include <sluice/export.hpp>
 
@@ -12,7 +13,7 @@ namespace sluice::engine {
 ///
 /// Owned by its session; stays valid after its end until session::forget(). Distinct connections:
 /// safe to use concurrently. Within one connection: unsafe.
-class SLUICE_EXPORT link {
+class SLUICE_EXPORT link : protected detail::write_slot {
 public:
     link(link const&) = delete;
     link& operator=(link const&) = delete;
@@ -67,6 +68,8 @@ protected:
     friend class engine::session;
     friend class connection;
     friend class write_queue;
+    friend class detail::control_writer;
+    friend struct detail::creation_order;
     friend class delivery_inbox;
     link(engine::session& s, sluice::role r, link_options options);
 
@@ -91,18 +94,17 @@ protected:
     bool overtake_ = false;
     bool refused_ = false;  // a terminus that the other side decides on is null
     bool closed_by_peer_ = false;
-    bool reported_ = false;   // link_detached was raised
-    bool forgotten_ = false;  // by its owner
-    bool gone_ = false;       // and by both peers: see connection::free_gone()
-    bool flow_pending_ = false;
-    bool echo_pending_ = false;
+    bool reported_ = false;       // link_detached was raised
+    bool forgotten_ = false;      // by its owner
+    bool gone_ = false;           // and by both peers: see connection::free_gone()
     sluice::error early_code_{};  // of `error_`, if it failed before its answer
     amqp_error detach_error_;     // ours, to be sent
     amqp_error error_;
     sluice::attach remote_;
     bytes remote_bytes_;
     detail::list_hook<link> detach_hook_;
-    std::size_t place_ = 0;  // among its session's links
+    std::size_t place_ = 0;     // among its session's links
+    std::uint64_t serial_ = 0;  // in order of creation
     link* next_gone_ = nullptr;
     bool half_attached_ = false;  // ours, and the peer's attach has not come
 };

@@ -84,7 +84,7 @@ public:
 private:
     friend class link;
     friend class engine::session;
-    friend class write_queue;
+    friend class detail::control_writer;
     friend class delivery_inbox;
     receiver(engine::session& s, link_options options);
 
@@ -103,6 +103,7 @@ private:
     void top_up();
     std::uint32_t credit_to_write() noexcept;
     std::uint32_t credit_with_surplus() const noexcept;
+    void fill_flow(flow& f) noexcept;
     bool fits(raw_value state) const noexcept;
     void check_drained();
     void let_go(incoming_delivery& delivery);

@@ -81,7 +81,8 @@ public:
 private:
     friend class link;
     friend class engine::session;
-    friend class write_queue;
+    friend class detail::control_writer;
+    friend class detail::transfer_writer;
     sender(engine::session& s, link_options options);
 
     result<outgoing_delivery*> enqueue(payload const& body, body_source* source,
@@ -90,6 +91,14 @@ private:
     void on_attached();
     void on_flow(flow const& peer);
     void on_drain();
+    void answer_drain();
+    void fill_flow(flow& f) const noexcept;
+    void on_first_frame(outgoing_delivery& d, delivery_number id);
+    void on_last_frame(outgoing_delivery& d);
+    void on_abort_frame(outgoing_delivery& d);
+    void on_body_failed(outgoing_delivery& d);
+    /// Completes a drain if it can. @returns sendable()
+    bool after_turn();
     void withdraw(outgoing_delivery& d, std::error_code why);
     void withdraw_unbegun(std::error_code why);
     /// A frame of this link could go out if the session's window allows.
@@ -118,13 +127,11 @@ private:
     bool drain_answered_ = false;
     bool drain_waits_ = false;  // for drained()
     std::uint32_t available_ = 0;
-    bool scheduled_ = false;
     bool needs_detach_ = false;
-    detail::list_hook<sender> ready_hook_;
     bytes flow_properties_;
 
 public:
-    using ready_list = detail::intrusive_list<sender, &sender::ready_hook_>;
+    using ready_list = detail::turn_list;
 };
 
 }  // namespace sluice::engine

@@ -3,6 +3,7 @@
 
 #include <sluice/codec/number_map.hpp>
 #include <sluice/engine/delivery_inbox.hpp>
+#include <sluice/engine/detail/control_writer.hpp>
 #include <sluice/engine/detail/delivery_index.hpp>
 #include <sluice/engine/write_queue.hpp>
 #include <sluice/export.hpp>
@@ -87,6 +88,9 @@ private:
     friend class sender;
     friend class receiver;
     friend class write_queue;
+    friend class detail::control_writer;
+    friend class detail::transfer_writer;
+    friend struct detail::creation_order;
     friend class delivery_inbox;
     session(engine::connection& owner, session_options options);
 
@@ -160,7 +164,6 @@ private:
     std::uint16_t local_channel_ = 0;
     std::uint16_t remote_channel_ = 0;
     bool has_remote_channel_ = false;
-    bool begin_queued_ = false;
     bool ended_by_peer_ = false;
     bool reported_ = false;
     bool forgotten_ = false;  // by its owner
@@ -174,6 +177,8 @@ private:
     session_counters counters_;
     transfer scratch_;  // the transfer being taken in
     write_queue queue_;
+    detail::control_writer control_{*this};
+    outgoing_delivery const* pulling_ = nullptr;  // its body source is running
     delivery_inbox inbox_;
     std::vector<std::unique_ptr<link>> links_;
     std::vector<link*> local_handles_;
@@ -182,6 +187,7 @@ private:
     std::size_t half_attached_ = 0;  // links: most peers that attach find none
     std::size_t unanswered_ = 0;     // links that the peer has detached: no handle is free
     std::size_t place_ = 0;          // among its connection's sessions
+    std::uint64_t serial_ = 0;       // in order of creation
     session* next_gone_ = nullptr;
     detail::delivery_index<outgoing_delivery> outgoing_;
     detail::delivery_index<incoming_delivery> incoming_;
