@@ -1,4 +1,6 @@
 // Octets into frames, frames to where they belong. [2.2, 2.3, 2.4]
+#include "codec/text_encoding.hpp"
+#include "codec/wording.hpp"
 #include "detail/body_assembler.hpp"
 #include "detail/creation_order.hpp"
 
@@ -15,17 +17,6 @@
 
 namespace sluice::engine {
 namespace {
-
-std::string hex_of(bytes_view octets)
-{
-    static constexpr char digits[] = "0123456789abcdef";
-    std::string out;
-    for (auto const b : octets) {
-        out += digits[std::to_integer<unsigned>(b) >> 4];
-        out += digits[std::to_integer<unsigned>(b) & 15];
-    }
-    return out;
-}
 
 /// What somebody speaks whose first octets, in hexadecimal, are no header of AMQP 1.0; or nothing.
 std::string guess(std::string_view hex, bool listener)
@@ -123,7 +114,7 @@ std::size_t connection::take_any(bytes_view in)
 
 void connection::refuse_size(std::size_t size)
 {
-    auto const frame = "frame of " + std::to_string(size) + " bytes; ";
+    auto const frame = "frame of " + quantity(size, "byte") + "; ";
     if (size < frame_header_size)
         return fail(error::frame_too_small, condition::framing_error,
                     frame + "the header alone has 8 [2.3.1]");
@@ -190,7 +181,7 @@ void connection::on_protocol_header(bytes_view header)
         return on_sasl_header();
     if (same_bytes(header, protocol_header(protocol_id::amqp)))
         return on_amqp_header();
-    auto const hex = hex_of(header);
+    auto const hex = hex_text(header);
     refuse_header("the peer's first bytes are " + hex + guess(hex, options_.listener)
                   + ", not an AMQP 1.0 protocol header [2.2]");
 }
@@ -283,8 +274,7 @@ void connection::on_amqp_frame(std::uint16_t channel, bytes_view body)
                                           + " names no performative [2.7]");
     if (remote_bytes_.empty())
         return fail(error::frame_out_of_state, condition::illegal_state,
-                    "performative with descriptor " + std::to_string(descriptor)
-                        + " before open [2.4.1]");
+                    frame_name(descriptor) + " before open [2.4.1]");
     auto* const s = find_remote(channel);
     if (!s && channel > options_.channel_max)
         return fail(error::channel_max_exceeded, condition::framing_error,
@@ -295,8 +285,8 @@ void connection::on_amqp_frame(std::uint16_t channel, bytes_view body)
         return on_begin(channel, body);
     if (!s)
         return fail(error::frame_out_of_state, condition::illegal_state,
-                    "performative with descriptor " + std::to_string(descriptor) + " on channel "
-                        + std::to_string(channel) + ", which has no session [2.5.1]");
+                    frame_name(descriptor) + " on channel " + std::to_string(channel)
+                        + ", which has no session [2.5.1]");
     s->on_frame(descriptor, body);
 }
 

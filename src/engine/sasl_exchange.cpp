@@ -1,3 +1,5 @@
+#include "codec/wording.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/frame.hpp>
 #include <sluice/engine/condition.hpp>
@@ -22,8 +24,7 @@ void append_sasl_frame(bytes& out, Frame const& frame)
 sasl_exchange::result out_of_turn(std::uint64_t descriptor)
 {
     return {.failure = error::frame_out_of_state,
-            .text =
-                "SASL frame with descriptor " + std::to_string(descriptor) + " out of turn [5.3.2]",
+            .text = frame_name(descriptor) + " out of turn [5.3.2]",
             .condition = condition::illegal_state};
 }
 

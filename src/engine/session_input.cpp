@@ -1,5 +1,6 @@
 // What a session does with the frames of its peer, and what it answers to those that break a rule.
 // [2.5, 2.6]
+#include "codec/wording.hpp"
 #include "detail/creation_order.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -62,8 +63,7 @@ void session::on_frame(std::uint64_t descriptor, bytes_view body)
     case 0x16: return on_detach(body);
     default:
         connection_.fail(error::invalid_descriptor, condition::decode_error,
-                         "performative with descriptor " + std::to_string(descriptor)
-                             + " is not valid on a session [2.7]");
+                         frame_name(descriptor) + " is not valid on a session [2.7]");
     }
 }
 

@@ -87,7 +87,7 @@ TEST(UserValues, OptionsOfConnectionsThatCannotGoOutAreNamed)
     EXPECT_TRUE(has(refused_connection([](o& c) { c.properties = junk(); }),
                     "properties is not an encoded value"));
     EXPECT_TRUE(has(refused_connection([](o& c) { c.properties = too_much(); }),
-                    "properties has 1 bytes after its value"));
+                    "properties has 1 byte after its value"));
     EXPECT_TRUE(has(refused_connection([](o& c) { c.properties = encoded(true); }),
                     "properties is not an encoded map"));
     EXPECT_TRUE(has(refused_connection([](o& c) {

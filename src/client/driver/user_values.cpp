@@ -1,6 +1,8 @@
 // Checks of options, states and errors that come from users.
 #include "client/driver/user_values.hpp"
 
+#include "codec/wording.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/scalars.hpp>
 #include <sluice/codec/validation.hpp>
@@ -31,7 +33,7 @@ std::string fault_in_octets(bytes_view octets, content wanted)
     if (auto const failed = decode(rest, v))
         return "is not an encoded value: " + failed.message();
     if (!rest.empty())
-        return "has " + std::to_string(rest.size()) + " bytes after its value; encode one value";
+        return "has " + quantity(rest.size(), "byte") + " after its value; encode one value";
     if (auto const violation = find_violation(v, "value"))
         return "is invalid: " + *violation;
     if (wanted == content::described)

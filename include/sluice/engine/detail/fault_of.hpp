@@ -16,9 +16,8 @@ std::string fault_of(bytes_view in, T& out)
     if (decode(in, out, &fault))
         return fault.message();
     if (!in.empty())
-        return std::to_string(in.size())
-               + " bytes after the performative, which has no payload "
-                 "[2.3.2]";
+        return std::to_string(in.size()) + (in.size() == 1 ? " byte" : " bytes")
+               + " after the performative, which has no payload [2.3.2]";
     return {};
 }
 
