@@ -70,6 +70,29 @@ TEST(HandlerTurns, ARequestIsAcceptedWhileTheNextOneIsServed)
     serving.stop();
 }
 
+TEST(HandlerTurns, ARequestWhoseReplyQueueWasLostInAReconnectSaysSo)
+{
+    recovery_rig rig;
+    auto opened = client::requester::async_open(rig.session, "prices", {}, asio::use_future);
+    auto replies = rig.peer.skip_to<attach>();
+    auto const name = encoded(value{"temporary"});
+    auto const queue = encoded(source{.address = {name}, .dynamic = true});
+    replies.value.role = role::sender;
+    replies.value.source = {queue};
+    replies.value.initial_delivery_count = sequence_number{0};
+    rig.peer.send(replies.value);
+    rig.peer.grant(1, 0, 2048, 0, rig.peer.attach_link()->handle);
+    auto const asking = get(opened);
+    auto asked = in_background([&] { return asking.request(message{"tea"}, 2s); });
+    rig.peer.skip_to<transfer>();
+    rig.peer.settle(0, 0);
+    node_rig::eventually([&] { return rig.session.counters().sent.accepted == 1; });
+    rig.peer.reset();
+    auto const result = get(asked);
+    EXPECT_EQ(result.code, error::timed_out);
+    EXPECT_THAT(result.what, testing::HasSubstr("reply queue was lost in a reconnect"));
+}
+
 TEST(HandlerTurns, ASendThatTimesOutDuringAReconnectMakesRoom)
 {
     recovery_rig rig;

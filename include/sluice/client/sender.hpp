@@ -17,6 +17,7 @@
 namespace sluice::client {
 
 namespace detail {
+class reply_route;
 class transaction_controller;
 class transaction_core;
 }  // namespace detail
@@ -211,7 +212,7 @@ private:
     friend class session;
     friend class send_pipeline;
     friend class detail::requester_core;
-    friend class detail::responder_core;
+    friend class detail::reply_route;
     friend class link_request;
     friend class detail::sender_core;
     friend class detail::transaction_controller;

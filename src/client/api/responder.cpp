@@ -1,5 +1,5 @@
 // Requests in, replies out.
-#include "client/driver/receiver_core.hpp"
+#include "client/api/reply_route.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
 #include "codec/lenient_decoding.hpp"
@@ -13,31 +13,20 @@ namespace sluice::client {
 
 namespace detail {
 
-/// What the requests in progress share. It does not keep the responder's receiver open.
-struct responder_replies {
-    void settle(sender const& to, delivery const& request, std::string const& reply_to,
-                std::error_code code, outcome const& o);
-
-    std::atomic<std::uint64_t> served{0};
-    std::atomic<std::uint64_t> undelivered{0};
-};
-
 /// Owned by the handles alone, so that the last one closes the receiver's gate.
 class responder_core {
 public:
-    responder_core(receiver requests, sender to, responder::handler h);
-    static void send(std::shared_ptr<incoming_request::state> const& request, message const& m);
+    responder_core(receiver requests, std::shared_ptr<reply_route> replies, responder::handler h);
 
     receiver const from;
-    std::shared_ptr<responder_replies> const replies = std::make_shared<responder_replies>();
+    std::shared_ptr<responder_counts> const counts;
 };
 
 }  // namespace detail
 
 struct incoming_request::state {
-    state(client::delivery d, sluice::message m, std::shared_ptr<detail::responder_replies> c,
-          sender s)
-        : delivery{std::move(d)}, message{std::move(m)}, core{std::move(c)}, replies{std::move(s)}
+    state(client::delivery d, sluice::message m, std::shared_ptr<detail::reply_route> r)
+        : delivery{std::move(d)}, message{std::move(m)}, replies{std::move(r)}
     {
     }
 
@@ -45,8 +34,7 @@ struct incoming_request::state {
 
     client::delivery delivery;  // released when the last handle goes
     sluice::message message;
-    std::shared_ptr<detail::responder_replies> core;
-    sender replies;  // detached when the handler and the last request are gone
+    std::shared_ptr<detail::reply_route> replies;
     std::atomic<bool> answered{false};
 };
 
@@ -63,9 +51,9 @@ void incoming_request::reply(sluice::message m) const
         detail::require_none(find_violation(m).value_or(""));
     if (!state_->take())
         return;
-    state_->core->served.fetch_add(1, std::memory_order_relaxed);
+    state_->replies->counts()->served.fetch_add(1, std::memory_order_relaxed);
     if (asked.reply_to)
-        detail::responder_core::send(state_, m);
+        state_->replies->send(state_->delivery, std::move(m));
     else
         std::ignore = state_->delivery.try_accept();  // If its link is gone, it is redelivered.
 }
@@ -79,54 +67,16 @@ void incoming_request::reject(amqp_error why) const
 
 namespace detail {
 
-/// The request is settled on the I/O thread, so that this does not wait behind other handlers.
-void responder_core::send(std::shared_ptr<incoming_request::state> const& request, message const& m)
+responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> replies,
+                               responder::handler h)
+    : from{std::move(requests)}, counts{replies->counts()}
 {
-    auto sent = [s = request](std::error_code code, failure_ptr const&, outcome const& o) {
-        s->core->settle(s->replies, s->delivery, *s->message.properties.reply_to, code, o);
-    };
-    request->replies.start_send({encoded(m)}, {}, false, continue_with<outcome>(std::move(sent)));
-}
-
-/// Releases a request only if serving it again could succeed; otherwise it would spin.
-void responder_replies::settle(sender const& to, delivery const& request,
-                               std::string const& reply_to, std::error_code code, outcome const& o)
-{
-    if (!code && !o.code())
-        return void(request.try_accept());
-    undelivered.fetch_add(1, std::memory_order_relaxed);
-    auto& from = *delivery_core::of(request).link;
-    auto& log = *from.core().container().log();
-    if (auto const ended = to.error(); ended && !o.code()) {
-        from.handlers()->close();
-        std::ignore = request.try_release();
-        from.start_close({}, nullptr);
-        if (ended->code != error::closed_locally && ended->code != error::operation_aborted)
-            log.write(log_level::error, "stopped responders",
-                      "the responder on '" + from.address() + "' stopped: " + ended->text);
-        return;
-    }
-    log.write(log_level::warning, "undelivered replies",
-              "the reply to '" + reply_to
-                  + "' was not delivered: " + (o.code() ? o.to_string() : code.message()));
-    if (o.code())
-        std::ignore = request.try_accept();
-    else if (code == error::message_size_exceeded)
-        std::ignore = request.try_reject(
-            {.condition = condition::internal_error, .description = "the reply is too large"});
-    else
-        std::ignore = request.try_release();
-}
-
-responder_core::responder_core(receiver requests, sender to, responder::handler h)
-    : from{std::move(requests)}
-{
-    from.on_message([shared = replies, to = std::move(to), h = std::move(h)](delivery d) {
+    from.on_message([replies = std::move(replies), h = std::move(h)](delivery d) {
         sluice::message m;
         if (decode_leniently(d.body(), m))
             return d.settled() ? void() : d.reject({.condition = condition::decode_error});
         h(incoming_request{
-            std::make_shared<incoming_request::state>(std::move(d), std::move(m), shared, to)});
+            std::make_shared<incoming_request::state>(std::move(d), std::move(m), replies)});
     });
 }
 
@@ -144,15 +94,24 @@ void responder::start_open(session const& on, std::string address, handler h,
 {
     auto const cancelling = detail::step_canceller::of(r.get(), true);
     options.receiver.source.address = std::move(address);
-    auto finish = [on, h = std::move(h), r = std::move(r)](std::error_code code, failure_ptr why,
-                                                           sender to, receiver from) mutable {
+    options.sender.target.address.clear();
+    // A relay may reject an unroutable reply only if the source lists that outcome. Otherwise it
+    // detaches the link. [Anonymous terminus 2.2.2]
+    if (options.sender.source.outcomes.empty())
+        options.sender.source.outcomes = {"amqp:accepted:list", "amqp:rejected:list",
+                                          "amqp:released:list", "amqp:modified:list"};
+    auto reopen = options.replies ? std::nullopt : std::optional{options.sender};
+    auto finish = [on, reopen = std::move(reopen), h = std::move(h), r = std::move(r)](
+                      std::error_code code, failure_ptr why, sender to, receiver from) mutable {
         auto& connection = *on.core_->connection();
         responder out;
         if (code)
             detail::let_go_at(connection.container().own_executor(), std::move(h));
         else
-            out.core_ = std::make_shared<detail::responder_core>(std::move(from), std::move(to),
-                                                                 std::move(h));
+            out.core_ = std::make_shared<detail::responder_core>(
+                std::move(from),
+                std::make_shared<detail::reply_route>(std::move(to), on.core_, std::move(reopen)),
+                std::move(h));
         connection.answer(*on.core_->completions(), std::move(r), code, std::move(why),
                           std::move(out));
     };
@@ -169,7 +128,6 @@ void responder::start_open(session const& on, std::string address, handler h,
     };
     if (options.replies)
         return open_receiver({}, nullptr, *options.replies);
-    options.sender.target.address.clear();
     on.start_sender(std::move(options.sender),
                     detail::continue_with<sender>(std::move(open_receiver), cancelling));
 }
@@ -197,12 +155,12 @@ responder::handler responder::as_handler(function f)
 
 std::uint64_t responder::served() const noexcept
 {
-    return core_->replies->served.load(std::memory_order_relaxed);
+    return core_->counts->served.load(std::memory_order_relaxed);
 }
 
 std::uint64_t responder::undelivered() const noexcept
 {
-    return core_->replies->undelivered.load(std::memory_order_relaxed);
+    return core_->counts->undelivered.load(std::memory_order_relaxed);
 }
 
 void responder::start_stop(milliseconds timeout, detail::reply_ptr<> r) const

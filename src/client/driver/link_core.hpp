@@ -89,6 +89,8 @@ public:
     /// This side is about to close the link, its session or its connection.
     /// @param orderly queued frames are still written
     virtual void before_close(bool /*orderly*/) {}
+    /// After before_close(), if it is the session or connection that closes in an orderly way.
+    virtual void before_session_ends() {}
     /// Takes back the sends of a transaction that is rolled back, as far as they have not begun.
     virtual void withdraw(transaction_posts const&) {}
 

@@ -582,6 +582,15 @@ void receiver_core::before_close(bool orderly)
         release_unseen();
 }
 
+/// Messages that are still in flight cannot be released.
+void receiver_core::before_session_ends()
+{
+    if (!core().profile().fails_prefetch_without_detach || phase() != detail::phase::open || !engine())
+        return;
+    advance(life_event::close_requested);
+    std::ignore = engine()->detach(!outlives_link());
+}
+
 /// A broker counts an unsettled message as a failed delivery, although the application never saw
 /// it. The messages stay in the inbox, stale, as after any other end.
 void receiver_core::release_unseen()

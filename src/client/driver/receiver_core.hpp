@@ -58,6 +58,7 @@ public:
     void publish() noexcept override;
     void on_events_done() override;
     void before_close(bool orderly) override;
+    void before_session_ends() override;
 
 private:
     struct receive_call : call<client::delivery> {

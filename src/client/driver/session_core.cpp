@@ -310,7 +310,11 @@ void session_core::begin_end(amqp_error why, bool overtake)
 
 void session_core::before_close(bool orderly)
 {
-    for (auto const& l : std::vector{links_}) l->before_close(orderly);
+    for (auto const& l : std::vector{links_}) {
+        l->before_close(orderly);
+        if (orderly)
+            l->before_session_ends();
+    }
 }
 
 /// The peer's state of the session is not known: it is ended at once, and what the peer may still

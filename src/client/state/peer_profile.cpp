@@ -44,6 +44,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.refuses_unsettled_maps = rabbitmq4;
     p.attach_can_stall_session = rabbitmq4;
     p.illegal_state_is_transient = rabbitmq4;
+    p.fails_prefetch_without_detach = classic;
     p.drops_transactional_outcomes_on_detach = classic;
     p.silence_needs_new_connection = broker_j;
     return p;

@@ -1,0 +1,101 @@
+// Replies that are delivered, refused, or that cost their link.
+#include "client/api/reply_route.hpp"
+
+#include "client/driver/receiver_core.hpp"
+#include "client/threads/library_reply.hpp"
+
+namespace sluice::client::detail {
+namespace {
+
+bool was_detached(sender const& link)
+{
+    auto const why = link.error();
+    return why && why->code == error::link_detached_by_peer;
+}
+
+}  // namespace
+
+reply_route::reply_route(sender to, std::shared_ptr<session_core> on,
+                         std::optional<sender_options> reopen)
+    : session_{std::move(on)}, reopen_{std::move(reopen)}, to_{std::move(to)}
+{
+}
+
+void reply_route::send(delivery request, message m)
+{
+    send_on(usable_link(), {std::move(request), std::move(m)});
+}
+
+sender reply_route::usable_link()
+{
+    std::lock_guard const lock{mutex_};
+    if (reopen_ && was_detached(to_))
+        to_ = open_link(*reopen_);
+    return to_;
+}
+
+/// Sends may follow at once: they wait for credit, or fail with the attach.
+sender reply_route::open_link(sender_options options) const
+{
+    auto const made = std::make_shared<sender_core>(
+        session_->shared_from_this(), session_, session_->user_connection(), std::move(options));
+    auto handle = make_user_pointer(made);
+    made->start_open(handle, nullptr);
+    return sender{std::move(handle)};
+}
+
+void reply_route::send_on(sender const& link, pending p)
+{
+    prepared_message m{encoded(p.reply)};
+    auto sent = [self = shared_from_this(), link, p = std::move(p)](
+                    std::error_code code, failure_ptr const& why, outcome const& o) mutable {
+        self->on_sent(link, std::move(p), code, why, o);
+    };
+    link.start_send(std::move(m), {}, false, continue_with<outcome>(std::move(sent)));
+}
+
+/// A peer may refuse a reply to a queue that is gone by detaching the link, which fails every reply
+/// in flight. Each is tried again on a link of its own, so that only the one at fault is dropped.
+/// A request is released only if serving it again could succeed; otherwise it would spin.
+void reply_route::on_sent(sender const& link, pending p, std::error_code code,
+                          failure_ptr const& why, outcome const& o)
+{
+    if (!code && !o.code())
+        return void(p.request.try_accept());
+    auto const ended = o.code() ? nullptr : link.error();
+    if (ended && reopen_ && was_detached(link) && !std::exchange(p.is_alone, true)) {
+        auto options = *reopen_;
+        options.name.clear();
+        return send_on(open_link(std::move(options)), std::move(p));
+    }
+    counts_->undelivered.fetch_add(1, std::memory_order_relaxed);
+    if (ended && !(reopen_ && was_detached(link)))
+        return stop_responder(p.request, *ended);
+    session_->connection()->container().log()->write(
+        log_level::warning, "undelivered replies",
+        "the reply to '" + p.reply.properties.to.value_or("") + "' was not delivered: "
+            + (o.code() ? o.to_string()
+               : why    ? why->text
+                        : code.message()));
+    if (o.code() || ended || code == error::link_detached_by_peer)
+        std::ignore = p.request.try_accept();
+    else if (code == error::message_size_exceeded)
+        std::ignore = p.request.try_reject(
+            {.condition = condition::internal_error, .description = "the reply is too large"});
+    else
+        std::ignore = p.request.try_release();
+}
+
+void reply_route::stop_responder(delivery const& request, client::failure const& why) const
+{
+    auto& from = *delivery_core::of(request).link;
+    from.handlers()->close();
+    std::ignore = request.try_release();
+    from.start_close({}, nullptr);
+    if (why.code != error::closed_locally && why.code != error::operation_aborted)
+        session_->connection()->container().log()->write(log_level::error, "stopped responders",
+                                                         "the responder on '" + from.address()
+                                                             + "' stopped: " + why.text);
+}
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,51 @@
+// Sends a responder's replies, and settles each request according to what became of its reply.
+#pragma once
+
+#include "client/driver/sender_core.hpp"
+
+#include <sluice/client/session.hpp>
+
+#include <atomic>
+#include <mutex>
+#include <optional>
+
+namespace sluice::client::detail {
+
+struct responder_counts {
+    std::atomic<std::uint64_t> served{0};
+    std::atomic<std::uint64_t> undelivered{0};
+};
+
+/// Shared by the handler and the requests in progress; the reply link closes with the last of them.
+/// Requests are settled on the I/O thread, so that this waits behind no handler. Thread-safe.
+class reply_route : public std::enable_shared_from_this<reply_route> {
+public:
+    /// @param reopen the options for replacing `to`; none if it is the application's own link
+    reply_route(sender to, std::shared_ptr<session_core> on, std::optional<sender_options> reopen);
+
+    std::shared_ptr<responder_counts> const& counts() const noexcept { return counts_; }
+    /// @param m has its address in `to`
+    void send(delivery request, message m);
+
+private:
+    struct pending {
+        delivery request;
+        message reply;
+        bool is_alone = false;  ///< on a link that carries no other reply
+    };
+
+    sender usable_link();
+    sender open_link(sender_options options) const;
+    void send_on(sender const& link, pending p);
+    void on_sent(sender const& link, pending p, std::error_code code, failure_ptr const& why,
+                 outcome const& o);
+    void stop_responder(delivery const& request, client::failure const& why) const;
+
+    std::shared_ptr<session_core> const session_;  // a handle: it outlasts a link that has ended
+    std::optional<sender_options> const reopen_;
+    std::shared_ptr<responder_counts> const counts_ = std::make_shared<responder_counts>();
+    std::mutex mutex_;
+    sender to_;  // guarded
+};
+
+}  // namespace sluice::client::detail
