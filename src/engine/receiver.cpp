@@ -42,6 +42,23 @@ void receiver::set_credit_window(std::uint32_t window)
     request_flow();
 }
 
+void receiver::reserve(std::uint32_t messages, std::size_t message_size) noexcept
+{
+    constexpr std::uint64_t window_max = 0x7fff'ffff;
+    auto& inbox = session_->inbox_;
+    inbox.capacity_ -= reserved_frames_;
+    inbox.buffered_max_ -= reserved_bytes_;
+    auto const size = std::min<std::uint64_t>(message_size, window_max);
+    // A peer may use smaller frames than we allow; twice as many also cover their headers.
+    auto const frames = 1 + 2 * size / session_->connection_.options_.max_frame_size;
+    reserved_frames_ =
+        static_cast<std::uint32_t>(std::min(messages * frames, window_max - inbox.capacity_));
+    reserved_bytes_ = static_cast<std::size_t>(
+        std::min<std::uint64_t>(messages * size, SIZE_MAX - inbox.buffered_max_));
+    inbox.capacity_ += reserved_frames_;
+    inbox.buffered_max_ += reserved_bytes_;
+}
+
 void receiver::drain()
 {
     set_window(0);

@@ -283,6 +283,7 @@ void session::lose_deliveries(link& l)
     }
     auto& r = static_cast<receiver&>(l);
     inbox_.admit_last(r);
+    r.reserve(0, 0);
     // What is half here nobody has seen: on a link that comes back its credit is still to be used.
     if (r.partial_ && !r.partial_->dropped_ && r.partial_ != r.streamed_begun_)
         ++r.credit_;

@@ -1,4 +1,4 @@
-// The write rules W1 to W7 of docs/architecture.md.
+// The write rules W1 to W7 of docs/internals/architecture.md.
 #include "detail/transfer_writer.hpp"
 
 #include <sluice/engine/connection.hpp>

@@ -61,6 +61,11 @@ struct sender_counters : sending_counters {
 struct receiver_counters : receiving_counters {
     std::uint64_t unsettled = 0;  ///< now: not done with, in the inbox or with you
     std::uint32_t credit = 0;     ///< now: what the peer may still send
+    /// With receiver_options::adaptive_prefetch: the current window, the measured round trip, and
+    /// the total time for which the application has waited while credit was on its way.
+    std::uint32_t prefetch = 0;
+    std::chrono::microseconds round_trip{0};
+    std::chrono::microseconds credit_wait{0};
 };
 
 /// Of session::counters(): frames, and what its links have sent and received, those that are gone

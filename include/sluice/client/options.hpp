@@ -318,6 +318,11 @@ struct receiver_options : link_options {
     /// May change the source before each attach but the first, for example to set an offset.
     /// Called on the I/O thread, so it must not block; an exception ends the link.
     std::function<void(terminus& source, reattach_info const&)> before_reattach{};
+    /// Sizes the prefetch from the round trip and your rate, instead of `credit_window`. Deliveries
+    /// that you hold do not count. Granting credit yourself turns it off. Not with `streamed`.
+    bool adaptive_prefetch = false;
+    std::uint32_t prefetch_max = 65'536;         ///< of adaptive prefetch, in messages; not 0
+    std::size_t prefetch_bytes_max = 64u << 20;  ///< the same in bytes; one message may exceed it
 };
 
 /// Settings of one send.

@@ -17,6 +17,10 @@ public:
     /// Automatic credit: deliveries held by the owner and credit outstanding are kept at `window`
     /// together.
     void set_credit_window(std::uint32_t window);
+    /// Enlarges the session's window and buffer by room for this many messages, so that a large
+    /// prefetch is not limited by them and leaves them to the other links. It replaces the link's
+    /// earlier reservation, and ends with the link.
+    void reserve(std::uint32_t messages, std::size_t message_size) noexcept;
     /// Asks the peer to use its credit up or give it back; ends with event_kind::drained, at once
     /// if there is no credit. Turns automatic credit off: credit is 0 afterwards, until it is set
     /// again. Credit that was taken back counts again: the peer may have used it, or may not.
@@ -134,6 +138,8 @@ private:
     std::uint64_t blocked_in_pass_ = 0;
     incoming_delivery* streamed_begun_ = nullptr;  // announced at its first frame
     bytes flow_properties_;
+    std::uint32_t reserved_frames_ = 0;
+    std::size_t reserved_bytes_ = 0;
 
     // with link_options::repeats_drain
     sequence_number drain_from_;  // the delivery-count when this round of the drain began

@@ -74,13 +74,17 @@ inbox::level inbox::filled() const
     return level_;
 }
 
-std::size_t inbox::add(handover_list<delivery_ref>& deliveries, level added, bool more_waits)
+std::size_t inbox::add(handover_list<delivery_ref>& deliveries, level added, bool more_waits,
+                       std::size_t notify_after)
 {
     std::lock_guard const lock{mutex_};
     deliveries_.splice(deliveries);
     level_.count += added.count;
     level_.bytes += added.bytes;
-    more_waits_ = more_waits;
+    more_waits_ = more_waits || notify_after > 0;
+    refill_at_ = more_waits ? half_full_ : 0;
+    if (notify_after > 0)
+        refill_at_ = std::max(refill_at_, level_.count - std::min(level_.count, notify_after));
     return level_.count;
 }
 

@@ -25,7 +25,7 @@ public:
     };
     enum class refusal : std::uint8_t { none, has_handler, closed };
 
-    explicit inbox(std::size_t count_max) noexcept : refill_at_{count_max / 2} {}
+    explicit inbox(std::size_t count_max) noexcept : half_full_{count_max / 2} {}
 
     // ---- any thread
 
@@ -46,8 +46,10 @@ public:
     // ---- strand
 
     /// @param more_waits the strand wants to know when there is room
+    /// @param notify_after unless 0, it also wants to know when so many are taken, or all
     /// @returns how many it holds now
-    std::size_t add(handover_list<delivery_ref>& deliveries, level added, bool more_waits);
+    std::size_t add(handover_list<delivery_ref>& deliveries, level added, bool more_waits,
+                    std::size_t notify_after);
     void set_calls_wait(bool waiting);
     taken take_for_call();
     /// @returns the number of deliveries if the caller must start dispatching, else 0
@@ -79,10 +81,11 @@ private:
     taken pop() noexcept;
     void subtract(delivery_core const& d) noexcept;
 
-    std::size_t const refill_at_;
+    std::size_t const half_full_;
     mutable std::mutex mutex_;  // guards the members below
     handover_list<delivery_ref> deliveries_;
     level level_;
+    std::size_t refill_at_ = 0;
     handler handler_;
     std::atomic<std::size_t>* total_ = nullptr;
     bool more_waits_ = false;

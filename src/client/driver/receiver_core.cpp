@@ -18,6 +18,10 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
 {
     if (options_.max_message_size == 0 && !options_.streamed)
         options_.max_message_size = std::min(std::size_t{1} << 30, process_memory_limit() / 4);
+    if (options_.adaptive_prefetch)
+        adaptive_ = std::make_unique<adaptive_credit>(engine::prefetch_limits{
+            .messages_max = options_.prefetch_max,
+            .bytes_max = std::min(options_.prefetch_bytes_max, process_memory_limit() / 8)});
 }
 
 receiver_core::~receiver_core()
@@ -28,7 +32,10 @@ receiver_core::~receiver_core()
 
 receiver_counters receiver_core::counters() const noexcept
 {
-    return {tally_.received(), unsettled_.count(), ended() ? 0 : credit()};
+    receiver_counters out{tally_.received(), unsettled_.count(), ended() ? 0 : credit()};
+    if (adaptive_)
+        adaptive_->read(out);
+    return out;
 }
 
 void receiver_core::publish() noexcept
@@ -112,6 +119,8 @@ engine::link_options receiver_core::to_engine()
 
 result<engine::link*> receiver_core::attach(engine::session& on)
 {
+    if (adaptive_)
+        adaptive_->on_attach_sent();
     auto made = on.attach_receiver(to_engine());
     if (!made)
         return unexpected{made.error()};
@@ -156,6 +165,8 @@ void receiver_core::on_attached()
         comes_back() ? unsettled_.reconcile(unsettled_reader{a.unsettled, a.incomplete_unsettled})
                      : 0;
     grant(plan_.on_attached(resumed, inbox_.filled().count));
+    if (adaptive_)
+        adaptive_->on_attached();
     if (!draining_.empty())
         engine()->drain();
     core().schedule_flush(shared_from_this());
@@ -190,6 +201,8 @@ void receiver_core::apply(std::uint64_t what)
     auto const withdraws = order == credit_order{credit_order::kind::set, 0} && !draining_.empty();
     if (withdraws && attached)
         engine()->stop_drain();
+    if (adaptive_ && order.what != credit_order::kind::none)
+        adaptive_->turn_off();
     auto const now = plan_.on_request(order);
     if (withdraws)
         complete_drains(make_failure(error::operation_aborted,
@@ -216,6 +229,25 @@ void receiver_core::apply(std::uint64_t what)
         engine()->add_credit(1);
 }
 
+[[gnu::noinline]] void receiver_core::adapt_credit()
+{
+    auto const flowing = plan_.state() == credit_state::flowing && phase() == detail::phase::open
+                         && engine() && !engine()->over()
+                         && (!gate_->is_closed() || !receiving_.empty());
+    auto const ready = inbox_.filled();
+    adaptive_->update(flowing ? engine() : nullptr, {.messages = ready.count + backlog_.size(),
+                                                     .bytes = ready.bytes,
+                                                     .call_waits = !receiving_.empty(),
+                                                     .has_handler = inbox_.has_handler()});
+}
+
+/// Any thread: the application is ready for a message, and the inbox is empty.
+void receiver_core::on_miss()
+{
+    if (adaptive_ && adaptive_->on_miss()) [[unlikely]]
+        request_refill();
+}
+
 void receiver_core::start_drain(reply_ptr<> r)
 {
     core().submit(
@@ -231,6 +263,8 @@ void receiver_core::begin_drain(drain_call c)
     if (ended() || (!engine() && !away()))
         return complete(std::move(c.reply), code_of(failure(), error::link_not_attached),
                         failure());
+    if (adaptive_)
+        adaptive_->on_drain();
     if (draining_.add(std::move(c), timeout(), core().now()) && plan_.on_drain() && !away())
         engine()->drain();
 }
@@ -243,6 +277,7 @@ void receiver_core::give_up_drain(drain_call c, std::error_code why)
     if (plan_.state() == credit_state::draining)
         engine()->stop_drain();
     grant(plan_.on_drain_end());
+    on_traffic();
 }
 
 [[gnu::noinline]] void receiver_core::complete_drains(failure_ptr const& why)
@@ -251,6 +286,7 @@ void receiver_core::give_up_drain(drain_call c, std::error_code why)
         complete(std::move(c->reply), why ? why->code : std::error_code{}, why);
     if (!ended())
         grant(plan_.on_drain_end());
+    on_traffic();
 }
 
 // ---- from the engine to the inbox
@@ -288,6 +324,11 @@ void receiver_core::on_event(engine::event const& e)
 
 void receiver_core::on_delivery(engine::incoming_delivery& d)
 {
+    if (adaptive_) [[unlikely]] {
+        on_traffic();
+        if (!d.resumed())
+            adaptive_->on_arrival(d.body().size());
+    }
     if (d.resumed() && !ended())
         return unsettled_.on_resumed(d);
     if (abandoned() || ended()) {
@@ -342,6 +383,8 @@ void receiver_core::on_events_done()
         discard_withdrawn();
     if (engine())
         fill_inbox();
+    if (adaptive_) [[unlikely]]
+        adapt_credit();
     if (abandoned())
         close_if_done();
 }
@@ -389,7 +432,8 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
         }
     }
     auto const more_waits = !backlog_.empty() || plan_.state() == credit_state::backlogged;
-    auto const unread = inbox_.add(moved, added, more_waits);
+    auto const unread = inbox_.add(moved, added, more_waits,
+                                   adaptive_ && adaptive_->is_on() ? adaptive_->update_after() : 0);
     if (!ended())
         grant(plan_.on_taken(unread));
     if (unread == 0 && !backlog_.empty())  // It was emptied meanwhile, so nobody asks for more.
@@ -418,7 +462,10 @@ client::delivery receiver_core::hand_out(inbox::taken taken)
 client::delivery receiver_core::try_receive()
 {
     inbox::refusal ignored{};
-    return hand_out(inbox_.take(ignored));
+    auto taken = inbox_.take(ignored);
+    if (!taken.delivery)
+        on_miss();
+    return hand_out(std::move(taken));
 }
 
 void receiver_core::fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why)
@@ -468,7 +515,7 @@ bool receiver_core::is_plainly_open() const noexcept
 [[gnu::noinline]] bool receiver_core::try_settle_here(delivery_core& d) noexcept
 {
     return core().try_here([&] {
-        if (!is_plainly_open() || d.is_transactional())
+        if (!is_plainly_open() || d.is_transactional() || adaptive_)
             return false;
         unsettled_.on_outcome(&d);
         return true;
@@ -482,6 +529,8 @@ void receiver_core::begin_receive(receive_call c)
         return;
     inbox_.set_calls_wait(true);
     serve();
+    if (adaptive_)
+        adapt_credit();
     if (auto const why = failure(); why && !receiving_.empty())
         close_inbox(why);
 }
@@ -522,6 +571,8 @@ void receiver_core::set_handler(std::function<void(client::delivery)> handler)
         handler ? std::make_shared<inbox::handler::element_type>(std::move(handler)) : nullptr;
     if (inbox_.swap_handler(next))
         completions()->push(dispatcher_.for_queue(self()));
+    else if (adaptive_ && (adaptive_->on_miss() || inbox_.has_handler()))
+        request_refill();
 }
 
 owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> link) noexcept
@@ -549,7 +600,7 @@ owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> 
         auto next = inbox_.take_for_handler(handler, replaced, !is_over);
         replaced.reset();  // before the new one runs
         if (!next)
-            return;
+            return on_miss();
         if (!next->delivery)
             return continue_later();
         if (taken_back_.load(std::memory_order_relaxed) && !next->delivery->settled) [[unlikely]]
@@ -585,7 +636,8 @@ void receiver_core::before_close(bool orderly)
 /// Messages that are still in flight cannot be released.
 void receiver_core::before_session_ends()
 {
-    if (!core().profile().fails_prefetch_without_detach || phase() != detail::phase::open || !engine())
+    if (!core().profile().fails_prefetch_without_detach || phase() != detail::phase::open
+        || !engine())
         return;
     advance(life_event::close_requested);
     std::ignore = engine()->detach(!outlives_link());

@@ -1,6 +1,7 @@
 // A receiver on its strand: grants credit, and moves deliveries from the engine to the application.
 #pragma once
 
+#include "client/driver/adaptive_credit.hpp"
 #include "client/driver/inbox.hpp"
 #include "client/driver/link_core.hpp"
 #include "client/driver/link_state_watch.hpp"
@@ -50,6 +51,12 @@ public:
 
     // ---- strand
 
+    /// A message has arrived or was settled.
+    void on_traffic()
+    {
+        if (adaptive_ && adaptive_->on_change()) [[unlikely]]
+            core().schedule_flush(shared_from_this());
+    }
     source_tracker& source() noexcept { return source_; }
     std::size_t inbox_bytes() const { return inbox_.filled().bytes; }
     bool occupies_window() const noexcept { return engine() && engine()->waiting_frames() > 0; }
@@ -114,6 +121,8 @@ private:
     void apply(std::uint64_t what) override;
     void grant(credit_order order);
     void refund_credit();
+    void adapt_credit();
+    void on_miss();
     void begin_drain(drain_call c);
     void give_up_drain(drain_call c, std::error_code why);
     void complete_drains(failure_ptr const& why);
@@ -141,7 +150,8 @@ private:
 
     receiver_options options_;
     std::shared_ptr<gate> const gate_ = std::make_shared<gate>(completions()->handlers());
-    std::atomic<bool> taken_back_{false};  // the peer has its unsettled messages again
+    std::unique_ptr<adaptive_credit> adaptive_;  // null without the option
+    std::atomic<bool> taken_back_{false};        // the peer has its unsettled messages again
     std::atomic<std::uint32_t> credit_{0};
     std::atomic<std::uint32_t> in_order_{0};  // drains, and credit requests queued behind them
 
@@ -152,7 +162,7 @@ private:
     // strand
     [[maybe_unused]] cache_gap after_inbox_;
     std::deque<engine::incoming_delivery*> backlog_;  // what the inbox has no room for
-    credit_plan plan_{options_.credit_window};
+    credit_plan plan_{options_.adaptive_prefetch ? 0 : options_.credit_window};
     source_tracker source_{*this, options_};
     unsettled_deliveries unsettled_{*this, options_.failure_backoff_max};
     streamed_reads reads_{*this};

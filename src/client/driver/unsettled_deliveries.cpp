@@ -148,6 +148,7 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
 
 void unsettled_deliveries::on_outcome(delivery_ref const& d)
 {
+    link_.on_traffic();
     if (d->incoming && !d->has_handles())
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
     if (d->backs_off) [[unlikely]]

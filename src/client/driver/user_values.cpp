@@ -309,6 +309,9 @@ std::string fault_in(receiver_options const& o)
     found.time("failure_backoff_max", o.failure_backoff_max);
     if (o.streamed && !o.position_annotation.empty())
         found.say("position_annotation", "cannot be combined with streamed");
+    if (o.streamed && o.adaptive_prefetch)
+        found.say("adaptive_prefetch", "cannot be combined with streamed");
+    found.least("prefetch_max", o.prefetch_max, 1u);
     if (o.streamed)
         found.least("stream_buffer_max", o.stream_buffer_max, std::size_t{1});
     return found.take();

@@ -42,7 +42,8 @@ struct peer_profile {
     bool omits_modified_from_outcomes = false;
     /// Every returned message counts against a delivery limit, even one that was only prefetched.
     bool counts_returned_messages = false;
-    /// It counts every unsettled message as a failed delivery if a session ends before its receivers.
+    /// It counts every unsettled message as a failed delivery if a session ends before its
+    /// receivers.
     bool fails_prefetch_without_detach = false;
     /// A commit leaves out the outcomes that were given on a link that has detached since.
     bool drops_transactional_outcomes_on_detach = false;

@@ -1,0 +1,112 @@
+// Sizes a receiver's prefetch from the round trip and the application's rate.
+#pragma once
+
+#include <sluice/export.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+
+namespace sluice::engine {
+
+/// The bounds of a prefetch_controller's window.
+struct prefetch_limits {
+    std::uint32_t messages_min = 0;
+    std::uint32_t messages_max = 65'536;
+    /// At the size of recent messages. One message may always come, whatever its size.
+    std::size_t bytes_max = std::size_t{64} << 20;
+};
+
+/// A receiver at one moment.
+struct prefetch_observation {
+    std::chrono::microseconds now{};
+    std::uint64_t arrived = 0;  ///< messages, in total
+    std::uint64_t arrived_bytes = 0;
+    std::uint32_t credit = 0;  ///< receiver::credit()
+    std::uint32_t queued =
+        0;  ///< messages that have arrived and that the application has not taken
+    std::size_t queued_bytes = 0;
+    bool waiting = false;  ///< the application wants a message, and none is queued
+};
+
+/// Keeps just enough messages coming for the application not to wait: about twice what it takes in
+/// one round trip. The window counts credit and queued messages, not those that the application
+/// holds. At a window of 0, one message is requested whenever the application waits.
+///
+/// The round trip is the time from granting credit to the first message that needs it, so no echo
+/// is required. An empty queue also makes that time long. A longer time therefore counts only while
+/// messages queue up here, or after a trial has shown that a larger window raises the rate.
+///
+/// Pure state machine. Distinct objects: safe to use concurrently. Shared object: unsafe.
+class SLUICE_EXPORT prefetch_controller {
+public:
+    using duration = std::chrono::microseconds;
+
+    explicit prefetch_controller(prefetch_limits limits = {}) noexcept;
+
+    /// Call it after messages have arrived or were taken, and when the application begins to wait.
+    /// @returns the value for receiver::set_credit(), if credit is due. It is below the current
+    ///     credit only if messages have become so large that bytes_max would be exceeded twice
+    ///     over.
+    std::optional<std::uint32_t> update(prefetch_observation const& o) noexcept;
+    /// Discards the measurement in progress, after a drain or a reconnect.
+    /// @param round_trip of the attach, if it was measured
+    void restart(std::optional<duration> round_trip = std::nullopt) noexcept;
+
+    std::uint32_t window() const noexcept { return window_; }
+    /// The estimate; 0 before the first measurement.
+    duration round_trip() const noexcept { return duration{static_cast<duration::rep>(trip_)}; }
+    /// How long the application has waited while credit was on its way, in total.
+    duration credit_wait() const noexcept { return credit_wait_; }
+    /// The mean size of recent messages, in bytes.
+    std::size_t message_size() const noexcept { return static_cast<std::size_t>(size_); }
+
+private:
+    /// The messages that the application took over some time.
+    struct period {
+        duration length{};
+        duration idle{};
+        std::uint64_t taken = 0;
+    };
+    /// A grant whose first message has not arrived.
+    struct probe {
+        duration granted;
+        std::uint64_t limit_before;
+        bool waited = false;  ///< the application has waited since
+    };
+    /// Tests whether the window is what keeps the application waiting.
+    struct trial {
+        std::uint32_t window_before;
+        double trip;
+        period before;
+    };
+
+    void account(prefetch_observation const& o) noexcept;
+    void on_sample(double trip, bool sender_was_ahead) noexcept;
+    void on_period(period const& p) noexcept;
+    void consider_trial(period const& p) noexcept;
+    void judge_trial(period const& p) noexcept;
+    bool extend_evidence(period const& p) noexcept;
+    void resize(double wanted) noexcept;
+    std::optional<std::uint32_t> credit_due(prefetch_observation const& o) noexcept;
+
+    prefetch_limits limits_;
+    std::uint32_t window_;
+    double size_ = 0;
+    double trip_ = 0;      // microseconds
+    double raw_trip_ = 0;  // the mean of all samples, trusted or not
+    double last_trip_ = 0;
+    duration credit_wait_{};
+    std::optional<prefetch_observation> last_;
+    std::optional<probe> probe_;
+    std::optional<period> period_;  // from one take to another
+    bool starved_ = true;           // in the last period
+    bool settling_ = false;         // new credit needs a round trip to show its effect
+    std::optional<double> low_;     // the last period's need, if it was far below the window
+    std::optional<trial> trial_;
+    period evidence_;              // before a trial, or during it
+    unsigned trial_patience_ = 1;  // doubles with each trial that fails
+};
+
+}  // namespace sluice::engine

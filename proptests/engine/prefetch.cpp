@@ -1,0 +1,244 @@
+// The prefetch controller on a simulated line: it converges, stays put, keeps its bounds and never
+// stalls.
+#include <sluice/engine/prefetch_controller.hpp>
+
+#include <gtest/gtest.h>
+#include <rapidcheck/gtest.h>
+
+#include <algorithm>
+#include <cmath>
+#include <deque>
+#include <limits>
+#include <random>
+
+namespace sluice::prop::prefetch_test {
+namespace {
+
+/// Times are in microseconds.
+struct conditions {
+    double round_trip = 0;
+    double job = 0;       ///< the application's time for a message
+    double interval = 0;  ///< between messages that enter the queue; 0 for a backlog
+    std::size_t size = 100;
+    double jitter = 0;  ///< the share by which round trips, jobs and intervals vary
+
+    double need() const { return round_trip / std::max(job, interval); }
+};
+
+struct result {
+    double share_of_ideal = 0;  ///< the rate, over that with unlimited credit
+    std::uint32_t window_min = std::numeric_limits<std::uint32_t>::max();
+    std::uint32_t window_max = 0;
+    std::uint64_t outstanding_max = 0;  ///< queued messages and credit
+    int resizes = 0;
+};
+
+/// A sender, a line and one worker, in virtual time.
+class line {
+public:
+    line(conditions first, engine::prefetch_limits limits = {}, double attach_factor = 1)
+        : controller{limits}, now_is_{first}
+    {
+        controller.restart(micro(first.round_trip * attach_factor));
+        observe();
+    }
+
+    /// Runs until the application has taken `messages`, and for at least `trips` round trips.
+    result run(conditions next, std::uint64_t messages, double trips)
+    {
+        now_is_ = next;
+        next_produced_ = std::min(next_produced_, now_);
+        seen_ = {};
+        auto const began = now_;
+        auto const before = taken_;
+        while (taken_ - before < messages || now_ - began < trips * next.round_trip) step();
+        seen_.share_of_ideal = static_cast<double>(taken_ - before)
+                               * std::max(next.job, next.interval) / (now_ - began);
+        return seen_;
+    }
+
+    engine::prefetch_controller controller;
+
+private:
+    static constexpr double never = std::numeric_limits<double>::infinity();
+    struct grant {
+        double arrives;
+        std::uint64_t limit;
+    };
+
+    static std::chrono::microseconds micro(double time)
+    {
+        return std::chrono::microseconds{std::llround(time)};
+    }
+    double varied(double mean)
+    {
+        auto const unit = static_cast<double>(random_()) / std::minstd_rand::max();
+        return mean * (1 + now_is_.jitter * (2 * unit - 1));
+    }
+
+    void step()
+    {
+        auto const may_send = sent_ < sender_limit_;
+        auto const flow_at = grants_.empty() ? never : grants_.front().arrives;
+        auto const send_at = may_send ? std::max(now_, next_produced_) : never;
+        auto const arrive_at = in_flight_.empty() ? never : in_flight_.front().first;
+        auto const done_at = busy_ ? done_at_ : never;
+        now_ = std::min({flow_at, send_at, arrive_at, done_at});
+        if (now_ == never)
+            throw std::logic_error{"stalled: nothing is in flight and nobody works"};
+        if (now_ == flow_at) {
+            sender_limit_ = grants_.front().limit;
+            grants_.pop_front();
+        } else if (now_ == send_at) {
+            ++sent_;
+            next_produced_ += varied(now_is_.interval);
+            auto const behind = in_flight_.empty() ? 0 : in_flight_.back().first;
+            in_flight_.emplace_back(std::max(behind, now_ + now_is_.round_trip / 2), now_is_.size);
+        } else if (now_ == arrive_at) {
+            ++state_.arrived;
+            state_.arrived_bytes += in_flight_.front().second;
+            state_.queued_bytes += in_flight_.front().second;
+            queue_.push_back(in_flight_.front().second);
+            in_flight_.pop_front();
+            observe();
+        } else {
+            busy_ = false;
+            observe();
+        }
+    }
+
+    void observe()
+    {
+        if (!busy_ && !queue_.empty()) {
+            state_.queued_bytes -= queue_.front();
+            queue_.pop_front();
+            ++taken_;
+            busy_ = true;
+            done_at_ = now_ + varied(now_is_.job);
+        }
+        state_.now = micro(now_);
+        state_.queued = static_cast<std::uint32_t>(queue_.size());
+        state_.credit = static_cast<std::uint32_t>(limit_ - std::min(limit_, state_.arrived));
+        state_.waiting = !busy_;
+        auto const before = controller.window();
+        if (auto const credit = controller.update(state_)) {
+            limit_ = state_.arrived + *credit;
+            state_.credit = *credit;
+            auto const behind = grants_.empty() ? 0 : grants_.back().arrives;
+            grants_.push_back({std::max(behind, now_ + varied(now_is_.round_trip / 2)), limit_});
+        }
+        seen_.resizes += controller.window() == before ? 0 : 1;
+        seen_.window_min = std::min(seen_.window_min, controller.window());
+        seen_.window_max = std::max(seen_.window_max, controller.window());
+        seen_.outstanding_max =
+            std::max<std::uint64_t>(seen_.outstanding_max, state_.queued + state_.credit);
+    }
+
+    conditions now_is_;
+    std::minstd_rand random_{1};
+    double now_ = 0;
+    std::deque<grant> grants_;
+    std::uint64_t sender_limit_ = 0;
+    std::uint64_t sent_ = 0;
+    double next_produced_ = 0;
+    std::deque<std::pair<double, std::size_t>> in_flight_;
+    std::deque<std::size_t> queue_;
+    engine::prefetch_observation state_;
+    std::uint64_t limit_ = 0;
+    std::uint64_t taken_ = 0;
+    bool busy_ = false;
+    double done_at_ = 0;
+    result seen_;
+};
+
+/// Evenly spread over the orders of magnitude.
+double between(double least, double most)
+{
+    auto const step = *rc::gen::resize(100, rc::gen::inRange(0, 1'001));
+    return least * std::pow(most / least, step / 1'000.0);
+}
+
+conditions some_backlog(double need_max = 300)
+{
+    auto const round_trip = between(1'000, 200'000);
+    return {.round_trip = round_trip, .job = round_trip / between(0.002, need_max)};
+}
+
+RC_GTEST_PROP(Prefetch, ReachesTheRateWithinAFewRoundTripsAndThenStaysPut, ())
+{
+    auto const given = some_backlog();
+    line it{given, {}, between(1, 20)};
+    it.run(given, 8, 20);
+    auto const steady = it.run(given, 50, 30);
+    RC_ASSERT(steady.share_of_ideal >= 0.9);
+    RC_ASSERT(steady.window_max <= 4 * given.need() + 2);
+    RC_ASSERT(it.run(given, 50, 30).resizes == 0);
+    RC_CLASSIFY(steady.window_max == 0, "no prefetch");
+}
+
+RC_GTEST_PROP(Prefetch, KeepsTheRateAndASmallWindowWhenTimesVary, ())
+{
+    auto given = some_backlog();
+    given.jitter = between(0.05, 0.8);
+    line it{given};
+    it.run(given, 20, 30);
+    auto const steady = it.run(given, 1'000, 50);
+    RC_ASSERT(steady.share_of_ideal >= 0.85);
+    RC_ASSERT(steady.window_max <= 10 * given.need() + 10);
+}
+
+RC_GTEST_PROP(Prefetch, FollowsAChangeOfTheRoundTripOrTheApplication, ())
+{
+    auto const before = some_backlog(100);
+    auto const after = some_backlog(100);
+    line it{before};
+    it.run(before, 20, 20);
+    it.run(after, 600, 100);
+    auto const steady = it.run(after, 100, 30);
+    RC_ASSERT(steady.share_of_ideal >= 0.75);
+    RC_ASSERT(steady.window_max <= 16 * after.need() + 8);
+    RC_CLASSIFY(after.round_trip > 3 * before.round_trip, "a much longer round trip");
+}
+
+RC_GTEST_PROP(Prefetch, DoesNotTakeAnEmptyQueueForASlowNetwork, ())
+{
+    auto given = some_backlog(10);
+    given.interval = std::max(given.job, given.round_trip) * between(3, 1'000);
+    given.jitter = between(0.01, 1);
+    line it{given};
+    auto const seen = it.run(given, 2'000, 0);
+    RC_ASSERT(seen.share_of_ideal >= 0.9);
+    RC_ASSERT(seen.window_max <= 32u);
+    RC_ASSERT(it.controller.window() <= 8u);
+}
+
+RC_GTEST_PROP(Prefetch, StaysSmallWhenTheProducerIsAboutAsFastAsTheApplication, ())
+{
+    auto given = some_backlog(0.1);
+    given.interval = given.job * between(1, 3);
+    given.jitter = between(0.01, 0.5);
+    line it{given};
+    it.run(given, 2'000, 0);
+    RC_ASSERT(it.run(given, 500, 0).window_min <= 32u);
+}
+
+RC_GTEST_PROP(Prefetch, KeepsItsBoundsAndNeverStalls, ())
+{
+    engine::prefetch_limits const limits{.messages_max =
+                                             static_cast<std::uint32_t>(between(1, 500)),
+                                         .bytes_max = static_cast<std::size_t>(between(1, 1e7))};
+    auto given = some_backlog();
+    line it{given, limits};
+    for (int change = 0; change < 4; ++change) {
+        given.size = static_cast<std::size_t>(between(1, 1e6));
+        given.interval = *rc::gen::arbitrary<bool>() ? 0 : between(10, 1e6);
+        given.jitter = between(0.01, 1);
+        RC_ASSERT(it.run(given, 2 * limits.messages_max + 300, 5).outstanding_max
+                  <= limits.messages_max);
+        RC_ASSERT(it.run(given, 100, 5).outstanding_max <= 2 * limits.bytes_max / given.size + 2);
+        given = some_backlog();
+    }
+}
+
+}  // namespace
+}  // namespace sluice::prop::prefetch_test

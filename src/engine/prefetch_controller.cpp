@@ -1,0 +1,222 @@
+// Measures the round trip and the rate, and turns their product into a window.
+#include <sluice/engine/prefetch_controller.hpp>
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+namespace sluice::engine {
+namespace {
+
+// The need is the number of messages that the application takes in one round trip. The window
+// stays as it is while the need is between these shares of it.
+constexpr double share_to_grow = 0.6;
+constexpr double share_aimed_at = 0.45;
+constexpr double share_to_shrink = 0.25;
+constexpr double share_to_shrink_if_starved = 0.1;
+constexpr double growth_max = 16;
+/// Below this need, waiting for each message costs less than leaving one with a busy worker.
+constexpr double need_for_prefetch = 0.05;
+
+constexpr std::chrono::microseconds period_min{1'000};
+constexpr double sample_weight = 0.25;
+/// Unless messages queue up, a sample that exceeds the estimate by more is not trusted.
+constexpr double sample_excess_max = 1.5;
+
+constexpr double trial_growth = 4;
+constexpr std::uint64_t trial_messages_min = 32;
+constexpr double trial_trips_min = 4;
+constexpr unsigned trial_patience_max = 256;
+
+double as_number(std::chrono::microseconds time) noexcept
+{
+    return static_cast<double>(time.count());
+}
+
+}  // namespace
+
+prefetch_controller::prefetch_controller(prefetch_limits limits) noexcept
+    : limits_{limits}, window_{std::min(limits.messages_min, limits.messages_max)}
+{
+}
+
+void prefetch_controller::restart(std::optional<duration> round_trip) noexcept
+{
+    if (round_trip)
+        raw_trip_ = trip_ = std::max(1.0, as_number(*round_trip));
+    if (trial_)
+        window_ = trial_->window_before;
+    last_.reset();
+    probe_.reset();
+    period_.reset();
+    low_.reset();
+    trial_.reset();
+    evidence_ = {};
+    trial_patience_ = 1;
+}
+
+std::optional<std::uint32_t> prefetch_controller::update(prefetch_observation const& o) noexcept
+{
+    if (last_)
+        account(o);
+    last_ = o;
+    return credit_due(o);
+}
+
+void prefetch_controller::account(prefetch_observation const& o) noexcept
+{
+    auto const passed = std::max(o.now - last_->now, duration{});
+    auto const arrived = o.arrived - last_->arrived;
+    auto const taken =
+        arrived + last_->queued - std::min<std::uint64_t>(o.queued, arrived + last_->queued);
+    if (arrived > 0) {
+        constexpr double messages_averaged = 16;
+        auto const count = static_cast<double>(arrived);
+        auto const mean = static_cast<double>(o.arrived_bytes - last_->arrived_bytes) / count;
+        size_ += (mean - size_) * (size_ == 0 ? 1 : std::min(1.0, count / messages_averaged));
+    }
+    if (probe_ && last_->waiting) {
+        credit_wait_ += std::clamp(probe_->granted + round_trip() - last_->now, duration{}, passed);
+        probe_->waited = true;
+    }
+    if (probe_ && o.arrived > probe_->limit_before) {
+        on_sample(std::max(1.0, as_number(o.now - probe_->granted)),
+                  !probe_->waited && o.queued > window_ / 4 + 1);
+        probe_.reset();
+    }
+    if (!period_) {
+        if (taken > 0)
+            period_ = period{};
+        return;
+    }
+    period_->length += passed;
+    period_->idle += last_->waiting ? passed : duration{};
+    period_->taken += taken;
+    auto const cycle = std::max({as_number(period_min), trip_, std::min(raw_trip_, last_trip_)});
+    if (taken > 0 && as_number(period_->length) >= cycle) {
+        on_period(*period_);
+        period_ = period{};
+    }
+}
+
+void prefetch_controller::on_sample(double trip, bool sender_was_ahead) noexcept
+{
+    last_trip_ = trip;
+    if (trip_ == 0)
+        raw_trip_ = trip_ = trip;
+    raw_trip_ += (trip - raw_trip_) * sample_weight;
+    if (trip < trip_ / 4)  // An attach can take far longer than a round trip.
+        trip_ = 2 * trip;
+    else if (sender_was_ahead)  // One pause of the sender must not count for much.
+        trip_ += (std::min(trip, 3 * trip_) - trip_) * sample_weight;
+    else if (trip <= trip_ * sample_excess_max)
+        trip_ += (trip - trip_) * sample_weight;
+}
+
+void prefetch_controller::on_period(period const& p) noexcept
+{
+    starved_ = p.idle * 10 > p.length;
+    if (std::exchange(settling_, false) || trip_ == 0)
+        return;
+    if (trial_)
+        return judge_trial(p);
+    auto const window = std::max(1.0, static_cast<double>(window_));
+    auto const taken = static_cast<double>(p.taken);
+    auto const need = taken * trip_ / as_number(p.length);
+    auto const was_low = std::exchange(low_, std::nullopt);
+    if (need > window * share_to_grow || (window_ == 0 && need > 2 * need_for_prefetch)) {
+        auto const busy = std::max(1.0, as_number(p.length - p.idle));
+        auto const if_never_idle = taken * trip_ / busy / share_aimed_at;
+        resize(std::max(need / share_aimed_at, std::min(if_never_idle, window * growth_max)));
+    } else if (need < window * (starved_ ? share_to_shrink_if_starved : share_to_shrink)) {
+        low_ = need;
+        if (auto const most = std::max(need, was_low.value_or(0)); was_low)
+            resize(most < need_for_prefetch ? 0
+                                            : most / (starved_ ? share_to_shrink : share_aimed_at));
+    }
+    consider_trial(p);
+}
+
+/// @returns whether there is enough of it
+bool prefetch_controller::extend_evidence(period const& p) noexcept
+{
+    evidence_.length += p.length;
+    evidence_.taken += p.taken;
+    auto const patience = trial_ ? 1 : trial_patience_;
+    return evidence_.taken >= trial_messages_min * patience
+           && as_number(evidence_.length)
+                  >= trial_trips_min * patience * (trial_ ? trial_->trip : raw_trip_);
+}
+
+/// Either the network has become slower or the queue is nearly empty.
+void prefetch_controller::consider_trial(period const& p) noexcept
+{
+    auto const idle_for_credit = starved_ && raw_trip_ > trip_ * sample_excess_max;
+    if (!idle_for_credit)
+        evidence_ = {};
+    if (!idle_for_credit || !extend_evidence(p))
+        return;
+    trial const begun{.window_before = window_, .trip = raw_trip_, .before = evidence_};
+    resize(std::max(1.0, static_cast<double>(window_)) * trial_growth);
+    trial_ = begun;
+    evidence_ = {};
+}
+
+void prefetch_controller::judge_trial(period const& p) noexcept
+{
+    if (!extend_evidence(p))
+        return;
+    auto const rate = [](period const& of) {
+        return static_cast<double>(of.taken) / as_number(of.length);
+    };
+    // A rate that was measured over few messages is uncertain.
+    auto const count = static_cast<double>(std::min(evidence_.taken, trial_->before.taken));
+    auto const gain_min = 1 + std::max(0.05, 4 / std::sqrt(count));
+    // With an empty queue, a larger window takes correspondingly longer to use up.
+    auto const same_trip = raw_trip_ < trial_->trip * trial_growth / 2;
+    if (rate(evidence_) > rate(trial_->before) * gain_min
+        && (same_trip || count >= 8 * trial_messages_min)) {
+        trip_ = std::max(trip_, std::min(trial_->trip, raw_trip_));
+        trial_patience_ = 1;
+    } else {
+        resize(trial_->window_before);
+        trial_patience_ = std::min(2 * trial_patience_, trial_patience_max);
+    }
+    trial_.reset();
+    evidence_ = {};
+}
+
+void prefetch_controller::resize(double wanted) noexcept
+{
+    auto const fitting = static_cast<double>(limits_.bytes_max) / std::max(size_, 1.0);
+    auto const bounded = std::min(std::ceil(wanted), std::max(std::floor(fitting), 1.0));
+    auto const next = static_cast<std::uint32_t>(
+        std::min<double>(std::max<double>(bounded, limits_.messages_min), limits_.messages_max));
+    settling_ = next > window_;
+    window_ = next;
+}
+
+/// Credit is renewed in steps of an eighth of the window, so that it stays nearly full.
+std::optional<std::uint32_t> prefetch_controller::credit_due(prefetch_observation const& o) noexcept
+{
+    auto const bytes_max = static_cast<double>(limits_.bytes_max);
+    auto const queued_bytes = static_cast<double>(o.queued_bytes);
+    auto const fitting = std::max(0.0, bytes_max - queued_bytes) / std::max(size_, 1.0);
+    auto const room = window_ - std::min(window_, o.queued);
+    auto const least = o.waiting || (o.queued == 0 && window_ > 0) ? 1u : 0u;
+    auto const guaranteed = limits_.messages_min - std::min(limits_.messages_min, o.queued);
+    auto const wanted = std::max({least, std::min(room, guaranteed),
+                                  static_cast<std::uint32_t>(std::min<double>(room, fitting))});
+    if (o.credit > wanted && queued_bytes + o.credit * size_ > 2 * bytes_max) {
+        probe_.reset();
+        return wanted;
+    }
+    auto const step = std::max(1u, std::min(window_, wanted + o.queued) / 8);
+    if (wanted <= o.credit || (wanted - o.credit < step && o.credit + o.queued > 0))
+        return std::nullopt;
+    if (!probe_)
+        probe_ = probe{.granted = o.now, .limit_before = o.arrived + o.credit};
+    return wanted;
+}
+
+}  // namespace sluice::engine

@@ -1,0 +1,173 @@
+// A receiver that sizes its own prefetch. The controller's rules are in
+// proptests/engine/prefetch.cpp.
+#include "support/chaos_proxy.hpp"
+#include "support/delay_relay.hpp"
+#include "support/node_rig.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+namespace sluice::test::adaptive_prefetch_test {
+namespace {
+
+using namespace std::chrono_literals;
+using std::this_thread::sleep_for;
+
+client::receiver_options adaptive()
+{
+    client::receiver_options o;
+    o.adaptive_prefetch = true;
+    return o;
+}
+
+struct AdaptivePrefetch : testing::Test, node_rig {
+    void load(std::string const& address, int count, std::size_t size = 10) const
+    {
+        client::send_pipeline const to{session.open_sender(address)};
+        for (int i = 0; i < count; ++i) to.push(message{bytes(size)});
+        to.flush().or_throw();
+    }
+    client::session far_away(client::session_options const& options = {}) const
+    {
+        return container->connect("amqp://127.0.0.1:" + std::to_string(relay.port()), strict())
+            .begin(options);
+    }
+
+    std::uint16_t port = broker.listen("127.0.0.1", 0).value();
+    delay_relay relay{port, 100ms};
+};
+
+TEST_F(AdaptivePrefetch, GrowsBeyondTheSessionWindowOnALongLine)
+{
+    constexpr int count = 3'000;
+    load("q", count);
+    auto const from = far_away({.incoming_window = 8}).open_receiver("q", adaptive());
+    from.on_message([](client::delivery const& d) { d.accept(); });
+    eventually([&] { return from.counters().accepted == count; });  // 37 s at 8 for each trip
+    auto const seen = from.counters();
+    EXPECT_GT(seen.prefetch, 8u);
+    EXPECT_GE(seen.round_trip, 100ms);
+    EXPECT_GE(seen.credit_wait, 100ms);
+}
+
+TEST_F(AdaptivePrefetch, LeavesSlowJobsInTheQueue)
+{
+    load("q", 100);
+    auto const from = session.open_receiver("q", adaptive());
+    for (int i = 1; i <= 4; ++i) {
+        auto const d = from.receive(10s);
+        sleep_for(200ms);
+        EXPECT_LE(from.counters().messages, static_cast<unsigned>(i) + 3);
+        d.accept();
+    }
+}
+
+TEST_F(AdaptivePrefetch, FeedsAnApplicationThatHoldsItsDeliveries)
+{
+    load("q", 900);
+    std::vector<client::delivery> held;
+    auto const from = session.open_receiver("q", adaptive());
+    while (held.size() < 300) held.push_back(from.receive(10s));
+    eventually([&] {
+        while (auto d = held.size() < 600 ? from.try_receive() : client::delivery{})
+            held.push_back(std::move(d));
+        return held.size() == 600;
+    });
+    std::atomic<std::size_t> count{0};
+    from.on_message([&](client::delivery d) {
+        held.push_back(std::move(d));
+        count = held.size();
+    });
+    eventually([&] { return count == 900; });
+    from.close();
+    EXPECT_EQ(from.counters().messages, 900u);
+}
+
+TEST_F(AdaptivePrefetch, KeepsToItsLimits)
+{
+    load("few", 60);
+    load("small", 60, 10'000);
+    auto few = adaptive();
+    few.prefetch_max = 10;
+    auto small = adaptive();
+    small.prefetch_bytes_max = 105'000;
+    auto const far = far_away();
+    for (auto const& from : {far.open_receiver("few", few), far.open_receiver("small", small)})
+        for (int i = 0; i < 60; ++i) {
+            from.receive(10s).accept();
+            ASSERT_LE(from.counters().prefetch, 10u);
+            ASSERT_LE(from.counters().messages, static_cast<unsigned>(i) + 1 + 10);
+        }
+}
+
+TEST_F(AdaptivePrefetch, DoesNotStallItsNeighboursWhenItIsNotRead)
+{
+    load("unread", 1'500, 2'000);
+    load("other", 50, 2'000);
+    auto const far = far_away({.incoming_window = 16, .buffered_bytes_max = 50'000});
+    auto options = adaptive();
+    options.inbox_max = 1;
+    auto const unread = far.open_receiver("unread", options);
+    for (int i = 0; i < 1'000 && unread.counters().prefetch < 100; ++i)
+        unread.receive(10s).accept();
+    auto const other = far.open_receiver("other");
+    for (int i = 0; i < 50; ++i) other.receive(10s).accept();
+    EXPECT_EQ(other.counters().messages, 50u);
+}
+
+TEST_F(AdaptivePrefetch, PausesAfterADrainUntilTheNextReceiveWaits)
+{
+    load("q", 2);
+    auto const from = session.open_receiver("q", adaptive());
+    for (int i = 0; i < 2; ++i) from.receive(10s).accept();
+    from.drain();
+    EXPECT_FALSE(from.try_receive());
+    load("q", 1);
+    connection.begin().end();
+    EXPECT_EQ(from.counters().messages, 2u);
+    EXPECT_TRUE(from.receive(10s));
+}
+
+TEST_F(AdaptivePrefetch, GoesOnAfterAReconnect)
+{
+    load("q", 400);
+    chaos_proxy line{port};
+    auto const from = container
+                          ->connect("amqp://127.0.0.1:" + std::to_string(line.port()),
+                                    {.reconnect = client::reconnect_options{.initial_delay = 1ms}})
+                          .open_receiver("q", adaptive());
+    std::atomic<int> calls{0};
+    from.on_message([&](client::delivery const& d) {
+        std::ignore = d.try_accept();
+        if (++calls % 100 == 0 && calls < 400)
+            line.reset_all();
+    });
+    eventually([&] { return length("q") == 0; });
+    from.close();
+    EXPECT_GE(calls, 400);
+}
+
+TEST_F(AdaptivePrefetch, IsTurnedOffByManualCredit)
+{
+    auto const from = session.open_receiver("q", adaptive());
+    from.set_credit(2);
+    load("q", 5);
+    for (int i = 0; i < 2; ++i) from.receive(10s).accept();
+    EXPECT_EQ(get(in_background([&] { from.receive(200ms); })).code, error::timed_out);
+}
+
+TEST_F(AdaptivePrefetch, RefusesOptionsThatItCannotHonour)
+{
+    auto streamed = adaptive();
+    streamed.streamed = true;
+    auto none = adaptive();
+    none.prefetch_max = 0;
+    auto const refusal = [&](client::receiver_options const& o) {
+        return get(in_background([&] { session.open_receiver("q", o); })).what;
+    };
+    EXPECT_THAT(refusal(streamed), testing::HasSubstr("adaptive_prefetch"));
+    EXPECT_THAT(refusal(none), testing::HasSubstr("prefetch_max"));
+}
+
+}  // namespace
+}  // namespace sluice::test::adaptive_prefetch_test
