@@ -57,7 +57,9 @@ access_token token_keeper::current()
 
 access_token token_keeper::fetch() const
 {
-    auto token = service_->get_token(audience_);
+    access_token token;
+    client::detail::call_token_provider(service_->amqp,
+                                        [&] { token = service_->get_token(audience_); });
     if (token.text.empty())
         fail(error::invalid_argument,
              "the token for '" + audience_ + "' is empty; check connection_options::token");

@@ -243,6 +243,14 @@ void core::returned(bool threw)
     hand_over(it);
 }
 
+void core::withhold()
+{
+    assert(hand_);
+    auto& it = *std::exchange(hand_, nullptr);
+    world_.tell(it, answer::release);
+    finish(it);
+}
+
 item* core::peek(consumer_id id) const
 {
     auto const at = seats_.find(id);

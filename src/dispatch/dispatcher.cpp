@@ -88,6 +88,12 @@ void dispatcher::start(bool initially_stopped)
 }
 void dispatcher::start() { runner_->change(lifecycle_event::start); }
 void dispatcher::stop() { runner_->change(lifecycle_event::stop); }
+void dispatcher::stop(milliseconds timeout)
+{
+    client::detail::require_blocking_allowed();
+    stop();
+    runner_->wait_for_listener(timeout);
+}
 bool dispatcher::running() const { return runner_->state() == lifecycle::running; }
 void dispatcher::close() { close(runner_->options().timeout); }
 void dispatcher::close(milliseconds timeout) { runner_->run(detail::request_kind::close, timeout); }

@@ -1,4 +1,5 @@
 // The dispatcher's thread, and the calls that wait for it.
+#include "client/driver/receiver_core.hpp"
 #include "dispatch/link_register.hpp"
 
 #include <sluice/net/detail/thread.hpp>
@@ -45,6 +46,27 @@ runner::clock::time_point deadline_after(milliseconds timeout)
     return timeout >= net::never ? runner::clock::time_point::max()
                                  : runner::clock::now() + timeout;
 }
+
+/// Makes listeners count as handlers of their receivers, so that a close waits for them. It stays
+/// in one gate for a run of messages.
+class listener_entry {
+public:
+    /// @returns false if no handler may start
+    bool enter(std::shared_ptr<client::detail::gate> const& of)
+    {
+        if (of != gate_ || !entry_) {
+            leave();
+            gate_ = of;
+            entry_.emplace(*gate_);
+        }
+        return !gate_->is_closed();
+    }
+    void leave() noexcept { entry_.reset(); }
+
+private:
+    std::shared_ptr<client::detail::gate> gate_;
+    std::optional<client::detail::gate::entry> entry_;
+};
 
 constexpr unsigned together_max = 64;  // messages whose answers go out together
 /// Between two looks at what nobody tells: the end of the session, a peer that cannot drain.
@@ -118,6 +140,22 @@ void runner::change(lifecycle_event e)
     changed_.notify_all();  // consumers that wait in receive()
 }
 
+void runner::wait_for_listener(milliseconds timeout)
+{
+    auto const until = deadline_after(timeout);
+    auto const waiting = client::detail::mark_waiting();
+    auto l = hold();
+    auto const turn = listener_turns_;
+    if (turn % 2 == 0 || on_own_thread())
+        return;
+    ++callers_;
+    while (listener_turns_ == turn && wait(l, changed_, until)) {}
+    --callers_;
+    if (listener_turns_ == turn)
+        net::throw_error(make_error_code(error::timed_out),
+                         "the dispatcher has stopped, but its listener is still running");
+}
+
 lifecycle runner::state()
 {
     auto const l = hold();
@@ -136,6 +174,7 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
     if (came.fault)
         net::throw_error(make_error_code(error::invalid_state), came.fault);
     ++p->round;
+    p->handlers = client::detail::receiver_core::handlers_of(p->receiver);
     guarded([&] {
         if (came.waits && !came.drains)
             p->receiver.set_credit(0);
@@ -265,6 +304,7 @@ void runner::run(request_kind kind, milliseconds timeout)
 {
     client::detail::require_blocking_allowed();
     auto const until = deadline_after(timeout);
+    auto const waiting = client::detail::mark_waiting();
     auto l = hold();
     if (kind == request_kind::barrier && on_own_thread())
         net::throw_error(make_error_code(error::invalid_state),
@@ -307,6 +347,7 @@ client::delivery runner::receive(place const& p, consumer_id id, milliseconds ti
     if (waits)
         client::detail::require_blocking_allowed();
     auto const until = deadline_after(timeout);
+    auto const waiting = client::detail::mark_waiting();
     auto l = hold();
     while (true) {
         check_open();
@@ -348,6 +389,7 @@ void runner::thread_main()
 
 void runner::deliver_until_closed(lock& l)
 {
+    listener_entry running;
     std::optional<client::answers_together> together;
     for (unsigned handled = 0; !core_.closed();) {
         if (backoff_.any_paused())
@@ -359,9 +401,15 @@ void runner::deliver_until_closed(lock& l)
                 together.reset();
             if (!together)
                 together.emplace(session_);
-            call_listener(static_cast<message&>(*it), l);
+            if (auto& m = static_cast<message&>(*it); running.enter(m.from->handlers)) {
+                call_listener(m, l);
+            } else {
+                core_.withhold();
+                changed_.notify_all();
+            }
         } else if (!take_in_all()) {
             together.reset();
+            running.leave();
             thread_is_ = thread_state::sleeps;
             wait(l, work_, backoff_.next_due());
             thread_is_ = thread_state::works;
@@ -372,6 +420,7 @@ void runner::deliver_until_closed(lock& l)
 void runner::call_listener(message& m, lock& l)
 {
     auto threw = false;
+    ++listener_turns_;
     l.unlock();
     try {
         m.from->on_message(m.what);
@@ -386,6 +435,7 @@ void runner::call_listener(message& m, lock& l)
         }
     }
     l.lock();
+    ++listener_turns_;
     take_in_all();
     auto const comes_again =
         std::exchange(listener_rolled_back_, false) || (threw && !m.settled && !m.what.answered());

@@ -1,6 +1,7 @@
 // The thread of a dispatcher, the calls that wait for it, and its links.
 #pragma once
 
+#include "client/threads/gate.hpp"
 #include "dispatch/failure_backoff.hpp"
 #include "dispatch/redelivery_policy.hpp"
 
@@ -40,6 +41,7 @@ struct place {
     std::uint64_t round = 0;  // of drains: an answer to an earlier one says nothing
     bool echo_asked = false;
     std::uint64_t flows_before = 0;
+    std::shared_ptr<client::detail::gate> handlers{};  // of its receiver
 };
 
 struct message final : item {
@@ -54,6 +56,7 @@ public:
     runner(client::session session, dispatcher_options options, client::transaction first);
 
     void change(lifecycle_event e);
+    void wait_for_listener(milliseconds timeout);
     lifecycle state();
     std::shared_ptr<place> add(std::shared_ptr<place> p, client::receiver from);
     void remove(std::shared_ptr<place> const& p);
@@ -182,6 +185,7 @@ private:
     failure_backoff backoff_;
     bool listener_rolled_back_ = false;
     bool close_requested_ = false;
+    std::uint64_t listener_turns_ = 0;  // odd while one is running
     std::unordered_map<consumer_id, std::shared_ptr<place>> places_;
     std::vector<std::shared_ptr<place>> gone_;  // see `holding`
     consumer_id ids_ = 0;

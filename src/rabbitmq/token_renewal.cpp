@@ -36,7 +36,7 @@ client::detail::composed<milliseconds> token_renewal::state::put(std::weak_ptr<s
         links = co_await management::async_open(on, options);
     access_token token;
     if (auto const self = weak.lock())
-        token = self->fetch();
+        client::detail::call_token_provider(on, [&] { token = self->fetch(); });
     else
         co_return 0ms;
     if (token.expires_in <= 0ms)

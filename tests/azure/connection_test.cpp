@@ -7,6 +7,7 @@
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/io_context.hpp>
 
+#include <future>
 #include <set>
 #include <thread>
 
@@ -69,7 +70,7 @@ private:
     {
         std::lock_guard const lock{mutex_};
         auto const& address = (request.peer_sends() ? request.target() : request.source()).address;
-        if (address != "$cbs" && !authorized_.contains(address))
+        if (address != "$cbs" && !authorized_.contains(address.substr(0, address.find('/'))))
             return request.refuse({condition::unauthorized_access});
         if (!request.peer_sends()) {
             (address == "$cbs" ? replies_ : silent_) = request.accept_sender();
@@ -242,6 +243,59 @@ TEST_F(Connection, HandlesMayOutliveTheContainer)
     container.reset();
     EXPECT_THROW(waiting.get(), boost::system::system_error);
     EXPECT_THROW(from.peek(1), boost::system::system_error);
+}
+
+TEST_F(Connection, EveryCallCompletesOnceWhenTheContainerIsDestroyed)
+{
+    std::atomic<int> completed = 0;
+    auto const count = [&](std::exception_ptr const&, auto&&...) { ++completed; };
+    auto const c = connect_with(1h, numbered);
+    auto const to = c.open_sender("q");
+    auto const from = c.open_receiver("q");
+    received_message const locked{.lock_token = uuid{}};
+    auto blocked = std::async(std::launch::async, [&] { from.peek(1); });
+    from.async_receive(client::no_timeout, count);
+    from.async_complete(locked, count);
+    from.async_abandon(locked, count);
+    from.async_defer(locked, count);
+    from.async_dead_letter(locked, {}, count);
+    from.async_renew_lock(locked, count);
+    from.async_peek(1, 1, count);
+    from.async_receive_deferred({1}, count);
+    from.async_renew_session_lock(count);
+    from.async_session_state(count);
+    from.async_set_session_state({}, count);
+    to.async_send(data_message("x"), count);
+    to.async_schedule({data_message("x")}, time_point::clock::now(), count);
+    to.async_cancel_scheduled({1}, count);
+    c.async_open_sender("a", count);
+    c.async_open_receiver("b", {}, count);
+    c.async_open_partition("hub", "0", {}, count);
+    c.async_partition_ids("hub", count);
+    c.async_authorize("c", count);
+    async_connect(*container, service.with_key(), {}, count);
+    container.reset();
+    EXPECT_EQ(completed, 20);
+    EXPECT_THROW(blocked.get(), boost::system::system_error);
+    EXPECT_THROW(c.open_sender("later"), boost::system::system_error);
+    EXPECT_THROW(from.async_peek(1, 1, asio::use_future).get(), boost::system::system_error);
+}
+
+TEST_F(Connection, ClosingWaitsForTheTokenCallback)
+{
+    std::atomic<bool> returned = false;
+    auto const c = connect_with(1h, [&](int, std::string const&) {
+        std::this_thread::sleep_for(200ms);
+        returned = true;
+        return "t";
+    });
+    auto authorized = c.async_authorize("q", asio::use_future);
+    ASSERT_TRUE(eventually([&] { return calls == 1; }));
+    c.async_close(asio::use_future).get();
+    EXPECT_TRUE(returned);
+    authorized.wait();
+    EXPECT_THROW(c.authorize("other"), boost::system::system_error);
+    EXPECT_EQ(calls, 1);
 }
 
 TEST_F(Connection, BlockingCallsNeedNoHandlerThread)

@@ -10,6 +10,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
+#include <future>
+#include <thread>
+
 namespace sluice::rabbitmq::management_test {
 namespace {
 
@@ -230,6 +234,63 @@ TEST_F(RabbitMqManagement, TokenRenewalEndsWithItsHandle)
         broker.requests(1);
     }
     EXPECT_EQ(gone.wait_for(60s), std::future_status::ready);  // a broken promise
+}
+
+TEST_F(RabbitMqManagement, AHandlerMayWaitForAFuture)
+{
+    auto const purge = [&] { return admin.async_purge_queue("q", asio::use_future).get(); };
+    EXPECT_EQ(asio::post(admin.get_executor(), asio::use_future(purge)).get(), 3u);
+}
+
+TEST_F(RabbitMqManagement, ClosingWaitsForTheTokenProviderAndStartsNoOther)
+{
+    std::promise<void> entered;
+    std::atomic<int> started = 0, finished = 0;
+    token_renewal const renewal{connection, [&] {
+                                    if (++started == 1)
+                                        entered.set_value();
+                                    std::this_thread::sleep_for(200ms);
+                                    ++finished;
+                                    return access_token{"t", 1ms};
+                                }};
+    entered.get_future().wait();
+    connection.close();
+    auto const at_close = finished.load();
+    EXPECT_EQ(started, at_close);
+    std::this_thread::sleep_for(300ms);
+    EXPECT_EQ(started, at_close);
+}
+
+TEST_F(RabbitMqManagement, EveryCallCompletesOnceWhenTheContainerIsDestroyed)
+{
+    constexpr int rounds = 20;
+    std::atomic<int> completed = 0;
+    auto const count = [&](std::exception_ptr const&, auto&&...) { ++completed; };
+    std::optional<client::container> brief{std::in_place};
+    auto const on = brief->connect(broker.url());
+    auto const doomed = management::open(on);
+    broker.set_round_trip(1h);
+    auto future = doomed.async_get_queue("q", asio::use_future);
+    auto blocked = std::async(std::launch::async, [&] { doomed.get_queue("q"); });
+    binding const b{.source = "x", .to_queue = "q"};
+    for (int i = 0; i < rounds; ++i) {
+        doomed.async_declare_queue({.name = "q"}, count);
+        doomed.async_get_queue("q", count);
+        doomed.async_purge_queue("q", count);
+        doomed.async_delete_queue("q", count);
+        doomed.async_declare_exchange({.name = "x"}, count);
+        doomed.async_delete_exchange("x", count);
+        doomed.async_bind(b, count);
+        doomed.async_unbind(b, count);
+        doomed.async_set_token("t", {}, count);
+        management::async_open(on, {}, count);
+    }
+    brief.reset();
+    EXPECT_EQ(completed, 10 * rounds);
+    EXPECT_THROW(future.get(), boost::system::system_error);
+    EXPECT_THROW(blocked.get(), boost::system::system_error);
+    EXPECT_THROW(doomed.get_queue("q"), boost::system::system_error);
+    EXPECT_THROW(doomed.async_get_queue("q", asio::use_future).get(), boost::system::system_error);
 }
 
 }  // namespace

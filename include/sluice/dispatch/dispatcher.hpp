@@ -83,6 +83,9 @@ public:
     void start();
     /// No message is delivered any more. Does not wait for a listener that is running.
     void stop();
+    /// The same, and then waits until a running listener has returned, unless that calls it.
+    /// @throws error::timed_out
+    void stop(milliseconds timeout);
     bool running() const;
     /// Final: takes nothing in any more, gives back everything that was not answered, in its order;
     /// the receivers stay attached, without credit. Harmless when called again. @throws

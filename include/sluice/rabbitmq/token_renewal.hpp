@@ -21,7 +21,8 @@ public:
     token_renewal() noexcept = default;
     /// Does not block.
     /// @param fetch runs on the container's threads, one call at a time. It may block, except in
-    ///     direct mode, and may throw. A call in progress can outlast this object.
+    ///     direct mode, and may throw. A call in progress can outlast this object,
+    ///     but closing the connection waits for it.
     /// @throws boost::system::system_error with error::precondition_failed if the peer is not
     ///     RabbitMQ 4, or error::invalid_argument if `fetch` is empty
     token_renewal(client::connection const& connection, std::function<access_token()> fetch);

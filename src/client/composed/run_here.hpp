@@ -12,6 +12,7 @@ template <class T>
 T run_here(composed<T> work)
 {
     require_blocking_allowed();
+    auto const waiting = mark_waiting();
     boost::asio::io_context here;
     std::exception_ptr failure;
     std::optional<std::conditional_t<std::is_void_v<T>, std::tuple<>, T>> result;

@@ -42,6 +42,10 @@ private:
     timer timer_;  // of the latest schedule()
 };
 
+/// Runs the application's token provider as a handler of `on`, so that closing waits for it.
+/// @throws boost::system::system_error with error::closed_locally if the close has begun
+void call_token_provider(connection const& on, std::function<void()> const& provider);
+
 /// The what() of an exception of any type.
 std::string text_of_exception(std::exception_ptr const& thrown);
 

@@ -30,6 +30,7 @@ public:
     bool try_settle_here(delivery_core& d) noexcept;
     void set_handler(std::function<void(client::delivery)> handler);
     std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
+    static std::shared_ptr<gate> handlers_of(client::receiver const& r) { return r.core_->gate_; }
     /// The last handle is gone.
     void abandon(std::shared_ptr<link_core> self);
     void start_drain(reply_ptr<> r);

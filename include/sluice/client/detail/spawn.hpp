@@ -8,10 +8,16 @@
 #include <boost/asio/system_executor.hpp>
 #include <boost/asio/use_future.hpp>
 
+#include <functional>
+
 namespace sluice::client::detail {
 
 template <class T = void>
 using composed = boost::asio::awaitable<T>;
+
+/// Calls `post`, which posts to `on`, unless that is a strand of a container that has stopped.
+SLUICE_EXPORT void unless_container_stopped(boost::asio::any_io_executor const& on,
+                                            std::function<void()> const& post);
 
 /// Runs its first function at once, and passes the others to an executor. A coroutine therefore
 /// makes its first client call inside the initiating function, and calls keep their order.
@@ -20,10 +26,11 @@ public:
     using inner_type = boost::asio::any_io_executor;
 
     /// Not a constructor: g++ would try to convert this class to inner_type for each copy.
-    static eager_executor over(inner_type inner)
+    static eager_executor over(inner_type inner, std::shared_ptr<void const> kept)
     {
         eager_executor made;
         made.inner_ = std::move(inner);
+        made.state_->kept = std::move(kept);
         return made;
     }
     bool operator==(eager_executor const&) const noexcept = default;
@@ -31,7 +38,10 @@ public:
     template <class F>
     void execute(F f) const
     {
-        started_->exchange(true) ? inner_.execute(std::move(f)) : f();
+        if (state_->started.exchange(true))
+            unless_container_stopped(inner_, [&] { inner_.execute(std::move(f)); });
+        else
+            f();
     }
     template <class Property>
         requires boost::asio::can_query_v<inner_type const&, Property>
@@ -49,8 +59,13 @@ public:
     }
 
 private:
+    struct shared_state {
+        std::atomic<bool> started{false};
+        std::shared_ptr<void const> kept;  // until the coroutine has ended
+    };
+
     inner_type inner_;
-    std::shared_ptr<std::atomic<bool>> started_ = std::make_shared<std::atomic<bool>>(false);
+    std::shared_ptr<shared_state> state_ = std::make_shared<shared_state>();
 };
 
 template <class T>
@@ -76,8 +91,10 @@ auto spawn(executor fallback, composed<T> work, Token&& token)
                 on = asio::get_associated_executor(handler, other);
             else
                 on = asio::make_strand(asio::system_executor{});
-            asio::co_spawn(asio::any_io_executor{eager_executor::over(std::move(on))},
-                           std::move(run), std::forward<Handler>(handler));
+            auto waiting = is_promise<std::decay_t<Handler>> ? mark_waiting() : nullptr;
+            asio::co_spawn(
+                asio::any_io_executor{eager_executor::over(std::move(on), std::move(waiting))},
+                std::move(run), std::forward<Handler>(handler));
         },
         token, std::move(fallback), std::move(work));
 }

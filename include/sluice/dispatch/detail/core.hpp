@@ -167,6 +167,8 @@ public:
     item* next();
     /// The listener has returned, or thrown.
     void returned(bool threw);
+    /// The listener was not called after all: the message in hand is released.
+    void withhold();
     /// While a consumer is paused, next() passes it over. An unknown id is ignored.
     void set_paused(consumer_id id, bool paused);
 
