@@ -29,8 +29,10 @@ int main(int argc, char** argv)
     client::container container;
     auto const connection = container.connect(url);
     // [produce]
-    sluice::channels::options const options{
-        .capacity = 16, .tries_max = 3, .dead_letter = "bad-jobs"};
+    sluice::channels::options const options{.capacity = 16,
+                                            .tries_max = 3,
+                                            .dead_letter = "bad-jobs",
+                                            .keep_closed = std::chrono::hours{1}};
     auto const jobs = sluice::channel<job>::open(connection, "jobs", options);
     jobs.send({.id = 1, .what = "paint"});
     jobs.send({.id = 2, .what = "polish"});

@@ -16,7 +16,7 @@ from typing import Any
 
 CAPACITY = 8
 WORKERS = 4
-META, VALUES = 'sluice:{jobs}:meta:jobs', 'sluice:{jobs}:values:jobs'
+META, VALUES, DEAD = 'sluice:{jobs}:meta:jobs', 'sluice:{jobs}:values:jobs', 'sluice:{jobs}:dead:jobs.dead'
 
 
 def until(what: str, condition: Callable[[], object], seconds: float = 120) -> None:
@@ -162,7 +162,8 @@ def cluster(rig: Rig, count: int) -> None:
     source.ask(f'CLUSTER SETSLOT {slot} MIGRATING {target_id}')
     assert source.ask(f'MIGRATE 127.0.0.1 {target.port} {META} 0 60000') == 'OK'
     until('clients have found the keys split', lambda: 'TRYAGAIN' in source.ask('INFO errorstats'))
-    assert source.ask(f'MIGRATE 127.0.0.1 {target.port} {VALUES} 0 60000') == 'OK'
+    for key in (VALUES, DEAD):
+        assert source.ask(f'MIGRATE 127.0.0.1 {target.port} {key} 0 60000') == 'OK'
     before = work.received()
     work.release(0.4)
     until('values flow through ASK', lambda: work.received() > before + 3 * CAPACITY)

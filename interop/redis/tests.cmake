@@ -11,6 +11,19 @@ foreach(scenario IN ITEMS command cluster sentinel)
     endif()
 endforeach()
 
+# The unit tests use Debian's Redis 7.0. These run them again on current servers.
+# The second instance of a channel test, "/1", is the one on Redis.
+foreach(server IN ITEMS redis valkey)
+    foreach(layer IN ITEMS redis channel)
+        if(TARGET sluice_redis_tests AND TARGET sluice_${layer}_tests)
+            sluice_add_interop_test(${server}.current.${layer} TIMEOUT 400
+                COMMAND ${PROJECT_SOURCE_DIR}/interop/redis/with-server ${server}
+                    $<TARGET_FILE:sluice_${layer}_tests> --gtest_brief=1 --gtest_filter=Redis.*:*/1)
+            set_tests_properties(interop.${server}.current.${layer} PROPERTIES WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+        endif()
+    endforeach()
+endforeach()
+
 # A broker is neither back end. RabbitMQ would create a queue for the links of a channel.
 if(TARGET sluice_command)
     sluice_add_interop_test(rabbitmq4.no_channels BROKER rabbitmq4

@@ -172,6 +172,11 @@ std::shared_ptr<channel_core> channel_core::open(store const& on, std::string na
         made->refuse(r, make_error_code(sluice::error::invalid_argument), text);
         return made;
     }
+    if (opt.keep_closed.count() != 0 && !p->keeps_closed_channels()) {
+        made->refuse(r, make_error_code(sluice::error::precondition_failed),
+                     "options::keep_closed needs a node of Sluice 1.3 or later");
+        return made;
+    }
     auto const visibility = std::clamp<std::int64_t>(opt.visibility_timeout.count(), 0, UINT32_MAX);
     handle_record h;
     h.id = random_handle();
@@ -185,6 +190,7 @@ std::shared_ptr<channel_core> channel_core::open(store const& on, std::string na
     h.create = opt.create;
     h.async_ack = opt.async_ack;
     h.ack_delay = opt.async_ack_delay;
+    h.keep_closed_ms = static_cast<std::uint64_t>(opt.keep_closed.count());
     auto const id = prepare(p, r);
     auto to = std::make_unique<call_sink>(*p, std::move(r), made);
     to->opens = true;

@@ -191,6 +191,8 @@ void port::start()
                                 else if (self)
                                     self->open_links(attempt, std::move(s));
                             }));
+    if (auto const why = connection_.error())  // The container may be gone, and that handler too.
+        failed(attempt, make_error_code(sluice::error::closed_locally), why->text);
 }
 
 void port::open_links(std::uint64_t attempt, client::session s)

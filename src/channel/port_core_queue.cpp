@@ -171,7 +171,9 @@ void port_core::go(operation& o)
     if (o.how == protocol::ending::close)
         flush_sends(h);
     flush_acks();  // first: what is not acknowledged goes back with the end
-    send(protocol::end{.id = o.id, .how = o.how, .channel = h.channel, .handle = h.id});
+    auto const keep_ms = o.how == protocol::ending::close ? h.keep_closed_ms : 0;
+    send(protocol::end{
+        .id = o.id, .how = o.how, .channel = h.channel, .handle = h.id, .keep_ms = keep_ms});
 }
 
 void port_core::go_select(operation& o)

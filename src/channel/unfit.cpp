@@ -16,6 +16,8 @@ std::string unfit(std::string const& name, options const& o)
         return "options::visibility_timeout is negative; use 0 for no timeout";
     if (o.async_ack_delay < none)
         return "options::async_ack_delay is negative";
+    if (o.keep_closed < none)
+        return "options::keep_closed is negative";
     return o.timeout < none ? "options::timeout is negative" : "";
 }
 

@@ -215,6 +215,14 @@ void node_core::on_durable_accepted()
                "durable messages are kept in memory only and are lost when the node stops");
 }
 
+void node_core::on_channel_value_kept(std::string_view channel, std::string_view queue)
+{
+    warn(kept_value_warning_at_,
+         "channel '" + std::string{channel}
+             + "': a value has used up its tries, and is kept in the queue '" + std::string{queue}
+             + "'");
+}
+
 void node_core::on_dead_letter_refused(amqp_error const& why)
 {
     count_refused();

@@ -83,6 +83,7 @@ public:
     void on_dropped(std::uint64_t messages) noexcept { stats_.messages -= messages; }
     void on_durable_accepted();
     void on_dead_letter_refused(amqp_error const& why);
+    void on_channel_value_kept(std::string_view channel, std::string_view queue);
 
     // transactions
     /// @returns its id; empty if there are too many, of this connection or of all
@@ -160,6 +161,7 @@ private:
     std::uint64_t last_id_ = 0;
     clock_time memory_warning_at_{0};
     clock_time dead_letter_warning_at_{0};
+    clock_time kept_value_warning_at_{0};
     node_stats stats_;
 };
 

@@ -105,6 +105,7 @@ public:
         auto const closed = std::make_shared<std::promise<void>>();
         auto const future = closed->get_future();
         end(error::closed_locally, [closed] { closed->set_value(); });
+        auto const waiting = client::detail::mark_waiting();
         future.wait();
     }
     void ping(client::detail::reply_ptr<> r)

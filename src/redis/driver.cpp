@@ -4,6 +4,7 @@
 #include "io/backoff.hpp"
 
 #include <sluice/channel/error.hpp>
+#include <sluice/codec/printable.hpp>
 
 #include <algorithm>
 #include <array>
@@ -13,6 +14,8 @@ namespace {
 
 constexpr milliseconds closing_time{2'000};
 constexpr milliseconds migration_poll{50};  // the target of an ASK cannot notify yet
+constexpr milliseconds unsubscribed_poll{100};
+constexpr milliseconds subscription_retry{5'000};
 constexpr milliseconds timer_resolution{5};
 
 /// Errors after which the same command is expected to succeed, here or on another server.
@@ -162,10 +165,11 @@ void driver::attach(handle_ptr const& h)
     auto const enter = event([this, h](reply const& r) {
         if (r.failure)
             return on_failure(h, r);
-        h->route.session =
-            std::to_string(++h->route.epoch) + " " + (h->route.asked ? "-" : h->route.server->id());
+        h->route.session = std::to_string(++h->route.epoch) + " "
+                           + (h->route.polls() ? "-" : h->route.server->id());
         h->incarnation.empty() ? open(h) : resume(h);
     });
+    route.unsubscribed_until.reset();
     if (route.asked)
         return server->ping(enter);
     auto const listen = [driver = weak_from_this(),
@@ -174,11 +178,16 @@ void driver::attach(handle_ptr const& h)
         if (auto const target = handle.lock(); self && target)
             self->event([&] { self->on_notification(target, message); })();
     };
-    server->subscribe(h->keys.wake + h->id, listen, [server, enter](reply const& r) {
-        if (r.failure || !server->id().empty())
-            enter(r);
-        else
+    server->subscribe(h->keys.wake + h->id, listen, [h, server, enter](reply const& r) {
+        // Some versions refuse it when memory is full, which is when consumers are needed most.
+        if (r.error_kind() == "OOM") {
+            h->route.unsubscribed_until = clock::now() + subscription_retry;
             server->ping(enter);
+        } else if (r.failure || !server->id().empty()) {
+            enter(r);
+        } else {
+            server->ping(enter);
+        }
     });
 }
 
@@ -196,7 +205,7 @@ void driver::open(handle_ptr const& h)
     call->add_copy(std::to_string(wanted.tries_max));
     call->add_copy(wanted.dead_letter);
     // Missing replicas do not fail an open: consumers must still be able to drain the channel.
-    run_lifecycle(h, std::move(call), true, [this, h](element r, fault const&) {
+    run_lifecycle(h, std::move(call), true, [this, h](element r, fault const& unconfirmed) {
         auto& stored = h->request.options;
         stored = {.capacity = static_cast<std::uint32_t>(r[2].number()),
                   .codec = std::string{r[3].text()},
@@ -206,9 +215,14 @@ void driver::open(handle_ptr const& h)
                   .tries_max = static_cast<std::uint32_t>(r[6].number()),
                   .dead_letter = std::string{r[7].text()}};
         h->incarnation = r[1].text();
-        h->keys = {h->request.name, stored.dead_letter};
+        h->keys = {h->request.name, protocol::dead_letter_queue(h->request.name, stored)};
         h->route.attached = true;
         on_success(h);
+        if (auto const& refusal = h->route.server->wait_refusal(); unconfirmed && refusal) {
+            ledger_.fail(h->request.id, refusal);
+            return ledger_.add(protocol::end{.how = protocol::ending::stop, .channel = h->number},
+                               false);
+        }
         ledger_.answer(
             protocol::opened{.id = h->request.id, .channel = h->number, .options = stored});
     });
@@ -227,6 +241,7 @@ void driver::resume(handle_ptr const& h)
                 ledger_.fail_exposed(h, {{}, "Redis has no record of this handle"}, state);
         ledger_.resolve(h, r[1].text(), unconfirmed);
         h->route.attached = true;
+        h->replies.has_large_values = r[2].number() != 0;
         h->picked_up.clear();
         h->dirty = true;
         if (!h->controls.empty())
@@ -262,8 +277,10 @@ void driver::run_control(handle_ptr const& h)
         else
             ledger_.answer(protocol::done{.id = control.id});
     };
-    run_lifecycle(h, lifecycle_call(*h, *code.at(static_cast<std::size_t>(control.what))), confirms,
-                  on_done);
+    auto call = lifecycle_call(*h, *code.at(static_cast<std::size_t>(control.what)));
+    if (control.what == kind::close)
+        call->add_copy(std::to_string(std::min(control.keep_ms, protocol::keep_ms_max)));
+    run_lifecycle(h, std::move(call), confirms, on_done);
 }
 
 void driver::run_exchange(handle_ptr const& first)
@@ -329,6 +346,10 @@ void driver::on_notification(handle_ptr const& h, std::string_view message)
         h->route.attached = false;
         return ledger_.enqueue(h);
     }
+    if (message == "kept")
+        return context_->warn("channel '" + printable(h->request.name)
+                              + "': a value has used up its tries, and is kept in the stream '"
+                              + printable(h->keys.dead) + "'");
     if (message == "ready") {
         h->send_quota = std::max<std::size_t>(h->send_quota, 1);
     } else {
@@ -356,6 +377,9 @@ void driver::on_success(handle_ptr const& h)
         interval = std::min(interval, std::max(milliseconds{visibility_ms / 2}, migration_poll));
     if (h->route.asked)
         wake_after(*h, h->calls.empty() ? interval : migration_poll);
+    else if (h->route.unsubscribed_until)  // Each script also shows that the handle is alive.
+        wake_after(*h,
+                   h->calls.empty() ? std::min(interval, subscription_retry) : unsubscribed_poll);
     else if (!h->calls.empty() || !h->held.empty())
         wake_after(*h, interval);
 }
@@ -405,8 +429,9 @@ void driver::on_failure(handle_ptr const& h, reply const& r)
     if (route.failures == 5)
         context_->warn(r.failure.text + "; retrying");
 
+    auto const untrusted = r.failure.code == error::tls_verify_failed && h->incarnation.empty();
     auto const permanent =
-        r.raw ? !is_temporary(kind) : r.failure.code == channels::errc::not_allowed;
+        r.raw ? !is_temporary(kind) : r.failure.code == channels::errc::not_allowed || untrusted;
     if (permanent || now - route.failing_since >= context_->config.give_up_after
         || (close_by_ && route.failures > 2))
         ledger_.fail_all(h, r.failure);
@@ -455,6 +480,8 @@ void driver::on_timer()
             h->route.asked.reset();
             h->route.attached = false;
         }
+        if (!h->busy && h->route.unsubscribed_until && *h->route.unsubscribed_until <= now)
+            h->route.attached = false;
         ledger_.touch(h);
     }
     arm(std::max(next, now + timer_resolution));

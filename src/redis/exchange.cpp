@@ -15,6 +15,7 @@ enum class call_outcome : std::uint64_t { waits, waits_briefly, sent, values, cl
 
 constexpr std::size_t listed_limit = 64;  // plain sends, and plain receives, of one handle
 constexpr milliseconds sweep_interval{100};
+constexpr milliseconds reply_limit_lifetime{30'000};
 
 bool is_at_most_once(channel_handle const& h)
 {
@@ -110,6 +111,9 @@ void exchange::choose_calls(handle_ptr const& h, member& m)
     auto quota = capacity == 0 ? 1 : std::min<std::size_t>(h->send_quota + m.acks.size(), capacity);
     if (!all_plain || !h->controls.empty())
         quota = SIZE_MAX;  // nothing may overtake a send
+    if (started_ >= h->replies.until)
+        h->replies.values_max = SIZE_MAX;
+    auto const receives_max = std::min(listed_limit, h->replies.values_max);
     for (auto const& [arrival, call] : h->calls) {
         for (auto const& c : call->cases)
             if (c.handle == h)
@@ -122,7 +126,7 @@ void exchange::choose_calls(handle_ptr const& h, member& m)
             continue;
         }
         auto const sends = call->cases.front().batch == 0;
-        if (call->is_plain() && !offered && (sends ? m.sends > quota : m.receives > listed_limit)) {
+        if (call->is_plain() && !offered && (sends ? m.sends > quota : m.receives > receives_max)) {
             (sends ? m.omits_sends : m.omits_receives) = true;
             continue;
         }
@@ -184,8 +188,14 @@ void exchange::add_call(pending_call& call, std::minstd_rand& random)
     add_number(mode);
     add_number(static_cast<std::size_t>(usable - call.cases.begin()));
     for (auto c = call.cases.begin(); c != usable; ++c) {
-        add_number(position_of(c->handle) + 1);
-        add_number(c->batch);
+        auto const position = position_of(c->handle);
+        auto& m = members_[position];
+        auto const share =
+            c->handle->replies.values_max / std::clamp<std::size_t>(m.receives, 1, listed_limit);
+        auto const batch = std::min<std::size_t>(c->batch, std::max<std::size_t>(share, 1));
+        m.asked += batch;
+        add_number(position + 1);
+        add_number(batch);
         if (c->batch != 0)
             continue;
         command_.arguments.emplace_back(c->sequence);
@@ -224,6 +234,8 @@ std::optional<milliseconds> exchange::finish(element result, fault const& unconf
     for (std::size_t i = 0; i < group_.size(); ++i) {
         auto& h = *group_[i];
         auto const& m = members_[i];
+        if (m.asked > 0)
+            h.replies.losses = h.replies.single_losses = 0;
         h.send_quota =
             m.sends == 0 ? listed_limit : static_cast<std::size_t>(result[at++].number());
         if (m.sends > 0 && h.send_quota > 0 && (m.omits_sends || h.request.options.capacity == 0))
@@ -318,6 +330,8 @@ void exchange::abandon(bool may_have_run)
                 group_[i]->settlements.push_back(std::move(s));
             }
         ledger_.touch(group_[i]);
+        if (may_have_run && members_[i].asked > 0)
+            on_reply_lost(group_[i], members_[i]);
     }
     for (auto const& call : calls_) {
         call->in_flight = false;
@@ -334,6 +348,28 @@ void exchange::abandon(bool may_have_run)
                                           "proto-max-bulk-len and client-query-buffer-limit"});
         }
     }
+}
+
+/// A single loss is more likely a broken connection, and changes nothing.
+void exchange::on_reply_lost(handle_ptr const& h, member const& m)
+{
+    auto& replies = h->replies;
+    if (++replies.losses < 2)
+        return;
+    replies.values_max = std::max<std::size_t>(m.asked / 4, 1);
+    replies.until = clock::now() + reply_limit_lifetime;
+    if (replies.values_max > 1 || !replies.has_large_values || ++replies.single_losses < 5)
+        return;
+    replies.single_losses = 0;
+    for (auto const& call : calls_)
+        for (auto const& c : call->cases)
+            if (c.handle == h && c.batch != 0)
+                ledger_.end_call(call,
+                                 {.index = c.index,
+                                  .status = protocol::status::limit,
+                                  .text = "Redis keeps disconnecting instead of sending the next "
+                                          "value, which stays in the channel; check "
+                                          "maxmemory-clients and client-output-buffer-limit"});
 }
 
 void exchange::refuse_sends(std::string const& text)

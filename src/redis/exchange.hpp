@@ -36,6 +36,7 @@ private:
         std::vector<settlement> checked{};
         std::uint32_t sends = 0;  // waiting, listed or not
         std::uint32_t receives = 0;
+        std::size_t asked = 0;  // values
         bool omits_sends = false;
         bool omits_receives = false;
     };
@@ -45,6 +46,7 @@ private:
     void add_handle(handle_ptr const& h, member const& m);
     void add_call(pending_call& call, std::minstd_rand& random);
     void add_number(std::size_t value);
+    void on_reply_lost(handle_ptr const& h, member const& m);
     std::size_t position_of(handle_ptr const& h) const;
     std::size_t finish_settlements(element result);
     void finish_call(call_ptr const& call, element result, std::size_t at,

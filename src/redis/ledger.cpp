@@ -73,7 +73,7 @@ void ledger::add(protocol::request const& request, bool is_cluster)
         auto const what = end->how == protocol::ending::close  ? kind::close
                           : end->how == protocol::ending::stop ? kind::stop
                                                                : kind::destroy;
-        add_control(end->channel, {.id = end->id, .what = what});
+        add_control(end->channel, {.id = end->id, .what = what, .keep_ms = end->keep_ms});
     } else if (auto const* const stat = std::get_if<protocol::stat>(&request)) {
         add_control(stat->channel, {.id = stat->id, .what = kind::stat});
     }
@@ -91,7 +91,7 @@ void ledger::add(protocol::open const& r)
     h->number = ++last_number_;
     auto const* const random = reinterpret_cast<unsigned char const*>(r.handle.data());
     boost::algorithm::hex_lower(random, random + 8, std::back_inserter(h->id));
-    h->keys = {r.name, r.create ? r.options.dead_letter : ""};
+    h->keys = {r.name, r.create ? protocol::dead_letter_queue(r.name, r.options) : ""};
     handles_.emplace(h->number, h);
     enqueue(h);
 }

@@ -56,7 +56,8 @@ struct control_request {
     protocol::request_id id = 0;
     kind what = kind::stat;
     std::uint64_t arrival = 0;
-    bool ready = false;  ///< the earlier calls have been attempted
+    bool ready = false;         ///< the earlier calls have been attempted
+    std::uint64_t keep_ms = 0;  ///< of a close
 };
 
 struct held_value {
@@ -77,9 +78,24 @@ struct handle_route {
     std::uint64_t epoch = 0;
     std::string session{};
     bool attached = false;
+    /// Set while the server refuses the subscription: when to try it again.
+    std::optional<clock::time_point> unsubscribed_until{};
     bool backing_off = false;
     unsigned failures = 0;
     clock::time_point failing_since{};
+
+    /// It gets no notifications.
+    bool polls() const noexcept { return asked || unsubscribed_until; }
+};
+
+/// Redis disconnects a client whose reply exceeds its limits, so a handle asks for fewer values for
+/// a while when replies are lost.
+struct reply_limit {
+    std::size_t values_max = SIZE_MAX;  ///< of one script
+    clock::time_point until{};
+    unsigned losses = 0;         ///< in a row
+    unsigned single_losses = 0;  ///< those of them that had room for one value only
+    bool has_large_values = false;
 };
 
 /// At most one script is in flight for a handle. That keeps its sends in order, and limits what
@@ -92,6 +108,7 @@ struct channel_handle {
     std::string incarnation;  ///< empty until it is open
     fault gone;
     handle_route route;
+    reply_limit replies;
 
     std::map<std::uint64_t, call_ptr> calls;  ///< by arrival
     std::deque<control_request> controls;

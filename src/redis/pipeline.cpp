@@ -7,6 +7,7 @@
 
 #include <boost/asio/post.hpp>
 
+#include <algorithm>
 #include <array>
 
 namespace sluice::redis::detail {
@@ -15,6 +16,7 @@ pipeline::pipeline(context_ptr shared, endpoint where, role kind)
     : context_{std::move(shared)},
       where_{std::move(where)},
       role_{kind},
+      tls_name_{where_.host},
       watchdog_{context_->executor}
 {
 }
@@ -24,6 +26,11 @@ void pipeline::start(events handlers)
     events_ = std::move(handlers);
     log_in();
     watch();
+    connect();
+}
+
+void pipeline::connect()
+{
     connecting_ = net::connect_tcp(
         context_->executor, where_.host, where_.port, {.timeout = context_->config.timeout},
         [self = shared_from_this()](net::connect_result r) {
@@ -48,11 +55,10 @@ void pipeline::log_in()
     // The reply is not quoted, because an error about a command can repeat its arguments.
     auto const check = [self = shared_from_this()](reply const& r) {
         if (r.root().is_error())
-            self->close(self->describe(
-                make_error_code(channels::errc::not_allowed),
-                r.error_kind() == "WRONGPASS"
-                    ? "login failed: wrong user or password"
-                    : "login failed: the server has no password set, or takes no more clients"));
+            self->close(self->describe(make_error_code(channels::errc::not_allowed),
+                                       r.error_kind() == "WRONGPASS"
+                                           ? "login failed: wrong user or password"
+                                           : "login failed: the server has no password set"));
     };
     if (!user.empty())
         send({"AUTH", user, password()}, check);
@@ -66,11 +72,27 @@ void pipeline::log_in()
              });
 }
 
+/// A cluster or Sentinel may report by IP address the nodes whose certificate has the URL's name.
+bool pipeline::next_tls_name()
+{
+    auto const& config = context_->config;
+    if (!config.tls.server_name.empty()
+        || std::ranges::find(config.seeds, where_.host, &endpoint::host) != config.seeds.end()
+        || names_tried_ == config.seeds.size())
+        return false;
+    tls_name_ = config.seeds[names_tried_++].host;
+    return true;
+}
+
 void pipeline::on_connected(net::connect_result result, bool needs_tls)
 {
     connecting_.reset();
     if (failure_)
         return;
+    if (result.code == error::tls_verify_failed && !first_refusal_)
+        first_refusal_ = {result.code, "Redis: " + result.text};
+    if (result.code == error::tls_verify_failed)
+        return next_tls_name() ? connect() : close(first_refusal_);
     if (result.code)
         return close({result.code, "Redis: " + result.text});
     auto const& config = context_->config;
@@ -79,7 +101,7 @@ void pipeline::on_connected(net::connect_result result, bool needs_tls)
         auto const tls = net::make_tls_client(config.tls, &why);
         if (!tls)
             return close({make_error_code(error::tls_setup_failed), why});
-        connecting_ = net::start_tls_client(std::move(result.stream), *tls, where_.host,
+        connecting_ = net::start_tls_client(std::move(result.stream), *tls, tls_name_,
                                             [self = shared_from_this()](net::connect_result r) {
                                                 self->on_connected(std::move(r), false);
                                             });
@@ -191,6 +213,9 @@ void pipeline::dispatch(reply& r)
         return events_.on_message(root[1].text(), root[2].text());
     if (r.failure)
         r.failure = describe(r.failure.code, r.failure.text);
+    // This is sent before any command is read, so it is no reply. A later attempt may succeed.
+    if (r.failure && root.text().starts_with("ERR max number of clients"))
+        return close(r.failure);
     if (pending_.empty())
         return close(r.failure ? r.failure
                                : describe(make_error_code(channels::errc::protocol_broken),

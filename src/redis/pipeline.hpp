@@ -58,6 +58,8 @@ private:
     };
 
     void log_in();
+    void connect();
+    bool next_tls_name();
     void on_connected(net::connect_result result, bool needs_tls);
     void on_ready(net::readiness which, net::error_code ec) override;
     void read();
@@ -70,6 +72,9 @@ private:
     context_ptr const context_;
     endpoint const where_;
     role const role_;
+    std::string tls_name_;         // that the certificate is checked against
+    std::size_t names_tried_ = 0;  // of the URL
+    fault first_refusal_;
     events events_;
     boost::asio::steady_timer watchdog_;
     std::shared_ptr<net::tcp_connect> connecting_;

@@ -14,6 +14,7 @@ namespace {
 constexpr milliseconds replica_count_lifetime{100};
 // Sentinel promotes a replica about a second before it announces the new primary.
 constexpr milliseconds promotion_notice{4'000};
+constexpr milliseconds first_wait{100};
 
 std::string_view info_field(std::string_view info, std::string const& name)
 {
@@ -164,15 +165,22 @@ void primary::confirm(fault_handler done)
     if (replicas_needed() == 0 && clock::now() >= suspect_until_)
         return done({});
     unconfirmed_.push_back(std::move(done));
-    if (!confirming_)
-        wait_for_replicas();
+    confirm_next();
 }
 
+void primary::confirm_next()
+{
+    if (!confirming_.empty() || unconfirmed_.empty())
+        return;
+    confirming_.swap(unconfirmed_);
+    waited_ = {};
+    wait_for_replicas();
+}
+
+/// WAIT does not notice a replica that leaves, so it is repeated with growing timeouts and the
+/// replicas are counted in between.
 void primary::wait_for_replicas()
 {
-    confirming_ = !unconfirmed_.empty();
-    if (!confirming_)
-        return;
     if (clock::now() < suspect_until_) {
         suspicion_.expires_at(suspect_until_);
         suspicion_.async_wait(
@@ -180,21 +188,48 @@ void primary::wait_for_replicas()
         return;
     }
     auto const needed = replicas_needed();
-    auto const timeout = context_->config.replica_timeout;
-    auto on_reply = [self = shared_from_this(), needed, timeout,
-                     batch = std::exchange(unconfirmed_, {})](reply const& r) {
-        auto why = r.failure;
-        if (!why && r.root().number() < needed)
-            why = self->commands_->describe(
-                make_error_code(error::outcome_unknown),
-                "the primary has the write, but only " + std::to_string(r.root().number()) + " of "
-                    + std::to_string(needed) + " replicas confirmed it within "
-                    + std::to_string(timeout.count()) + " ms");
-        for (auto const& done : batch) done(why);
-        self->wait_for_replicas();
-    };
-    commands_->send({"WAIT", std::to_string(needed), std::to_string(timeout.count())},
-                    std::move(on_reply), timeout);
+    auto const left = context_->config.replica_timeout - waited_;
+    auto const timeout =
+        std::max(std::min(std::max(first_wait, 3 * waited_), left), milliseconds{1});
+    waited_ += timeout;
+    commands_->send(
+        {"WAIT", std::to_string(needed), std::to_string(timeout.count())},
+        [self = shared_from_this(), needed](reply const& r) { self->on_waited(r, needed); },
+        timeout);
+}
+
+void primary::on_waited(reply const& r, unsigned needed)
+{
+    auto const unknown = make_error_code(error::outcome_unknown);
+    wait_refusal_ = {};
+    if (r.error_kind() == "NOPERM" || r.root().text().starts_with("ERR unknown command")) {
+        auto const* const cause = "the server has replicas, but does not allow WAIT; allow it, or "
+                                  "set wait_for_replicas=false";
+        wait_refusal_ = commands_->describe(r.failure.code, cause);
+        return end_confirmation({unknown, wait_refusal_.text + " (the primary has the write)"});
+    }
+    auto const confirmed = r.root().number();
+    if (r.failure || confirmed >= needed)
+        return end_confirmation(r.failure);
+    commands_->send({"INFO", "replication"}, [this, self = shared_from_this(), needed, confirmed,
+                                              unknown](reply const& info) {
+        if (info.failure)
+            return end_confirmation(info.failure);
+        on_replication_info(info.root().text());
+        auto const timeout = context_->config.replica_timeout;
+        if (waited_ < timeout || replicas_needed() < needed)
+            return wait_for_replicas();
+        end_confirmation(commands_->describe(
+            unknown, "the primary has the write, but only " + std::to_string(confirmed) + " of "
+                         + std::to_string(needed) + " replicas confirmed it within "
+                         + std::to_string(timeout.count()) + " ms"));
+    });
+}
+
+void primary::end_confirmation(fault const& why)
+{
+    for (auto const& done : std::exchange(confirming_, {})) done(why);
+    confirm_next();
 }
 
 void primary::subscribe(std::string const& topic, listener on_message, reply_handler done)

@@ -41,6 +41,8 @@ public:
     /// Waits until the replicas have everything that this connection has written. Reports
     /// error::outcome_unknown after a timeout; after any other fault the write must be repeated.
     void confirm(fault_handler done);
+    /// Set if the server did not allow the latest WAIT.
+    fault const& wait_refusal() const noexcept { return wait_refusal_; }
     /// Whether confirm() is known to have nothing to wait for.
     bool is_unreplicated() const noexcept;
 
@@ -59,7 +61,10 @@ private:
     void on_server_info(reply const& r);
     void on_replication_info(std::string_view info);
     unsigned replicas_needed() const noexcept;
+    void confirm_next();
     void wait_for_replicas();
+    void on_waited(reply const& r, unsigned needed);
+    void end_confirmation(fault const& why);
 
     context_ptr const context_;
     std::shared_ptr<pipeline> const commands_;
@@ -73,7 +78,9 @@ private:
     clock::time_point suspect_until_{};
     boost::asio::steady_timer suspicion_;
     std::vector<fault_handler> unconfirmed_;  // for the next WAIT
-    bool confirming_ = false;
+    std::vector<fault_handler> confirming_;
+    milliseconds waited_{0};  // for confirming_
+    fault wait_refusal_;
 };
 
 }  // namespace sluice::redis::detail

@@ -21,6 +21,11 @@ channels::errc code_of_error(reply const& r)
     auto const kind = r.error_kind();
     if (kind == "NOAUTH" || kind == "WRONGPASS" || kind == "NOPERM")
         return errc::not_allowed;
+    // Inside a script, Redis 7.0 and later versions report a denial as "ERR" with these texts.
+    for (auto const* const denial :
+         {"ERR The user executing the script can't", "ERR ACL failure in script"})
+        if (r.root().text().starts_with(denial))
+            return errc::not_allowed;
     if (kind == "WRONGTYPE" || kind == "NOGROUP")
         return errc::incompatible_data;
     return kind == "OOM" ? errc::limit : errc::server_error;

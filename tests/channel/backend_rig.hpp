@@ -34,7 +34,8 @@ inline store connect_to(client::container& container, [[maybe_unused]] backend_k
 #ifdef SLUICE_HAVE_REDIS
     if (kind == backend_kind::redis)
         // NOLINTNEXTLINE(cppcoreguidelines-slicing): the store handle shares the connection.
-        return redis::connect(container, "redis://127.0.0.1:" + std::to_string(port));
+        return redis::connect(container, std::string{"redis://"} + test::redis_login
+                                             + "@127.0.0.1:" + std::to_string(port));
 #endif
     return container.connect("amqp://127.0.0.1:" + std::to_string(port));
 }
@@ -97,13 +98,13 @@ struct two_connections : backend_test {
     struct dead_letter {
         std::string value, channel, reason;
     };
-    /// Takes the oldest letter of channel "c" from its dead-letter queue "dead".
-    dead_letter next_dead_letter()
+    /// Takes the oldest letter of channel "c" from a dead-letter queue.
+    dead_letter next_dead_letter(std::string const& queue = "dead")
     {
 #ifndef _WIN32
         if (redis) {
             std::istringstream reply{
-                redis->command("XREAD COUNT 1 BLOCK 0 STREAMS sluice:{c}:dead:dead 0")};
+                redis->command("XREAD COUNT 1 BLOCK 0 STREAMS sluice:{c}:dead:" + queue + " 0")};
             std::vector<std::string> words;  // the key, the id, then names and values
             for (std::string line; std::getline(reply >> std::ws, line, '\r');)
                 if (line[0] != '*' && line[0] != '$')
@@ -114,7 +115,7 @@ struct two_connections : backend_test {
 #endif
         if (!letters_) {
             reader_ = container->connect("amqp://127.0.0.1:" + std::to_string(port()));
-            letters_ = reader_.open_receiver("dead");
+            letters_ = reader_.open_receiver(queue);
         }
         auto const delivery = letters_.receive();
         auto const& m = delivery.message();

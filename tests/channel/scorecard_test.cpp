@@ -3,9 +3,13 @@
 
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <cmath>
+#include <future>
 #include <limits>
 #include <map>
+#include <set>
+#include <thread>
 
 namespace sluice::channels::scorecard_test {
 namespace {
@@ -325,6 +329,87 @@ TEST_P(Scorecard, WhatFailsTooOftenOrIsRejectedIsADeadLetter)
     EXPECT_EQ(first.reason, "no good");
     EXPECT_EQ(first.channel, "c");
     EXPECT_EQ(next_dead_letter().value, "2");
+}
+
+TEST_P(Scorecard, WithoutADeadLetterQueueAValueThatUsesUpItsTriesIsKept)
+{
+    auto [a, b] = pair({.capacity = 4, .visibility_timeout = 200ms, .tries_max = 2});
+    a.send(1);
+    a.send(2);
+    a.close();
+    std::vector<received<int>> late;
+    while (auto v = b.recv_ack()) late.push_back(std::move(*v));
+    EXPECT_EQ(late.size(), 4U);
+    std::set const kept{next_dead_letter("c.dead").value, next_dead_letter("c.dead").value};
+    EXPECT_EQ(kept, (std::set<std::string>{"1", "2"}));
+}
+
+TEST_P(Scorecard, AClosedChannelCanBeKeptUntilItIsDestroyed)
+{
+    options const o{.capacity = 1, .keep_closed = no_timeout};
+    auto const first = sluice::channel<int>::open(left, "c", o);
+    first.close();
+    first.stop();
+    for (int i = 0; i < 2; ++i) {
+        auto const late = sluice::channel<int>::open(right, "c", {.capacity = 1});
+        EXPECT_EQ(late.recv(), std::nullopt);
+        EXPECT_EQ(error_of([&] { late.send(1); }), errc::channel_closed);
+        i == 0 ? late.stop() : late.destroy();
+    }
+    sluice::channel<int>::open(left, "c", o).send(1);
+}
+
+TEST_P(Scorecard, AKeptChannelExpiresUnlessItHasAHandle)
+{
+    auto const first = sluice::channel<int>::open(left, "c", {.keep_closed = 300ms});
+    first.close();
+    first.stop();
+    auto const is_closed = [&] {
+        auto const c = sluice::channel<int>::open(right, "c");
+        auto const closed = c.state().closed;
+        std::this_thread::sleep_for(closed ? 400ms : 0ms);
+        EXPECT_EQ(c.state().closed, closed);
+        c.stop();
+        return closed;
+    };
+    is_closed();
+    EXPECT_FALSE(is_closed());
+
+    auto const second = sluice::channel<int>::open(left, "d", {.keep_closed = 100ms});
+    second.close();
+    second.stop();
+    std::this_thread::sleep_for(200ms);
+    EXPECT_FALSE(sluice::channel<int>::open(right, "d").state().closed);
+}
+
+TEST_P(Scorecard, EveryCallCompletesOnceWhenTheContainerIsDestroyed)
+{
+    std::atomic<int> completed = 0;
+    auto const count = [&](client::error_code, auto&&...) { ++completed; };
+    auto [full, other] = pair({.capacity = 2}, "full");
+    auto [empty, unused] = pair({.capacity = 1}, "empty");
+    auto const fresh = connect();
+    full.send(1);
+    full.send(2);
+    auto held = other.recv_ack();
+    auto blocked = std::async(std::launch::async, [empty = empty] { empty.recv(); });
+    for (int i = 0; i < 100; ++i) full.async_send(i, count);
+    empty.async_recv(count);
+    empty.async_recv_ack(count);
+    empty.async_recv_batch(4, count);
+    select(on_recv(empty), on_send(full, 3))(count);
+    full.async_state(count);
+    held->async_ack(count);
+    unused.async_stop(count);
+    other.async_close(count);
+    sluice::channel<int>::async_open(fresh, "new", {}, count);
+    container.reset();
+    EXPECT_EQ(completed, 109);
+    EXPECT_THROW(blocked.get(), boost::system::system_error);
+    EXPECT_THROW(empty.recv(), boost::system::system_error);
+    EXPECT_THROW(sluice::channel<int>::open(fresh, "late", {.timeout = no_timeout}),
+                 boost::system::system_error);
+    left.close();
 }
 
 TEST_P(Scorecard, AValueThatDoesNotDecodeIsAnErrorAndADeadLetter)

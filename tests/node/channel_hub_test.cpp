@@ -344,6 +344,21 @@ TEST_F(ChannelHub, AVerdictSaysWhatBecomesOfOneValue)
     EXPECT_EQ(left(), nothing_of_channels);
 }
 
+TEST_F(ChannelHub, AValueStaysUntilItsDeadLetterQueueTakesIt)
+{
+    both({.capacity = 1, .tries_max = 1});
+    r.send(a, 2, 1, "v");
+    r.outside.takes_letters = false;
+    r.recv(b, 2, 2);
+    r.ask(b, protocol::settle{0, 1, verdict::failed, {}});
+    r.outside.takes_letters = true;
+    r.recv(b, 3, 2);
+    r.ask(b, protocol::settle{0, 2, verdict::failed, {}});
+    EXPECT_EQ(b.take(), "2=v#1 3=v#2*1");
+    EXPECT_EQ(r.outside.letters, "x.dead:x:2:its receiver failed with it:v ");
+    EXPECT_EQ(r.outside.stored, 0u);
+}
+
 TEST_F(ChannelHub, AfterItsLastTryAValueIsADeadLetter)
 {
     both({.capacity = 1, .tries_max = 2, .dead_letter = "dead"});

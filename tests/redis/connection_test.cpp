@@ -1,6 +1,7 @@
 // What is specific to channels on Redis. tests/channel/ runs the common behaviour on it as well.
 #include "support/certificates.hpp"
 #include "support/chaos_proxy.hpp"
+#include "support/recorded_log.hpp"
 #include "support/redis_server.hpp"
 
 #include <sluice/channel/select.hpp>
@@ -11,6 +12,7 @@
 
 #include <future>
 #include <numeric>
+#include <regex>
 
 namespace sluice::redis::connection_test {
 namespace {
@@ -48,7 +50,8 @@ struct Redis : testing::Test {  // NOLINT(readability-identifier-naming)
     std::optional<test::redis_server> server;
     std::optional<test::redis_server> replica;
     std::optional<test::chaos_proxy> proxy;
-    client::container container;
+    test::recorded_log log;
+    client::container container{client::container_options{.log = log.sink()}};
 
     void SetUp() override
     {
@@ -195,6 +198,115 @@ TEST_F(Redis, ARetriedSendIsStoredOnceAndStillWaitsForTheReplica)
     EXPECT_TRUE(fails([&] { connect(container, replica->url()); }, errc::server_error, "replica"));
 }
 
+TEST_F(Redis, ASendSucceedsWhenTheReplicaThatItWaitsForLeaves)
+{
+    add_replica();
+    auto const c = open({.capacity = 4}, "?replica_timeout_ms=100000");
+    replica->signal(SIGSTOP);
+    auto sent = c.async_send(1, use_future);
+    await([&] { return server->statistic("\nblocked_clients:") == 1; });
+    replica->kill();
+    ASSERT_EQ(sent.wait_for(60s), std::future_status::ready);
+    sent.get();
+}
+
+TEST_F(Redis, AServerWithReplicasAndWithoutWaitIsReportedAtOnce)
+{
+    server.emplace("rename-command WAIT \"\"");
+    replica.emplace("replicaof 127.0.0.1 " + std::to_string(server->port()));
+    await([&] {
+        return server->command("INFO replication").find("state=online") != std::string::npos;
+    });
+    EXPECT_TRUE(fails([&] { open(); }, errc::server_error, "wait_for_replicas=false"));
+    open({.capacity = 4}, "?wait_for_replicas=false").send(1);
+}
+
+TEST_F(Redis, CallsWaitWhileTheServerTakesNoMoreClients)
+{
+    for (auto const& url : {url_with(test::redis_login), server->url()}) {
+        auto const link = connect(container, url);
+        auto const c = numbers::open(link, "c", {.capacity = 4});
+        auto got = c.async_recv(use_future);
+        test::loopback_socket admin;
+        ASSERT_TRUE(admin.connect(server->port()));
+        auto const ask = [&](std::string const& lines) {
+            return admin.exchange(lines + "\r\nPING\r\n", "+PONG\r\n");
+        };
+        ask("CONFIG RESETSTAT\nCONFIG SET maxclients 1\nCLIENT KILL TYPE normal");
+        await([&] {
+            return got.wait_for(0s) == std::future_status::ready
+                   || std::regex_search(ask("INFO stats"),
+                                        std::regex{"rejected_connections:([4-9]|\\d\\d)"});
+        });
+        ask("CONFIG SET maxclients 100");
+        open().send(1);
+        EXPECT_EQ(got.get(), 1);
+        link.close();
+    }
+}
+
+TEST_F(Redis, AWaiterThatIgnoresItsNotificationLosesItsTurn)
+{
+    // A paused client: it is subscribed and first in line, but never runs a script.
+    std::string const paused = "00000000000000aa";
+    test::loopback_socket subscriber;
+    ASSERT_TRUE(subscriber.connect(server->port()));
+    subscriber.exchange("SSUBSCRIBE sluice:{c}:wake:" + paused + "\r\n", ":1\r\n");
+    for (auto const capacity : {0U, 4U}) {
+        auto const out = open({.capacity = capacity}, "?poll_interval_ms=3600000");
+        auto const in = open({.capacity = capacity}, "?poll_interval_ms=3600000");
+        server->command("HSET sluice:{c}:meta:c h:" + paused + " \"1 -\" receivers \"" + paused
+                        + ":1 \"");
+        auto first = out.async_send(0, use_future);  // Its notification goes to the paused client.
+        await([&] { return out.size() + out.state().waiting_senders == 1; });
+        EXPECT_EQ(in.recv(), 0);
+        first.get();
+        for (int i = 1; i <= 5; ++i) {
+            auto got = in.async_recv(use_future);
+            await([&] { return out.state().waiting_receivers == 2; });
+            auto sent = out.async_send(i, use_future);
+            ASSERT_EQ(got.wait_for(7s), std::future_status::ready) << "it waited for a poll";
+            sent.get();
+        }
+        out.destroy();
+    }
+}
+
+TEST_F(Redis, ABatchThatExceedsTheServersReplyLimitArrivesInParts)
+{
+    server->command("CONFIG SET client-output-buffer-limit \"normal 1mb 0 0\"");
+    auto const c = channel<std::string>::open(connect(container, server->url()), "c",
+                                              {.capacity = 1000, .tries_max = 1});
+    for (int i = 0; i < 300; ++i) c.send(std::string(20'000, 'x'));
+    c.close();
+    std::size_t count = 0;
+    while (auto const got = c.recv_batch(1000).size()) count += got;
+    EXPECT_EQ(count, 300U);
+}
+
+TEST_F(Redis, AValueAboveTheServersReplyLimitIsKeptAndFailsTheReceive)
+{
+    auto const c = channel<std::string>::open(connect(container, server->url()), "c",
+                                              {.capacity = 1, .tries_max = 1});
+    c.send(std::string(2'000'000, 'x'));
+    server->command("CONFIG SET client-output-buffer-limit \"normal 1mb 0 0\"");
+    EXPECT_TRUE(fails([&] { c.recv(); }, errc::limit, "client-output-buffer-limit"));
+    server->command("CONFIG SET client-output-buffer-limit \"normal 0 0 0\"");
+    EXPECT_EQ(c.recv().value().size(), 2'000'000U);
+}
+
+TEST_F(Redis, AValueThatUsesUpItsTriesIsLoggedAndOutlivesItsChannel)
+{
+    auto const c = open({.capacity = 4, .tries_max = 1});
+    c.send(1);
+    c.send(2);
+    c.recv_ack()->fail();
+    c.recv_ack()->reject("unwanted");
+    EXPECT_THAT(log.wait_for("used up its tries"), HasSubstr("sluice:{c}:dead:c.dead"));
+    c.destroy();
+    EXPECT_EQ(server->command("XLEN sluice:{c}:dead:c.dead"), ":1");
+}
+
 TEST_F(Redis, AMinimumOfReplicasAppliesWhenNoneIsOnline)
 {
     auto const c = open({.capacity = 4}, "?replicas_min=1&replica_timeout_ms=20");
@@ -237,8 +349,15 @@ TEST_F(Redis, AServerOutOfMemoryRefusesSendsAndCanBeDrained)
     c.send(1);
     server->command("CONFIG SET maxmemory 1");
     EXPECT_TRUE(fails([&] { c.send(2); }, errc::limit, "maxmemory"));
-    open().recv_ack()->ack();
+    // Some versions refuse the subscription of this consumer. It must not be taken for lost.
+    auto const consumer = open();
+    auto held = consumer.recv_ack();
+    EXPECT_EQ(c.state().unacknowledged, 1U);
+    held->ack();
+    auto next = consumer.async_recv(use_future);
     server->command("CONFIG SET maxmemory 0");
+    c.send(2);
+    EXPECT_EQ(next.get(), 2);
     c.send(3);
     EXPECT_EQ(c.recv(), 3);
 }
@@ -372,6 +491,65 @@ TEST_F(Redis, LogsInWithTheDocumentedPermissions)
     c.recv_ack()->fail();
     EXPECT_EQ(c.recv(), 1);
     c.destroy();
+}
+
+TEST_F(Redis, TheDocumentedPermissionsCoverEveryCommandOfEveryScript)
+{
+    auto const text_of = [](std::filesystem::path const& file) {
+        std::ostringstream out;
+        out << std::ifstream{file}.rdbuf();
+        return out.str();
+    };
+    EXPECT_THAT(text_of("docs/guides/channels-redis.md"),
+                HasSubstr(std::string{">PASSWORD "} + test::redis_permissions + "\n"));
+    std::regex const command{"call\\('([A-Z]+)'(?:, '([A-Z]+)')?"};
+    std::string all;
+    for (auto const& script : std::filesystem::directory_iterator{"src/redis/scripts"})
+        all += text_of(script.path());
+    int count = 0;
+    for (std::sregex_iterator at{all.begin(), all.end(), command}, end; at != end; ++at, ++count) {
+        auto const name = at->str(1) + (at->str(2).empty() ? "" : " " + at->str(2));
+        // The server checks the number of arguments before the permission.
+        std::string arguments, reply;
+        for (int i = 0; i < 8 && !reply.starts_with("+OK"); ++i, arguments += " sluice:x")
+            reply = server->command("ACL DRYRUN channels " + name + arguments + "\nPING");
+        EXPECT_THAT(reply, testing::StartsWith("+OK")) << name;
+    }
+    EXPECT_GT(count, 50);
+}
+
+TEST_F(Redis, ADenialInsideAScriptIsNotAllowed)
+{
+    auto const c =
+        numbers::open(connect(container, url_with(test::redis_login)), "c", {.capacity = 1});
+    c.send(1);
+    server->command("ACL SETUSER channels -xreadgroup");
+    EXPECT_TRUE(fails([&] { c.recv(); }, errc::not_allowed));
+}
+
+TEST_F(Redis, ANodeThatIsReportedByAddressMayHaveACertificateForTheNameInTheUrl)
+{
+    test::authority const ca;
+    auto const identity = ca.issue({.names = "DNS:localhost"});
+    test::loopback_socket bus, reservation;
+    auto const port = std::to_string(reservation.reserve());
+    server.emplace("cluster-enabled yes\ncluster-announce-ip 127.0.0.1\ncluster-port "
+                   + std::to_string(bus.reserve()));
+    server->command("CLUSTER ADDSLOTSRANGE 0 16383");
+    ASSERT_EQ(server->command("CONFIG SET tls-auth-clients no tls-cert-file "
+                              + server->write_file("cert", identity.certificate) + " tls-key-file "
+                              + server->write_file("key", identity.key) + " tls-ca-cert-file "
+                              + server->write_file("ca", ca.pem()) + " tls-port " + port
+                              + " cluster-announce-port " + port + " cluster-announce-tls-port "
+                              + port),
+              "+OK");
+    options const o{.tls = {.ca_file = ca.pem()}};
+    auto const c =
+        numbers::open(connect(container, "rediss://localhost:" + port, o), "c", {.capacity = 1});
+    c.send(1);
+    EXPECT_EQ(c.recv(), 1);
+    EXPECT_TRUE(fails([&] { connect(container, "rediss://127.0.0.1:" + port, o); },
+                      error::tls_verify_failed));
 }
 
 TEST_F(Redis, UsesMutualTlsAndVerifiesTheServer)

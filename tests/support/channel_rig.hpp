@@ -24,6 +24,7 @@ struct channel_surroundings final : node::detail::channel_outside {
     std::size_t stored = 0;
     std::size_t stored_max = 1u << 30;
     std::string letters;  // "queue:channel:tries:reason:octets "
+    bool takes_letters = true;
 
     bool reserve(std::size_t octets) override
     {
@@ -33,11 +34,14 @@ struct channel_surroundings final : node::detail::channel_outside {
         return true;
     }
     void release(std::size_t octets) noexcept override { stored -= octets; }
-    void dead_letter(letter const& l) override
+    bool dead_letter(letter const& l) override
     {
+        if (!takes_letters)
+            return false;
         letters += std::string{l.queue} + ":" + std::string{l.channel} + ":"
                    + std::to_string(l.tries) + ":" + std::string{l.reason} + ":"
                    + channel_text(l.octets) + " ";
+        return true;
     }
 };
 

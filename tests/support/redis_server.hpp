@@ -25,6 +25,12 @@ namespace sluice::test {
 
 inline constexpr char const* needs_redis = "needs redis-server on the PATH";
 
+/// The ACL rule of docs/guides/channels-redis.md. Each server has a user "channels" with it.
+inline constexpr char const* redis_permissions =
+    "~sluice:* &sluice:* +@connection +@scripting +@stream +@hash +@pubsub -@dangerous +info +time "
+    "+type +unlink +pexpireat +persist +cluster|slots";
+inline constexpr char const* redis_login = "channels:documented";
+
 /// A blocking TCP socket on the loopback interface.
 class loopback_socket {
 public:
@@ -99,6 +105,7 @@ public:
         write_file("redis.conf", "bind 127.0.0.1\nport " + std::to_string(port_) + "\ndir \""
                                      + folder_
                                      + "\"\nlogfile log\nsave \"\"\nrepl-diskless-sync-delay 0\n"
+                                     + "user channels on >documented " + redis_permissions + "\n"
                                      + configuration + "\n");
         start();
     }
@@ -149,16 +156,16 @@ public:
     void repair_append_only_file() const
     {
         auto const path = program("redis-check-aof");
-        auto const manifest = folder_ + "/appendonlydir/appendonly.aof.manifest";
+        auto const file = folder_ + "/appendonlydir/appendonly.aof.1.incr.aof";
         auto const answer = write_file("answer", "y\n");
         auto const child = ::fork();
         if (child == 0) {
             ::dup2(::open(answer.c_str(), O_RDONLY | O_CLOEXEC), STDIN_FILENO);
-            ::execl(path.c_str(), path.c_str(), "--fix", manifest.c_str(), nullptr);
+            ::execl(path.c_str(), path.c_str(), "--fix", file.c_str(), nullptr);
             ::_exit(127);
         }
         if (int status = 0; child < 0 || ::waitpid(child, &status, 0) < 0 || status != 0)
-            throw std::runtime_error{"redis-check-aof did not repair " + manifest};
+            throw std::runtime_error{"redis-check-aof did not repair " + file};
     }
 
     /// Runs inline commands, one per line. @returns the raw replies without the last line break

@@ -21,7 +21,9 @@ struct options {
     /// After which a value that was delivered and not acknowledged goes back. 0: never.
     milliseconds visibility_timeout{30'000};
     std::uint32_t tries_max = 10;  ///< deliveries that fail; then a dead letter. 0: no limit
-    std::string dead_letter{};     ///< a queue of the node; empty: what is given up is dropped
+    /// The queue for dead letters. Empty: a value that has used up its tries goes to `NAME.dead`,
+    /// and a rejected one is dropped.
+    std::string dead_letter{};
 
     /// false: errc::not_found if it is not there; its options are then taken as they are.
     bool create = true;
@@ -32,6 +34,9 @@ struct options {
     milliseconds async_ack_delay{10};
     /// Of calls that expect an answer at once: open, try_send, try_recv, close, state, ack.
     milliseconds timeout{30'000};
+    /// After this handle's close(), the channel stays for this long even if it is empty and has no
+    /// handles, so a late worker finds it closed. no_timeout: until destroy().
+    milliseconds keep_closed{0};
 };
 
 /// A channel at one moment.

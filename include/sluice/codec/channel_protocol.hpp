@@ -34,6 +34,11 @@ using handle_id = std::array<std::byte, 16>;
 /// Offered on the link for replies by a client that takes several of them in one message.
 inline constexpr std::string_view together = "sluice:together";
 
+/// Offered in its open by a node that takes end::keep_ms.
+inline constexpr std::string_view keep_closed = "sluice:keep-closed";
+/// A longer end::keep_ms counts as this, 100 years.
+inline constexpr std::uint64_t keep_ms_max = 100ULL * 365 * 24 * 3'600'000;
+
 /// Limits of one message; more is error::too_many_elements.
 inline constexpr std::size_t cases_max = 1'024;   // of a select
 inline constexpr std::size_t ranges_max = 4'096;  // of an ack, a pickup, an accepted
@@ -46,9 +51,17 @@ struct channel_options {
     guarantee delivery = guarantee::at_least_once;
     std::uint32_t visibility_timeout_ms = 30'000;  // 0: none
     std::uint32_t tries_max = 10;                  // 0: no limit
-    std::string dead_letter{};                     // a queue; empty: what is given up is dropped
+    std::string dead_letter{};                     // a queue; see dead_letter_queue()
     friend bool operator==(channel_options const&, channel_options const&) = default;
 };
+
+/// Where a value goes that has used up its tries. A rejected one goes only to a queue that the
+/// options name. Empty if the channel has no such values.
+inline std::string dead_letter_queue(std::string const& channel, channel_options const& o)
+{
+    auto const has_tries = o.delivery == guarantee::at_least_once && o.tries_max != 0;
+    return o.dead_letter.empty() && has_tries ? channel + ".dead" : o.dead_letter;
+}
 
 // ---- requests
 
@@ -119,6 +132,8 @@ struct end {
     ending how = ending::close;
     channel_id channel = 0;
     handle_id handle{};
+    /// Of a close: for how long the channel stays even if it is empty and has no handles.
+    std::uint64_t keep_ms = 0;
 };
 
 /// Answered by `state`.

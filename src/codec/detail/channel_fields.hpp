@@ -6,6 +6,7 @@
 
 #include <array>
 #include <concepts>
+#include <type_traits>
 
 namespace sluice::channel_protocol::detail {
 
@@ -78,6 +79,9 @@ void fields(F& f, is<end> auto& m)
     f.choice("how", m.how, ending::stop);
     f.mandatory("channel", m.channel);
     f.mandatory("handle", m.handle);
+    // Written only if it is set, because a node without `keep_closed` refuses the field.
+    if (m.keep_ms != 0 || !std::is_const_v<std::remove_reference_t<decltype(m)>>)
+        f.optional("keep", m.keep_ms);
 }
 
 template <class F>

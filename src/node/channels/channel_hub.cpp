@@ -233,6 +233,10 @@ void channel_hub::on(channel_port& p, protocol::end const& r)
         return tell(p, r.id, status::stopped);
     if ((h->access & port_sink::may_send) == 0)
         return tell(p, r.id, status::not_allowed, "the user may not write to '" + c->name + "'");
+    auto const keep =
+        clock_time{static_cast<clock_time::rep>(std::min(r.keep_ms, protocol::keep_ms_max))};
+    if (r.keep_ms != 0)
+        c->kept_until = std::max(c->kept_until, now_ + keep);
     r.how == protocol::ending::close ? close(*c) : destroy(*c);
     tell(p, r.id, status::ok);
 }
@@ -291,7 +295,7 @@ bool channel_hub::destroy(std::string_view name)
 void channel_hub::forget_if_idle(channel_state& c)
 {
     if (c.handles.empty() && c.drained() && c.cases.empty())
-        erase(c);
+        c.kept_until > now_ ? arm(c, c.kept_until) : erase(c);
 }
 
 void channel_hub::erase(channel_state& c)

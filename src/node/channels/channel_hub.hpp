@@ -38,9 +38,10 @@ public:
         std::uint32_t tries = 0;
         std::string_view reason;
         bytes_view octets;
+        bool by_default = false;  // the channel names no queue
     };
-    /// The value was given up.
-    virtual void dead_letter(letter const& l) = 0;
+    /// The value was given up. @returns false if the queue has not taken it
+    virtual bool dead_letter(letter const& l) = 0;
 };
 
 struct channel_limits {
@@ -192,14 +193,14 @@ private:
     void take_from_holder(channel_value& v) noexcept;
     void go_back(channel_value& v, std::string_view reason, bool count_try = true);
     void put_back(channel_value& v);
-    void bury(channel_value& v, std::string_view reason);
+    void bury(channel_value& v, std::string_view reason, bool rejected);
     void drop(channel_value& v) noexcept;
     void discard(channel_value& v) noexcept;
     void touch(channel_state& c);
     void settle();
     void pump(channel_state& c);
     bool step(channel_state& c);
-    void arm(channel_state& c);
+    void arm(channel_state& c, clock_time when);
 
     struct hash {
         std::size_t operator()(protocol::handle_id const& id) const noexcept;

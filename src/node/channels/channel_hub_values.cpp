@@ -71,7 +71,8 @@ void channel_hub::hand_over(channel_port& p, protocol::delivered d, channel_hand
     auto const timeout = channel.options.visibility_timeout_ms;
     v.until = timeout == 0 ? clock_time::max() : now_ + clock_time{timeout};
     channel.held.push_back(v);
-    arm(channel);
+    if (timeout != 0)
+        arm(channel, channel.held.front().until);
     p.sink_.send(d);
 }
 
@@ -182,7 +183,7 @@ void channel_hub::on(channel_port& p, protocol::settle const& r)
         take_from_holder(*v);
         v->of->held.erase(v->of->held.iterator_to(*v));
         ++v->tries;
-        bury(*v, r.reason);
+        bury(*v, r.reason, true);
         break;
     }
     if (r.id != 0)
@@ -220,7 +221,7 @@ void channel_hub::go_back(channel_value& v, std::string_view reason, bool count_
     }
     auto const tries_max = channel.options.tries_max;
     if (count_try && ++v.tries >= tries_max && tries_max != 0)
-        return bury(v, reason);
+        return bury(v, reason, false);
     put_back(v);
 }
 
@@ -233,19 +234,25 @@ void channel_hub::put_back(channel_value& v)
     ready.insert(at, v);
 }
 
-void channel_hub::bury(channel_value& v, std::string_view reason)
+/// A value that has used up its tries stays in the channel if its queue does not take it.
+void channel_hub::bury(channel_value& v, std::string_view reason, bool rejected)
 {
     auto const& o = v.of->options;
+    auto const queue = rejected ? o.dead_letter : protocol::dead_letter_queue(v.of->name, o);
     auto const octets = v.view();
     outside_.release(std::exchange(v.size, 0));  // first: a full node has room for what it has
-    if (!o.dead_letter.empty())
-        outside_.dead_letter({.queue = o.dead_letter,
-                              .channel = v.of->name,
-                              .codec = o.codec,
-                              .tries = v.tries,
-                              .reason = reason,
-                              .octets = octets});
-    drop(v);
+    auto const taken = queue.empty()
+                       || outside_.dead_letter({.queue = queue,
+                                                .channel = v.of->name,
+                                                .codec = o.codec,
+                                                .tries = v.tries,
+                                                .reason = reason,
+                                                .octets = octets,
+                                                .by_default = o.dead_letter.empty()});
+    if (taken || rejected || !outside_.reserve(octets.size()))
+        return drop(v);
+    v.size = octets.size();
+    put_back(v);
 }
 
 /// Its slot is free.
@@ -328,12 +335,12 @@ bool channel_hub::step(channel_state& c)
 
 // ---- time
 
-void channel_hub::arm(channel_state& c)
+void channel_hub::arm(channel_state& c, clock_time when)
 {
-    if (c.armed || c.options.visibility_timeout_ms == 0)
+    if (c.armed)
         return;
     c.armed = true;
-    c.armed_for = c.held.front().until;
+    c.armed_for = when;
     deadlines_.add(c.armed_for, c.id);
 }
 
@@ -358,7 +365,8 @@ void channel_hub::on_time(clock_time now)
         for (auto it = late.rbegin(); it != late.rend(); ++it)
             go_back(**it, "it was not acknowledged in time");
         if (!c->held.empty())
-            arm(*c);
+            arm(*c, c->held.front().until);
+        touch(*c);  // Its time to be kept may be over.
         settle();
     }
     while (!lost_.empty() && lost_.front().until <= now) erase(lost_.front());

@@ -60,7 +60,7 @@ bool channel_service::reserve(std::size_t octets)
     return true;
 }
 
-void channel_service::dead_letter(letter const& l)
+bool channel_service::dead_letter(letter const& l)
 {
     sluice::message m;
     m.body = data_body{{bytes(l.octets.begin(), l.octets.end())}};
@@ -70,12 +70,17 @@ void channel_service::dead_letter(letter const& l)
     m.application_properties["reason"] = std::string{l.reason};
     auto const made = message::make(encoded(m), 0, core_.now(), core_.wall_clock());
     if (!made)
-        return;
+        return false;
     amqp_error why;
     auto const to = core_.addresses().open_queue(l.queue, why);
-    if (entry e{.message = *made}; !to || !to->push(e))
-        return core_.on_dead_letter_refused(to ? to->refusal(e) : why);
+    if (entry e{.message = *made}; !to || !to->push(e)) {
+        core_.on_dead_letter_refused(to ? to->refusal(e) : why);
+        return false;
+    }
     core_.count_dead_lettered();
+    if (l.by_default)
+        core_.on_channel_value_kept(l.channel, l.queue);
+    return true;
 }
 
 bool channel_service::has_room(peer& p, std::string const& name) const

@@ -38,7 +38,7 @@ public:
 
     bool reserve(std::size_t octets) override;
     void release(std::size_t octets) noexcept override { stored_ -= octets; }
-    void dead_letter(letter const& l) override;
+    bool dead_letter(letter const& l) override;
 
 private:
     node_core& core_;

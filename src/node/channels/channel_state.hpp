@@ -168,6 +168,7 @@ struct channel_state {
     bool dirty = false;  // to be looked at before the hub returns
     bool armed = false;  // among the hub's deadlines
     clock_time armed_for{0};
+    clock_time kept_until{0};  // even if it is drained and has no handles
     std::uint64_t last_order = 0;
     std::uint64_t used = 0;  // slots: ready, and held after the pickup
     channel_list<channel_value, &channel_value::in_channel> ready;  // by order

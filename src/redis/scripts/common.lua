@@ -1,7 +1,8 @@
 -- Functions that all scripts share.
 --
 -- A channel is a table with its key names (meta, values, dead), the prefix of its notification
--- channels (wake), the server's id, and the hash fields that the script has read.
+-- channels (wake), the server's id, the handle that runs the script, and the hash
+-- fields that the script has read.
 
 -- Reads a channel and the record of one of its handles.
 -- Returns nil and a status if the keys no longer hold the incarnation `id`.
@@ -14,8 +15,8 @@ local function load(meta, values, dead, wake, server, id, handle)
         return nil, 'destroyed'
     end
     return {
-        meta = meta, values = values, dead = dead, wake = wake, server = server, stored = f,
-        closed = f[3], senders = f[4] or '', receivers = f[5] or '', returned = f[6],
+        meta = meta, values = values, dead = dead, wake = wake, server = server, handle = handle,
+        stored = f, closed = f[3], senders = f[4] or '', receivers = f[5] or '', returned = f[6],
     }, f[8]
 end
 
@@ -60,13 +61,14 @@ local function notify(c, handle, message)
     return false
 end
 
--- Notifies the first `count` live handles of a line, except those in `skip`.
-local function wake(c, line, count, skip)
-    for handle in string.gmatch(line, '(%x+):') do
+-- Notifies the line 'senders' or 'receivers' up to the `count`th live handle that has not been
+-- notified already, except those in `skip`.
+local function wake(c, side, count, skip)
+    for handle, notified in string.gmatch(c[side], '(%x+):%d+(!?)') do
         if count <= 0 then
             return
-        elseif not (skip and skip[handle]) and notify(c, handle, 'ready') then
-            count = count - 1
+        elseif not (skip and skip[handle]) and notify(c, handle, 'ready') and notified == '' then
+            c[side], count = mark(c[side], handle), count - 1
         end
     end
 end
@@ -76,12 +78,17 @@ local function remove(c, ...)
     call('XDEL', c.values, ...)
 end
 
-local function dead_letter(c, id, tries, reason)
-    local entry = c.dead and call('XRANGE', c.values, id, id)[1]
+-- Without the option dead_letter, c.dead is the default stream. That keeps what has used up its
+-- tries, but not what a program has rejected.
+local function dead_letter(c, id, tries, reason, rejected)
+    local f = call('HMGET', c.meta, 'name', 'codec', 'dead_letter')
+    local entry = c.dead and not (rejected and f[3] == '') and call('XRANGE', c.values, id, id)[1]
     if entry then
-        local f = call('HMGET', c.meta, 'name', 'codec')
         call('XADD', c.dead, '*', 'value', entry[2][2], 'channel', f[1], 'codec', f[2],
             'tries', tries, 'reason', reason)
+    end
+    if entry and f[3] == '' then
+        call('SPUBLISH', c.wake .. c.handle, 'kept')
     end
     remove(c, id)
 end
@@ -91,7 +98,8 @@ local function requeue(c, pending, reason)
     local id, deliveries = pending[1], pending[4]
     if reason then
         local tries_max = tonumber(call('HGET', c.meta, 'tries_max'))
-        if tries_max > 0 and deliveries >= tries_max then
+        -- A handle that is still opening may not know the dead-letter key.
+        if c.dead and tries_max > 0 and deliveries >= tries_max then
             return dead_letter(c, id, deliveries, reason)
         end
         deliveries = deliveries + 1

@@ -108,7 +108,7 @@ local function pick_up(c, op, count)
         local offer = not own[handle] and call('HGET', c.meta, 'o:' .. handle)
         if offer then
             local space = find(offer, ' ', 1, true)
-            if call('EXISTS', c.values) == 0 then -- before the sender is told
+            if call('TYPE', c.values).ok == 'none' then -- before the sender is told
                 error(redis.error_reply(NO_STREAM))
             elseif notify(c, handle, sub(offer, 1, space - 1)) then
                 append(c, sub(offer, space + 1))
@@ -232,7 +232,7 @@ for i = 1, handle_count do
         if pending and verdict == 'accepted' then
             remove(c, id)
         elseif pending and verdict == 'rejected' then
-            dead_letter(c, id, pending[4], ARGV[a + 2])
+            dead_letter(c, id, pending[4], ARGV[a + 2], true)
         elseif pending then
             requeue(c, pending, verdict == 'failed' and 'its receiver failed with it')
         end
@@ -334,7 +334,7 @@ end
 
 for _, c in pairs(channels) do
     if c.senders ~= '' and c.capacity > 0 then
-        wake(c, c.senders, min(2, c.capacity - size(c)), own)
+        wake(c, 'senders', min(2, c.capacity - size(c)), own)
     end
     if c.receivers ~= '' then
         local ready = 0
@@ -342,12 +342,13 @@ for _, c in pairs(channels) do
             ready = 1
         elseif c.capacity == 0 then
             -- A receiver that leaves may be the one that was woken for an offer.
-            local changed = c.senders ~= (c.stored[4] or '') or c.receivers ~= (c.stored[5] or '')
+            local before = (c.stored[4] or '') .. '/' .. (c.stored[5] or '')
+            local changed = (c.senders .. '/' .. c.receivers):gsub('!', '') ~= before:gsub('!', '')
             ready = changed and c.senders ~= '' and 1 or 0
         elseif size(c) > 0 then
             ready = c.size - call('XPENDING', c.values, GROUP)[1]
         end
-        wake(c, c.receivers, min(2, ready), own)
+        wake(c, 'receivers', min(2, ready), own)
     end
     save_lines(c)
 end

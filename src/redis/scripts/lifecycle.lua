@@ -10,14 +10,20 @@ local function load_channel(id)
     return load(KEYS[1], KEYS[2], KEYS[3], ARGV[1], ARGV[2], id or ARGV[3], HANDLE)
 end
 
+local function now_ms()
+    local time = call('TIME')
+    return time[1] * 1000 + math.floor(time[2] / 1000)
+end
+
 local function wake_all(c)
-    wake(c, c.senders .. c.receivers, math.huge)
+    wake(c, 'senders', math.huge)
+    wake(c, 'receivers', math.huge)
 end
 
 -- Saves the lines. Waiters are told to look again, because values may have been requeued.
 local function finish(c)
-    wake(c, c.senders, 1)
-    wake(c, c.receivers, 1)
+    wake(c, 'senders', 1)
+    wake(c, 'receivers', 1)
     save_lines(c)
 end
 
@@ -46,10 +52,14 @@ local function count_handles(c)
     return live, all
 end
 
--- Must come last: while a slot migrates, a script cannot touch a key that it has deleted.
-local function delete_channel(c)
+-- Both must come last: while a slot migrates, a script cannot touch a key that it has deleted.
+local function delete_unused_dead_letters(c)
     if c.dead and call('XLEN', c.dead) == 0 and #(redis.pcall('XINFO', 'GROUPS', c.dead)) == 0 then
         call('UNLINK', c.dead)
     end
+end
+
+local function delete_channel(c)
+    delete_unused_dead_letters(c)
     call('UNLINK', c.meta, c.values)
 end

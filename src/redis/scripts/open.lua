@@ -48,6 +48,10 @@ if #differences > 0 then
     return { 'mismatch', table.concat(differences, ', and ') }
 end
 
+if call('HDEL', KEYS[1], 'expires') == 1 then
+    call('PERSIST', KEYS[1])
+    call('PERSIST', KEYS[2])
+end
 -- A cluster runs a script during a slot migration only if all of its keys exist.
 if KEYS[3] and not exists[3] then
     call('XADD', KEYS[3], 'MAXLEN', '0', '*', 'value', '')

@@ -9,8 +9,7 @@ local FIRST, TRY, NO_WAIT, RETRACT = 1, 2, 4, 8
 local WAITS, WAITS_BRIEFLY, SENT, VALUES, CLOSED, OTHERWISE = 0, 1, 2, 3, 4, 5
 
 -- A line is a string of "<handle>:<waiting calls> " entries in the order of service. This sets the
--- number for one handle. A handle that was served passes the turn to the entry after it, so that a
--- client which ignores its notifications does not stay in front.
+-- number for one handle. A handle that was served passes the turn to the entry after it.
 local function place(line, handle, count, served)
     local entry = count > 0 and handle .. (count == 1 and ':1 ' or ':' .. count .. ' ') or ''
     local first, last = line:find(handle, 1, true)
@@ -19,4 +18,10 @@ local function place(line, handle, count, served)
     end
     local before, after = line:sub(1, first - 1), line:sub(line:find(' ', last, true) + 1)
     return served and after .. before .. entry or before .. entry .. after
+end
+
+-- A '!' after an entry says that the handle was notified. Its next script removes that. Until then
+-- others are notified in its place, so a client that has stopped reading holds up nobody.
+local function mark(line, handle)
+    return (line:gsub(handle .. ':%d+', '%0!', 1))
 end

@@ -2,7 +2,8 @@
 -- sessions that are still in transit are refused from now on, so the result is final. The script
 -- always writes, so a WAIT that follows it also covers the sends that it reports.
 -- Arguments: the ids of the values that the client knows it holds.
--- Result: the sequence numbers of the handle's latest stored sends; nil if it was forgotten.
+-- Results: the sequence numbers of the handle's latest stored sends, or nil if it was forgotten;
+-- the field `largest`.
 
 local c, record = load_channel()
 if not c then
@@ -20,7 +21,8 @@ local keep = {}
 for i = 6, #ARGV do
     keep[ARGV[i]] = true
 end
-reclaim(c, HANDLE, '0', 'its receiver was lost', keep)
+-- The others were in a reply that never arrived. No program has seen them, so no try is counted.
+reclaim(c, HANDLE, '0', nil, keep)
 leave_lines(c, HANDLE)
 finish(c)
-return { 'ok', record and (call('HGET', c.meta, 's:' .. HANDLE) or '') }
+return { 'ok', record and (call('HGET', c.meta, 's:' .. HANDLE) or ''), c.stored[7] }

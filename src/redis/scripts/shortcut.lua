@@ -81,7 +81,7 @@ repeat
             local sender, waiting = senders:match('^(%x+):(%d+)')
             local offer = call('HGET', meta, 'o:' .. sender)
             local space = offer and #offer <= LARGE_BYTES and find(offer, ' ', 1, true)
-            if not space or call('EXISTS', values) == 0
+            if not space or call('TYPE', values).ok == 'none'
                 or call('SPUBLISH', wake .. sender, sub(offer, 1, space - 1)) == 0 then
                 break
             end
@@ -115,6 +115,22 @@ repeat
     if receivers ~= '' or receives > done then
         receivers = place(receivers, handle, receives - done, done > 0)
     end
+    if receivers ~= '' and capacity > 0 and not has_values then
+        has_values = call('XLEN', values) > call('XPENDING', values, GROUP)[1]
+    end
+    local has_room = senders ~= '' and capacity > 0 and (room or capacity - call('XLEN', values)) > 0
+    for side = has_values and receivers ~= '' and 1 or 2, has_room and 2 or 1 do
+        for waiter in (side == 1 and receivers or senders):gmatch('(%x+):%d+ ') do
+            if waiter ~= handle and call('SPUBLISH', wake .. waiter, 'ready') > 0 then
+                if side == 1 then
+                    receivers = mark(receivers, waiter)
+                else
+                    senders = mark(senders, waiter)
+                end
+                break
+            end
+        end
+    end
     if senders ~= (f[4] or '') or receivers ~= (f[5] or '') then
         if field then
             call('HSET', meta, 'senders', senders, 'receivers', receivers, field, content)
@@ -123,17 +139,6 @@ repeat
         end
     elseif field then
         call('HSET', meta, field, content)
-    end
-    if receivers ~= '' and capacity > 0 and not has_values then
-        has_values = call('XLEN', values) > call('XPENDING', values, GROUP)[1]
-    end
-    local has_room = senders ~= '' and capacity > 0 and (room or capacity - call('XLEN', values)) > 0
-    for side = has_values and receivers ~= '' and 1 or 2, has_room and 2 or 1 do
-        for waiter in (side == 1 and receivers or senders):gmatch('(%x+):') do
-            if waiter ~= handle and call('SPUBLISH', wake .. waiter, 'ready') > 0 then
-                break
-            end
-        end
     end
     return out
 until true

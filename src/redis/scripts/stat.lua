@@ -17,7 +17,7 @@ local handles, held = count_handles(c), 0
 for _, holder in ipairs(call('XPENDING', c.values, GROUP)[4] or {}) do
     held = held + (holder[1] == RETURNED and 0 or holder[2])
 end
-wake(c, c.receivers, c.returned and 1 or 0)
+wake(c, 'receivers', c.returned and 1 or 0)
 save_lines(c)
 return {
     'ok', call('XLEN', c.values), held, waiting(c.senders), waiting(c.receivers), handles,

@@ -94,6 +94,7 @@ struct handle_record {
     bool create = true;
     bool async_ack = false;
     std::chrono::milliseconds ack_delay{0};
+    std::uint64_t keep_closed_ms = 0;
 
     protocol::channel_id channel = 0;      // 0: not open at the node now
     protocol::channel_id incarnation = 0;  // the last one
