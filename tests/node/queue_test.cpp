@@ -493,6 +493,7 @@ TEST(NodeLimits, DetachWhoCannotBeToldOtherwise)
         c->deliver("s", "2", [&](transfer& t) { t.settled = settled; });
         auto const text = c->wire_without_flows();
         EXPECT_TRUE(text.ends_with("detach(h0 closed amqp:resource-limit-exceeded)")) << text;
+        EXPECT_NE(c->description<detach>().find("is full: 1 message, "), std::string::npos);
         EXPECT_EQ(n.node.read("q")->length, 1u);
     }
 }

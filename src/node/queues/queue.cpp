@@ -1,6 +1,7 @@
 // Messages in their order, and who gets the next.
 #include "node/queues/queue.hpp"
 
+#include "codec/wording.hpp"
 #include "node/node_core.hpp"
 
 #include <algorithm>
@@ -59,8 +60,8 @@ amqp_error queue::refusal(entry const& e) const
             ? std::string{"the node is out of memory"}
             : "the node's stored_max is " + std::to_string(core().options().stored_max);
     return {condition::resource_limit_exceeded,
-            description() + " is full: " + std::to_string(length_) + " messages, "
-                + std::to_string(bytes_) + " bytes; " + limit};
+            description() + " is full: " + quantity(length_, "message") + ", "
+                + quantity(bytes_, "byte") + "; " + limit};
 }
 
 void queue::count(entry const& e) noexcept
