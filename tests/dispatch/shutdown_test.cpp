@@ -5,13 +5,23 @@
 
 #include <gtest/gtest.h>
 
+#include <atomic>
+#include <functional>
 #include <future>
 #include <thread>
+#include <utility>
 
 namespace sluice::dispatch::shutdown_test {
 namespace {
 
 using namespace std::chrono_literals;
+
+client::receiver_options without_credit()
+{
+    client::receiver_options options;
+    options.credit_window = 0;
+    return options;
+}
 
 struct DispatcherShutdown : testing::Test, test::node_rig {
     static constexpr int total = 20;
@@ -20,7 +30,7 @@ struct DispatcherShutdown : testing::Test, test::node_rig {
     void start(std::function<void()> work = [] { std::this_thread::sleep_for(200ms); })
     {
         fill("q", total);
-        from = session.open_receiver("q", {.credit_window = 0});
+        from = session.open_receiver("q", without_credit());
         d.register_consumer(from, {}, [this, work = std::move(work)](client::delivery const&) {
             ++started;
             work();
@@ -101,7 +111,7 @@ TEST_F(DispatcherShutdown, AListenerMayEndItsSession)
 
 TEST_F(DispatcherShutdown, DestroyingTheContainerEndsListenersAndWaitingCalls)
 {
-    auto const idle = d.register_consumer(session.open_receiver("idle", {.credit_window = 0}));
+    auto const idle = d.register_consumer(session.open_receiver("idle", without_credit()));
     start();
     auto receiving = std::async(std::launch::async, [&] { idle.receive(); });
     container.reset();
