@@ -177,6 +177,6 @@ if(TARGET sluice_command)
     set(CPACK_DEBIAN_TOOLS_PACKAGE_SECTION net)
     set(CPACK_DEBIAN_TOOLS_PACKAGE_SHLIBDEPS ON)
     set(CPACK_COMPONENT_TOOLS_DESCRIPTION
-        "AMQP 1.0 on the command line: node, send, recv, channel, bench, audit, passwd, rabbitmq")
+        "AMQP 1.0 on the command line: node, send, recv, channel, bench, audit, probe, passwd, rabbitmq")
 endif()
 include(CPack)

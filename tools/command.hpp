@@ -33,6 +33,7 @@ add_command add_node;
 add_command add_bench;
 add_command add_channel;
 add_command add_passwd;
+add_command add_probe;
 add_command add_rabbitmq;
 add_command add_recv;
 add_command add_send;

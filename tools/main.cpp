@@ -19,7 +19,8 @@ namespace sluice::tools {
 namespace {
 
 constexpr add_command* commands[] = {
-    add_node, add_send, add_recv, add_channel, add_bench, add_audit, add_passwd, add_rabbitmq,
+    add_node,  add_send,  add_recv,   add_channel,  add_bench,
+    add_audit, add_probe, add_passwd, add_rabbitmq,
 };
 
 constexpr int output_lost = 1;
@@ -174,7 +175,7 @@ int run(int argc, char** argv)
     if (fault.empty())
         return status;
     fmt::print(stderr, "sluice: {}\n", fault);
-    if (program.got_subcommand("audit"))  // where 1 is a finding
+    if (program.got_subcommand("audit") || program.got_subcommand("probe"))  // where 1 is a finding
         return could_not_run;
     return status == 0 ? output_lost : status;
 }

@@ -52,7 +52,7 @@ _sluice() {
         mapfile -t COMPREPLY < <(compgen -W "$(_sluice_options "${called[@]}")" -- "$word")
     elif [[ $subcommand =~ ^(audit|passwd)$ ]]; then
         mapfile -t COMPREPLY < <(compgen -f -- "$word")
-    elif [[ $subcommand =~ ^(send|recv|channel|bench|rabbitmq)$ ]] && [ "$COMP_CWORD" -ge "$first" ]; then
+    elif [[ $subcommand =~ ^(send|recv|channel|bench|probe|rabbitmq)$ ]] && [ "$COMP_CWORD" -ge "$first" ]; then
         mapfile -t COMPREPLY < <(compgen -W 'amqp://localhost/ amqps:// ws:// wss://' -- "$word")
     fi
 }

@@ -12,8 +12,9 @@ constexpr std::string_view document_start = R"(<!doctype html>
 <html lang="en"><head><meta charset="utf-8">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
 <meta name="viewport" content="width=device-width, initial-scale=1">
-<title>Sluice audit report</title>
-<style>
+)";
+
+constexpr std::string_view document_style = R"(<style>
 :root { color-scheme: light dark; --page: #f5f6f8; --card: #fff; --ink: #1b2330; --dim: #5a6577;
   --rule: #dce0e7; --blue: #1f5fc4; --red: #c22a2a; --amber: #a35a00; --green: #17753c;
   --violet: #7a3fc0; --mono: ui-monospace, Menlo, Consolas, "Liberation Mono", monospace }
@@ -43,7 +44,8 @@ small, .note { color: var(--dim); font-size: 13px } code { font: 13px var(--mono
 table { border-collapse: collapse; width: 100%; min-width: 620px; font-size: 13px }
 th, td { text-align: left; padding: 4px 12px 4px 0; vertical-align: top }
 th { color: var(--dim); white-space: nowrap } .grid td { border-top: 1px solid var(--rule) }
-.sequence { margin-top: 8px } .sequence th:last-child { padding-right: 0; color: var(--ink) }
+.sequence { margin-top: 8px; width: 99% }
+.sequence th:last-child { padding-right: 0; color: var(--ink) }
 .sequence th span { float: right }
 .sequence td { width: 1%; white-space: nowrap; color: var(--dim) }
 .sequence td:last-child { width: auto; white-space: normal; padding: 4px 0; text-align: center;
@@ -99,9 +101,11 @@ markup diagram_markup(sequence_diagram const& rows)
     return out.add("</table></div>");
 }
 
-std::string html_document(markup const& body)
+std::string html_document(markup const& body, std::string_view title)
 {
-    return fmt::format("{}{}</body></html>\n", document_start, body.html());
+    return fmt::format("{}{}{}{}</body></html>\n", document_start,
+                       markup{}.add("<title>{}</title>\n", title).html(), document_style,
+                       body.html());
 }
 
 }  // namespace sluice::tools

@@ -48,6 +48,6 @@ private:
 markup diagram_markup(sequence_diagram const& rows);
 
 /// A complete page with its style sheet. It has no script and may load nothing.
-std::string html_document(markup const& body);
+std::string html_document(markup const& body, std::string_view title = "Sluice audit report");
 
 }  // namespace sluice::tools

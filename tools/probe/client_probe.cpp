@@ -1,0 +1,137 @@
+#include "tools/probe/client_probe.hpp"
+
+#include "tools/probe/demanding_broker.hpp"
+
+#include <sluice/net/tcp_listener.hpp>
+
+#include <fmt/format.h>
+
+#include <list>
+#include <stdexcept>
+
+namespace sluice::tools::probe {
+namespace {
+
+class client_judge {
+public:
+    client_judge(client_probe const& test, report& results) : test_{test}, results_{results}
+    {
+        std::string fault;
+        auto opened =
+            net::tcp_listener::open(io_.get_executor(), test.listen.host, test.listen.port, &fault);
+        if (!opened)
+            throw std::runtime_error{fault};
+        listener_ = std::move(*opened);
+        listener_->start([this](std::unique_ptr<net::byte_stream> stream) {
+            accepted_.push_back(std::move(stream));
+            listener_->pause();
+        });
+    }
+    ~client_judge()
+    {
+        listener_->close();
+        clients_.clear();
+    }
+    client_judge(client_judge const&) = delete;
+    client_judge& operator=(client_judge const&) = delete;
+
+    std::string address() const { return listener_->address(); }
+    std::uint64_t ended() const noexcept { return ended_; }
+
+    void turn()
+    {
+        for (auto& stream : std::exchange(accepted_, {})) {
+            auto const seed = test_.seed + started_++;
+            clients_.push_back(
+                {seed, std::make_unique<demanding_broker>(io_, std::move(stream), store_, seed)});
+        }
+        if (clients_.size() < client_probe::open_connections_max)
+            listener_->resume();
+        auto busy = false;
+        for (auto c = clients_.begin(); c != clients_.end();) {
+            busy = c->broker->turn() || busy;
+            show_failures(*c);
+            c = c->broker->wire().finished() ? conclude(c) : std::next(c);
+        }
+        if (busy)
+            io_.poll();
+        else
+            io_.run_one_for(milliseconds{10});
+    }
+    void conclude_all()
+    {
+        while (!clients_.empty()) conclude(clients_.begin());
+    }
+
+private:
+    struct client {
+        std::uint64_t seed = 0;
+        std::unique_ptr<demanding_broker> broker;
+    };
+
+    void show_failures(client& c)
+    {
+        for (auto const& f : c.broker->wire().audited().faults) {
+            if (results_.has_failure(f.check) || test_.ignored.contains(f.check))
+                continue;
+            auto example = f;
+            example.seed = c.seed;
+            results_.add_failure(std::move(example));
+        }
+    }
+
+    std::list<client>::iterator conclude(std::list<client>::iterator c)
+    {
+        auto& wire = c->broker->wire();
+        auto result = wire.audited();
+        std::erase_if(result.faults,
+                      [this](fault const& f) { return test_.ignored.contains(f.check); });
+        auto const& engine = wire.engine();
+        if (result.otherwise == verdict::pass && c->broker->messages() == 0) {
+            result.otherwise = verdict::inconclusive;
+            result.note = "no message was transferred";
+            if (!engine.error().empty())
+                result.note += "; " + peer_error_text(engine.error().view());
+        }
+        auto const product = wire.peer_product();
+        results_.add(
+            {.id = fmt::format("seed {}", c->seed),
+             .title = fmt::format("{}, {} messages", product.empty() ? "a client" : product,
+                                  c->broker->messages()),
+             .outcome = std::move(result)});
+        ++ended_;
+        return clients_.erase(c);
+    }
+
+    client_probe const& test_;
+    report& results_;
+    boost::asio::io_context io_{1};
+    boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_{
+        io_.get_executor()};
+    std::shared_ptr<net::tcp_listener> listener_;
+    std::vector<std::unique_ptr<net::byte_stream>> accepted_;
+    queue_store store_;
+    std::list<client> clients_;
+    std::uint64_t started_ = 0;
+    std::uint64_t ended_ = 0;
+};
+
+}  // namespace
+
+void test_clients(client_probe const& test, report& results, line_output& out,
+                  std::function<bool()> const& interrupted)
+{
+    client_judge judge{test, results};
+    results.set_peer("clients of " + judge.address());
+    out.note(fmt::format("listening on {}", judge.address()));
+    auto const started = probe_clock::now();
+    auto const is_over = [&] {
+        std::chrono::duration<double> const elapsed = probe_clock::now() - started;
+        return interrupted() || (test.seconds > 0 && elapsed.count() >= test.seconds)
+               || (test.connections > 0 && judge.ended() >= test.connections);
+    };
+    while (!is_over()) judge.turn();
+    judge.conclude_all();
+}
+
+}  // namespace sluice::tools::probe

@@ -1,0 +1,110 @@
+#include "tools/probe/ledger.hpp"
+
+#include <sluice/codec/message.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+namespace sluice::tools::probe {
+namespace {
+
+using stage = sent_message::stage;
+
+bytes body_of(sent_message const& m)
+{
+    bytes body(m.body_size);
+    for (std::size_t i = 0; i < body.size(); ++i)
+        body[i] = static_cast<std::byte>(i % 251 + m.index);
+    return body;
+}
+
+/// Removes a number and the separator after it.
+std::uint64_t take_number(std::string_view& text)
+{
+    std::uint64_t n = 0;
+    auto const* const rest = std::from_chars(text.data(), text.data() + text.size(), n).ptr;
+    text.remove_prefix(std::min(text.size(), static_cast<std::size_t>(rest - text.data()) + 1));
+    return n;
+}
+
+}  // namespace
+
+engine::pull_result sent_message::pull(std::span<std::byte> into) noexcept
+{
+    auto const piece =
+        bytes_view{encoded}.subspan(pulled, std::min(into.size(), encoded.size() - pulled));
+    if (piece.empty())
+        return {.status = finished ? engine::pull_status::end : engine::pull_status::not_ready};
+    std::ranges::copy(piece, into.begin());
+    pulled += piece.size();
+    return {.status = engine::pull_status::bytes, .size = piece.size()};
+}
+
+sent_message& ledger::add(std::size_t link, std::uint32_t body_size)
+{
+    auto& m = messages_.emplace_back();
+    m.index = messages_.size() - 1;
+    m.link = link;
+    m.body_size = body_size;
+    message content;
+    content.properties.message_id = fmt::format("{}.{}.{}.", token_, run_, m.index);
+    content.body = data_body{{body_of(m)}};
+    encode(content, m.encoded);
+    return m;
+}
+
+/// The id is searched for in the raw bytes, so that a damaged message is still recognised.
+ledger::arrival ledger::check(bytes_view encoded)
+{
+    std::string_view id{reinterpret_cast<char const*>(encoded.data()), encoded.size()};
+    auto const at = id.find(token_ + ".");
+    if (at == std::string_view::npos)
+        return {.foreign = true};
+    id.remove_prefix(at + token_.size() + 1);
+    auto const run = take_number(id);
+    auto const index = take_number(id);
+    if (run != run_ || index >= messages_.size())
+        return {};
+    auto& m = messages_[static_cast<std::size_t>(index)];
+    auto const broken = [&](own_check const& check, std::string_view what) {
+        return arrival{.message = &m,
+                       .broken = &check,
+                       .text = fmt::format("message {} {}", m.index + 1, what)};
+    };
+    if (m.is == stage::abandoned)
+        return broken(checks::aborted, "was abandoned before its last frame, but was delivered");
+    if (std::exchange(m.is, stage::arrived) == stage::arrived)
+        return broken(checks::duplicate, "was delivered twice on one link");
+    message content;
+    if (decode(encoded, content) || content.body_bytes().value_or(bytes{}) != body_of(m))
+        return broken(checks::content, "arrived with a different body");
+    if (!m.released && std::exchange(next_in_order_[m.link], m.index + 1) > m.index)
+        return broken(checks::order, "arrived after a later message from the same link");
+    return {.message = &m};
+}
+
+bool ledger::all_resolved() const
+{
+    return std::ranges::all_of(messages_, &sent_message::resolved);
+}
+
+std::uint32_t ledger::queued() const
+{
+    return static_cast<std::uint32_t>(
+        std::ranges::count(messages_, stage::queued, &sent_message::is));
+}
+
+bool ledger::only_presettled_queued() const
+{
+    return std::ranges::all_of(messages_,
+                               [](auto const& m) { return m.is != stage::queued || m.presettled; });
+}
+
+bool ledger::any_abandoned() const
+{
+    return std::ranges::count(messages_, stage::abandoned, &sent_message::is) > 0;
+}
+
+}  // namespace sluice::tools::probe

@@ -1,0 +1,63 @@
+// The messages of one script: their content, and the oracle for what comes back.
+#pragma once
+
+#include "tools/probe/result.hpp"
+
+#include <sluice/engine/body_source.hpp>
+
+#include <array>
+#include <deque>
+#include <string>
+
+namespace sluice::tools::probe {
+
+/// As a body source it yields all its bytes, and then waits until `finished` is set.
+struct sent_message final : engine::body_source {
+    enum class stage : std::uint8_t { sending, queued, arrived, abandoned };
+
+    engine::pull_result pull(std::span<std::byte> into) noexcept override;
+
+    std::size_t index = 0;
+    std::size_t link = 0;
+    std::uint32_t body_size = 0;
+    bytes encoded;
+    std::size_t pulled = 0;
+    stage is = stage::sending;
+    bool finished = false;
+    bool resolved = false;  ///< it has an outcome, or needs none
+    bool presettled = false;
+    bool released = false;
+};
+
+class ledger {
+public:
+    /// @param token identifies this process's messages
+    /// @param run distinguishes the scripts of this process
+    ledger(std::string token, std::uint64_t run) : token_{std::move(token)}, run_{run} {}
+
+    /// Unique to this script, so that no link takes over one of an earlier connection.
+    std::string link_prefix() const { return token_ + "-" + std::to_string(run_); }
+    sent_message& add(std::size_t link, std::uint32_t body_size);
+
+    struct arrival {
+        sent_message* message = nullptr;  ///< null unless this script sent it
+        bool foreign = false;             ///< this process did not send it
+        own_check const* broken = nullptr;
+        std::string text{};
+    };
+    arrival check(bytes_view encoded);
+
+    bool all_resolved() const;
+    /// Messages that the broker holds.
+    std::uint32_t queued() const;
+    bool only_presettled_queued() const;
+    bool any_abandoned() const;
+
+private:
+    std::string token_;
+    std::uint64_t run_;
+    std::deque<sent_message> messages_;
+    std::array<std::size_t, 2> next_in_order_{};  // by link
+};
+
+}  // namespace sluice::tools::probe

@@ -1,0 +1,273 @@
+// `sluice probe`: its options.
+#include "tools/command.hpp"
+#include "tools/common/interrupt.hpp"
+#include "tools/common/peer_options.hpp"
+#include "tools/common/safe_text.hpp"
+#include "tools/probe/broker_probe.hpp"
+#include "tools/probe/cases.hpp"
+#include "tools/probe/client_probe.hpp"
+
+#include <sluice/audit/rule.hpp>
+
+#include <fmt/format.h>
+
+#include <cerrno>
+#include <fstream>
+#include <memory>
+#include <optional>
+#include <system_error>
+
+namespace sluice::tools::probe {
+namespace {
+
+struct probe_arguments {
+    peer_options peer;
+    std::vector<std::string> cases;
+    std::vector<std::string> ignored;
+    std::optional<std::uint64_t> sequences;
+    std::optional<std::string> replay;
+    std::optional<std::string> listen;
+    std::optional<std::string> junit;
+    std::optional<std::string> html;
+    std::uint64_t seed = 1;
+    std::uint64_t connections = 0;
+    double timeout = 1;
+    double seconds = 0;
+    bool no_cases = false;
+    bool list = false;
+    bool json = false;
+};
+
+void write_report_file(std::optional<std::string> const& file, std::string const& content,
+                       std::ios::openmode mode = std::ios::trunc)
+{
+    if (!file)
+        return;
+    std::ofstream out{*file, mode};
+    out << content;
+    out.close();
+    if (!out)
+        throw std::runtime_error{fmt::format("cannot write the report '{}': {}", *file,
+                                             std::generic_category().message(errno))};
+}
+
+std::set<std::string> ignored_checks(probe_arguments const& a)
+{
+    for (auto const& name : a.ignored)
+        if (std::ranges::count(own_checks, name, &own_check::name) == 0
+            && std::ranges::count(audit::rules(), name, &audit::rule_info::name) == 0)
+            throw std::invalid_argument{fmt::format("--ignore: there is no check '{}'", name)};
+    return {a.ignored.begin(), a.ignored.end()};
+}
+
+broker_target target_of(peer_options const& peer)
+{
+    auto const path = peer.path();
+    auto const options = peer.connection();
+    broker_target target{.url = *net::parse_url(peer.url),
+                         .address = peer.address.empty() && path.empty() ? "" : peer.target(),
+                         .capabilities = peer.capabilities,
+                         .tls = options.tls,
+                         .mechanisms = peer.mechanisms,
+                         .sasl = peer.sasl != "none",
+                         .allow_plain_unencrypted = peer.allow_plain_unencrypted,
+                         .container_id = peer.container_id};
+    if (!peer.sasl.empty())
+        target.mechanisms = {peer.sasl == "plain" ? "PLAIN" : "ANONYMOUS"};
+    if (auto const user = options.user ? options.user : target.url.user)
+        target.credentials = {*user, options.password.value_or(target.url.password.value_or(""))};
+    target.hostname = target.url.host_for_peer();
+    for (auto const& [name, value] : target.url.options) {
+        if (name != "vhost" && name != "hostname")
+            throw std::invalid_argument{fmt::format(
+                "the probe takes only the URL options vhost and hostname, not '{}'", name)};
+        target.hostname = name == "vhost" ? "vhost:" + value : value;
+    }
+    return target;
+}
+
+std::string shell_quoted(std::string_view word)
+{
+    std::string out = "'";
+    for (char const c : word) out += c == '\'' ? std::string{"'\\''"} : std::string{c};
+    return out + "'";
+}
+
+/// Without credentials and TLS options.
+std::string replay_prefix(broker_target const& target)
+{
+    auto out = "sluice probe " + shell_quoted(target.url.to_string());
+    if (!target.address.empty())
+        out += " -a " + shell_quoted(target.address);
+    for (auto const& capability : target.capabilities)
+        out += " --capability " + shell_quoted(capability);
+    return terminal_text(out);
+}
+
+broker_probe test_of(probe_arguments const& a)
+{
+    for (auto const& wanted : a.cases)
+        if (std::ranges::none_of(numbered_cases(),
+                                 [&](auto const& c) { return is_selected(c.number, {wanted}); }))
+            throw std::invalid_argument{
+                fmt::format("--case: there is no case '{}'; --list shows them", wanted)};
+    broker_probe test{
+        .cases = a.cases, .runs_cases = !a.no_cases, .seed = a.seed, .sequences = a.sequences};
+    if (!a.cases.empty() && !a.sequences)
+        test.sequences = 0;
+    if (a.replay)
+        test.replay = parse_script(*a.replay);
+    return test;
+}
+
+/// Runs `body`, and writes the reports even if it ends early.
+int with_report(
+    probe_arguments const& a, std::string replay,
+    std::function<void(report&, line_output&, std::function<bool()> const&)> const& body)
+{
+    write_report_file(a.junit, {}, std::ios::app);
+    write_report_file(a.html, {}, std::ios::app);
+    interrupt const signal;
+    terminal out{stdout, stderr, terminal::when_full::wait};
+    report results{out, a.json, std::move(replay)};
+    std::string error;
+    try {
+        body(results, out, [&] { return signal.requested(); });
+        if (results.status() == 0 && results.count(verdict::pass) == 0)
+            error = "nothing was tested conclusively";
+    } catch (std::runtime_error const& e) {
+        error = safe_text(e.what());
+    }
+    results.set_error(error);
+    results.print_summary();
+    if (!error.empty())
+        out.note("sluice probe: " + error);
+    write_report_file(a.junit, results.junit());
+    write_report_file(a.html, results.html());
+    return results.status();
+}
+
+int probe_broker(probe_arguments const& a)
+{
+    auto const target = target_of(a.peer);
+    auto const test = test_of(a);
+    auto const ignored = ignored_checks(a);
+    auto const timeout = std::chrono::ceil<milliseconds>(std::chrono::duration<double>{a.timeout});
+    return with_report(a, replay_prefix(target),
+                       [&](report& results, line_output& out, auto const& interrupted) {
+                           results.set_peer(target.url.to_string());
+                           broker_runner broker{target};
+                           if (!broker.product().empty())
+                               results.set_peer(broker.product() + " at " + target.url.to_string());
+                           campaign judge{[&](script const& plan, milliseconds limit) {
+                                              return broker.run(plan, limit);
+                                          },
+                                          timeout, ignored, interrupted};
+                           test_broker(test, judge, results, out, interrupted);
+                       });
+}
+
+int probe_clients(probe_arguments const& a, std::string const& listen)
+{
+    std::string fault;
+    auto const where = parse_address(listen, std::nullopt, fault);
+    if (!where)
+        throw std::invalid_argument{"--listen " + fault};
+    client_probe const test{.listen = *where,
+                            .seed = a.seed,
+                            .connections = a.connections,
+                            .seconds = a.seconds,
+                            .ignored = ignored_checks(a)};
+    return with_report(a, "sluice probe --listen " + terminal_text(shell_quoted(listen)),
+                       [&](report& results, line_output& out, auto const& interrupted) {
+                           test_clients(test, results, out, interrupted);
+                       });
+}
+
+int run_probe(probe_arguments const& a)
+{
+    if (a.list) {
+        for (auto const& c : numbered_cases())
+            fmt::print("{:<4} [{}] {}\n     {}\n", c.number, c.section, c.title, c.script);
+        return 0;
+    }
+    if (a.listen)
+        return probe_clients(a, *a.listen);
+    if (a.peer.url.empty())
+        throw std::invalid_argument{
+            "probe: give the URL of a broker that you may test, or --listen"};
+    return probe_broker(a);
+}
+
+void add_broker_options(CLI::App& app, probe_arguments& a)
+{
+    a.peer.add_to(app);
+    app.remove_option(app.get_option("--link-name"));
+    app.remove_option(app.get_option("--trace"));
+    app.get_option("--address")->description("an empty queue to use (default: a temporary node)");
+    a.peer.add_capability_to(app);
+    auto const* const group = "Testing a broker";
+    auto* const cases = app.add_option("--case", a.cases,
+                                       "run only this case or group, such as 4.2 or 4; repeatable")
+                            ->allow_extra_args(false)
+                            ->group(group);
+    auto* const none = app.add_flag("--no-cases", a.no_cases, "run only generated sequences")
+                           ->excludes(cases)
+                           ->group(group);
+    auto* const sequences =
+        app.add_option("--sequences", a.sequences,
+                       "generated sequences to run (default: 20 to 200, until a minute is over)")
+            ->group(group);
+    app.add_option("--replay", a.replay, "run only this script")
+        ->type_name("SCRIPT")
+        ->excludes(cases, none, sequences)
+        ->group(group);
+    app.add_option("--timeout", a.timeout,
+                   "silence that counts as a stall; a replay waits twice as long (default: 1)")
+        ->check(CLI::Range(0.01, 3600.0))
+        ->group(group);
+}
+
+}  // namespace
+}  // namespace sluice::tools::probe
+
+namespace sluice::tools {
+
+void add_probe(CLI::App& program, action& chosen)
+{
+    auto a = std::make_shared<probe::probe_arguments>();
+    auto& app = *program.add_subcommand(
+        "probe", "Test the flow control of an AMQP 1.0 broker or client\n"
+                 "Sends only legal frames, and never consumes a message that it did not send.\n"
+                 "Exit status: 0 nothing is broken; 1 something is; 2 the test could not run.");
+    probe::add_broker_options(app, *a);
+    auto const for_brokers = app.get_options(
+        [&](CLI::Option* o) { return o != app.get_help_ptr() && o->get_envname().empty(); });
+    auto const* const group = "Testing a client";
+    auto* const listen =
+        app.add_option("--listen", a->listen,
+                       "be a demanding broker on HOST:PORT; port 0 picks a free port")
+            ->group(group);
+    for (auto* const o : for_brokers) listen->excludes(o);
+    app.add_option("--connections", a->connections, "stop when this many connections have ended")
+        ->check(above_zero())
+        ->needs(listen)
+        ->group(group);
+    app.add_option("--seconds", a->seconds, "stop after this time (default: run until Ctrl-C)")
+        ->check(above_zero())
+        ->needs(listen)
+        ->group(group);
+    app.add_option("--seed", a->seed, "of the first sequence or connection (default: 1)")
+        ->excludes("--replay");
+    app.add_option("--ignore", a->ignored, "do not report this check; repeatable")
+        ->type_name("CHECK")
+        ->allow_extra_args(false);
+    app.add_flag("--json", a->json, "print one JSON object per result and failure");
+    app.add_option("--junit", a->junit, "write a JUnit XML report")->type_name("FILE");
+    app.add_option("--html", a->html, "write an HTML report")->type_name("FILE");
+    app.add_flag("--list", a->list, "list the numbered cases and exit")
+        ->excludes("--json", "--junit", "--html");
+    app.callback([a, &chosen] { chosen = [a] { return probe::run_probe(*a); }; });
+}
+
+}  // namespace sluice::tools

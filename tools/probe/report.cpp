@@ -1,0 +1,204 @@
+#include "tools/probe/report.hpp"
+
+#include "tools/audit/report/html.hpp"
+#include "tools/audit/report/text.hpp"
+#include "tools/json/text.hpp"
+
+#include <fmt/format.h>
+
+namespace sluice::tools::probe {
+namespace {
+
+std::string checks_of(outcome const& o, std::string_view quote = {})
+{
+    std::string out;
+    for (auto const& f : o.faults)
+        out += fmt::format("{}{}{}{}", out.empty() ? "" : ", ", quote, f.check, quote);
+    return out;
+}
+
+markup verdict_tag(verdict v)
+{
+    constexpr std::array<std::string_view, 5> classes{"good", "idle", "window", "suspicious",
+                                                      "violation"};
+    return markup{}.add("<span class='tag {}'>{}</span>", classes[static_cast<std::size_t>(v)],
+                        name(v));
+}
+
+/// Escapes line by line, because markup turns a line feed into text.
+markup escaped_lines(std::string_view text)
+{
+    markup out;
+    while (!text.empty()) {
+        auto const line = text.substr(0, text.find('\n'));
+        out.add("{}\n", line);
+        text.remove_prefix(std::min(text.size(), line.size() + 1));
+    }
+    return out;
+}
+
+markup result_row(test_result const& r)
+{
+    markup row;
+    row.add(
+        "<tr><td style='white-space:nowrap'>{}<td style='white-space:nowrap'>{}<td>{}<td>{}<td>",
+        r.id, r.section, r.title, verdict_tag(r.outcome.worst()));
+    for (auto const& f : r.outcome.faults) row.add("<a href='#{}'>{}</a><br>", f.check, f.check);
+    return row.add("{}\n", r.outcome.faults.empty() ? r.outcome.note : "");
+}
+
+}  // namespace
+
+void report::add(test_result result)
+{
+    auto const& o = result.outcome;
+    ++counts_[static_cast<std::size_t>(o.worst())];
+    auto const listed = result.listed_if_passed || o.worst() != verdict::pass;
+    auto const remark = o.faults.empty() ? o.note : checks_of(o);
+    if (json_)
+        out_.result(json_object{}
+                        .add("type", "result")
+                        .add("id", result.id)
+                        .add("section", result.section)
+                        .add("title", result.title)
+                        .add("result", name(o.worst()))
+                        .add_json("checks", "[" + checks_of(o, "\"") + "]")
+                        .add("note", o.note)
+                        .text());
+    else if (listed)
+        write_lines(
+            out_, &line_output::result,
+            fit_columns(fmt::format("{:<13} {:<4} {}{}{}", name(o.worst()), result.id,
+                                    result.section.empty() ? "" : "[" + result.section + "] ",
+                                    result.title, remark.empty() ? "" : ": " + remark),
+                        19));
+    if (!listed || rows_.size() == rows_max)
+        return;
+    for (auto& f : result.outcome.faults) f.diagram.clear();
+    rows_.push_back(std::move(result));
+}
+
+bool report::has_failure(std::string_view check) const
+{
+    return std::ranges::count(failures_, check, &fault::check) > 0;
+}
+
+std::string report::replay_command(fault const& f) const
+{
+    return f.script.empty() ? fmt::format("{} --seed {}", replay_, f.seed)
+                            : fmt::format("{} --replay '{}'", replay_, f.script);
+}
+
+std::string report::failure_text(fault const& f) const
+{
+    return fmt::format(
+        "{}\n\n{}\n   {}\n",
+        fit_columns(fmt::format("{} [{}] {}: {}", f.check, f.section, name(f.verdict), f.text)),
+        diagram_text(f.diagram), replay_command(f));
+}
+
+void report::add_failure(fault example)
+{
+    if (json_)
+        out_.result(json_object{}
+                        .add("type", "failure")
+                        .add("check", example.check)
+                        .add("section", example.section)
+                        .add("result", name(example.verdict))
+                        .add("text", example.text)
+                        .add("script", example.script)
+                        .add("replay", replay_command(example))
+                        .add("diagram", diagram_text(example.diagram))
+                        .text());
+    else
+        write_lines(out_, &line_output::result, "\n" + failure_text(example));
+    failures_.push_back(std::move(example));
+}
+
+std::string report::counts() const
+{
+    std::string out;
+    for (std::size_t i = 0; i < counts_.size(); ++i)
+        if (counts_[i] > 0)
+            out += fmt::format("{}{} {}", out.empty() ? "" : ", ", counts_[i], verdict_names[i]);
+    return out.empty() ? "no results" : out;
+}
+
+int report::status() const { return !error_.empty() ? 2 : failures_.empty() ? 0 : 1; }
+
+void report::print_summary()
+{
+    if (json_)
+        return out_.result(json_object{}
+                               .add("type", "summary")
+                               .add("peer", peer_)
+                               .add("pass", count(verdict::pass))
+                               .add("must_broken", count(verdict::must_broken))
+                               .add("should_broken", count(verdict::should_broken))
+                               .add("unsupported", count(verdict::unsupported))
+                               .add("inconclusive", count(verdict::inconclusive))
+                               .add("error", error_)
+                               .text());
+    write_lines(out_, &line_output::result,
+                "\n" + fit_columns(fmt::format("{}: {}", peer_, counts())));
+}
+
+std::string report::junit() const
+{
+    markup cases;
+    std::size_t failed = 0;
+    std::size_t skipped = 0;
+    for (auto const& r : rows_) {
+        cases.add("<testcase classname=\"probe\" name=\"{} {}\">", r.id, r.title);
+        if (!r.outcome.faults.empty()) {
+            ++failed;
+            cases.add("<failure type=\"{}\" message=\"{}\">", name(r.outcome.worst()),
+                      checks_of(r.outcome));
+            for (auto const& f : failures_)
+                if (r.outcome.find(f.check) != nullptr)
+                    cases.add("{}", escaped_lines(failure_text(f)));
+            cases.add("</failure>");
+        } else if (r.outcome.otherwise != verdict::pass) {
+            ++skipped;
+            cases.add("<skipped message=\"{}: {}\"/>", name(r.outcome.otherwise), r.outcome.note);
+        }
+        cases.add("</testcase>\n");
+    }
+    std::size_t const errors = error_.empty() ? 0 : 1;
+    if (errors != 0)
+        cases.add("<testcase classname=\"probe\" name=\"run\"><error message=\"{}\"/></testcase>\n",
+                  error_);
+    return markup{}
+        .add("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuite name=\"sluice probe: {}\" "
+             "tests=\"{}\" "
+             "failures=\"{}\" skipped=\"{}\" errors=\"{}\">\n{}</testsuite>\n",
+             peer_, rows_.size() + errors, failed, skipped, errors, cases)
+        .html();
+}
+
+std::string report::html() const
+{
+    markup body;
+    body.add("<header><h1>Sluice probe report</h1>");
+    for (std::size_t i = counts_.size(); i-- > 0;)
+        if (counts_[i] > 0)
+            body.add("<span><b>{}</b> {}</span>", counts_[i], verdict_tag(static_cast<verdict>(i)));
+    body.add("</header><p class=note>{}</p>", peer_);
+    if (!error_.empty())
+        body.add("<div class=card><span class='tag failed'>Incomplete</span> {}</div>", error_);
+    if (!failures_.empty())
+        body.add("<h2>Failures</h2>");
+    for (auto const& f : failures_)
+        body.add("<section class=card id='{}'><h3>{} {} <small>section "
+                 "{}</small></h3><p>{}</p><p><code>{}</code></p>{}</section>\n",
+                 f.check, verdict_tag(f.verdict), f.check, f.section, f.text, replay_command(f),
+                 diagram_markup(f.diagram));
+    body.add("<h2>Results</h2><div class='card wide'><table "
+             "class=grid><tr><th>Test<th>Section<th>Title<th>Result<th>Details\n");
+    for (auto const& r : rows_) body.add("{}", result_row(r));
+    body.add("</table></div><p class=note>Generated sequences are listed only if they did not "
+             "pass.</p>");
+    return html_document(body, "Sluice probe report");
+}
+
+}  // namespace sluice::tools::probe

@@ -1,0 +1,174 @@
+#include "tools/probe/wire.hpp"
+
+#include <boost/asio/error.hpp>
+#include <fmt/format.h>
+
+namespace sluice::tools::probe {
+namespace {
+
+constexpr int buffers_per_turn = 16;
+
+/// Frame sizes, sessions, links and deliveries. Timing rules would misjudge a busy machine.
+bool is_in_scope(audit::rule r) noexcept
+{
+    return r == audit::rule::frame_size
+           || (r >= audit::rule::channel_in_use && r <= audit::rule::disposition_nothing);
+}
+
+}  // namespace
+
+struct audited_wire::waiter final : net::stream_waiter {
+    void on_ready(net::readiness which, net::error_code /*failed*/) override
+    {
+        waits(which) = false;
+    }
+    bool& waits(net::readiness which) { return which == net::readiness::read ? reading : writing; }
+
+    bool reading = false;
+    bool writing = false;
+};
+
+audited_wire::audited_wire(boost::asio::io_context& io, std::unique_ptr<net::byte_stream> stream,
+                           engine::connection_options options, handler on_event)
+    : io_{io},
+      stream_{std::move(stream)},
+      waiter_{std::make_shared<waiter>()},
+      engine_{std::move(options)},
+      on_event_{std::move(on_event)},
+      peer_{engine_.options().listener ? audit::direction::from_client
+                                       : audit::direction::from_server},
+      buffer_(65'536)
+{
+    checker_.observe([this](audit::observed_frame const& frame) { on_frame(frame); });
+}
+
+audited_wire::~audited_wire()
+{
+    stream_->close();
+    io_.poll();
+}
+
+engine::time_point audited_wire::now() const
+{
+    return std::chrono::duration_cast<engine::time_point>(probe_clock::now() - started_);
+}
+
+void audited_wire::on_frame(audit::observed_frame const& frame)
+{
+    collect_findings();  // those of the previous frame, while it is the latest in the history
+    traced_frame const traced{frame};
+    history_.add(traced);
+    if (traced.name != "heartbeat")
+        ++seen_.frames;
+    if (frame.direction != peer_)
+        return;
+    if (std::holds_alternative<transfer>(traced.content))
+        ++seen_.peer_transfers;
+    if (auto const* const f = std::get_if<flow>(&traced.content)) {
+        ++seen_.peer_flows;
+        seen_.peer_link_flows += f->handle ? 1U : 0U;
+    }
+}
+
+void audited_wire::collect_findings()
+{
+    for (audit::finding f; checker_.poll_finding(f);) {
+        if (f.severity != audit::severity::violation || !is_in_scope(f.rule)
+            || audited_.otherwise != verdict::pass)
+            continue;
+        if (f.rule == audit::rule::link_credit && f.direction == peer_ && allows_excess_)
+            continue;
+        if (f.direction != peer_) {
+            audited_.otherwise = verdict::inconclusive;
+            audited_.note = "the probe's own frame broke a rule: " + f.text();
+        } else if (audited_.find(f.rule_name()) == nullptr) {
+            auto const detail = f.detail.empty() ? "" : " (" + f.detail + ")";
+            audited_.faults.push_back(
+                {.check = std::string{f.rule_name()},
+                 .section = std::string{f.section()},
+                 .text = fmt::format("expected {}{}, actual {}", f.expected, detail, f.actual),
+                 .diagram = history_.diagram(&f)});
+        }
+    }
+}
+
+void audited_wire::dispatch()
+{
+    collect_findings();
+    for (engine::event e; engine_.poll_event(e);) {
+        closed_ = closed_ || e.kind == engine::event_kind::connection_closed;
+        on_event_(e);
+    }
+}
+
+void audited_wire::lose()
+{
+    lost_ = true;
+    engine_.transport_closed();
+    dispatch();
+}
+
+void audited_wire::read()
+{
+    for (int i = 0; i < buffers_per_turn && !lost_; ++i) {
+        net::error_code failed;
+        auto const size = stream_->read_some(boost::asio::buffer(buffer_), failed);
+        if (failed == boost::asio::error::would_block)
+            return;
+        if (failed)
+            return lose();
+        auto in = bytes_view{buffer_}.first(size);
+        checker_.feed(peer_, in,
+                      std::chrono::duration_cast<audit::time_point>(probe_clock::now() - started_));
+        while (!in.empty()) {
+            in = in.subspan(engine_.receive(in, now()));
+            dispatch();
+        }
+    }
+}
+
+/// The auditor sees a frame when it is encoded, so a grant counts no later than it was sent.
+void audited_wire::write()
+{
+    engine_.tick(now());
+    for (int i = 0; i < buffers_per_turn && !lost_; ++i) {
+        if (output_.empty()) {
+            auto const fresh = bytes_view{buffer_}.first(engine_.write(buffer_, now()));
+            output_.assign(fresh.begin(), fresh.end());
+            checker_.feed(
+                audit::opposite(peer_), output_,
+                std::chrono::duration_cast<audit::time_point>(probe_clock::now() - started_));
+            dispatch();
+        }
+        if (output_.empty())
+            return;
+        net::error_code failed;
+        auto const size = stream_->write_some(boost::asio::buffer(output_), failed);
+        output_.erase(output_.begin(), output_.begin() + static_cast<std::ptrdiff_t>(size));
+        if (failed == boost::asio::error::would_block)
+            return;
+        if (failed) {
+            read();  // the peer may have sent its reason before it closed
+            return lose();
+        }
+    }
+}
+
+void audited_wire::arm()
+{
+    auto const wait = [this](net::readiness which) {
+        if (!lost_ && !std::exchange(waiter_->waits(which), true))
+            stream_->async_wait(which, waiter_);
+    };
+    wait(net::readiness::read);
+    if (!output_.empty())
+        wait(net::readiness::write);
+}
+
+std::string audited_wire::peer_product() const
+{
+    auto const& who = checker_.who(peer_);
+    return who.version.empty() ? who.product : who.product + " " + who.version;
+}
+
+}  // namespace sluice::tools::probe
