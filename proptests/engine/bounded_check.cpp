@@ -227,7 +227,10 @@ public:
     {
         auto const before = transfers_;
         auto const* const m = front(a);
-        auto const due = m && m->kind <= body::large && can_send(a) && transfers_ < window_limit_;
+        // The engine may have returned the credit of a drain in a flow that is not written yet.
+        auto const has_credit = views_[a].drained_max <= views_[a].count;
+        auto const due =
+            has_credit && m && m->kind <= body::large && can_send(a) && transfers_ < window_limit_;
         for (int i = 0; due && !ending_ && i < 8 && transfers_ == before; ++i) {
             request_flow(r);
             grant(b, 1, false, true);
