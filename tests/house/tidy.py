@@ -38,6 +38,8 @@ LIBRARIES = {
     'fmt/': ['tools'],
     'CLI/': ['tools'],
 }
+# The folders of src/client/. A file may include its own folder and those to the right of it.
+CLIENT_FOLDERS = ('composed', 'api', 'server', 'driver', 'threads', 'state')
 # Private headers that the layers above their own may include.
 SHARED_INTERNALS = {'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/wire.hpp', 'sluice/net/detail/thread.hpp'}
 # The layers that know no socket, thread, lock, clock, randomness, stream or log.
@@ -130,6 +132,21 @@ def without_comments(text):
                   blank, text, flags=re.S | re.M)
 
 
+def check_client_order(path: pathlib.PurePath, name: str) -> str | None:
+    """What is wrong with an include in quotes between the folders of src/client/, or None."""
+    relative = name.split('/')[0] not in USES
+    target = pathlib.PurePath(os.path.normpath(path.parent / name if relative else 'src/' + name))
+    if path.parts[:2] != ('src', 'client') or target.parts[:2] != ('src', 'client'):
+        return None
+    ours, theirs = path.parts[2], target.parts[2]
+    order = ' > '.join(CLIENT_FOLDERS)
+    if ours not in CLIENT_FOLDERS or theirs not in CLIENT_FOLDERS:
+        return 'includes %s: the files of the client belong in one of %s' % (name, order)
+    if CLIENT_FOLDERS.index(theirs) < CLIENT_FOLDERS.index(ours):
+        return 'client/%s may not use client/%s (%s); includes %s' % (ours, theirs, order, name)
+    return None
+
+
 def check_include(path, kind, name):
     """What is wrong with an include in a file of a layer, or None."""
     layer = layer_of(path)
@@ -142,7 +159,7 @@ def check_include(path, kind, name):
                 layer, other, ', '.join(sorted(closure(layer) - {layer})) or 'no other layer', name)
         if other != layer and 'detail' in name.split('/') and name not in SHARED_INTERNALS:
             return '%s may not use the inside of %s; includes %s' % (layer, other, name)
-        return None
+        return check_client_order(path, name) if kind == '"' else None
     for prefix, layers in LIBRARIES.items():
         if name.startswith(prefix):
             if not any(one in closure(layer) for one in layers):

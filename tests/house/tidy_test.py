@@ -48,6 +48,19 @@ class Tidy(unittest.TestCase):
         self.expect('include/sluice/error.hpp', HEADER + '#include <sluice/client/b.hpp>\n', 2, 'codec may not use client')
         self.expect('src/client/a.cpp', '#include <sluice/node/b.hpp>\n', 1, 'client may not use node')
 
+    def test_includes_between_the_folders_of_the_client_point_one_way(self):
+        order = ['api', 'server', 'driver', 'threads', 'state']
+        for at, folder in enumerate(order):
+            name = 'src/client/%s/a.cpp' % folder
+            for below in order[at:]:
+                self.expect_clean(name, '#include "client/%s/b.hpp"\n#include "b.hpp"\n' % below)
+            for above in order[:at]:
+                for start in ('client', '..'):
+                    self.expect(name, '#include "%s/%s/b.hpp"\n' % (start, above), 1,
+                                'client/%s may not use client/%s' % (folder, above))
+        self.expect('src/client/api/a.cpp', '#include "client/other/b.hpp"\n', 1, 'belong in one of')
+        self.expect_clean('src/dispatch/a.cpp', '#include "client/state/b.hpp"\n')
+
     def test_a_layer_may_not_use_the_inside_of_another(self):
         self.expect('src/client/a.cpp', '#include <sluice/engine/detail/b.hpp>\n', 1, 'the inside of engine')
         self.expect_clean('src/engine/a.cpp', '#include <sluice/engine/detail/b.hpp>\n')
