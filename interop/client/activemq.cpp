@@ -10,8 +10,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <cstdlib>
+#include <memory>
 #include <set>
+#include <thread>
 
 namespace sluice::test::activemq {
 namespace {
@@ -47,6 +50,25 @@ TEST_F(ActiveMqClassic, ASecondConnectionNeedsItsOwnContainerId)
                 testing::ThrowsMessage<std::exception>(testing::HasSubstr("already connected")));
     container.connect(url, {.container_id = "second"}).open_sender(queue).send("x").or_throw();
     EXPECT_EQ(take(connection.open_receiver(queue)), "x");
+}
+
+TEST_F(ActiveMqClassic, ReconnectsWhileTheBrokerStillHoldsTheContainerId)
+{
+    chaos_proxy proxy{static_cast<std::uint16_t>(std::stoi(port))};
+    auto const refused = std::make_shared<std::atomic<bool>>(false);
+    client::reconnect_options again{.max_delay = 200ms};
+    again.policy = [refused](client::failed_attempt const& attempt) {
+        *refused = *refused || attempt.why->error.condition == condition::invalid_field;
+        return attempt.next_delay;
+    };
+    auto const to = container
+                        .connect("amqp://127.0.0.1:" + std::to_string(proxy.port()),
+                                 {.reconnect = again, .container_id = "half-open"})
+                        .open_sender(queue);
+    proxy.reset_clients(3s);
+    while (proxy.counts().resets == 0) std::this_thread::sleep_for(1ms);
+    EXPECT_TRUE(to.send("x").accepted());
+    EXPECT_TRUE(*refused);
 }
 
 TEST_F(ActiveMqClassic, AppliesASelectorAndNamesABadOne)

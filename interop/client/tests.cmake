@@ -32,6 +32,9 @@ if(TARGET example_ten_lines AND TARGET sluice_command)
 endif()
 
 if(TARGET sluice_command)
+    sluice_add_interop_test(client.slow_line BROKER sluice TIMEOUT 300
+        COMMAND $<TARGET_FILE:interop_client> --gtest_filter=SlowLine.*)
+    set_tests_properties(interop.client.slow_line PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)
     # The README's first example with the peer as an argument.
     sluice_add_interop_test(example.hello BROKER sluice COMMAND hello "amqp://guest:guest@127.0.0.1:{port}" q)
     set_tests_properties(interop.example.hello PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)

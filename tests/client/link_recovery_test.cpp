@@ -69,6 +69,8 @@ struct machine {
         case event::attached: link.on_attached(now); break;
         case event::interrupt: link.on_interrupt(recovery_state::suspending); break;
         case event::detached: return detach({});
+        case event::message_refused: return link.on_message_refused(failure_with({}), now);
+        case event::session_lost: link.on_session_lost(false); break;
         case event::failed: return link.on_failed(failure_with({}), now);
         case event::timer: return timer();
         case event::lost: link.on_lost(); break;
@@ -92,14 +94,17 @@ struct machine {
 
 TEST(LinkRecovery, EveryStateMeetsEveryEvent)
 {
-    // Events: attach, attached, interrupt, detached (closed, no error), failed, timer, lost.
-    std::vector<std::array<char const*, 7>> const rows{
-        {"attaching", "-", "-", "-", "backing_off retry", "-", "waiting"},
-        {"-", "-", "-", "-", "-", "waiting attach", "waiting"},
-        {"-", "attached", "-", "attaching", "-", "attaching reconnect", "waiting"},
-        {"-", "-", "suspending", "attached", "-", "-", "waiting"},
-        {"-", "-", "suspending", "backing_off retry", "-", "-", "waiting"},
-        {"-", "-", "renewing", "waiting attach", "-", "renewing withdraw", "waiting"}};
+    // Events: attach, attached, interrupt, detached (closed, no error), message_refused, failed,
+    // timer, session_lost, lost.
+    constexpr auto retry = "backing_off retry";
+    std::vector<std::array<char const*, 9>> const rows{
+        {"attaching", "-", "-", "-", "-", retry, "-", "waiting", "waiting"},
+        {"-", "-", "-", "-", "-", "-", "waiting attach", "waiting", "waiting"},
+        {"-", "attached", "-", "attaching", "-", "-", "attaching reconnect", "waiting", "waiting"},
+        {"-", "-", "suspending", "attached", retry, "-", "-", "waiting", "waiting"},
+        {"-", "-", "suspending", retry, "-", "-", "-", "waiting", "waiting"},
+        {"-", "-", "renewing", "waiting attach", "-", "-", "renewing withdraw", "waiting",
+         "waiting"}};
     ASSERT_EQ(rows.size(), static_cast<std::size_t>(recovery_state::renewing) + 1);
     ASSERT_EQ(rows[0].size(), static_cast<std::size_t>(event::lost) + 1);
     for (std::size_t state = 0; state < rows.size(); ++state)
@@ -145,6 +150,26 @@ TEST(LinkRecovery, GivesUpWhenTheAttemptsAreUsedUp)
     auto const next = m.detach(condition::detach_forced);
     EXPECT_EQ(next.what, kind::give_up);
     EXPECT_EQ(next.report.value_or(failed_attempt{}).number, 2u);
+}
+
+TEST(LinkRecovery, RefusedMessagesDoNotUseUpTheAttempts)
+{
+    machine m;
+    m.options.max_attempts = 1;
+    for (int i = 0; i < 3; ++i) {
+        EXPECT_EQ(m.apply(event::message_refused).delay.count(), 100);
+        m.timer();
+        m.attach();
+    }
+}
+
+TEST(LinkRecovery, ASuspectIsClearedOnceItIsStable)
+{
+    machine m;
+    m.link.on_session_lost(true);
+    m.attach();
+    EXPECT_TRUE(m.link.is_suspect(m.now));
+    EXPECT_FALSE(m.link.is_suspect(m.now + stable_after));
 }
 
 TEST(LinkRecovery, ThePolicyMayRetryAFinalDetach)

@@ -99,15 +99,14 @@ TEST(RecoveryAtOnce, AnAttachWithACloseBehindItLosesNoSend)
     rig.expect_the_send_goes_out();
 }
 
-// The session is the peer's to end: what waits on it learns why.
-TEST(RecoveryAtOnce, AnAttachWithAnEndBehindItTellsTheEndsReason)
+TEST(RecoveryAtOnce, AnAttachWithAnEndBehindItLosesNoSend)
 {
     at_once rig;
     rig.attaches_and(scripted_peer::encoded(
         sluice::end{.error = error_view{.condition = "amqp:resource-limit-exceeded"}}));
-    auto const out = get(rig.waiting);
-    EXPECT_EQ(out.code, error::session_ended_by_peer);
-    EXPECT_NE(out.what.find("amqp:resource-limit-exceeded"), std::string::npos) << out.what;
+    rig.peer.skip_to<sluice::end>();
+    rig.peer.begin_session();
+    rig.expect_the_send_goes_out();
 }
 
 TEST(RecoveryAtOnce, CreditByHandOutlivesAnAttachWithADetachBehindIt)

@@ -19,6 +19,7 @@
 #include <memory>
 #include <random>
 #include <thread>
+#include <utility>
 #include <vector>
 
 namespace sluice::test {
@@ -28,6 +29,7 @@ struct chaos_plan {
     std::uint64_t octets_min = 0;  ///< of one direction, between two faults
     std::uint64_t octets_max = 0;  ///< 0: no faults but those that are asked for
     std::chrono::milliseconds delay_max{30};
+    std::uint64_t bytes_per_second = 0;  ///< in each direction of a connection; 0: no limit
 };
 
 struct chaos_counts {
@@ -72,6 +74,15 @@ public:
             pairs_.clear();
         });
     }
+    /// Breaks the client's side of every connection now, and the server's side after `delay`.
+    void reset_clients(std::chrono::milliseconds delay)
+    {
+        boost::asio::post(io_, [this, delay] {
+            for (auto const& weak : std::exchange(pairs_, {}))
+                if (auto const p = weak.lock())
+                    boost::asio::co_spawn(io_, leave_half_open(p, delay), boost::asio::detached);
+        });
+    }
     chaos_counts counts() const noexcept
     {
         return {.connections = connections_,
@@ -92,6 +103,7 @@ private:
         tcp::socket client;
         tcp::socket server;
         int open_ways = 2;
+        bool half_open = false;
     };
 
     static auto redirect(error_code& ec)
@@ -116,6 +128,17 @@ private:
         ++(reset ? resets_ : cuts_);
         close(p.client, reset);
         close(p.server, reset);
+    }
+
+    task<> leave_half_open(std::shared_ptr<pair> p, std::chrono::milliseconds delay)
+    {
+        ++resets_;
+        p->half_open = true;
+        close(p->client, true);
+        error_code ec;
+        boost::asio::steady_timer timer{io_, delay};
+        co_await timer.async_wait(redirect(ec));
+        close(p->server, true);
     }
 
     task<> accept_all()
@@ -154,6 +177,12 @@ private:
         error_code ec;
         while (!ec) {
             auto const n = co_await from.async_read_some(boost::asio::buffer(buffer), redirect(ec));
+            if (!ec && plan_.bytes_per_second > 0) {
+                boost::asio::steady_timer timer{
+                    io_, std::chrono::microseconds{
+                             static_cast<std::int64_t>(n * 1'000'000 / plan_.bytes_per_second)}};
+                co_await timer.async_wait(redirect(ec));
+            }
             for (std::size_t done = 0; !ec && done < n;) {
                 auto const part = faults_ ? std::min<std::uint64_t>(left, n - done) : n - done;
                 co_await boost::asio::async_write(
@@ -182,6 +211,8 @@ private:
                 }
             }
         }
+        if (p->half_open)
+            co_return;
         if (ec == boost::asio::error::eof) {
             to.shutdown(tcp::socket::shutdown_send, ec);
         } else {

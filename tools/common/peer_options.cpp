@@ -12,6 +12,7 @@
 #include <CLI/CLI.hpp>
 
 #include <algorithm>
+#include <cstdio>
 #include <cstdlib>
 #include <map>
 #include <stdexcept>
@@ -192,7 +193,14 @@ std::unique_ptr<client::container> peer_options::container() const
     if (trace)
         // NOLINTNEXTLINE(concurrency-mt-unsafe): the program has no other thread that looks yet
         platform::set_environment("SLUICE_TRACE", "frames");
-    return std::make_unique<client::container>(client::container_options{.id = container_id});
+    // Each command reports the errors that end it, so the library's lines would repeat them.
+    auto const warn = [](client::log_level level, std::string_view text) {
+        if (level == client::log_level::warning)
+            std::fprintf(stderr, "sluice: warning: %.*s\n", static_cast<int>(text.size()),
+                         text.data());
+    };
+    return std::make_unique<client::container>(
+        client::container_options{.id = container_id, .log = warn});
 }
 
 }  // namespace sluice::tools

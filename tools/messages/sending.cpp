@@ -314,6 +314,9 @@ private:
             if (problem_.empty() && !window_.broken())
                 problem_ = text_of(connection_.error(), plain_text(e));
         }
+        // The peer's detach may have crossed ours. [2.6.5]
+        if (auto const why = sender_.error(); why && problem_.empty() && !why->error.empty())
+            problem_ = why->text;
         std::ignore = window_.wait_for_all(glance);
         container_.reset();  // completes whatever is left
     }

@@ -77,7 +77,8 @@ void reply_route::on_sent(sender const& link, pending p, std::error_code code,
             + (o.code() ? o.to_string()
                : why    ? why->text
                         : code.message()));
-    if (o.code() || ended || code == error::link_detached_by_peer)
+    auto const refused = why && !why->error.empty();  // With `reconnect`, the link outlives that.
+    if (o.code() || ended || refused || code == error::link_detached_by_peer)
         std::ignore = p.request.try_accept();
     else if (code == error::message_size_exceeded)
         std::ignore = p.request.try_reject(

@@ -1,5 +1,6 @@
 // A requester's links: the receiver first, then the sender.
 #include "client/api/requester_core.hpp"
+#include "client/driver/management_link.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
 
@@ -15,27 +16,18 @@ namespace detail {
 
 namespace {
 
-/// RabbitMQ's management node: two links of one name whose four termini are the node.
-void pair_links(requester_options& o, std::string const& address, std::string const& name)
-{
-    for (link_options* const link : std::array<link_options*, 2>{&o.sender, &o.receiver}) {
-        if (link->name.empty())
-            link->name = name;
-        if (link->properties.empty())
-            link->properties = encoded(value{value_map{{symbol{"paired"}, true}}});
-        link->snd_settle_mode = sender_settle_mode::settled;
-    }
-    o.sender.source.address = o.receiver.source.address = o.receiver.target.address = address;
-    o.reply_to = "$me";
-}
-
 /// Completes the reply link's termini for the node at `address` and for this peer.
 void choose_reply_route(requester_options& o, std::string const& address, connection_core& on)
 {
     auto& source = o.receiver.source;
     auto const peer = profile_of(on.remote());
-    if (o.reply_to.empty() && peer.has_management_node && address == "/management")
-        return pair_links(o, address, on.container().unique_name("management"));
+    if (o.reply_to.empty() && peer.has_management_node && address == management_address) {
+        auto const name = on.container().unique_name("management");
+        pair_with_management(o.sender, name);
+        pair_with_management(o.receiver, name);
+        o.reply_to = management_reply_to;
+        return;
+    }
     if (o.reply_to.empty() && (address == "$cbs" || address.ends_with("/$management"))) {
         source.address = address;  // These nodes reply on the link whose target is the reply-to.
         o.reply_to = o.receiver.target.address.empty() ? on.container().unique_name("replies")

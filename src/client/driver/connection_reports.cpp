@@ -1,6 +1,8 @@
 // Counters, notifications and log lines of a connection.
 #include "client/driver/connection_reports.hpp"
 
+#include "client/threads/endpoint.hpp"
+
 namespace sluice::client::detail {
 namespace {
 
@@ -69,10 +71,15 @@ void connection_reports::on_state(connection_state state, failure_ptr const& why
 {
     state_change const to{.state = state, .why = why, .reconnects = reconnects()};
     states_.publish(to);
-    container_.log()->write(is_server_ ? log_level::debug : log_level::info, "connection states",
-                            !why ? "connection to " + owner_.where() + " is open"
-                            : state == connection_state::recovering ? "reconnecting: " + why->text
-                                                                    : why->text);
+    was_open_ = was_open_ || state == connection_state::open;
+    if (state == connection_state::closed && was_open_ && is_unasked(why))
+        on_end(why);
+    else
+        container_.log()->write(
+            is_server_ ? log_level::debug : log_level::info, "connection states",
+            !why                                    ? "connection to " + owner_.where() + " is open"
+            : state == connection_state::recovering ? "reconnecting: " + why->text
+                                                    : why->text);
     if (feed_)
         feed_->tell(observed_state{owner_.where(), to});
     if (state != connection_state::closed)
@@ -81,6 +88,14 @@ void connection_reports::on_state(connection_state state, failure_ptr const& why
     closed_.publish(why);
     closed_.close(why);
     blocked_.close(why);
+}
+
+/// A server's peers come and go as they please.
+void connection_reports::on_end(failure_ptr const& why, std::string const& more) const
+{
+    if (is_unasked(why))
+        container_.log()->write(is_server_ ? log_level::debug : log_level::error, "unexpected ends",
+                                why->text + more);
 }
 
 void connection_reports::on_failure(failed_attempt const& attempt)

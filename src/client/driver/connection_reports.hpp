@@ -52,6 +52,9 @@ public:
     /// The next engine counts from zero.
     void on_engine_gone() noexcept;
     void on_state(connection_state state, failure_ptr const& why);
+    /// Logs the end of a session or link, unless the application asked for it.
+    /// @param more follows the cause
+    void on_end(failure_ptr const& why, std::string const& more = {}) const;
     void on_failure(failed_attempt const& attempt);
     void update_blocked(engine::connection& engine, bool socket_is_full);
 
@@ -75,6 +78,7 @@ private:
     notice_board<failure_ptr> closed_;
     notice_board<blocked_change> blocked_;
     bool is_blocked_ = false;
+    bool was_open_ = false;  // Until then, connect() reports the failure.
 };
 
 }  // namespace sluice::client::detail

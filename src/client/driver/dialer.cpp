@@ -73,8 +73,10 @@ retry_schedule::proposal dialer::propose(failure_ptr const& why, bool credential
     auto const is_first = schedule_.failures() == 0;
     if (!established_at_ || !is_first || redirection_of(why->error))
         hosts_.advance();
-    auto const scope = credentials_spent && is_first ? fault_scope::moment
-                                                     : scope_of(*why, established_at_.has_value());
+    // The peer may not have noticed yet that our previous connection is gone.
+    auto const passes =
+        (credentials_spent && is_first) || (has_connected_ && is_container_id_in_use(*why));
+    auto const scope = passes ? fault_scope::moment : scope_of(*why, established_at_.has_value());
     refusals_ = scope == fault_scope::moment ? 0 : refusals_ + 1;
     if (scope != fault_scope::moment && !refusal_)
         refusal_ = why;

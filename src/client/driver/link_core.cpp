@@ -1,6 +1,8 @@
 // Links: attach, detach, and why a link ended.
 #include "client/driver/link_core.hpp"
 
+#include "client/driver/management_link.hpp"
+
 #include <sluice/codec/codec.hpp>
 
 namespace sluice::client::detail {
@@ -28,7 +30,7 @@ std::shared_ptr<bytes const> without_unsettled(attach theirs)
 
 link_core::link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                      std::shared_ptr<connection_core> connection_user, link_options const& options,
-                     char const* kind)
+                     terminus const& target, char const* kind)
     : tally_{&session->counted()},
       session_{std::move(session)},
       session_user_{std::move(user)},
@@ -36,7 +38,8 @@ link_core::link_core(std::shared_ptr<session_core> session, std::shared_ptr<sess
       name_{options.name.empty() ? session_->connection()->container().unique_name(kind)
                                  : options.name},
       timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout},
-      attach_first_{options.attach_first}
+      attach_first_{options.attach_first},
+      for_management_{target.address == management_address}
 {
 }
 
@@ -114,7 +117,7 @@ void link_core::begin_attach(call<> c)
         return;
     if (unfit_)
         return on_ended(unfit_);
-    if ((core().away() || waits_for_steps()) && !session_->ended()) {
+    if ((core().away() || session_->is_backing_off() || waits_for_steps()) && !session_->ended()) {
         advance(life_event::lost);  // It attaches with the others when the connection is back.
         return session_->add(shared_from_this());
     }
@@ -135,6 +138,7 @@ milliseconds link_core::use(engine::link& l, link_recovery::attach_facts facts)
 {
     engine_link_ = &l;
     l.context = this;
+    attach_number_ = session_->count_attach();
     return recovery_.on_attach(facts);
 }
 
@@ -226,7 +230,8 @@ void link_core::on_detach(std::error_code code)
     auto text = code == sluice::error::link_refused || !attaching_.empty()
                     ? refers_to() + " refused by the peer"
                     : refers_to() + " detached by the peer";
-    if (code != sluice::error::link_detached_by_peer && code != sluice::error::link_refused && code)
+    if (code != sluice::error::link_detached_by_peer && code != sluice::error::link_refused
+        && code != sluice::error::session_ended_by_peer && code)
         text = refers_to() + " ended";
     // Where the end came in the same octets, its event follows.
     auto const nameless =
@@ -297,6 +302,9 @@ void link_core::fail(failure_ptr why)
     if (ended())
         return;
     set_ended(why);
+    // A failed open, and the end of a session with its links, are reported elsewhere.
+    if (comes_back() && may_come_back() && !for_management_ && !session_->ended())
+        core().reports().on_end(why);
     tell_detached({.why = why, .comes_back = false});
     detaches_.close(why);
     on_detached(why);
@@ -337,12 +345,17 @@ bool link_core::recover_from_detach(std::error_code code)
     using kind = recovery_action::kind;
     auto const renewing = recovery_.state() == recovery_state::renewing;
     if (!may_come_back() || closing() || (renewing ? closes() : abandoned()) || session_->ended()
-        || session_->engine()->state() != engine::session_state::mapped)
+        || (session_->engine() && session_->engine()->state() != engine::session_state::mapped))
         return false;
     auto why = make_failure(code ? code : make_error_code(error::link_detached_by_peer),
                             refers_to() + " detached by the peer", engine_link_->error());
-    auto const action = recovery_.on_detached(attempt_that_failed(why),
-                                              engine_link_->closed_by_peer(), core().now());
+    auto const of_message = is_message_refused(code);
+    auto const action = of_message
+                            ? recovery_.on_message_refused(attempt_that_failed(why), core().now())
+                            : recovery_.on_detached(attempt_that_failed(why),
+                                                    engine_link_->closed_by_peer(), core().now());
+    if (of_message && action.what == kind::retry)
+        on_message_refused(why);
     if (renewing && action.what == kind::attach)
         why = make_failure(error::delivery_aborted,
                            refers_to() + " detached to discard an aborted message");
@@ -350,6 +363,27 @@ bool link_core::recover_from_detach(std::error_code code)
         tell_detached({.why = why, .comes_back = true});
     carry_out(action, why);
     return action.what != kind::none;
+}
+
+bool link_core::is_message_refused(std::error_code code)
+{
+    auto const with_session = code == error::session_ended_by_peer;
+    if (recovery_.state() != recovery_state::attached
+        || (!with_session && code != error::link_detached_by_peer) || !has_undecided_messages())
+        return false;
+    auto const& why = engine_link_->error();
+    if (why.condition == condition::not_found)  // Otherwise it is the link's own node that is gone.
+        return address().empty();
+    return is_refusal(why)
+           || (with_session && core().profile().ends_session_to_refuse
+               && why.condition == condition::internal_error);
+}
+
+std::optional<std::uint64_t> link_core::unanswered_attach() const noexcept
+{
+    return engine_link_ && recovery_.state() == recovery_state::attaching
+               ? std::optional{attach_number_}
+               : std::nullopt;
 }
 
 failed_attempt link_core::attempt_that_failed(failure_ptr why) const
@@ -363,7 +397,7 @@ void link_core::carry_out(recovery_action const& action, failure_ptr const& why)
     if (action.report)
         core().reports().on_failure(*action.report);
     if (engine_link_ && (action.what == kind::attach || action.what == kind::retry))
-        lose(false);
+        lose(loss::link);
     if (ended())
         return;
     switch (action.what) {
@@ -410,13 +444,30 @@ bool link_core::on_private_session_ended(std::error_code code)
 {
     if (core().engine().state() != engine::connection_state::opened)
         return false;
-    on_detach(code);
-    if (engine_link_)
-        on_ended(held_back_);
+    on_blamed(code);
     return true;
 }
 
-void link_core::lose(bool connection_gone)
+void link_core::on_blamed(std::error_code code)
+{
+    on_detach(code);
+    if (engine_link_)
+        on_ended(held_back_);
+}
+
+void link_core::on_session_lost(failure_ptr const& why, bool suspect)
+{
+    if (!ended() && held_back_ && !held_back_->error.empty())  // It has a cause of its own.
+        return on_blamed(held_back_->code);
+    if (!may_come_back() || for_management_)
+        return on_ended(why);
+    if (phase() == detail::phase::open)
+        tell_detached({.why = why, .comes_back = true});
+    lose(loss::session);
+    recovery_.on_session_lost(suspect);
+}
+
+void link_core::lose(loss what)
 {
     core().disarm(late_);
     core().disarm(again_);
@@ -428,14 +479,14 @@ void link_core::lose(bool connection_gone)
     if (!may_come_back())
         return on_ended(make_failure(make_error_code(sluice::error::connection_lost),
                                      refers_to() + " ended with its connection"));
-    if (connection_gone)
+    if (what == loss::connection)
         recovery_.on_lost();
-    if (engine_link_ || connection_gone)  // away already: what waits may not outlive both
+    if (engine_link_ || what != loss::link)  // away already: what waits may not outlive both
         on_lost();
     if (engine_link_) {
         auto* const gone = std::exchange(engine_link_, nullptr);
         gone->context = nullptr;
-        if (!connection_gone)
+        if (what == loss::link)
             release_engine_link(*gone);
     }
     advance(life_event::lost);
@@ -446,7 +497,7 @@ void link_core::lose(bool connection_gone)
 /// Leaves half of the channels to the application's sessions. @returns null to wait for one
 engine::session* link_core::session_for_reattach()
 {
-    if (!needs_private_session())
+    if (!needs_private_session() && !(is_suspect() && core().profile().ends_session_to_refuse))
         return session_->engine();
     auto in_use = std::size_t{0};
     core().engine().for_each_session([&](engine::session&) { ++in_use; });

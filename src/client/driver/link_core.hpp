@@ -8,6 +8,9 @@
 
 namespace sluice::client::detail {
 
+/// What has gone from under a link.
+enum class loss : std::uint8_t { link, session, connection };
+
 class link_core : public endpoint, public std::enable_shared_from_this<link_core> {
 public:
     virtual ~link_core();
@@ -62,7 +65,26 @@ public:
     /// Over for its users; the engine's link may still wait for the peer.
     void fail(failure_ptr why);
     /// The engine's link goes, with its connection or alone; this one stays and waits for another.
-    void lose(bool connection_gone);
+    void lose(loss what);
+    /// The peer has ended the session, which will be restored.
+    /// @param suspect this link may have caused that
+    void on_session_lost(failure_ptr const& why, bool suspect);
+    /// The peer has ended the link's session because of this link, which counts as its detach.
+    void on_blamed(std::error_code code);
+    bool is_on_private_session() const noexcept
+    {
+        return engine_link_ && recovery_.has_private_session();
+    }
+    /// The position of its unanswered attach among those of its session.
+    std::optional<std::uint64_t> unanswered_attach() const noexcept;
+    /// Whether the peer may be objecting to a message that it got on this attachment.
+    virtual bool has_undecided_messages() { return false; }
+    /// Whether the end of the engine's link with `code` is the refusal of a message.
+    bool is_message_refused(std::error_code code);
+    bool is_suspect() const noexcept { return recovery_.is_suspect(core().now()); }
+    /// RabbitMQ refuses a management request by ending the session. The request is presettled, so
+    /// only the end of its links can report that.
+    bool is_for_management() const noexcept { return for_management_; }
     /// Its session is back, or the reconnect steps are done.
     void attach_if_waiting();
     /// @returns false if the session ended with its connection, which the link learns separately
@@ -97,7 +119,7 @@ public:
 protected:
     link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
               std::shared_ptr<connection_core> connection_user, link_options const& options,
-              char const* kind);
+              terminus const& target, char const* kind);
 
     /// @param c from connection_core::make_opening_call()
     void start_attach(call<> c);
@@ -150,6 +172,8 @@ protected:
     virtual failure_ptr prepare_reattach() { return nullptr; }
     virtual bool needs_private_session() const { return false; }
     virtual void on_attached() {}
+    /// The peer has refused a message with `why`, and the link will be attached again.
+    virtual void on_message_refused(failure_ptr const& /*why*/) {}
     virtual void on_stopping() {}
     /// What the peer's attach lacks and the link is no good without, as a sentence; empty: nothing.
     virtual std::string left_out(engine::link const&) const { return {}; }
@@ -207,6 +231,8 @@ private:
     timer late_{[this] { on_ended(held_back_); }};
     std::atomic<bool> abandoned_{false};
     bool const attach_first_;
+    bool const for_management_;
+    std::uint64_t attach_number_ = 0;
     std::weak_ptr<link_core> dependent_;
     link_recovery recovery_{core().reconnect(), core().profile(), timeout_};
     timer again_{[this] { on_timer(); }};

@@ -1,6 +1,7 @@
 // Receivers: attaching, credit, and the way of a delivery to a call or a handler.
 #include "client/driver/receiver_core.hpp"
 
+#include "client/driver/management_link.hpp"
 #include "client/driver/stream_probe.hpp"
 #include "io/memory_limit.hpp"
 
@@ -13,7 +14,7 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
                              std::shared_ptr<connection_core> connection_user,
                              receiver_options options)
     : link_core{std::move(session), std::move(user), std::move(connection_user), options,
-                "receiver"},
+                options.target,     "receiver"},
       options_{std::move(options)}
 {
     if (options_.max_message_size == 0 && !options_.streamed)
@@ -102,7 +103,7 @@ bool receiver_core::outlives_link() const
 bool receiver_core::needs_private_session() const
 {
     return core().profile().attach_can_stall_session && !options_.source.dynamic
-           && options_.source.address != "/management";
+           && options_.source.address != management_address;
 }
 
 engine::link_options receiver_core::to_engine()
@@ -538,7 +539,11 @@ void receiver_core::begin_receive(receive_call c)
 void receiver_core::give_up_receive(receive_call c, std::error_code why)
 {
     inbox_.set_calls_wait(!receiving_.empty());
-    auto const stall = session()->why_window_is_closed();
+    auto stall = session()->why_window_is_closed();
+    if (auto const held = unsettled_.count();
+        !adaptive_ && plan_.window() > 0 && held >= plan_.window())
+        stall = "the prefetch (credit_window) is full with " + std::to_string(held)
+                + " unsettled deliveries, so waiting cannot help; settle some, or raise it";
     auto const what = why == error::timed_out
                           ? ": no delivery within " + std::to_string(c.timeout.count()) + " ms"
                                 + (stall.empty() ? "" : ": " + stall)

@@ -62,6 +62,11 @@ struct send_call {
     {
         return !state().empty() && engine::kind_of(state()) == outcome_kind::transactional;
     }
+    /// The peer may have seen some of it on the current link.
+    bool has_begun() const noexcept
+    {
+        return delivery && (delivery->sent_bytes() > 0 || is_written());
+    }
     /// Its last frame has been written on the current link.
     bool is_written() const noexcept
     {

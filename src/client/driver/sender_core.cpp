@@ -13,6 +13,8 @@
 namespace sluice::client::detail {
 namespace {
 
+constexpr milliseconds progress_period{1'000};
+
 /// The payload goes back with the reply: see reply_base::spent and completion_queue::defer().
 void return_payload(send_call& call) noexcept { call.reply->spent.swap(call.payload); }
 
@@ -70,7 +72,8 @@ bool needs_extras(send_options const& o) noexcept
 
 sender_core::sender_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                          std::shared_ptr<connection_core> connection_user, sender_options options)
-    : link_core{std::move(session), std::move(user), std::move(connection_user), options, "sender"},
+    : link_core{std::move(session), std::move(user), std::move(connection_user), options,
+                options.target,     "sender"},
       options_{std::move(options)},
       room_waiters_{core().deadlines(), retraction::possible,
                     [this](call<> c, std::error_code why) {
@@ -296,6 +299,12 @@ std::string sender_core::remote_address(engine::link const& l) const
 
 // ---- from the mailbox to the engine
 
+std::string sender_core::lost_with_transaction() const
+{
+    return std::string{core().away() ? "the connection" : "the session"}
+           + " was lost, and the transaction with it";
+}
+
 failure_ptr sender_core::why_refused(send_call const& call) const
 {
     if (ended() || (!engine() && !away())) [[unlikely]] {
@@ -311,9 +320,9 @@ failure_ptr sender_core::why_refused(send_call const& call) const
                             refers_to() + ": the peer has closed its session window");
     if (!call.is_transactional())
         return nullptr;
-    if (core().away())
+    if (core().away() || session()->is_backing_off())
         return make_failure(error::transaction_rolled_back,
-                            refers_to() + ": the connection was lost, and the transaction with it");
+                            refers_to() + ": " + lost_with_transaction());
     auto const over = call.posts() ? call.posts()->closed() : std::error_code{};
     auto const* const how = over == error::transaction_rolled_back ? "rolled back" : "committed";
     return over ? make_failure(over,
@@ -330,7 +339,7 @@ failure_ptr sender_core::why_refused(send_call const& call) const
 /// Sends are held until the link is back, or until it is known why it has ended.
 inline bool sender_core::is_paused() const
 {
-    return away() || engine()->over() || resuming_only_ || discarding_
+    return away() || engine()->over() || resuming_only_ || discarding_ || suspects_end_ != 0
            || (!options_.replies.expired() && waits_for_replies());
 }
 
@@ -453,6 +462,41 @@ void sender_core::start_timeout(send& s)
     auto const allowed = extras && extras->timeout.count() != 0 ? extras->timeout : timeout();
     if (allowed < net::never)
         limit(s, core().now() + allowed);
+    if (!tick_.armed() && has_default_timeout(s))
+        core().arm(tick_, progress_period);
+}
+
+inline bool sender_core::has_default_timeout(send const& s) const noexcept
+{
+    return default_timeout_ && !(s.call.extras && s.call.extras->timeout.count() != 0);
+}
+
+/// The default timeout counts time without progress. Sampling keeps that off the path of a send.
+bool sender_core::sample_progress(bool extends)
+{
+    auto watched = false;
+    auto const written = [](send_call const& call) {
+        auto const count = call.delivery ? call.delivery->sent_bytes() : 0;
+        return write_progress{.bytes = count, .partial = count > 0 && !call.is_written()};
+    };
+    sends_.sample_progress(written, [&](send& s, bool advanced) {
+        if (!s.timing || !has_default_timeout(s))
+            return;
+        watched = true;
+        if (advanced && extends)
+            s.due = core().now() + timeout();
+    });
+    return watched;
+}
+
+void sender_core::on_tick()
+{
+    auto const resuming = resuming_only_ && !ended() && !away();
+    if (sample_progress(true) || resuming)
+        core().arm(tick_, progress_period);
+    // Without credit, the settlements of concluded sends would hold the link for ever.
+    if (resuming && engine()->credit() == 0 && !has_pending(sends_.end_key(), true))
+        suspend();
 }
 
 void sender_core::on_body_finished(key id)
@@ -476,7 +520,11 @@ void sender_core::on_credit()
 
 void sender_core::on_due()
 {
+    if (tick_.armed())
+        sample_progress(true);
     for (auto const id : sends_.expire(core().now())) cancel(id, make_error_code(error::timed_out));
+    if (tick_.armed())
+        sample_progress(false);  // A timeout is no progress for the sends behind it.
     if (sends_.next_due() != clock_time::max())
         core().arm(due_, sends_.next_due() - core().now());
 }
@@ -528,7 +576,8 @@ void sender_core::finish(send& s, failure_ptr why, outcome o)
     auto const code = why ? why->code : std::error_code{};
     report(s.call, code, std::move(why), std::move(o));
     sends_.apply(s, send_event::completed);
-    if (discarding_ || (abandoned() && outstanding() == 0) || !room_waiters_.empty())
+    if (discarding_ || suspects_end_ != 0 || (abandoned() && outstanding() == 0)
+        || !room_waiters_.empty())
         core().schedule_flush(shared_from_this());
 }
 
@@ -583,6 +632,8 @@ void sender_core::release(send& s)
         return try_complete_plainly(e, *s) ? void() : on_outcome(e, *s);
     if (s && e.kind == kind::aborted)
         on_aborted(e, *s);
+    else if (!s && resuming_only_)  // The settlement of a concluded send has been written.
+        core().schedule_flush(shared_from_this());
 }
 
 void sender_core::on_aborted(engine::event const& e, send& s)
@@ -718,9 +769,8 @@ failure_ptr sender_core::why_not_replayable(send const& s) const
         return make_failure(code, refers_to() + ": " + text);
     };
     auto const& call = s.call;
-    if (call.is_transactional() && core().away())
-        return because(error::transaction_rolled_back,
-                       "the connection was lost, and the transaction with it");
+    if (call.is_transactional() && session()->away())
+        return because(error::transaction_rolled_back, lost_with_transaction());
     if (call.is_transactional() && call.is_written())  // A link alone does not end a transaction.
         return because(error::outcome_unknown,
                        "the link was lost before the outcome of a message of a transaction came; "
@@ -734,6 +784,54 @@ failure_ptr sender_core::why_not_replayable(send const& s) const
                            + " was lost in the middle of a streamed message, which cannot be "
                              "replayed; send it again");
     return nullptr;
+}
+
+bool sender_core::has_sent_presettled() const noexcept
+{
+    return tally_.sent().presettled != presettled_before_;
+}
+
+bool sender_core::has_undecided_messages()
+{
+    auto any = engine() && has_sent_presettled();
+    sends_.for_each([&](send const& s) { any = any || s.call.has_begun(); });
+    return any;
+}
+
+bool sender_core::has_pending(key before, bool with_engine)
+{
+    auto any = false;
+    sends_.for_each([&](send const& s) {
+        any = any || (s.id < before && s.is_pending() && (s.call.delivery || !with_engine));
+    });
+    return any;
+}
+
+/// The peer does not say which message it refused. If there are several candidates, they are sent
+/// again one at a time, until it refuses one of them again.
+void sender_core::on_message_refused(failure_ptr const& why)
+{
+    refused_with_session_ = why->code == error::session_ended_by_peer;
+    std::vector<key> candidates;
+    sends_.for_each([&](send& s) {
+        if (!s.call.has_begun())
+            return;
+        candidates.push_back(s.id);
+        s.call.make_extras();  // so that its result takes the path through finish()
+    });
+    if (candidates.size() == 1 && !has_sent_presettled()) {
+        auto& refused = *sends_.find(candidates.front());
+        suspects_end_ = 0;
+        finish(refused, refused.call.is_written() ? as_unknown(why) : why);
+    } else if (!candidates.empty()) {
+        suspects_end_ = std::max(suspects_end_, candidates.back() + 1);
+    }
+}
+
+/// The second refusal must not cost the other links their session again.
+bool sender_core::needs_private_session() const
+{
+    return suspects_end_ != 0 && refused_with_session_ && core().profile().ends_session_to_refuse;
 }
 
 void sender_core::on_lost()
@@ -772,6 +870,7 @@ bytes sender_core::unsettled_map(bool& incomplete)
 void sender_core::on_attached()
 {
     auto const& a = engine()->remote_attach();
+    presettled_before_ = tally_.sent().presettled;
     auto const was_kept = std::exchange(peer_keeps_, keeps_link(a)) && tells_unsettled();
     discarding_ = false;
     resuming_only_ = tells_unsettled() && a.incomplete_unsettled;
@@ -782,18 +881,24 @@ void sender_core::on_attached()
                        && engine()->rcv_settle_mode() == receiver_settle_mode::second);
     if (resuming_only_ || abandoned())
         core().schedule_flush(shared_from_this());
+    if (resuming_only_)
+        core().arm(tick_, progress_period);
 }
 
 void sender_core::on_dependency_changed()
 {
     if (!ended() && engine() && !is_paused())
         resend(unsettled_reader{{}, false}, false);
+    else if (suspects_end_ != 0)
+        core().schedule_flush(shared_from_this());
 }
 
 /// Hands over what is held or in doubt, in its original order.
 void sender_core::resend(unsettled_reader const& theirs, bool map_is_proof)
 {
-    auto const resumes_only = resuming_only_ || waits_for_replies();
+    if (suspects_end_ != 0 && !has_pending(suspects_end_, false))
+        suspects_end_ = 0;
+    auto resumes_only = resuming_only_ || waits_for_replies();
     sends_.for_each([&](send& s) {
         if (s.call.delivery || s.call.discharges() == discharge::held_commit)
             return;
@@ -806,6 +911,7 @@ void sender_core::resend(unsettled_reader const& theirs, bool map_is_proof)
                 s.call.extras->tag.clear();  // It is a new delivery.
             sends_.apply(s, send_event::forgotten);
         }
+        resumes_only = resumes_only || suspects_end_ != 0;
         hand_over(s);
     });
 }
@@ -817,7 +923,8 @@ bool sender_core::conclude(send& s, raw_value state)
     if (kind != outcome_kind::accepted && kind != outcome_kind::rejected
         && kind != outcome_kind::released && kind != outcome_kind::modified)
         return false;
-    engine::send_options told{.settled = true, .resume = true, .tag = s.call.tag(), .state = state};
+    engine::send_options told{
+        .settled = true, .notify_sent = true, .resume = true, .tag = s.call.tag(), .state = state};
     if (!engine()->send(engine::payload{{}, {}}, told)) {
         told.state = {};  // It does not fit, and the peer knows it.
         std::ignore = engine()->send(engine::payload{{}, {}}, told);
@@ -835,6 +942,9 @@ void sender_core::on_events_done()
         on_credit();
         if (discarding_)
             discard_aborted();
+        else if (suspects_end_ != 0 && !away() && !engine()->over() && !closing()
+                 && !has_pending(sends_.end_key(), true))
+            resend(unsettled_reader{{}, false}, false);
         if (resuming_only_ && !away() && engine()->unsettled() + engine()->queued() == 0)
             suspend();
     }
@@ -862,6 +972,7 @@ void sender_core::on_released()
 {
     sends_.for_each([&](send& s) { sends_.apply(s, send_event::released); });
     core().disarm(due_);
+    core().disarm(tick_);
     blocked_.stop(core().now());
 }
 

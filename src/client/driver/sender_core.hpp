@@ -56,6 +56,7 @@ public:
     void withdraw(transaction_posts const& rolled_back) override;
     void on_events_done() override;
     void on_dependency_changed() override;
+    bool has_undecided_messages() override;
 
 private:
     using send = send_ledger<send_call>::entry;
@@ -68,6 +69,8 @@ private:
     bool may_come_back() const override { return options_.encoded_target.empty(); }
     void on_event(engine::event const& e) override;
     void on_attached() override;
+    bool needs_private_session() const override;
+    void on_message_refused(failure_ptr const& why) override;
     void on_lost() override;
     void on_detached(failure_ptr const& why) override;
     void on_abandoned() override;
@@ -81,6 +84,7 @@ private:
     bool has_room() const noexcept;
     void serve_room_waiters();
     [[gnu::noinline]] void admit(send& s);
+    std::string lost_with_transaction() const;
     failure_ptr why_refused(send_call const& call) const;
     bool is_paused() const;
     bool waits_for_replies() const;
@@ -92,6 +96,10 @@ private:
     void start_timeout(send& s);
     [[gnu::noinline, gnu::flatten]] void on_credit();
     void on_due();
+    bool has_default_timeout(send const& s) const noexcept;
+    /// @returns whether a send has the default timeout running
+    bool sample_progress(bool extends);
+    void on_tick();
 
     bool try_complete_plainly(engine::event const& e, send& s);
     [[gnu::noinline]] void on_outcome(engine::event const& e, send& s);
@@ -112,6 +120,9 @@ private:
     bytes unsettled_map(bool& incomplete);
     void resend(unsettled_reader const& theirs, bool map_is_proof);
     bool conclude(send& s, raw_value state);
+    bool has_sent_presettled() const noexcept;
+    /// Whether a send with a key below `before` has no result yet.
+    bool has_pending(key before, bool with_engine);
 
     sender_options options_;
     outstanding_gauge messages_;
@@ -123,11 +134,17 @@ private:
     // strand
     send_ledger<send_call> sends_;
     timer due_{[this] { on_due(); }};
+    timer tick_{[this] { on_tick(); }};  // samples progress
+    bool const default_timeout_ = options_.timeout.count() == 0 && session()->has_default_timeout();
     call_list<> room_waiters_;
-    std::uint32_t next_tag_ = 0;  // unique over the life of a link that may come back
-    bool resuming_only_ = false;  // the peer's unsettled map is incomplete [2.7.3]
-    bool discarding_ = false;     // the peer has part of an aborted message until the link detaches
-    bool peer_keeps_ = false;     // its last attach promised to keep the link across a loss
+    /// If not 0, the peer refused one of the sends below this key, so they go one at a time.
+    key suspects_end_ = 0;
+    bool refused_with_session_ = false;
+    std::uint64_t presettled_before_ = 0;  // the count at the latest attach
+    std::uint32_t next_tag_ = 0;           // unique over the life of a link that may come back
+    bool resuming_only_ = false;           // the peer's unsettled map is incomplete [2.7.3]
+    bool discarding_ = false;  // the peer has part of an aborted message until the link detaches
+    bool peer_keeps_ = false;  // its last attach promised to keep the link across a loss
 };
 
 }  // namespace sluice::client::detail

@@ -241,6 +241,7 @@ void session_core::handle(engine::event const& e)
             return;
         connection_->disarm(again_);
         unanswered_ = 0;
+        begun_at_ = connection_->now();
         advance(life_event::opened);
         if (auto c = beginning_.pop())
             complete(std::move(*c), nullptr);
@@ -249,7 +250,8 @@ void session_core::handle(engine::event const& e)
         publish();
         if (!ended() && is_by_connection(e.code) && connection_->is_curable(e.code))
             return;  // it waits for the connection: see lose()
-        on_ended(ended() ? failure() : why_ended(e.code));
+        if (!restore_after_end(e.code))
+            on_ended(ended() ? failure() : why_ended(e.code));
         return;
     }
     case engine::event_kind::flow_mismatch:
@@ -298,7 +300,7 @@ void session_core::adopt(engine::session& s)
 
 void session_core::begin_end(amqp_error why, bool overtake)
 {
-    if (!ended() && !engine_ && connection_->away())
+    if (!ended() && !engine_ && (away() || connection_->away()))
         return on_ended(make_failure(make_error_code(sluice::error::closed_locally),
                                      "session ended by this side"));
     if (ended() || !engine_)
@@ -341,8 +343,22 @@ void session_core::end_as(failure_ptr why)
 {
     auto const begun = phase() >= detail::phase::open;
     announce_end(why);
+    // The connection reports its own end.
+    if (begun && !serves_management_only() && !connection_->failure())
+        connection_->reports().on_end(why, describe_links());
     if (auto* const o = connection_->observed(); o && begun)
         o->tell(observed_end{connection_->where(), std::move(why)});
+}
+
+std::string session_core::describe_links() const
+{
+    constexpr std::size_t named_max = 5;
+    std::string text;
+    for (std::size_t i = 0; i < std::min(links_.size(), named_max); ++i)
+        text += (i == 0 ? "; it took down the " : ", the ") + links_[i]->refers_to();
+    if (links_.size() > named_max)
+        text += " and " + std::to_string(links_.size() - named_max) + " more";
+    return text;
 }
 
 void session_core::overflow(amqp_error why)
@@ -388,6 +404,13 @@ void session_core::lose()
     if (phase() == detail::phase::closing)
         return on_ended(make_failure(make_error_code(sluice::error::closed_locally),
                                      "session ended by this side"));
+    release_engine();
+    for (auto const& l : std::vector{links_}) l->lose(loss::connection);
+}
+
+/// @returns the engine's session, if there was one; its links are still there
+engine::session* session_core::release_engine()
+{
     advance(life_event::lost);
     publish();
     for (std::size_t i = 0; i < counter_count; ++i)
@@ -395,9 +418,84 @@ void session_core::lose()
     transactions_->forget();
     link_failure_ = nullptr;
     connection_->disarm(again_);
-    for (auto const& l : std::vector{links_}) l->lose(true);
-    if (auto* const gone = std::exchange(engine_, nullptr))
-        gone->context = nullptr;
+    if (engine_)
+        engine_->context = nullptr;
+    return std::exchange(engine_, nullptr);
+}
+
+/// The links whose frames the peer may have refused. It handles attaches in order, so only the
+/// oldest unanswered one counts; that link comes first.
+std::vector<link_core*> session_core::suspects() const
+{
+    std::vector<link_core*> found;
+    link_core* attaching = nullptr;
+    for (auto const& l : links_) {
+        auto const number = l->unanswered_attach();
+        if (l->is_on_private_session())
+            continue;
+        if (number && (!attaching || number < attaching->unanswered_attach()))
+            attaching = l.get();
+        if (!number && l->has_undecided_messages())
+            found.push_back(l.get());
+    }
+    if (attaching)
+        found.insert(found.begin(), attaching);
+    return found;
+}
+
+/// A link is blamed if it is the only suspect, or is one for the second time in a row.
+link_core* session_core::culprit_among(std::vector<link_core*> const& suspected,
+                                       std::error_code code) const
+{
+    auto const is_about_session = engine_->error().condition.starts_with("amqp:session:");
+    for (auto* const l : suspected)
+        if ((suspected.size() == 1 || l->is_suspect())
+            && (l->unanswered_attach() ? !is_about_session : l->is_message_refused(code)))
+            return l;
+    return nullptr;
+}
+
+/// Some brokers refuse an attach or a message by ending the session. That must fail only the call
+/// that caused it. @returns false if the session ends
+bool session_core::restore_after_end(std::error_code code)
+{
+    auto& on = *connection_;
+    auto const& error = engine_->error();
+    if (code != sluice::error::session_ended_by_peer || error.empty()
+        || phase() != detail::phase::open || !on.recovers() || on.is_server() || on.closing()
+        || serves_management_only())
+        return false;
+    auto const suspected = suspects();
+    auto* const culprit = culprit_among(suspected, code);
+    auto const why = why_ended(code);
+    if (culprit || on.now() - begun_at_ >= stable_after)
+        schedule_.reset();
+    // Without a link, it is the session itself that is refused.
+    auto const is_final = links_.empty() && is_refusal(error);
+    failed_attempt attempt{.url = on.where(), .why = why, .is_session = true};
+    schedule_.decide(*on.reconnect(), attempt,
+                     is_final ? retry_schedule::proposal::give_up
+                              : retry_schedule::proposal::back_off,
+                     on.now());
+    on.reports().on_failure(attempt);
+    if (!attempt.next_delay) {
+        on_ended(after_retries(why, schedule_.failures(), "begin it again"));
+        return true;
+    }
+    auto* const gone = release_engine();
+    for (auto const& l : std::vector{links_})
+        if (l.get() == culprit)
+            l->on_blamed(code);
+        else if (!l->is_on_private_session())
+            l->on_session_lost(why, std::ranges::count(suspected, l.get()) > 0);
+    on.engine().forget(*gone);
+    on.arm(again_, *attempt.next_delay);
+    return true;
+}
+
+bool session_core::serves_management_only() const
+{
+    return !links_.empty() && std::ranges::all_of(links_, &link_core::is_for_management);
 }
 
 void session_core::begin_again()
@@ -421,8 +519,12 @@ void session_core::attach_waiting_links()
     for (auto const& l : std::vector{links_}) l->attach_if_waiting();
 }
 
-void session_core::on_unanswered()
+void session_core::on_timer()
 {
+    if (!engine_) {
+        begin_again();
+        return attach_waiting_links();
+    }
     auto const code = make_error_code(sluice::error::timed_out);
     if (++unanswered_ < unanswered_max)
         return connection_->lose(code, "no answer when a session was begun again");

@@ -24,6 +24,11 @@ public:
     std::shared_ptr<connection_core> const& connection() const noexcept { return connection_; }
     std::shared_ptr<completion_queue> const& completions() const noexcept { return completions_; }
     milliseconds timeout() const noexcept { return timeout_; }
+    /// Whether neither its options nor the connection's change the timeout.
+    bool has_default_timeout() const noexcept
+    {
+        return options_.timeout.count() == 0 && timeout_ == default_timeout;
+    }
     /// What links hold, so that the connection stays open.
     std::shared_ptr<connection_core> user_connection() const { return weak_user_.lock(); }
     session_counters counters() const noexcept;
@@ -58,6 +63,10 @@ public:
     /// The connection is back.
     void begin_again();
     void attach_waiting_links();
+    /// Whether it waits to be begun again.
+    bool is_backing_off() const noexcept { return away() && !engine_; }
+    /// Numbers the attaches of its links.
+    std::uint64_t count_attach() noexcept { return ++attaches_; }
     engine::session_options to_engine() const;
     /// The engine's session is gone, or never was.
     void on_ended(failure_ptr why);
@@ -88,7 +97,14 @@ private:
     void give_up(std::error_code why, char const* what);
     void fail(failure_ptr const& why);
     void complete(call<> c, failure_ptr const& why);
-    void on_unanswered();
+    bool restore_after_end(std::error_code code);
+    std::vector<link_core*> suspects() const;
+    link_core* culprit_among(std::vector<link_core*> const& suspected, std::error_code code) const;
+    bool serves_management_only() const;
+    engine::session* release_engine();
+    void on_timer();
+    /// The addresses of its links, for the log.
+    std::string describe_links() const;
     /// Over, and the observer is told.
     void end_as(failure_ptr why);
     void announce_end(failure_ptr const& why);
@@ -117,9 +133,12 @@ private:
     static constexpr auto counter_count = session_counter_count;
     session_values published_{};
     std::uint64_t counted_before_[counter_count]{};  // by engines that are gone
-    timer again_{[this] { on_unanswered(); }};       // for the begin after a reconnect
-    timer stall_{[this] { report_stall(); }};        // runs while the incoming window is closed
-    unsigned unanswered_ = 0;  // begins in a row, each on a connection of its own
+    timer again_{[this] { on_timer(); }};      // the backoff, then the wait for the peer's begin
+    timer stall_{[this] { report_stall(); }};  // runs while the incoming window is closed
+    unsigned unanswered_ = 0;                  // begins in a row, each on a connection of its own
+    retry_schedule schedule_;                  // of ends by the peer
+    clock_time begun_at_{0};
+    std::uint64_t attaches_ = 0;
 };
 
 }  // namespace sluice::client::detail

@@ -88,8 +88,12 @@ failure_ptr source_tracker::prepare_reattach()
     if (!log_ && !options_.before_reattach)
         return nullptr;
     moved_ = std::make_unique<terminus>(options_.source);
-    if (rabbitmq_stream_ && resume_at)
-        set_offset(*moved_, *resume_at);
+    // A stream that is declared again repeats its offsets, so the receiver asks for a known
+    // message.
+    auto const anchor = rabbitmq_stream_ && log_ ? log_->anchor() : std::nullopt;
+    if (anchor)
+        set_offset(*moved_, *anchor);
+    auto const anchored_filter = moved_->filter;
     std::string fault;
     if (options_.before_reattach) {
         reattach_info info{.previous = link_.remote()};
@@ -105,7 +109,9 @@ failure_ptr source_tracker::prepare_reattach()
             fault = what_was_thrown();
         }
     }
-    if (log_)
+    if (anchor && moved_->filter == anchored_filter)
+        log_->on_reattach_at_anchor();
+    else if (log_)
         log_->on_reattach(moved_->filter != options_.source.filter);
     return fault.empty() ? nullptr : refusal("receiver_options::before_reattach " + fault);
 }
@@ -117,7 +123,9 @@ bool source_tracker::admit_from_log(engine::incoming_delivery const& d,
         return true;
     auto const arrival = log_->on_message(d.body(), position);
     if (arrival == log_position::arrival::restarted)
-        report_gap("the log starts at an earlier position than before");
+        report_gap("the log was replaced, or starts at an earlier position than before");
+    else if (arrival == log_position::arrival::skipped)
+        report_gap("the log no longer has the message at which it stopped");
     if (d.settled())
         on_settled(position);
     return arrival != log_position::arrival::duplicate;

@@ -1,21 +1,22 @@
 // One management request: GET /queues/NAME.
 #include "client/driver/stream_probe.hpp"
 
+#include "client/driver/management_link.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
 
 namespace sluice::client::detail {
 namespace {
 
+/// During a memory or disk alarm RabbitMQ takes no transfer, but it still serves receivers.
+constexpr milliseconds request_blocked_max{2'000};
+
 template <class Link, class Options>
 std::shared_ptr<Link> management_link(std::shared_ptr<session_core> const& on,
                                       std::string const& name)
 {
     Options o;
-    o.name = name;
-    o.source.address = o.target.address = "/management";
-    o.snd_settle_mode = sender_settle_mode::settled;
-    o.properties = encoded(value{value_map{{symbol{"paired"}, true}}});
+    pair_with_management(o, name);
     return make_user_pointer(
         std::make_shared<Link>(on->shared_from_this(), on, nullptr, std::move(o)));
 }
@@ -44,22 +45,26 @@ void probe_for_stream(session_core const& beside, std::string const& address, mi
     request.properties.message_id = name;
     request.properties.to = address.starts_with('/') ? address : "/queues/" + address;
     request.properties.subject = "GET";
-    request.properties.reply_to = "$me";
+    request.properties.reply_to = std::string{management_reply_to};
 
     auto answered = [to, from, r = std::move(r)](std::error_code code, failure_ptr why,
                                                  client::delivery const& response) mutable {
         from->connection()->answer(*from->completions(), std::move(r), code, std::move(why),
                                    describes_a_stream(response));
     };
-    auto opened = [to, from, timeout, cancelling, body = encoded(request),
-                   answered = std::move(answered)](std::error_code code, failure_ptr why,
-                                                   client::receiver const&) mutable {
+    auto sent = [from, timeout, cancelling, answered = std::move(answered)](
+                    std::error_code code, failure_ptr why, outcome const&) mutable {
         if (code)
             return answered(code, std::move(why), {});
-        to->start_send(std::move(body), {.total_timeout = timeout}, false,
-                       continue_with<outcome>([](auto&&...) {}));
         from->start_receive(timeout,
                             continue_with<client::delivery>(std::move(answered), cancelling));
+    };
+    auto opened = [to, timeout, cancelling, body = encoded(request), sent = std::move(sent)](
+                      std::error_code code, failure_ptr why, client::receiver const&) mutable {
+        if (code)
+            return sent(code, std::move(why), {});
+        to->start_send(std::move(body), {.total_timeout = std::min(timeout, request_blocked_max)},
+                       false, continue_with<outcome>(std::move(sent), cancelling));
     };
     on->start_begin(on, nullptr);
     to->start_open(to, continue_with<client::sender>([](auto&&...) {}));

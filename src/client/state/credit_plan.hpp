@@ -33,6 +33,7 @@ public:
     explicit credit_plan(std::uint32_t window) noexcept : window_{window} {}
 
     credit_state state() const noexcept { return state_; }
+    std::uint32_t window() const noexcept { return window_; }
     /// Whether the credit of a delivery that the application never saw has to be given again.
     bool refunds() const noexcept { return state_ == credit_state::flowing && window_ == 0; }
 

@@ -22,9 +22,11 @@ bool link_recovery::accepts(event e) const noexcept
     case event::attach:
     case event::failed: return state_ == waiting;
     case event::attached: return state_ == attaching;
+    case event::message_refused: return state_ == attached;
     case event::interrupt: return state_ >= attached;
     case event::detached: return state_ >= attaching;
     case event::timer: return state_ == backing_off || state_ == attaching || state_ == renewing;
+    case event::session_lost:
     case event::lost: return true;
     }
     std::abort();
@@ -79,6 +81,16 @@ recovery_action link_recovery::on_detached(failed_attempt failure, bool closed, 
     return release(back_off(std::move(failure), transient, now));
 }
 
+/// Each refusal uses up a message, so refusals in a row are no reason for a longer backoff.
+recovery_action link_recovery::on_message_refused(failed_attempt failure, clock_time now)
+{
+    assert(accepts(event::message_refused));
+    if (!options_)
+        return {};
+    schedule_.reset();
+    return release(back_off(std::move(failure), true, now));
+}
+
 recovery_action link_recovery::on_failed(failed_attempt failure, clock_time now)
 {
     assert(accepts(event::failed));
@@ -108,11 +120,20 @@ recovery_action link_recovery::on_timer(failed_attempt silence, bool others_work
     return next;
 }
 
+void link_recovery::on_session_lost(bool suspect)
+{
+    if (state_ >= recovery_state::attached)
+        schedule_.reset();
+    state_ = recovery_state::waiting;
+    suspect_ = suspect;
+    attached_at_.reset();
+    latest_.early = false;
+}
+
 void link_recovery::on_lost()
 {
-    state_ = recovery_state::waiting;
+    on_session_lost(false);
     with_connection_ = true;
-    latest_.early = false;
     schedule_.reset();
 }
 
@@ -133,9 +154,11 @@ recovery_action link_recovery::back_off(failed_attempt failure, bool transient, 
 {
     using enum recovery_action::kind;
     using proposal = retry_schedule::proposal;
-    if (auto const since = std::exchange(attached_at_, std::nullopt);
-        since && now - *since >= stable_after)
+    if (is_stable(now)) {
         schedule_.reset();
+        suspect_ = false;
+    }
+    attached_at_.reset();
     schedule_.decide(*options_, failure, transient ? proposal::back_off : proposal::give_up, now);
     if (auto const delay = failure.next_delay)
         return {.what = retry, .delay = *delay, .report = std::move(failure)};

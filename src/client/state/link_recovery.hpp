@@ -35,7 +35,17 @@ struct recovery_action {
 /// A state machine without I/O or a clock. Each event asserts that accepts() allows it.
 class link_recovery {
 public:
-    enum class event : std::uint8_t { attach, attached, interrupt, detached, failed, timer, lost };
+    enum class event : std::uint8_t {
+        attach,
+        attached,
+        interrupt,
+        detached,
+        message_refused,
+        failed,
+        timer,
+        session_lost,
+        lost,
+    };
 
     struct attach_facts {
         bool private_session = false;
@@ -65,6 +75,8 @@ public:
     bool was_early() const noexcept { return latest_.early; }
     /// Whether the peer has left the latest attach unanswered.
     bool was_unanswered() const noexcept { return unanswered_ > 0; }
+    /// Whether the link may have caused the last end of its session, and has not been stable since.
+    bool is_suspect(clock_time now) const noexcept { return suspect_ && !is_stable(now); }
     unsigned failures() const noexcept { return schedule_.failures(); }
 
     /// The engine has taken an attach. @returns how long to wait for the answer
@@ -75,15 +87,23 @@ public:
     bool on_interrupt(recovery_state how);
     /// The peer has detached or refused a link that is still wanted.
     recovery_action on_detached(failed_attempt failure, bool closed, clock_time now);
+    /// The peer has detached a sender, or ended its session, because of a message.
+    recovery_action on_message_refused(failed_attempt failure, clock_time now);
     /// The engine cannot take an attach for now.
     recovery_action on_failed(failed_attempt failure, clock_time now);
     /// @param silence the failure, if the timer was for an answer
     /// @param others_work another link of the connection is attached
     recovery_action on_timer(failed_attempt silence, bool others_work, clock_time now);
+    /// The peer has ended the session, which will be restored.
+    void on_session_lost(bool suspect);
     /// The connection is lost, and the engine's link with it.
     void on_lost();
 
 private:
+    bool is_stable(clock_time now) const noexcept
+    {
+        return attached_at_ && now - *attached_at_ >= stable_after;
+    }
     bool is_transient(amqp_error const& why, bool closed);
     recovery_action back_off(failed_attempt failure, bool transient, clock_time now);
     recovery_action release(recovery_action action);
@@ -99,6 +119,7 @@ private:
     unsigned unanswered_ = 0;       // attaches in a row
     bool without_map_ = false;      // until the next answer
     bool with_connection_ = false;  // the connection was lost since the last answer
+    bool suspect_ = false;
 };
 
 }  // namespace sluice::client::detail

@@ -42,12 +42,21 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.counts_returned_messages = rabbitmq;
     p.omits_modified_from_outcomes = rabbitmq4;
     p.refuses_unsettled_maps = rabbitmq4;
+    p.ends_session_to_refuse = rabbitmq;
     p.attach_can_stall_session = rabbitmq4;
     p.illegal_state_is_transient = rabbitmq4;
     p.fails_prefetch_without_detach = classic;
     p.drops_transactional_outcomes_on_detach = classic;
     p.silence_needs_new_connection = broker_j;
     return p;
+}
+
+std::string_view remedy_for(amqp_error const& why) noexcept
+{
+    if (why.description.find("amqp_address_v1_not_permitted") == std::string::npos)
+        return {};
+    return "this RabbitMQ takes no plain addresses, which is the default from 4.3; declare the "
+           "queue and use /queues/NAME, or /exchanges/NAME/KEY";
 }
 
 std::string peer_profile::why_browsing_consumes(terminus const& asked,

@@ -1,9 +1,11 @@
 // What the client knows about a peer's behaviour, computed from its open.
 #pragma once
 
+#include <sluice/client/error.hpp>
 #include <sluice/client/remote.hpp>
 
 #include <string>
+#include <string_view>
 
 namespace sluice::client::detail {
 
@@ -51,6 +53,9 @@ struct peer_profile {
     // ---- link recovery
 
     bool refuses_unsettled_maps = false;
+    /// It ends the whole session to refuse some attaches and messages. It has no transactions, so
+    /// a link may move to a session of its own.
+    bool ends_session_to_refuse = false;
     /// It serves nothing else on a session while an attach waits for a queue whose node is down.
     bool attach_can_stall_session = false;
     /// It detaches with `amqp:illegal-state` while a queue is unavailable.
@@ -67,5 +72,8 @@ struct peer_profile {
 };
 
 peer_profile profile_of(remote_open const& peer) noexcept;
+
+/// What to do about a broker's error that does not say so itself; empty if nothing is known.
+std::string_view remedy_for(amqp_error const& why) noexcept;
 
 }  // namespace sluice::client::detail

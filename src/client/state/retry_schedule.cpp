@@ -3,9 +3,11 @@
 
 #include "io/backoff.hpp"
 
+#include <sluice/codec/reader.hpp>
 #include <sluice/net/never.hpp>
 
 #include <algorithm>
+#include <array>
 
 namespace sluice::client::detail {
 namespace {
@@ -14,6 +16,7 @@ bool is_transient_condition(amqp_error const& why) noexcept
 {
     return why.condition == condition::internal_error
            || why.condition == "com.microsoft:server-busy"
+           || why.condition == "com.microsoft:operation-cancelled"
            || why.condition == "com.microsoft:timeout";
 }
 
@@ -46,6 +49,26 @@ fault_scope scope_of(failure const& why, bool opened) noexcept
         return fault_scope::moment;
     // Every host gets the same credentials, and repeating wrong ones may lock the account.
     return opened || why.code == error::sasl_auth_failed ? fault_scope::all : fault_scope::host;
+}
+
+/// The extension for sole connections names the field in `info`, as ActiveMQ Classic 6.1 does.
+bool is_container_id_in_use(failure const& why)
+{
+    auto const field = as_text(map_reader{raw_value{why.error.info}}.find("invalid-field"));
+    return why.code == error::connection_closed_by_peer
+           && why.error.condition == condition::invalid_field
+           && (field == "container-id"
+               || why.error.description.find("already connected") != std::string::npos);
+}
+
+bool is_refusal(amqp_error const& why) noexcept
+{
+    constexpr std::array<std::string_view, 8> refusals{
+        condition::unauthorized_access, condition::not_found,
+        condition::not_allowed,         condition::not_implemented,
+        condition::decode_error,        condition::invalid_field,
+        condition::precondition_failed, condition::message_size_exceeded};
+    return std::ranges::count(refusals, why.condition) > 0;
 }
 
 bool is_transient_detach(amqp_error const& why, bool closed) noexcept

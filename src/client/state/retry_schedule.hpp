@@ -21,6 +21,10 @@ enum class fault_scope : std::uint8_t {
 
 /// @param opened the connection was open when it failed
 fault_scope scope_of(failure const& why, bool opened) noexcept;
+/// Whether the peer refused an open because another connection has the same container id.
+bool is_container_id_in_use(failure const& why);
+/// Whether `why` objects to one request or message, so that others may still succeed.
+bool is_refusal(amqp_error const& why) noexcept;
 /// Whether a link that the peer detached or refused with `why` may work later.
 bool is_transient_detach(amqp_error const& why, bool closed) noexcept;
 /// `last`, with the number of attempts in its text if there were any before it.

@@ -53,6 +53,12 @@ constexpr send_state after(send_state now, send_event event) noexcept
     std::abort();
 }
 
+/// How much of a send has been written on the current link.
+struct write_progress {
+    std::uint64_t bytes = 0;
+    bool partial = false;  ///< begun and not finished
+};
+
 /// @tparam Call what a send owns: its payload and its reply
 template <class Call>
 class send_ledger {
@@ -66,6 +72,7 @@ public:
         Call call;
         key id;
         clock_time due = clock_time::max();
+        std::uint64_t distance = 0;  ///< from its outcome, at the last sample; 0: no sample yet
         send_state state = send_state::held;
         bool waits_for_credit = false;
         bool timing = false;  ///< its timeout has started
@@ -152,6 +159,28 @@ public:
         });
         next_due_ = std::max(next_due_, now + clock_time{entries_.size() / 20'000});
         return due;
+    }
+    /// Calls `f(entry&, bool advanced)` for each pending send. A send has advanced if, since the
+    /// last sample, bytes of it or of an earlier send were written, or an earlier send completed.
+    /// Writing a whole message again after a loss does not count.
+    /// @param written returns the write_progress of a Call
+    template <class Written, class F>
+    void sample_progress(Written written, F f)
+    {
+        constexpr auto weight = std::uint64_t{1} << 40;  // more bytes than any message has
+        std::uint64_t distance = 0;
+        auto partial = false;
+        entries_.for_each([&](entry& send) {
+            if (!send.is_pending())
+                return;
+            auto const done = written(send.call);
+            distance += weight - std::min(done.bytes, weight - 1);
+            partial = partial || done.partial;
+            auto const advanced = distance < send.distance;
+            if (advanced || partial || send.distance == 0)
+                send.distance = distance;
+            f(send, advanced);
+        });
     }
 
 private:

@@ -1,6 +1,8 @@
 // The text of a failure: what failed, and the condition if there is one.
 #include "client/threads/endpoint.hpp"
 
+#include "client/state/peer_profile.hpp"
+
 #include <sluice/client/detail/reply.hpp>
 #include <sluice/codec/printable.hpp>
 #include <sluice/codec/reader.hpp>
@@ -67,6 +69,8 @@ failure_ptr make_failure(std::error_code code, std::string what, amqp_error erro
         what += said;
         if (auto const to = redirection_of(error))
             what += to_text(*to);
+        if (auto const remedy = remedy_for(error); !remedy.empty())
+            what.append("; ").append(remedy);
     }
     return std::make_shared<client::failure const>(client::failure{
         .code = code, .error = std::move(error), .text = printable(what, text_max)});

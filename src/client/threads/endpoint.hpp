@@ -21,6 +21,13 @@ inline failure_ptr make_failure(sluice::error code, std::string what)
     return make_failure(make_error_code(code), std::move(what));
 }
 
+/// Whether `why` is an end that the application did not ask for.
+inline bool is_unasked(failure_ptr const& why) noexcept
+{
+    return why && why->code && why->code != error::closed_locally
+           && why->code != error::operation_aborted;
+}
+
 /// "threw: ...", for the exception that is being handled.
 std::string what_was_thrown();
 
