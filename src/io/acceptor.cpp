@@ -88,7 +88,7 @@ void acceptor::continue_stop(clock_time deadline, clock_time close_timeout)
 {
     constexpr clock_time poll_interval{10};
     auto const now = read_clock();
-    if (!closing() && (now >= deadline || at_rest())) {
+    if (phase_ != phase::closing && (now >= deadline || at_rest())) {
         phase_ = phase::closing;
         deadline = now + close_timeout;
         close_connections();

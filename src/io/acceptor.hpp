@@ -41,7 +41,6 @@ public:
     /// and drops those whose peers do not respond. Then calls on_stopped().
     void stop(clock_time timeout);
     bool stopping() const noexcept { return phase_ != phase::serving; }
-    bool closing() const noexcept { return phase_ == phase::closing; }
     /// Stops listening and calls on_stopped(), without waiting for the connections.
     void abort_now();
     /// As abort_now(), from any thread.

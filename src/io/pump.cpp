@@ -111,7 +111,7 @@ void pump::read(clock_time now)
 void pump::feed(bytes_view input, clock_time now)
 {
     while (!input.empty() && stream_) {
-        auto const taken = engine_.receive(input, now);
+        auto const taken = must_write_first() ? 0 : engine_.receive(input, now);
         input = input.subspan(taken);
         owner_.poll_events();
         if (stream_ && (taken == 0 || engine_.answers_waiting() > settings_.answers_max))
@@ -121,7 +121,8 @@ void pump::feed(bytes_view input, clock_time now)
 
 bool pump::feed_unread(clock_time now)
 {
-    if (unread_.empty() || engine_.answers_waiting() > settings_.answers_max / 2)
+    if (unread_.empty() || must_write_first()
+        || engine_.answers_waiting() > settings_.answers_max / 2)
         return false;
     auto const waited = std::exchange(unread_, {});
     feed(waited, now);
@@ -132,6 +133,7 @@ bool pump::feed_unread(clock_time now)
 std::size_t pump::send(clock_time now, net::error_code& ec)
 {
     if (output_left_.empty()) {
+        write_first_ = false;
         output_size_ =
             std::max<std::size_t>(settings_.output_buffer_size, engine_.outgoing_frame_max());
         output_ = io_.borrow(output_size_);

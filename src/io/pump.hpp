@@ -71,12 +71,16 @@ public:
     /// @returns when the next turn is due
     clock_time wait(clock_time now);
     void hold_input(bool held, clock_time now);
+    /// The engine gets no further input before it has written what is queued now.
+    void write_before_input() noexcept { write_first_ = true; }
+    bool input_waits() const noexcept { return !unread_.empty(); }
     /// Sends the end of the stream once the engine has written its last frame. @returns true then
     bool finish_output();
     /// Frees the stream and the buffers. The owner notifies the engine.
     void close() noexcept;
 
 private:
+    bool must_write_first() const noexcept { return write_first_ && engine_.wants_write(); }
     void wait_to_read(clock_time now);
     void read(clock_time now);
     void feed(bytes_view input, clock_time now);
@@ -105,6 +109,7 @@ private:
     bool waits_to_read_ = false;
     bool waits_to_write_ = false;
     bool held_ = false;
+    bool write_first_ = false;
     bool write_shut_ = false;
 };
 

@@ -110,6 +110,8 @@ std::string address_space::invalid(address_kind kind, std::string const& name,
         return "dead_letter is not a valid queue name";
     if (options.deliveries_max != 0 && options.dead_letter.empty())
         return "deliveries_max requires a dead_letter queue";
+    if (options.dead_letter_expired && options.dead_letter.empty())
+        return "dead_letter_expired requires a dead_letter queue";
     if (kind == address_kind::queue && leads_back(name, options))
         return "dead letters would come back to '" + name + "' by way of '" + options.dead_letter
                + "'";
@@ -125,7 +127,8 @@ std::error_code address_space::declare(address_kind kind, std::string const& nam
         auto const& o = existing->options();
         if (o.length_max != options.length_max || o.bytes_max != options.bytes_max
             || o.full != options.full || o.dead_letter != options.dead_letter
-            || o.deliveries_max != options.deliveries_max)
+            || o.deliveries_max != options.deliveries_max
+            || o.dead_letter_expired != options.dead_letter_expired)
             return make_error_code(error::precondition_failed);
         existing->declare();
         return {};
@@ -156,6 +159,13 @@ std::shared_ptr<destination> address_space::open(address_kind kind, std::string_
                    + (dynamic               ? "; the temporary address was deleted"
                       : options.auto_create ? ""
                                             : "; declare it first")};
+        return nullptr;
+    }
+    if (name.find("::") != name.npos) {
+        why = {condition::not_implemented,
+               "'" + std::string{name}
+                   + "' looks like Artemis's address::queue, which the node does not resolve; use "
+                     "the queue's own name, or declare this name first"};
         return nullptr;
     }
     return create(kind, std::string{name}, options.queue, lifetime::automatic, why);

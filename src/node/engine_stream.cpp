@@ -18,6 +18,7 @@ engine_stream::engine_stream(std::shared_ptr<io::io_thread> thread, io::clock_ti
 void engine_stream::start(std::unique_ptr<net::byte_stream> stream,
                           engine::connection_options options, std::vector<std::string> mechanisms)
 {
+    options.events_max = 1;
     pump_.emplace(io(), shared_from_this(),
                   io::pump::settings{.input_buffer_size = std::size_t{64} * 1024,
                                      .output_buffer_size = std::size_t{128} * 1024,
@@ -35,11 +36,21 @@ void engine_stream::run()
         enter([this] { tick(); });
 }
 
+/// Postpones on_events_done() from the end of each frame to the end of the input.
+template <class Feed>
+void engine_stream::take_input(Feed feed)
+{
+    in_events_ = true;
+    feed();
+    in_events_ = false;
+    poll_events();
+}
+
 void engine_stream::on_ready(net::readiness which, net::error_code ec)
 {
     if (connected())
         enter([&] {
-            pump_->on_ready(which, ec, now());
+            take_input([&] { pump_->on_ready(which, ec, now()); });
             tick();
         });
 }
@@ -64,7 +75,9 @@ bool engine_stream::run_round()
         return false;
     auto progress = poll_events();
     progress |= write();
-    return pump_->feed_unread(now()) || progress;
+    if (input_waits())
+        take_input([&] { progress |= pump_->feed_unread(now()); });
+    return progress;
 }
 
 io::clock_time engine_stream::end_turn()
@@ -107,6 +120,8 @@ bool engine_stream::poll_events()
             limit_close();  // whether or not the peer reads what there is to say
         on_event(e);
     }
+    if (auto const stray = engine().take_stray()) [[unlikely]]
+        on_stray(*stray);
     if (outermost) {
         in_events_ = false;
         on_events_done();

@@ -7,6 +7,9 @@
 namespace sluice::node::detail {
 
 /// The node's side of a turn: it has no handles and no commands. All on the strand.
+///
+/// The owner sees each frame's events before the engine reads the next frame, and an error is
+/// written before that too. The result thus does not depend on how frames are split into reads.
 class engine_stream : public io::turn_loop,
                       public io::pump::owner,
                       public std::enable_shared_from_this<engine_stream> {
@@ -34,6 +37,8 @@ public:
     void limit_close();
     /// Reading stops, so that the peer has to wait, until the next call with false.
     void hold_input(bool held) { pump_->hold_input(held, now()); }
+    /// An error was queued. A detach, end or close that follows in the input must not overtake it.
+    void write_before_input() noexcept { pump_->write_before_input(); }
 
     void on_ready(net::readiness which, net::error_code ec) final;
 
@@ -42,6 +47,9 @@ protected:
     /// Events are being told: the engine has taken in more than its owner knows of, credit that the
     /// peer gave last among it.
     bool in_events() const noexcept { return in_events_; }
+    bool input_waits() const noexcept { return pump_->input_waits(); }
+    virtual void on_stray(engine::stray_frame const& frame) = 0;
+    /// After the events of all the input at hand.
     virtual void on_events_done() {}
     /// Octets went out: there may be room in the engine's queues.
     virtual void on_written() {}
@@ -60,6 +68,8 @@ private:
     void on_exception(std::exception const& e) final;
     bool poll_events() final;
     void on_stream_error(net::error_code ec, net::readiness during) final;
+    template <class Feed>
+    void take_input(Feed feed);
     void tick();
     bool write();
     void end_stream();

@@ -52,6 +52,8 @@ std::string read_options(sluice::message const& request, queue_options& out)
                 static_cast<std::uint64_t>(*number);
         else if (name == "deliveries_max" && number && std::in_range<std::uint32_t>(*number))
             out.deliveries_max = static_cast<std::uint32_t>(*number);
+        else if (name == "dead_letter_expired" && content.get_if<bool>())
+            out.dead_letter_expired = *content.get_if<bool>();
         else if (name == "full" && (text == "reject" || text == "withhold"))
             out.full = text == "reject" ? when_full::reject : when_full::withhold;
         else if (name == "dead_letter" && text && !text->starts_with('$'))
@@ -59,7 +61,7 @@ std::string read_options(sluice::message const& request, queue_options& out)
         else
             return "option '" + std::string{name}
                    + "' is unknown or out of range; the options are length_max, bytes_max, full "
-                     "(reject, withhold), dead_letter and deliveries_max";
+                     "(reject, withhold), dead_letter, dead_letter_expired and deliveries_max";
     }
     return {};
 }
@@ -169,8 +171,7 @@ void management_link::on_event(engine::event const& e)
         owner().doom(d.remote_state(), why.description);
         detach_for_lost_message(std::move(why));
     } else {
-        reject(receiver_, d, why,
-               as_transactional(d.remote_state()).value_or(transactional_state{}).txn_id);
+        reject(d, why, as_transactional(d.remote_state()).value_or(transactional_state{}).txn_id);
     }
 }
 

@@ -66,6 +66,23 @@ std::error_code message::look_into(clock_time now, std::int64_t wall)
     return {};
 }
 
+/// Qpid JMS and Artemis use the first two names, and Azure Service Bus the third.
+std::string_view message::find_delay(std::int64_t wall) const noexcept
+{
+    auto const section =
+        as_described({octets().subspan(deliveries_end_, annotations_end_ - deliveries_end_)});
+    for (map_reader in{section->content}; auto const e = in.next();) {
+        auto const key = as_text(e->key).value_or("");
+        auto const relative = key == "x-opt-delivery-delay";
+        if (!relative && key != "x-opt-delivery-time" && key != "x-opt-scheduled-enqueue-time")
+            continue;
+        auto const at = as<timestamp>(e->value);
+        if ((at ? at->milliseconds : as_integer(e->value).value_or(0)) > (relative ? 0 : wall))
+            return key;
+    }
+    return {};
+}
+
 void message::annotate(delivery_history& history, raw_value annotations) const
 {
     if (format_ != 0 || annotations.empty())
@@ -101,8 +118,8 @@ void message::annotate(delivery_history& history, raw_value annotations) const
 bytes message::head(clock_time now, delivery_history const* history) const
 {
     bytes out;
-    auto const returned = history && history->returned;
-    if (format_ != 0 || (!returned && !header_.ttl))
+    auto const changed = history && (history->returned || history->dead_letter);
+    if (format_ != 0 || (!changed && !header_.ttl))
         return out;
     auto h = header_;
     if (history && history->dead_letter)

@@ -51,6 +51,12 @@ public:
     /// The encoded sections; empty for a format other than 0.
     bytes_view sections() const noexcept { return format_ == 0 ? octets() : bytes_view{}; }
 
+    /// The annotation that asks for delivery after `wall`; empty if there is none.
+    std::string_view delaying_annotation(std::int64_t wall) const noexcept
+    {
+        return annotations_end_ == deliveries_end_ ? std::string_view{} : find_delay(wall);
+    }
+
     /// The bytes that charge() would add: none once any queue has stored it.
     std::size_t uncharged() const noexcept { return size() - charge_.size(); }
     void charge(memory_budget& budget) noexcept
@@ -72,6 +78,7 @@ private:
     friend class message_ptr;
     message() = default;
     std::error_code look_into(clock_time now, std::int64_t wall);
+    std::string_view find_delay(std::int64_t wall) const noexcept;
 
     bytes octets_;
     memory_charge charge_;

@@ -40,6 +40,9 @@ node_core::node_core(node_options options)
     if (options_.queue.deliveries_max != 0 && options_.queue.dead_letter.empty())
         net::throw_error(make_error_code(error::invalid_argument),
                          "deliveries_max requires a dead_letter queue");
+    if (options_.queue.dead_letter_expired && options_.queue.dead_letter.empty())
+        net::throw_error(make_error_code(error::invalid_argument),
+                         "dead_letter_expired requires a dead_letter queue");
     if (!options_.on_warning)
         options_.on_warning = [](std::string const& text) {
             std::fprintf(stderr, "sluice node: warning: %s\n", text.c_str());
@@ -361,19 +364,20 @@ void node_core::stop()
 
 void node_core::on_stopped()
 {
-    run_due();
+    run_due();  // publishes the last figures, which show what is lost with the node
+    stats_final_ = true;
     addresses_.clear();
-    publish();
     stop_done_.set_value();
 }
 
 void node_core::publish() noexcept
 {
+    if (stats_final_)
+        return;
     addresses_.count(stats_);
     stats_.connections = peers_->connections();
     stats_.connections_accepted = peers_->accepted();
-    if (!peers_->closing())  // the last figures show what was lost with the node
-        stats_.bytes = memory_.message_bytes();
+    stats_.bytes = memory_.message_bytes();
     auto const& c = channels_.hub().count();
     stats_.channels = c.channels;
     stats_.channel_requests = c.waiting;

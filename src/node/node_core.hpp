@@ -157,6 +157,7 @@ private:
     std::vector<std::shared_ptr<queue>> due_queues_;
     std::vector<std::shared_ptr<destination>> unused_;
     bool scheduled_ = false;
+    bool stats_final_ = false;
     std::promise<void> stop_done_;
     std::uint64_t last_id_ = 0;
     clock_time memory_warning_at_{0};

@@ -59,6 +59,10 @@ public:
     void detach(amqp_error why, bool overtake = false);
     /// Detaches because a message was not taken and no outcome can say so.
     void detach_for_lost_message(amqp_error why);
+    /// Sends only the condition if the whole error fits no frame of the peer's.
+    /// @param txn_id the open transaction of the transfer, or empty [4.4.1]
+    /// @pre the node is the receiver
+    void reject(engine::incoming_delivery& d, amqp_error const& why, bytes_view txn_id = {});
     /// The node, not the peer, began the detach.
     bool detached_here() const noexcept { return detached_here_; }
     bool ended() const noexcept { return ended_; }

@@ -45,10 +45,25 @@ void node_link::detach_for_lost_message(amqp_error why)
     detach(std::move(why));
 }
 
+void node_link::reject(engine::incoming_delivery& d, amqp_error const& why, bytes_view txn_id)
+{
+    auto const settle = [&](amqp_error const& told) {
+        auto state = encoded(delivery_state{rejected{.error = told.view()}});
+        if (!txn_id.empty())
+            state =
+                encoded(delivery_state{transactional_state{.txn_id = txn_id, .outcome = {state}}});
+        return static_cast<engine::receiver&>(link_).settle(d, {state});
+    };
+    if (settle(why) == error::too_large)
+        std::ignore = settle({.condition = why.condition, .description = {}, .info = why.info});
+    peer_.write_before_input();
+}
+
 void node_link::detach(amqp_error why, bool overtake)
 {
     detached_here_ = true;
     std::ignore = link_.detach(true, std::move(why), overtake);
+    peer_.write_before_input();
     peer_.touch();
 }
 
@@ -143,6 +158,7 @@ void peer::close(std::string_view condition, std::string text)
 void peer::close(amqp_error why)
 {
     std::ignore = engine().close(std::move(why));
+    write_before_input();
     limit_close();
     touch();
 }
@@ -177,14 +193,21 @@ void peer::on_event(engine::event const& e)
     case kind::sasl_init:
     case kind::sasl_response: return on_sasl(e.kind);
     case kind::connection_requested: return on_open();
-    case kind::connection_closed: return on_closed();
+    case kind::connection_closed: write_before_input(); return on_closed();
     case kind::session_requested: return on_session(*e.session);
     case kind::session_ended: {
         auto const lost = engine().state() == engine::connection_state::ended;
+        if (e.code && engine().state() == engine::connection_state::opened
+            && !e.session->ended_by_peer() && !e.session->error().empty()) {
+            on_message_lost(e.session->error());  // a failed session discards its frames
+            write_before_input();
+        }
         return end_session(*e.session, lost ? ending::connection : ending::session);
     }
     case kind::link_requested: return on_link(*e.link);
     case kind::link_detached: {
+        if (e.code && e.code != error::link_detached_by_peer)
+            write_before_input();
         auto const closed = e.link->closed_by_peer() || !e.link->error().empty();
         end_link(*e.link, closed ? ending::closed : ending::detached);
         return e.session->forget(*e.link);
@@ -227,6 +250,9 @@ void peer::on_link(engine::link& l)
     late_.stop_waiting(&l.session());  // so that a new consumer gets the older messages first
     if (are_fields(l.remote_attach().properties, "attach"))
         attach_link(*this, l);
+    // A refusal must not be overtaken, and a sender's credit counts only once it is written.
+    if (!l.context || l.role() == role::receiver)
+        write_before_input();
 }
 
 void peer::on_metadata_exceeded()
@@ -351,15 +377,16 @@ bool peer::call_after_events(node_link& l)
     return true;
 }
 
+void peer::on_stray(engine::stray_frame const& frame)
+{
+    if (frame.role == role::receiver)
+        late_.apply(frame, *this);
+    else
+        doom({frame.state}, "a transfer was dropped because its link had ended");
+}
+
 void peer::on_events_done()
 {
-    if (auto const stray = engine().take_stray()) {
-        if (stray->role == role::receiver)
-            late_.apply(*stray, *this);
-        else
-            doom({stray->state}, "a transfer was dropped because its link had ended");
-        return;  // the engine paused for this frame, and more may follow it
-    }
     late_.expire(now());
     for (auto* const l : after_events_) l->get_in_line();
     while (!after_events_.empty()) {
@@ -372,8 +399,6 @@ void peer::on_events_done()
 
 void peer::on_written()
 {
-    if (!unreported_.empty())
-        unreported_ = {};
     if (waiting_.empty())
         return;
     for (auto* const l : std::exchange(waiting_, {})) l->on_written();
@@ -388,6 +413,8 @@ bool peer::has_room() noexcept
 
 io::clock_time peer::on_turn_end()
 {
+    if (!unreported_.empty() && !input_waits() && !output_blocked())
+        unreported_ = {};
     if (starved_ && unsettled_ <= core_.options().connection_unsettled_max / 4 * 3) {
         starved_ = false;
         for (std::size_t i = 0; i < links_.size(); ++i) links_[i]->on_room();

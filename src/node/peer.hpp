@@ -53,7 +53,7 @@ public:
     void close(amqp_error why);
     /// It ran out of memory, and may have lost a frame.
     bool abandoned() const noexcept { return abandoned_; }
-    /// If the peer's close overtakes the detach that reports this, our close reports it.
+    /// A peer that has sent its close may read only ours, so that repeats the error.
     void on_message_lost(amqp_error const& why);
     /// Dooms the transaction that `state` names, if any.
     void doom(raw_value state, std::string const& why);
@@ -87,6 +87,7 @@ public:
 
 private:
     void on_event(engine::event const& e) override;
+    void on_stray(engine::stray_frame const& frame) override;
     void on_written() override;
     void on_events_done() override;
     io::clock_time on_turn_end() override;
@@ -108,7 +109,7 @@ private:
     std::uint64_t id_;
     connection_metadata metadata_;
     late_outcomes late_;
-    amqp_error unreported_;  // of a lost message, until the next write
+    amqp_error unreported_;  // of a lost message, until the input at hand is handled
     bool abandoned_ = false;
     std::unique_ptr<io::sasl_acceptor> login_;  // until the peer's open
     std::string user_;

@@ -96,10 +96,13 @@ amqp_error producer::store(engine::incoming_delivery& d, transaction* in)
     // Spare capacity is not accounted for. Trimming costs a copy, so only a backlog pays for it.
     if (body.capacity() != body.size() && core.stored_bytes() > core.options().stored_max / 32)
         body.shrink_to_fit();
-    auto made = message::make(std::move(body), d.message_format(), core.now(), core.wall_clock(),
-                              owner().id());
+    auto const wall = core.wall_clock();
+    auto made = message::make(std::move(body), d.message_format(), core.now(), wall, owner().id());
     if (!made)
         return {condition::decode_error, "not a message: " + made.error().message() + " [3.2]"};
+    if (auto const key = (*made)->delaying_annotation(wall); !key.empty())
+        return {condition::not_implemented,
+                "the node cannot delay a delivery, which " + std::string{key} + " requests"};
     auto const durable = (*made)->durable();
     if (durable && core.options().reject_durable)
         return {condition::precondition_failed,
@@ -142,7 +145,7 @@ void producer::refuse(engine::incoming_delivery& d, amqp_error why, bytes_view t
         map_writer{why.info}.add(symbol{"delivery-tag"}, d.tag()).finish();
     if (d.settled() || !how_.can_reject)
         return give_up(d, std::move(why));
-    reject(receiver_, d, why, txn_id);
+    reject(d, why, txn_id);
 }
 
 /// Its link ends; the message is not taken.

@@ -374,9 +374,8 @@ TEST(NodeBegin, FollowsAnEndOnTheOnlyChannelWithoutWaiting)
     }
     auto text = c.next();
     for (int i = 0; i < 7; ++i) text += " " + c.next();
-    // Ended before the node had a say: the engine answers with windows of its own.
-    EXPECT_EQ(text, "AMQP open(sluice-node) begin(rc=0 noi=0 iw=2048) end() "
-                    "begin(rc=0 noi=0 iw=2048) end() begin(rc=0 noi=0 iw=2048) end()");
+    EXPECT_EQ(text, "AMQP open(sluice-node) begin(rc=0 noi=0 iw=1024) end() "
+                    "begin(rc=0 noi=0 iw=1024) end() begin(rc=0 noi=0 iw=1024) end()");
     c.bye();
 }
 

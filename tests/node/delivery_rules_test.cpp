@@ -256,7 +256,7 @@ TEST(NodeTransfer, MayBeSettledOnALaterFrame)
 TEST(NodeTransfer, BeyondTheCreditDetachesItsLink)
 {
     node::node_options o;
-    o.credit = 2;
+    o.queue = {.length_max = 2, .full = node::when_full::withhold};
     three_links l{o};
     for (int i = 0; i < 600; ++i) l.c->deliver("s", "x");
     auto const text = l.c->wire_without_flows();

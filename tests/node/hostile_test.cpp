@@ -560,6 +560,7 @@ TEST(NodeMemory, OfAnIdleConnectionWithASessionAndTwoLinksIsSmall)
         c.credit("receiver", 10);
         EXPECT_EQ(c.until("attach(receiver"), "AMQP open(sluice-node) begin(rc=0 noi=0 iw=1024) "
                                               "attach(sender h0 receiver source= target=q) "
+                                              "flow(nii=0 iw=1024 noi=0 h0 dc=0 lc=500) "
                                               "attach(receiver h1 sender source=q target=)");
         sockets.push_back(c.release_socket());
     };

@@ -191,15 +191,16 @@ TEST(NodeRefusal, CoversEmptyDeliveriesAndOnRequestDurableMessages)
 
 TEST(NodeRefusal, IsInTheCloseThatOvertakesIt)
 {
-    node_rig rig;
+    node_rig rig{{.queue = {.length_max = 1, .full = node::when_full::withhold}}};
     raw_client c{rig.port};
     c.send_header();
     c.send(raw_client::usual_open());
     c.send(raw_client::usual_begin());
     c.sender("s");
-    c.deliver("s", "a", [](transfer& t) { t.settled = true; });
+    for (auto const* const body : {"a", "b"})
+        c.deliver("s", body, [](transfer& t) { t.settled = true; });
     c.send(sluice::close{});
-    EXPECT_THAT(c.until("close"), HasSubstr("amqp:link:transfer-limit-exceeded"));
+    EXPECT_THAT(c.until("close"), HasSubstr("close(amqp:link:transfer-limit-exceeded"));
 }
 
 TEST(NodeRefusal, CoversAnOpenOnAnotherChannel)

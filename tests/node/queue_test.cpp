@@ -86,7 +86,8 @@ TEST(NodeQueue, GivesWhatIsRejectedToItsDeadLetterQueue)
     undertaker->receiver("d", "dead");
     undertaker->credit("d", 1);
     EXPECT_EQ(undertaker->wire_without_flows(),
-              "attach(d h0 sender source=dead target=) transfer(h0 id=0 '1')");
+              "attach(d h0 sender source=dead target=) transfer(h0 id=0 '1' not-first count=0 "
+              "x-opt-original-queue=q x-opt-dead-letter-reason=rejected)");
 }
 
 // It would be gone before anybody has looked at it.
@@ -107,7 +108,8 @@ TEST(NodeQueue, KeepsDeadLettersWhateverTimeTheyHadToLive)
     p.to->receiver("d", "dead");
     p.to->credit("d", 1);
     EXPECT_EQ(p.to->wire_without_flows(),
-              "attach(d h1 sender source=dead target=) transfer(h1 id=1 '1' not-first count=0)");
+              "attach(d h1 sender source=dead target=) transfer(h1 id=1 '1' not-first count=0 "
+              "x-opt-original-queue=q x-opt-dead-letter-reason=rejected)");
 }
 
 // The room that a dead letter needs is the room that it had.
@@ -559,7 +561,9 @@ TEST(NodeLimits, WithholdNoCreditForWhatWasRefused)
     pair p{o};
     for (int i = 0; i < 3; ++i) p.from->deliver("s", text_message(std::string(200, 'x')));
     EXPECT_EQ(p.from->wire_without_flows(),
-              "disposition(receiver 0..2 settled rejected:amqp:resource-limit-exceeded)");
+              "disposition(receiver 0 settled rejected:amqp:resource-limit-exceeded) "
+              "disposition(receiver 1 settled rejected:amqp:resource-limit-exceeded) "
+              "disposition(receiver 2 settled rejected:amqp:resource-limit-exceeded)");
     p.from->deliver("s", "small");  // a fault of the link's if it has no credit
     EXPECT_EQ(p.from->wire_without_flows(), "disposition(receiver 3 settled accepted)");
 }

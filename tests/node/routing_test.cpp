@@ -179,7 +179,9 @@ TEST(NodeQueue, DeadLettersAtTheRedeliveryLimitAndKeepsWhatTheDeadLetterQueueRef
         t.c->settle(0, 5, modified{.delivery_failed = failed});
     }
     t.receiver("d", "dead");
-    EXPECT_EQ(t.take("d"), "'a' not-first count=2");
+    EXPECT_EQ(
+        t.take("d"),
+        "'a' not-first count=2 x-opt-original-queue=q x-opt-dead-letter-reason=delivery-limit");
     EXPECT_EQ(t.take("r"), "'b' not-first count=2");
     EXPECT_EQ(t.node.stats().dead_lettered, 1U);
 }

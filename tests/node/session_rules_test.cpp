@@ -358,11 +358,9 @@ TEST(NodeHandle, TheOnlyOneMayBeUsedAgainWithoutWaiting)
         c.receiver(name, "q", [](attach& a, source&, target&) { a.handle = handle{0}; });
         c.detach_link(name);
     }
-    EXPECT_EQ(c.wire_without_flows(),
-              // Detached before the node had a say.
-              "attach(a h0 sender source=null target=null) detach(h0 closed) "
-              "attach(b h0 sender source=null target=null) detach(h0 closed) "
-              "attach(c h0 sender source=null target=null) detach(h0 closed)");
+    EXPECT_EQ(c.wire_without_flows(), "attach(a h0 sender source=q target=) detach(h0 closed) "
+                                      "attach(b h0 sender source=q target=) detach(h0 closed) "
+                                      "attach(c h0 sender source=q target=) detach(h0 closed)");
 }
 
 // [2.7.2] A peer whose handle-max leaves the node no handle for its answer.

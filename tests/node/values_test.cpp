@@ -123,16 +123,17 @@ TEST(NodeAttach, AfterADetachOfTheSameNameIsAnsweredToo)
             }
 }
 
-// [2.6.7] Nobody has credit on a link that is not answered yet.
-TEST(NodeTransfer, BeforeItsLinkIsAnsweredIsBeyondTheCredit)
+// [2.6.7]
+TEST(NodeTransfer, WithTheAttachOfALinkThatGetsNoCreditIsBeyondTheCredit)
 {
     for (auto const settled : {true, false}) {
         node_rig n;
         auto c = n.client();
-        c->sender("s");
+        ASSERT_FALSE(n.node.declare("full", {.length_max = 0, .full = node::when_full::withhold}));
+        c->sender("s", "full");
         c->deliver("s", "x", [&](transfer& t) { t.settled = settled; });
         auto const text = c->wire_without_flows();
-        EXPECT_THAT(text, testing::StartsWith("attach(s h0 receiver source= target=q)"));
+        EXPECT_THAT(text, testing::StartsWith("attach(s h0 receiver source= target=full)"));
         EXPECT_THAT(text, HasSubstr("detach(h0 closed amqp:link:transfer-limit-exceeded)"));
         c->detach_link("s");
         c->sender("t");

@@ -86,6 +86,8 @@ TEST(OptionText, AQueueMayHaveSettings)
     EXPECT_EQ(o.full, node::when_full::withhold);
     EXPECT_EQ(parse_queue("q:deliveries_max=3", defaults).second.deliveries_max, 3u);
     EXPECT_EQ(o.dead_letter, "d");
+    EXPECT_FALSE(o.dead_letter_expired);
+    EXPECT_TRUE(parse_queue("q:dead_letter_expired=true", defaults).second.dead_letter_expired);
 }
 
 TEST(OptionText, AWrongQueueIsToldWhatThereIs)

@@ -56,14 +56,17 @@ void set(node::queue_options& o, std::string_view name, std::string_view content
         if (!n)
             fail("deliveries_max must be a whole number, such as deliveries_max=10");
         o.deliveries_max = *n;
+    } else if (name == "dead_letter_expired") {
+        if (content != "true" && content != "false")
+            fail("dead_letter_expired must be true or false");
+        o.dead_letter_expired = content == "true";
     } else if (name == "dead_letter") {
         o.dead_letter = percent_decode(content).text;
         if (o.dead_letter.starts_with('$'))
             fail("dead_letter must not begin with '$'");
     } else {
         fail(fmt::format("unknown setting '{}'; the settings are length_max, bytes_max, "
-                         "deliveries_max, full and "
-                         "dead_letter",
+                         "deliveries_max, full, dead_letter and dead_letter_expired",
                          name));
     }
 }
@@ -123,10 +126,10 @@ std::pair<std::string, node::queue_options> parse_queue(std::string_view text,
         auto const part = text.substr(begin, end - begin);
         auto const equals = part.find('=');
         if (equals == part.npos)
-            throw std::invalid_argument{
-                fmt::format("queue '{}': '{}' is not a setting; write NAME:setting=value,... with "
-                            "length_max, bytes_max, deliveries_max, full or dead_letter",
-                            text, part)};
+            throw std::invalid_argument{fmt::format(
+                "queue '{}': '{}' is not a setting; write NAME:setting=value,... with "
+                "length_max, bytes_max, deliveries_max, full, dead_letter or dead_letter_expired",
+                text, part)};
         set(o, part.substr(0, equals), part.substr(equals + 1), text);
         at = end;
     }

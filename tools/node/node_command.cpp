@@ -126,6 +126,8 @@ private:
         auto cause = code.message();
         if (options.deliveries_max != 0 && options.dead_letter.empty())
             cause = "deliveries_max requires a dead_letter queue";
+        else if (options.dead_letter_expired && options.dead_letter.empty())
+            cause = "dead_letter_expired requires a dead_letter queue";
         else if (code == error::precondition_failed)
             cause = "already declared with different settings";
         else if (code == error::invalid_argument)
@@ -402,7 +404,7 @@ void add_node(CLI::App& program, action& chosen)
         ->capture_default_str();
     app.add_option("-q,--queue", s->queues,
                    "declare a queue: NAME[:SETTING=VALUE,...] with length_max, bytes_max, full, "
-                   "dead_letter, deliveries_max; repeatable")
+                   "dead_letter, dead_letter_expired, deliveries_max; repeatable")
         ->allow_extra_args(false);
     app.add_option("--topic", s->topics,
                    "declare a topic, written like --queue; the settings apply to each "

@@ -32,6 +32,8 @@ struct queue_options {
     /// Redelivery limit: after this many failed deliveries a message moves to `dead_letter`, which
     /// must be set. 0: no limit.
     std::uint32_t deliveries_max = 0;
+    /// Expired messages move to `dead_letter`, which must be set, instead of being dropped.
+    bool dead_letter_expired = false;
 };
 
 /// What lies under AMQP at one address.

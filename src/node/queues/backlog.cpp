@@ -15,6 +15,24 @@ void backlog_cursor::revisit(entry const& e)
     revisit_.clear();
 }
 
+std::vector<entry> backlog::take_expired(clock_time now)
+{
+    std::vector<entry*> found;
+    auto const note = [&](entry& e) {
+        if (e.message && e.expires_at() <= now)
+            found.push_back(&e);
+    };
+    for (auto& [priority, l] : lanes_) {
+        for (auto& [sequence, e] : l.returned) note(e);
+        for (auto& e : l.fresh) note(e);
+    }
+    std::vector<entry> taken;
+    taken.reserve(found.size());
+    for (auto* const e : found) taken.push_back(std::move(*e));
+    remove_if([](entry const& e) { return !e.message; });
+    return taken;
+}
+
 void backlog::put_back(entry& e)
 {
     auto& place = lanes_[e.message->priority()].returned[e.sequence];

@@ -8,6 +8,7 @@
 #include <deque>
 #include <map>
 #include <set>
+#include <vector>
 
 namespace sluice::node::detail {
 
@@ -86,6 +87,8 @@ public:
         return verdict::pass;
     }
 
+    /// Removes nothing if it throws.
+    std::vector<entry> take_expired(clock_time now);
     /// @returns the number of entries removed
     template <class Condition>
     std::uint64_t remove_if(Condition const& condition)

@@ -4,6 +4,8 @@
 #include "codec/wording.hpp"
 #include "node/node_core.hpp"
 
+#include <sluice/codec/writer.hpp>
+
 #include <algorithm>
 
 namespace sluice::node::detail {
@@ -113,7 +115,7 @@ void queue::settle(entry e, engine::outcome_kind kind, raw_value state, std::uin
     }
     if (kind == engine::outcome_kind::rejected) {
         core().count_rejected();
-        if (!dead_letter(e))
+        if (!dead_letter(e, "rejected"))
             done(std::move(e));
         return;
     }
@@ -154,7 +156,8 @@ void queue::give_back(entry e)
         return std::ranges::count(readers_, link, &queue_reader::id) == 0;
     });
     auto const limit = options().deliveries_max;
-    if (limit != 0 && history.failures - history.failures_elsewhere >= limit && dead_letter(e))
+    if (limit != 0 && history.failures - history.failures_elsewhere >= limit
+        && dead_letter(e, "delivery-limit"))
         return;
     next_expiry_ = std::min(next_expiry_, e.expires_at());
     core().memory().with_reserve([&] {
@@ -193,7 +196,7 @@ void queue::annotate(entry& e, raw_value annotations)
 }
 
 /// @returns false, leaving `e` as it is, if no dead-letter queue takes it
-bool queue::dead_letter(entry& e)
+bool queue::dead_letter(entry& e, std::string_view reason)
 {
     auto const& address = options().dead_letter;
     if (removed() || address.empty() || (kind() == type::queue && address == name()))
@@ -211,6 +214,14 @@ bool queue::dead_letter(entry& e)
     history.dead_letter = true;
     history.failures_elsewhere = history.failures;
     to->count(e);
+    core().memory().with_reserve([&] {
+        bytes origin;
+        map_writer{origin}
+            .add(symbol{"x-opt-original-queue"}, std::string_view{name()})
+            .add(symbol{"x-opt-dead-letter-reason"}, reason)
+            .finish();
+        to->annotate(e, {origin});
+    });
     to->append(e);
     core().count_dead_lettered();
     core().resume_later(*to);
@@ -238,6 +249,14 @@ void queue::expire(clock_time now)
 {
     if (next_expiry_ > now)
         return;
+    if (options().dead_letter_expired) {
+        std::vector<entry> expired;
+        core().memory().with_reserve([&] { expired = ready_.take_expired(now); });
+        core().count_expired(expired.size());
+        for (auto& e : expired)
+            if (!dead_letter(e, "expired"))
+                uncount(e);
+    }
     next_expiry_ = clock_time::max();
     core().count_expired(ready_.remove_if([&](entry const& e) {
         if (e.expires_at() > now) {

@@ -109,7 +109,7 @@ private:
     void done(entry e);
     void on_dropped();
     void annotate(entry& e, raw_value annotations);
-    bool dead_letter(entry& e);
+    bool dead_letter(entry& e, std::string_view reason);
     delivery_history& history_of(entry& e);
     template <class Visit>
     backlog::verdict scan(queue_reader& r, Visit const& visit);

@@ -43,7 +43,7 @@ void coordinator_link::refuse(engine::incoming_delivery& d, std::string_view con
         return detach(condition, std::move(text));
     amqp_error const why{
         .condition = std::string{condition}, .description = std::move(text), .info = {}};
-    reject(receiver_, d, why);
+    reject(d, why);
 }
 
 void coordinator_link::on_event(engine::event const& e)
