@@ -82,7 +82,7 @@ unsettled_deliveries::unsettled_deliveries(receiver_core& link, milliseconds fai
                                    make_failure(why, "the sender has not settled the delivery; the "
                                                      "outcome remains in effect"));
                 }},
-      failure_delay_max_{failure_backoff_max}
+      failure_delays_{.first = milliseconds{10}, .max = failure_backoff_max}
 {
 }
 
@@ -159,7 +159,6 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
 
 [[gnu::noinline]] void unsettled_deliveries::hold_failed(delivery_ref const& d)
 {
-    constexpr milliseconds first_delay{10};
     constexpr milliseconds healthy_after{5'000};
     failed_.push_back(d);
     if (link_.abandoned() || link_.ended() || link_.handlers()->is_closed())
@@ -172,10 +171,9 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
                                                     "accept(), reject(), modify() or release()");
     if (failure_backoff_.armed())
         return;
-    auto const continues = link_.core().now() - flushed_at_ < healthy_after;
-    failure_delay_ = std::min(failure_delay_max_,
-                              continues ? std::max(first_delay, 2 * failure_delay_) : first_delay);
-    link_.core().arm(failure_backoff_, failure_delay_);
+    if (link_.core().now() - flushed_at_ >= healthy_after)
+        failure_delays_.reset();
+    link_.core().arm(failure_backoff_, failure_delays_.next());
 }
 
 void unsettled_deliveries::flush_failed()

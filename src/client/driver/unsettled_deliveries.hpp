@@ -5,6 +5,7 @@
 #include "client/driver/delivery_core.hpp"
 #include "client/state/delivery_ledger.hpp"
 #include "client/state/unsettled_reader.hpp"
+#include "io/backoff.hpp"
 
 namespace sluice::client::detail {
 
@@ -73,8 +74,7 @@ private:
     // Failed deliveries are held back, so that a poison message does not spin.
     std::vector<delivery_ref> failed_;
     timer failure_backoff_{[this] { flush_failed(); }};
-    milliseconds const failure_delay_max_;
-    milliseconds failure_delay_{0};
+    io::backoff failure_delays_;
     clock_time flushed_at_{0};
 };
 
