@@ -29,7 +29,9 @@ inline CLI::Validator const& above_zero()
     return check;
 }
 
+add_command add_move;
 add_command add_node;
+add_command add_node_queues;  ///< after add_node
 add_command add_bench;
 add_command add_channel;
 add_command add_passwd;

@@ -72,7 +72,9 @@ std::string command_help(CLI::App const* app, std::string name, CLI::AppFormatMo
     if (auto const end = description.find('\n'); end != std::string::npos)
         description.replace(end, 1, 2, '\n');
     auto out = fmt::format("{}\n{}{}\n", help_entry("", 0, description), usage,
-                           subcommands.empty() ? "" : " SUBCOMMAND");
+                           subcommands.empty()                      ? ""
+                           : app->get_require_subcommand_min() == 0 ? " [SUBCOMMAND]"
+                                                                    : " SUBCOMMAND");
     auto const section = [&](std::string const& title, std::string const& entries) {
         if (!title.empty() && !entries.empty())
             out += fmt::format("\n{}:\n{}", title, entries);

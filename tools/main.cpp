@@ -19,8 +19,8 @@ namespace sluice::tools {
 namespace {
 
 constexpr add_command* commands[] = {
-    add_node,  add_send,  add_recv,   add_channel,  add_bench,
-    add_audit, add_probe, add_passwd, add_rabbitmq,
+    add_node,  add_node_queues, add_send,  add_recv,   add_move,     add_channel,
+    add_bench, add_audit,       add_probe, add_passwd, add_rabbitmq,
 };
 
 constexpr int output_lost = 1;
@@ -111,7 +111,7 @@ void apply_common_rules(CLI::App& app)
         if (whole || type.starts_with("FLOAT"))
             check_number(*o, whole);
         else if (name_has(*o, {"tls", "sasl", "user", "origin", "file", "html", "-ca", "-cert",
-                               "-key", "--read", "--write", "--manage"})
+                               "-key", "--read", "--write", "--manage", "vhost"})
                  && !name_has(*o, {"password"}))
             o->transform(CLI::Validator{not_empty, ""});
     }

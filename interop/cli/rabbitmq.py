@@ -6,10 +6,13 @@
 
 import json
 import os
+import re
 import sys
+import time
 import unittest
 
 import everyday
+import moving
 from safety import Shell
 
 
@@ -72,6 +75,70 @@ class RabbitMQ(Shell):
         self.sh("sluice rabbitmq declare $Q --type stream")
         self.sh("sluice send $Q -c 20000 -P n=0; sluice send $Q -b last -P n=1")
         self.assertEqual(self.values("--offset first --sql 'n = 1'"), ["last"])
+
+    def test_reads_the_end_of_a_stream_or_from_a_local_time(self):
+        self.sh("sluice rabbitmq declare $Q --type stream")
+        self.assertEqual(self.values("--offset=-2"), [])
+        self.sh("seq 3 | sluice send $Q -; sluice send $Q -b 4")
+        for offset, expected in (("-2", "34"), ("-9", "1234"), ("2001-01-31T12:00:00.5+01:00", "1234")):
+            self.assertEqual(self.values(f"--offset={offset}"), list(expected), offset)
+
+    def test_a_stream_is_followed_across_a_lost_connection(self):
+        self.sh("sluice rabbitmq declare $Q --type stream; sluice send $Q -b 0")
+        relay = self.enterContext(moving.Relay(int(os.environ["BROKER_PORT"])))
+        url = self.environment["Q"].replace(os.environ["BROKER_PORT"], str(relay.port), 1)
+        plain, follower = (self.start(f"exec sluice recv {url} --offset first -c 2 {o}") for o in ("", "--reconnect"))
+        self.assertEqual([plain.stdout.readline(), follower.stdout.readline()], [b"0\n"] * 2)
+        time.sleep(0.5)  # A message that is not settled yet would be read again.
+        relay.cut()
+        self.finish(plain, 1, "--offset 1")
+        self.sh("sluice send $Q -b 1")
+        self.assertEqual(self.finish(follower), b"1\n")
+
+    def test_a_bare_name_warns_that_its_queue_is_not_durable(self):
+        for command in ("send $H/ordres -b x --durable", "recv $H/ordres --drain"):
+            self.sh(f"sluice {command}", says="not durable; write queues/ordres")
+
+    def test_nothing_is_destroyed_in_a_virtual_host_that_was_not_meant(self):
+        self.sh("sluice rabbitmq declare $Q; sluice rabbitmq declare $Q --vhost other; sluice send $Q -b kept")
+        for verb in ("purge", "delete", "unbind --source amq.topic"):
+            self.sh(f"sluice rabbitmq {verb} $H/other -a /${{Q#*/}}", 2, "--vhost")
+        self.sh("sluice rabbitmq purge $Q?vhost=a --vhost b", 2, "contradicts")
+        self.sh("sluice rabbitmq delete $Q --vhost other; sluice rabbitmq stat $Q?vhost=other", 2, "not found")
+        self.assertEqual(self.values(), ["kept"])
+
+    def test_deleting_can_be_conditional_and_claims_only_what_it_did(self):
+        self.sh("sluice rabbitmq declare $Q; sluice send $Q -b x; sluice rabbitmq delete $Q --if-empty", 2, "1 message")
+        self.assertIn(b"deleted", self.sh("sluice rabbitmq purge $Q; sluice rabbitmq delete $Q --if-empty --if-unused"))
+        self.assertIn(b"nothing changed", self.sh("sluice rabbitmq delete $Q"))
+        self.assertNotIn(b"unbound", self.sh("sluice rabbitmq unbind $H/queues/classic --source amq.topic --key typo"))
+
+    def test_a_failed_send_names_its_cause(self):
+        self.sh("sluice send $H/exchanges/amq.topic/unbound -b x", 1, "no queue is bound for this key")
+        self.sh("sluice send $Q?vhost=nosuch -b x", 2, "virtual host 'nosuch'")
+        self.sh("sluice rabbitmq declare $Q; sluice send $Q -s 17MiB", 1, "16,777,216 bytes")
+        self.assertIn("17,825,", self.errors)
+
+    def test_an_exchange_is_read_through_a_temporary_queue(self):
+        receiver = self.start("exec sluice recv $H/exchanges/amq.topic/news.* -c 1")
+        self.assertIn(b"temporary queue", receiver.stderr.readline())
+        self.sh("sluice send $H/exchanges/amq.topic/news.eu -b hello")
+        self.assertEqual(self.finish(receiver), b"hello\n")
+
+    def test_bench_removes_its_queues_and_keeps_other_messages(self):
+        self.sh("sluice bench $H --seconds 0.2 --rate 50 --durable --trace")
+        self.sh("sluice rabbitmq stat $H" + re.search(r"/queues/bench\.\w+", self.errors)[0], 2, "not found")
+        self.sh("sluice rabbitmq declare $Q; sluice send $Q -b kept")
+        self.sh("! sluice bench $Q --seconds 0.2 --rate 50", says="did not send")
+        self.assertEqual(self.values(), ["kept"])
+
+    def test_move_loses_nothing_to_an_unroutable_key_and_ends_on_a_loop(self):
+        self.sh("sluice rabbitmq declare $Q; seq 100 | sluice send $Q -")
+        self.sh("sluice move $Q $H/exchanges/amq.direct/loop", 1, "no queue is bound")
+        self.sh("sluice rabbitmq bind $Q --source amq.direct --key loop")
+        self.sh("sluice move $Q $H/exchanges/amq.direct/loop", says="moved 100")
+        self.assertEqual(sorted(map(int, self.values())), list(range(1, 101)))
+        self.sh("sluice rabbitmq delete $Q")
 
     def test_stream_options_are_refused_elsewhere(self):
         self.sh("sluice rabbitmq declare $Q; sluice send $Q -b kept")

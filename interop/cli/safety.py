@@ -20,10 +20,12 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import urllib.request
 import uuid
 from pathlib import Path
 
 import everyday
+import moving
 from everyday import PATIENCE, Node
 
 COMPLETION = Path(__file__).resolve().parents[2] / "tools/completion/sluice.bash"
@@ -314,10 +316,149 @@ class Embedded(Shell):
         self.sh("sluice send $Q -s 100k; sluice recv $Q -c 1 -t 2 --message-size-max 1k", 1)
         self.assertEqual(len(self.drain()), 1)
 
+    def length(self, url="$Q"):
+        return json.loads(self.sh(f"sluice node stat {url} --json"))["messages"]
+
+    def test_bench_leaves_the_messages_of_others(self):
+        self.sh("seq 3 | sluice send $Q -")
+        for size in (100, 1):
+            self.sh(f"! sluice bench $Q --seconds 0.2 --rate 50 -s {size}", says="did not send")
+        self.assertEqual(self.values(), ["1", "2", "3"])
+
+    def test_bench_stops_at_a_message_that_arrives_during_the_run(self):
+        bench = self.start("exec sluice bench $Q --seconds 50 --rate 20 --trace")
+        while b"transfer" not in bench.stderr.readline():
+            self.assertIsNone(bench.poll())
+        self.sh("sluice send $Q -b mine")
+        self.finish(bench, 1, "did not send")
+        self.assertEqual(self.values(), ["mine"])
+
+    def test_bench_removes_its_queues(self):
+        for options in ("--pairs 2 --durable", "-s 1"):
+            self.sh(f"sluice bench $H --seconds 0.2 --rate 100 {options}")
+        self.assertNotIn(b"bench", self.sh("sluice node list $H"))
+
+    def test_a_raw_file_warns_that_it_takes_one_message(self):
+        self.sh("seq 3 | sluice send $Q -; sluice recv $Q --drain --output-file f", says="--format json, or put {}")
+        self.assertEqual(self.values(), ["2", "3"])
+
+    def test_a_dash_is_standard_output(self):
+        self.sh("seq 4 | sluice send $Q -")
+        self.assertEqual(self.sh("sluice recv $Q -o -"), b"1")
+        self.assertIn(b'"value":"2"', self.sh("sluice recv $Q -c 1 --format json --output-file -"))
+        self.assertEqual(self.sh("sluice recv $Q --drain -o -"), b"34")
+        self.assertEqual(list(self.folder.iterdir()), [])
+
+    def test_a_replaced_file_keeps_its_mode(self):
+        for mode in ("600", "664"):
+            line = f"touch f; chmod {mode} f; sluice send $Q -b x; sluice recv $Q -o f; stat -c %a f; cat f; ls"
+            self.assertEqual(self.sh(line).decode(), f"{mode}\nxf\n")
+
+    def test_draining_warns_of_messages_above_the_size_limit(self):
+        self.sh("sluice send $Q -b a; sluice recv $Q --drain --message-size-max 1k")
+        self.assertNotIn("warning", self.errors)
+        self.sh("sluice send $Q -s 5k; sluice recv $Q --drain --message-size-max 1k", says="larger than 1,000 bytes")
+        self.assertEqual(self.length(), 1)
+
+    def test_a_json_body_may_have_a_byte_order_mark(self):
+        body = b'\xef\xbb\xbf{"a":1}'
+        self.sh("sluice send $Q --file - --content-type application/json", stdin=body)
+        self.sh("sluice recv $Q --drain -o json > dump; sluice send $Q --input json dump")
+        (message,) = self.drain()
+        self.assertEqual((message["json"], base64.b64decode(message["data"])), ({"a": 1}, body))
+        self.sh("sluice send $Q --input json missing", 2, "cannot read missing")
+
+    def test_the_lines_that_failed_are_named(self):
+        node = Node("--queue", "q:length_max=3")
+        self.addCleanup(node.kill)
+        self.sh(f"seq 10 | sluice send {node.url('q')} -", 1, "lines that were not accepted: 4-10\n")
+        summary = json.loads(self.sh(f"seq 2 | sluice send {node.url('q')} - --json", 1))["summary"]
+        self.assertEqual(summary["failed_lines"], "1-2")
+
+    def test_sending_gives_up_at_its_timeout(self):
+        self.sh("sluice send $H/full -c 2")
+        for sender in [self.start(f"sluice send $H/full {body} --timeout 3") for body in ("-b x", "--file /dev/null")]:
+            self.finish(sender, 1, "timed out")
+
+    def test_headers_and_annotations_can_be_set(self):
+        self.sh("sluice send $Q -b x -H a=b --annotation x-n=5")
+        (message,) = self.drain()
+        self.assertEqual((message["application_properties"], message["message_annotations"]), ({"a": "b"}, {"x-n": 5}))
+        self.sh("sluice send $Q -b x --annotation n=5", 2, "x-")
+
+    def test_a_rabbitmq_url_reaches_the_queue_that_a_program_uses(self):
+        self.sh("sluice send $H -a /queues/orders -b slash; sluice send $H -a queues/plain -b plain")
+        self.assertEqual(self.sh("for q in orders plain; do sluice recv $H/queues/$q --drain; done"), b"slash\nplain\n")
+
+    def test_the_queues_of_a_node_can_be_listed_and_purged(self):
+        self.sh("seq 3 | sluice send $Q -")
+        listed = [json.loads(line) for line in self.sh("sluice node list $H --json").splitlines()]
+        self.assertEqual({q["name"]: q["messages"] for q in listed}, {"full": 0, "q": 3})
+        self.sh("sluice node purge $H/other -a q", 2, "would be ignored")
+        self.sh("sluice node --stats purge $Q", 2, "after the subcommand")
+        self.assertIn(b"3 messages removed", self.sh("sluice node purge $Q"))
+        self.assertEqual(self.values(), [])
+        self.sh("sluice node stat $H/missing", 2, "404")
+
+    def test_the_metrics_have_the_length_of_each_queue(self):
+        node = Node(metrics=True)
+        self.addCleanup(node.kill)
+        self.sh(f"sluice send {node.url('a%22b')} -c 2")
+        with urllib.request.urlopen(f"http://127.0.0.1:{node.metrics_port}/metrics", timeout=PATIENCE) as reply:
+            self.assertIn(b'sluice_node_queue_messages{queue="a\\"b"} 2\n', reply.read())
+
+    def test_the_audit_summary_names_a_blocked_link(self):
+        proxy = self.start("exec sluice audit --listen 127.0.0.1:0 --forward $H")
+        port = re.search(r":(\d+) ->", proxy.stderr.readline().decode())[1]
+        self.sh(f"sluice send 127.0.0.1:{port}/full -c 3 --timeout 3", 1)
+        proxy.send_signal(signal.SIGINT)
+        self.assertRegex(" ".join(self.finish(proxy).decode().split()), "blocked: producer to 'full' .* no credit")
+
+    def test_move_keeps_messages_unchanged_and_in_order(self):
+        self.sh("seq 300 | sluice send $H/from - -P n:int=5 --annotation x-a=b --message-id 'id-{}' --durable")
+        self.sh("sluice move $H/from $Q --copy", says="copied 300")
+        copies = self.drain()
+        self.assertEqual([m["value"] for m in copies], [str(n) for n in range(1, 301)])
+        self.sh("sluice move $H/from $Q -c 7", says="moved 7 to the target; the source has 293")
+        self.sh("sluice move $H/from $Q --window 16", says="moved 293 to the target")
+        self.assertEqual(self.drain(), copies)
+        self.sh("sluice move $H/from $Q -c 1", 1, "moved 0")
+
+    def test_move_takes_only_what_the_selector_matches(self):
+        self.sh("for n in 1 2 3; do sluice send $Q -b $n -P n=$n; done")
+        self.sh("sluice move $Q $H/to --selector 'n = 2'", says="moved 1")
+        self.assertEqual(self.values(), ["1", "3"])
+
+    def test_move_leaves_refused_messages_in_the_source(self):
+        node = Node("--no-auto-create", "--queue", "q:length_max=3", "--container-id", "other")
+        self.addCleanup(node.kill)
+        self.sh(f"seq 10 | sluice send $Q -; sluice move $Q {node.url('typo')}", 2, "typo")
+        summary = json.loads(self.sh(f"sluice move $Q {node.url('q')} --json", 1))["summary"]
+        self.assertEqual((summary["moved"], summary["remaining"], summary["unknown"]), (3, 7, 0))
+        self.assertEqual(self.values(), [str(n) for n in range(4, 11)])
+
+    def test_an_interrupted_move_loses_nothing(self):
+        self.sh("seq 10 | sluice send $Q -")
+        mover = self.start("exec sluice move $Q $H/full")
+        self.assertIn(b"waiting for the target", mover.stderr.readline())
+        mover.send_signal(signal.SIGINT)
+        self.finish(mover, 1, "moved 2 to the target")
+        self.assertEqual(self.values(), [str(n) for n in range(3, 11)])
+
+    def test_moving_a_queue_onto_itself_ends(self):
+        self.sh("seq 50 | sluice send $Q -; sluice move $Q $Q", 2, "same queue")
+        self.sh(f"sluice move $Q localhost:{self.node.port}/q", says="moved 50")
+        self.assertEqual(self.length(), 50)
+
+    def test_move_survives_kills_and_lost_connections(self):
+        node = Node("--container-id", "other")
+        self.addCleanup(node.kill)
+        moving.check_recovery(self, (self.node.port, "q"), (node.port, "q"), count=3000, kills=2, window=50)
+
     def test_help_fits_a_terminal_and_describes_every_option(self):
         listed = self.sh("sluice help").decode().split("Subcommands:\n")[1].split("\n\n")[0]
         self.assertNotIn("\n   ", listed)
-        for command in (*re.findall(r"^  (\w+)", listed, re.M), "channel send", "channel recv"):
+        for command in (*re.findall(r"^  (\w+)", listed, re.M), "channel send", "channel recv", "node list"):
             text = self.sh(f"sluice help {command}").decode()
             self.assertIn(f"Usage: sluice {command} ", text)
             self.assertLessEqual(max(map(len, text.splitlines())), 80, command)
@@ -325,6 +466,7 @@ class Embedded(Shell):
 
     def test_completion_follows_the_help(self):
         for typed, expected in (("se", "send"), ("recv --format j", "json"), ("send --cap", "--capability"),
+                ("node pu", "purge"), ("node list --js", "--json"), ("move --to-sasl p", "plain"),
                 ("channel de", "destroy"), ("send --sasl-mechanism EX", "EXTERNAL"), ("send --sasl p", "plain")):
             words = f"COMP_WORDS=(sluice {typed}); COMP_CWORD={len(typed.split())}"
             self.assertEqual(self.sh(f". '{COMPLETION}'; {words}; _sluice; echo -n ${{COMPREPLY[*]}}").decode(), expected)
@@ -354,7 +496,7 @@ class RabbitMQ4(Shell):
 
     def test_releasing_counts_once_against_the_delivery_limit(self):
         self.fill("quorum")
-        self.assertEqual(self.sh("sluice recv $Q --ack release -t 3"), b"1\n2\n3\n")
+        self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")
         self.assertEqual(sorted(self.sh("sluice recv $Q -c 3").split()), [b"1", b"2", b"3"])
 
 
@@ -363,6 +505,15 @@ class StockArtemis(Shell):
         self.sh("sluice send $Q -b hello --capability queue")
         self.assertNotIn("warning", self.errors)
         self.assertEqual(self.sh("sluice recv $Q -c 1 --capability queue"), b"hello\n")
+
+    def test_draining_takes_large_messages(self):
+        self.sh("sluice send $Q -s 200k -c 3 --durable --capability queue")
+        self.assertEqual(len(self.drain("--capability queue")), 3)
+
+    def test_move_creates_a_queue_and_ends_on_an_alias_of_its_source(self):
+        self.sh("seq 20 | sluice send $Q.from - --capability queue; sluice move $Q.from $Q", says="moved 20")
+        self.sh("sluice move $Q ${Q/127.0.0.1/localhost}", says="moved 20")
+        self.assertEqual(len(self.drain("--capability queue")), 20)
 
     def test_sending_without_a_capability_warns(self):
         self.sh("sluice send $Q -b hello", says="--capability queue")
@@ -375,6 +526,10 @@ class ActiveMQ(Shell):
             values = self.values(options)
             self.assertEqual(len(values), 3000, options)
             self.assertEqual(values, [str(n) for n in range(1, 3001)])
+
+    def test_move_takes_every_message(self):
+        self.sh("seq 3000 | sluice send $Q.from -; sluice move $Q.from $Q", says="moved 3,000")
+        self.assertEqual(len(self.values()), 3000)
 
     def test_browsing_leaves_the_messages(self):
         self.sh("seq 3 | sluice send $Q -")

@@ -51,8 +51,12 @@ TEST(RabbitMqText, ReadsEveryFormOfOffset)
     EXPECT_EQ(parse_stream_offset("1.5h", now), stream_offset{now - 90min});
     EXPECT_EQ(parse_stream_offset("999999d", now), stream_offset{now - 1'000'000s});
     EXPECT_EQ(parse_stream_offset("1970-01-12T13:46:41Z", now), stream_offset{now + 1s});
+    for (auto const* const same :
+         {"1970-01-12T14:46:40+01:00", "1970-01-12t08:16:40.25-05:30", "1970-01-12 13:46:40z"})
+        EXPECT_EQ(parse_stream_offset(same, now), stream_offset{now}) << same;
     for (auto const* const bad :
-         {"", "-1", "-1h", "frist", "1.5", "9223372036854775808", "2026-02-30T00:00:00Z"})
+         {"", "2026-01-31T12:00:00", "2026-01-31T12:00:00+24:00", "2026-01-31T12:00:00.Z", "-1",
+          "-1h", "frist", "1.5", "9223372036854775808", "2026-02-30T00:00:00Z"})
         EXPECT_THAT([&] { parse_stream_offset(bad, now); },
                     ThrowsMessage<std::invalid_argument>(HasSubstr("--offset")));
 }

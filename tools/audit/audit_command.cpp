@@ -184,9 +184,8 @@ void write_page(std::string const& file, std::string const& content, std::ios::o
                                              std::generic_category().message(errno))};
 }
 
-int run_with_page(audit_arguments s, int (*run_mode)(audit_arguments const&))
+void check_page_file(std::string const& file)
 {
-    auto const& file = *s.html;
     if (file.empty() || file == "-")
         throw std::invalid_argument{"--html needs the name of a file to write"};
     if (is_capture_file(file))
@@ -200,11 +199,19 @@ int run_with_page(audit_arguments s, int (*run_mode)(audit_arguments const&))
         if (!existed)
             std::filesystem::remove(file, ignored);
     }
+}
+
+/// The page is kept without --html too, because it finds the blocked links for the summary.
+int run_with_page(audit_arguments s, int (*run_mode)(audit_arguments const&))
+{
+    if (s.html)
+        check_page_file(*s.html);
     audit_page page{
         std::chrono::ceil<audit::time_point>(std::chrono::duration<double>{s.stall_seconds})};
     s.report.page = &page;
     auto const status = run_mode(s);
-    write_page(file, page.html(), std::ios::trunc);
+    if (s.html)
+        write_page(*s.html, page.html(), std::ios::trunc);
     return status;
 }
 
@@ -226,7 +233,7 @@ int run_audit(audit_arguments const& s)
     if (!proxy && (s.seconds > 0 || s.until_violation))
         fmt::print(stderr, "warning: --seconds and --until-violation apply only to the proxy\n");
     auto* const run_mode = proxy ? &run_proxy : &run_captures;
-    return s.html ? run_with_page(s, run_mode) : run_mode(s);
+    return run_with_page(s, run_mode);
 }
 
 void add_tls(CLI::App& app, audit_arguments& s)
@@ -282,9 +289,8 @@ void add_audit(CLI::App& program, action& chosen)
                                       "write a report with findings, flow control plots and stalls")
                            ->type_name("FILE");
     app.add_option("--stall-seconds", s->stall_seconds,
-                   "shortest pause that the report marks as a stall; default: 1")
-        ->check(above_zero())
-        ->needs(html);
+                   "shortest pause that counts as a stall; default: 1")
+        ->check(above_zero());
     app.add_flag("--json", s->report.json,
                  "print one JSON object per finding; the summary goes to standard error");
     app.add_flag("--oneline", s->oneline,

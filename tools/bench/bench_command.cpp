@@ -14,7 +14,8 @@ void add_bench(CLI::App& program, action& chosen)
     auto size = std::make_shared<std::string>("100");
     auto& app = *program.add_subcommand(
         "bench", "Measure the throughput and latency of a broker\n"
-                 "Runs pairs of a sender and a receiver, each pair on its own queue.\n"
+                 "Runs pairs of a sender and a receiver, each pair on its own queue. "
+                 "It stops at a message that it did not send, and leaves it in the queue.\n"
                  "Exit status: 0 every message was accepted and received; 1 some were not; 2 could "
                  "not run.");
     s->peer.add_to(app);
@@ -28,6 +29,7 @@ void add_bench(CLI::App& program, action& chosen)
     app.add_option("-s,--size", *size, "body size in bytes; measuring latency needs at least 8")
         ->capture_default_str();
     app.add_flag("--settled", s->settled, "send presettled");
+    app.add_flag("--durable", s->durable, "send durable messages");
     app.add_option("--credit", s->credit, "prefetch of each receiver")
         ->check(CLI::Range(1, 1'000'000))
         ->capture_default_str();

@@ -1,20 +1,30 @@
 // A pair: a sender that keeps a window of sends under way and a receiver of the same queue.
 #include "tools/bench/pairs.hpp"
 
+#include "tools/common/broker_advice.hpp"
 #include "tools/common/interrupt.hpp"
+#include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
+#include "tools/common/queue_lookup.hpp"
 #include "tools/common/send_window.hpp"
 #include "tools/platform/platform.hpp"
 
 #include <sluice/codec/message_writer.hpp>
+#include <sluice/codec/printable.hpp>
+#include <sluice/rabbitmq/address.hpp>
+#include <sluice/rabbitmq/management.hpp>
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cstring>
 #include <memory>
 #include <mutex>
 #include <random>
+#include <stdexcept>
+#include <thread>
+#include <tuple>
 #include <vector>
 
 namespace sluice::tools {
@@ -25,18 +35,51 @@ using clock = std::chrono::steady_clock;
 
 std::int64_t nanoseconds() { return clock::now().time_since_epoch().count(); }
 
+std::string foreign_message_text(client::receiver const& from)
+{
+    return fmt::format("the queue '{}' has messages that this run did not send; they stay there. "
+                       "Use an empty queue, or omit the address",
+                       printable(from.address()));
+}
+
 /// Bounded twice: sends without an outcome, and messages that wait in the queue.
 class pair {
 public:
-    pair(bench_settings const& s, client::sender to, client::receiver from)
-        : s_{s}, to_{std::move(to)}, from_{std::move(from)}, body_(s.size)
+    pair(bench_settings const& s, client::sender to, client::receiver from, std::string mark)
+        : s_{s}, to_{std::move(to)}, from_{std::move(from)}, mark_{std::move(mark)}, body_(s.size)
     {
+        if (marks_body())
+            std::memcpy(body_.data() + mark_offset, mark_.data(), mark_.size());
+    }
+
+    /// Call before start(). @throws std::runtime_error if the queue has delivered a message
+    void require_empty_queue() const
+    {
+        if (auto const d = from_.try_receive()) {
+            from_.set_credit(0);
+            throw std::runtime_error{foreign_message_text(from_)};
+        }
+    }
+
+    /// Returns the messages of others to the queue.
+    void release_foreign()
+    {
+        from_.set_credit(0);
+        std::lock_guard const lock{mutex_};
+        for (auto const& d : foreign_) std::ignore = d.try_release();
+    }
+
+    bool failed() const
+    {
+        std::lock_guard const lock{mutex_};
+        return !problem_.empty() || !foreign_.empty();
     }
 
     void start(double rate)
     {
         rate_ = rate;
         began_ = clock::now();
+        from_.set_credit_window(s_.credit);
         from_.on_message([this](client::delivery d) { on_message(std::move(d)); });
         pump();
     }
@@ -86,11 +129,32 @@ public:
         r.received += received_;
         r.accepted += accepted_;
         r.latency.add(latency_);
-        if (r.problem.empty())
+        if (!foreign_.empty())
+            r.problem = foreign_message_text(from_);
+        else if (r.problem.empty())
             r.problem = problem_;
     }
 
 private:
+    /// The run's mark follows the time in the body. If that is too short, a property carries it.
+    static constexpr std::size_t mark_offset = sizeof(std::int64_t);
+    bool marks_body() const noexcept { return s_.size >= mark_offset + mark_.size(); }
+
+    /// The body, if this run sent the message.
+    std::optional<bytes_view> own_body(client::delivery const& d) const
+    try {
+        auto const m = d.view();
+        auto const content = m.data();
+        auto const is_own =
+            content.size() == s_.size
+            && (marks_body()
+                    ? std::memcmp(content.data() + mark_offset, mark_.data(), mark_.size()) == 0
+                    : m.properties.reply_to_group_id == mark_);
+        return is_own ? std::optional{content} : std::nullopt;
+    } catch (boost::system::system_error const&) {
+        return std::nullopt;
+    }
+
     /// @pre locked
     bool may_send() const
     {
@@ -113,7 +177,14 @@ private:
             std::memcpy(body_.data(), &now, sizeof now);
         client::encoded_message m;
         m.octets.reserve(body_.size() + 16);
-        message_writer{m.octets}.data(bytes_view{body_});
+        {
+            message_writer writer{m.octets};
+            if (s_.durable)
+                writer.header({.durable = true});
+            if (!marks_body())
+                writer.properties({.reply_to_group_id = mark_});
+            writer.data(bytes_view{body_});
+        }
         to_.async_send(std::move(m), {.settled = s_.settled},
                        [this](client::error_code ec, client::outcome const& o) {
                            {
@@ -129,7 +200,14 @@ private:
 
     void on_message(client::delivery d)
     {
-        auto const content = d.view().data();
+        auto const own = own_body(d);
+        if (!own) {
+            std::lock_guard const lock{mutex_};
+            running_ = false;
+            foreign_.push_back(std::move(d));
+            return;
+        }
+        auto const content = *own;
         std::int64_t then = 0;
         if (content.size() >= sizeof then)
             std::memcpy(&then, content.data(), sizeof then);
@@ -148,6 +226,7 @@ private:
     bench_settings const& s_;
     client::sender to_;
     client::receiver from_;
+    std::string mark_;
     bytes body_;
     double rate_ = 0;
     clock::time_point began_;
@@ -163,15 +242,30 @@ private:
     std::uint64_t received_ = 0;
     histogram latency_;
     std::string problem_;
+    std::vector<client::delivery> foreign_;  // held; each occupies one credit
 };
 
 class pairs_run {
 public:
     pairs_run(bench_settings const& s, line_output& out) : s_{s}, out_{out} {}
 
-    bench_result execute(std::string const& url)
+    bench_result execute()
     {
-        open(url);
+        container_ = s_.peer.container();
+        try {
+            open();
+            auto r = measure();
+            close();
+            return r;
+        } catch (...) {
+            close();
+            throw;
+        }
+    }
+
+private:
+    bench_result measure()
+    {
         interrupt stop;
         bench_result r;
         for (auto& p : pairs_) p->start(s_.rate / s_.pairs);
@@ -189,34 +283,71 @@ public:
         for (auto& p : pairs_) p->stop_sending();
         settle(r);
         for (auto& p : pairs_) p->add_to(r);
-        container_.reset();
         return r;
     }
 
-private:
-    void open(std::string const& url)
+    void open()
     {
-        container_ = s_.peer.container();
         for (unsigned i = 0; i != s_.connections; ++i)
-            connections_.push_back(container_->connect(url, s_.peer.connection()));
+            connections_.push_back(s_.peer.connect(*container_));
         std::random_device random;
+        auto const mark = fmt::format("{:08x}", random());
+        auto const is_named = !s_.peer.address.empty();
         auto const prefix =
-            s_.peer.address.empty()
-                ? fmt::format("bench.{:08x}", random())
-                : s_.peer.address_for(connections_.front().remote(), s_.peer.address);
+            is_named ? s_.peer.address_on(connections_.front(), s_.peer.address) : "bench." + mark;
+        if (auto const warning = transient_queue_warning(connections_.front().remote(), prefix);
+            is_named && !warning.empty())
+            out_.note("sluice bench: " + warning);
         for (unsigned i = 0; i != s_.pairs; ++i) {
             auto const& on = connections_[i % s_.connections];
-            auto const address = s_.pairs == 1 ? prefix : fmt::format("{}.{}", prefix, i);
+            auto address = s_.pairs == 1 ? prefix : fmt::format("{}.{}", prefix, i);
+            if (!is_named)
+                address = create_queue(address);
             client::receiver_options options;
-            options.credit_window = s_.credit;
+            options.credit_window = 1;  // until the queue is known to be empty
             options.source.capabilities = s_.peer.capabilities;
             client::sender_options sending;
             sending.target.capabilities = s_.peer.capabilities;
             // A session each, so that handlers of different links run at the same time.
             auto from = on.begin().open_receiver(address, options);
             pairs_.push_back(
-                std::make_unique<pair>(s_, on.begin().open_sender(address, sending), from));
+                std::make_unique<pair>(s_, on.begin().open_sender(address, sending), from, mark));
         }
+        if (is_named)
+            std::this_thread::sleep_for(250ms);
+        for (auto const& p : pairs_) p->require_empty_queue();
+    }
+
+    /// @returns the address. Other brokers create the queue when a link attaches.
+    std::string create_queue(std::string const& name)
+    {
+        created_.push_back(name);
+        if (!rabbitmq::is_supported(connections_.front().remote()))
+            return name;
+        if (!topology_)
+            topology_ =
+                rabbitmq::management::open(connections_.front(), {.restore_topology = false});
+        topology_.declare_queue({.name = name, .durable = s_.durable});
+        return rabbitmq::queue_address(name);
+    }
+
+    void close()
+    {
+        for (auto const& p : pairs_) p->release_foreign();
+        try {
+            for (auto const& name : created_) {
+                if (topology_)
+                    topology_.delete_queue(name);
+                else if (!s_.embedded && is_sluice_node(connections_.front().remote()))
+                    ask_node(connections_.front(), "delete", name, 5s);
+            }
+            // A clean close returns held messages without counting a failed attempt.
+            if (std::ranges::any_of(pairs_, [](auto const& p) { return p->all_done(); }))
+                for (auto const& c : connections_) c.close();
+        } catch (std::exception const& e) {
+            out_.note("sluice bench: warning: could not clean up: " + plain_text(e));
+        }
+        container_.reset();
     }
 
     std::uint64_t received() const
@@ -232,7 +363,8 @@ private:
         auto const end =
             clock::now()
             + std::chrono::duration_cast<clock::duration>(std::chrono::duration<double>{seconds});
-        while (!stop.requested() && clock::now() < end) {
+        auto const failed = [](auto const& p) { return p->failed(); };
+        while (!stop.requested() && clock::now() < end && std::ranges::none_of(pairs_, failed)) {
             std::this_thread::sleep_for(s_.rate > 0 ? 1ms : 50ms);
             if (s_.rate > 0)
                 for (auto& p : pairs_) p->pump();
@@ -251,7 +383,7 @@ private:
             if (!p->all_done())
                 r.problem =
                     "ten seconds after the last message was sent, some had not arrived or had "
-                    "no outcome; were other receivers on the queue, or messages of others?";
+                    "no outcome; were other receivers on the queue?";
     }
 
     bench_settings const& s_;
@@ -259,13 +391,15 @@ private:
     std::vector<std::unique_ptr<pair>> pairs_;  // outlive the container's threads
     std::unique_ptr<client::container> container_;
     std::vector<client::connection> connections_;
+    rabbitmq::management topology_;
+    std::vector<std::string> created_;  // names of queues
 };
 
 }  // namespace
 
-bench_result bench_pairs(bench_settings const& s, std::string const& url, line_output& out)
+bench_result bench_pairs(bench_settings const& s, line_output& out)
 {
-    return pairs_run{s, out}.execute(url);
+    return pairs_run{s, out}.execute();
 }
 
 }  // namespace sluice::tools

@@ -17,6 +17,7 @@ struct bench_settings {
     unsigned connections = 1;
     std::uint64_t size = 100;  ///< octets of a body
     bool settled = false;
+    bool durable = false;
     std::uint32_t credit = 500;
     std::uint32_t window = 500;  ///< sends without an outcome, of each sender
     double seconds = 5;
@@ -37,7 +38,7 @@ struct bench_result {
 };
 
 /// @throws std::exception if it could not begin
-bench_result bench_pairs(bench_settings const& s, std::string const& url, line_output& out);
+bench_result bench_pairs(bench_settings const& s, line_output& out);
 
 /// @returns the exit status
 int run_bench(bench_settings s);

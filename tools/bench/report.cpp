@@ -87,7 +87,7 @@ int run_bench(bench_settings s)
         s.peer.address = s.peer.path();
     }
     terminal out{stdout, stderr, terminal::when_full::wait};
-    auto const r = bench_pairs(s, s.peer.endpoint(), out);
+    auto const r = bench_pairs(s, out);
     s.json ? out.result(as_json(s, r)) : print_table(s, r, out);
     return r.problem.empty() && r.received == r.sent ? 0 : 1;
 }

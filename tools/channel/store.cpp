@@ -28,9 +28,11 @@ channels::store connect_store(client::container& container, peer_options const& 
     }
 #ifdef SLUICE_HAVE_REDIS
     if (!peer.sasl.empty() || !peer.mechanisms.empty() || !peer.address.empty()
-        || !peer.container_id.empty() || !peer.link_name.empty() || peer.trace)
-        throw std::invalid_argument{"--sasl, --sasl-mechanism, --address, --container-id, "
-                                    "--link-name and --trace apply to AMQP only, not to Redis"};
+        || !peer.container_id.empty() || !peer.link_name.empty() || peer.trace
+        || !peer.vhost.empty())
+        throw std::invalid_argument{
+            "--sasl, --sasl-mechanism, --address, --container-id, "
+            "--link-name, --vhost and --trace apply to AMQP only, not to Redis"};
     redis::options o{.user = peer.user,
                      .password = peer.password,
                      .allow_plain_unencrypted = peer.allow_plain_unencrypted,

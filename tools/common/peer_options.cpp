@@ -2,6 +2,8 @@
 #include "tools/common/peer_options.hpp"
 
 #include "tools/common/option_text.hpp"
+#include "tools/common/plain_text.hpp"
+#include "tools/common/queue_lookup.hpp"
 #include "tools/common/rabbitmq_text.hpp"
 #include "tools/platform/platform.hpp"
 
@@ -10,8 +12,10 @@
 #include <sluice/rabbitmq/address.hpp>
 
 #include <CLI/CLI.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <map>
@@ -26,9 +30,9 @@ std::map<std::string, client::sasl_choice> const sasl_choices{
     {"plain", client::sasl_choice::plain}};
 
 /// A secret in the environment is there for many commands, so it may go unused.
-bool is_on_command_line(std::string const& secret, char const* variable)
+bool is_on_command_line(std::string const& secret, std::string const& variable)
 {
-    auto const* const inherited = std::getenv(variable);  // NOLINT(concurrency-mt-unsafe)
+    auto const* const inherited = std::getenv(variable.c_str());  // NOLINT(concurrency-mt-unsafe)
     return !secret.empty() && (inherited == nullptr || secret != inherited);
 }
 
@@ -43,7 +47,7 @@ void refuse_unused_protection(peer_options const& o, net::url const& where)
              {"--tls-cert", !o.tls.cert_file.empty()},
              {"--tls-key", !o.tls.key_file.empty()},
              {"--tls-key-password",
-              is_on_command_line(o.tls.key_password, "SLUICE_TLS_KEY_PASSWORD")},
+              is_on_command_line(o.tls.key_password, o.variable_prefix + "TLS_KEY_PASSWORD")},
              {"--tls-server-name", !o.tls.server_name.empty()},
              {"--tls-insecure", o.tls_insecure}})
         refuse(given && !where.tls,
@@ -57,7 +61,8 @@ void refuse_unused_protection(peer_options const& o, net::url const& where)
     refuse(!o.sasl.empty() && !o.mechanisms.empty()
                && std::ranges::none_of(o.mechanisms, is_chosen),
            "--sasl contradicts --sasl-mechanism; use only one of them");
-    refuse(is_on_command_line(o.password, "SLUICE_PASSWORD") && o.user.empty() && !where.user,
+    refuse(is_on_command_line(o.password, o.variable_prefix + "PASSWORD") && o.user.empty()
+               && !where.user,
            "--password needs a user name, in --user or in the URL");
 }
 
@@ -70,47 +75,72 @@ void peer_options::add_to(CLI::App& app)
                    "and wss:// the path is the WebSocket path, so use --address");
     app.add_option("-a,--address", address, "queue or topic; overrides the path of the URL");
     auto const group = "Connection";
-    app.add_option("-u,--user", user, "user name; overrides the URL")->group(group);
-    app.add_option("-p,--password", password,
-                   "password; prefer the environment, because other users can see a command line")
-        ->envname("SLUICE_PASSWORD")
+    add_connection_options(app, "--", group);
+    app.add_option("--link-name", link_name, "link name (default: generated)")->group(group);
+    app.add_flag("--trace", trace, "print every frame to standard error")->group(group);
+}
+
+void peer_options::add_as_end_to(CLI::App& app, std::string const& end, std::string const& group)
+{
+    auto const prefix = "--" + end + "-";
+    for (auto const c : end) variable_prefix += static_cast<char>(c - 'a' + 'A');
+    variable_prefix += '_';
+    app.add_option(prefix + "address", address, "queue or topic, if the URL has none")
         ->group(group);
-    app.add_option("--sasl", sasl,
+    app.add_option(prefix + "capability", capabilities, "overrides --capability; repeatable")
+        ->allow_extra_args(false)
+        ->group(group);
+    add_connection_options(app, prefix, group);
+}
+
+void peer_options::add_connection_options(CLI::App& app, std::string const& prefix,
+                                          std::string const& group)
+{
+    app.add_option(prefix == "--" ? "-u,--user" : prefix + "user", user,
+                   "user name; overrides the URL")
+        ->group(group);
+    app.add_option(prefix == "--" ? "-p,--password" : prefix + "password", password,
+                   "password; prefer the environment, because other users can see a command line")
+        ->envname(variable_prefix + "PASSWORD")
+        ->group(group);
+    app.add_option(prefix + "sasl", sasl,
                    "how to authenticate (default: the strongest offered mechanism for which you "
                    "gave credentials)")
         ->check(CLI::IsMember({"none", "anonymous", "plain"}))
         ->group(group);
     std::vector<std::string> const known(net::sasl_known().begin(), net::sasl_known().end());
-    app.add_option("--sasl-mechanism", mechanisms,
+    app.add_option(prefix + "sasl-mechanism", mechanisms,
                    "allow only these mechanisms; repeatable, preferred first")
         ->allow_extra_args(false)
         ->check(CLI::IsMember(known))
         ->group(group);
-    app.add_flag("--allow-plain-unencrypted", allow_plain_unencrypted,
+    app.add_flag(prefix + "allow-plain-unencrypted", allow_plain_unencrypted,
                  "allow a cleartext password to a remote host without TLS")
         ->group(group);
-    app.add_option("--tls-ca", tls.ca_file,
+    app.add_option(prefix + "tls-ca", tls.ca_file,
                    "file of CA certificates to trust (default: the system's)")
         ->group(group);
-    app.add_option("--tls-cert", tls.cert_file,
+    app.add_option(prefix + "tls-cert", tls.cert_file,
                    "client certificate chain for mutual TLS: PEM, DER or PKCS#12")
         ->group(group);
-    app.add_option("--tls-key", tls.key_file, "private key file (default: the key in --tls-cert)")
+    app.add_option(prefix + "tls-key", tls.key_file,
+                   "private key file (default: the key in --tls-cert)")
         ->group(group);
-    app.add_option("--tls-key-password", tls.key_password, "password of the key or PKCS#12 file")
-        ->envname("SLUICE_TLS_KEY_PASSWORD")
+    app.add_option(prefix + "tls-key-password", tls.key_password,
+                   "password of the key or PKCS#12 file")
+        ->envname(variable_prefix + "TLS_KEY_PASSWORD")
         ->group(group);
-    app.add_option("--tls-server-name", tls.server_name,
+    app.add_option(prefix + "tls-server-name", tls.server_name,
                    "expected server name (default: the host of the URL)")
         ->group(group);
-    app.add_flag("--tls-insecure", tls_insecure,
+    app.add_flag(prefix + "tls-insecure", tls_insecure,
                  "do not verify the server's certificate; anyone can then impersonate the server")
         ->group(group);
-    app.add_option("--container-id", container_id,
+    app.add_option(prefix + "container-id", container_id,
                    "client identity shown to the broker (default: random)")
         ->group(group);
-    app.add_option("--link-name", link_name, "link name (default: generated)")->group(group);
-    app.add_flag("--trace", trace, "print every frame to standard error")->group(group);
+    app.add_option(prefix + "vhost", vhost, "RabbitMQ virtual host, like ?vhost= in the URL")
+        ->group(group);
 }
 
 CLI::Option* peer_options::add_capability_to(CLI::App& app)
@@ -154,6 +184,32 @@ std::string peer_options::address_for(client::remote_open const& broker,
     return rabbitmq::is_supported(broker) ? rabbitmq_address(target, raw_path()) : target;
 }
 
+std::string peer_options::address_on(client::connection const& on, std::string const& target) const
+{
+    auto const broker = on.remote();
+    auto const path = raw_path();
+    if (is_sluice_node(broker) && (path.starts_with("queues/") || path.starts_with("exchanges/")))
+        if (auto const literal = find_node_queue(on, target); literal && literal->status == 404)
+            return "/" + path;
+    return address_for(broker, target);
+}
+
+std::string peer_options::virtual_host() const
+{
+    auto const where = net::parse_url(url);
+    return !vhost.empty() || !where ? vhost : std::string{where->option("vhost").value_or("")};
+}
+
+void peer_options::refuse_ignored_path() const
+{
+    auto const in_url = path();
+    if (!address.empty() && !in_url.empty() && in_url != address && in_url != virtual_host())
+        throw std::invalid_argument{
+            fmt::format("the path '{0}' of the URL would be ignored; for a virtual host write "
+                        "?vhost={0} or use --vhost, and otherwise remove the path",
+                        in_url)};
+}
+
 std::string peer_options::target() const
 {
     auto const in_url = path();
@@ -185,7 +241,33 @@ client::connection_options peer_options::connection() const
     o.tls.verify = !tls_insecure;
     o.sasl_mechanisms = mechanisms;
     o.allow_plain_unencrypted = allow_plain_unencrypted;
+    if (auto const where = net::parse_url(url); where && !vhost.empty()) {
+        if (where->option("hostname") || where->option("vhost").value_or(vhost) != vhost)
+            throw std::invalid_argument{"--vhost contradicts the URL; use only one of them"};
+        o.hostname = rabbitmq::virtual_host(vhost);
+    }
+    // Without keep_links, a broker requeues the messages of a killed command at once.
+    if (reconnect)
+        o.reconnect = client::reconnect_options{.max_delay = std::chrono::seconds{5},
+                                                .keep_links = std::chrono::seconds{0}};
     return o;
+}
+
+client::connection peer_options::connect(client::container& in, client::milliseconds timeout) const
+{
+    auto options = connection();
+    options.timeout = timeout;
+    try {
+        return in.connect(endpoint(), std::move(options));
+    } catch (boost::system::system_error const& e) {
+        // RabbitMQ drops the connection without a close frame if the virtual host is unknown.
+        auto const text = plain_text(e);
+        if (e.code() != make_error_code(error::connection_lost) || virtual_host().empty()
+            || text.find("virtual host") != std::string::npos)
+            throw;
+        throw std::runtime_error{fmt::format("{}; check that the virtual host '{}' exists",
+                                             text.substr(0, text.find("; check")), virtual_host())};
+    }
 }
 
 std::unique_ptr<client::container> peer_options::container() const

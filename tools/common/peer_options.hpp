@@ -29,14 +29,27 @@ struct peer_options {
     std::string link_name;
     bool trace = false;
     std::vector<std::string> capabilities;  ///< of the source or target
+    std::string vhost;
+    bool reconnect = false;
+    std::string variable_prefix = "SLUICE_";  ///< of the variables that hold passwords
 
     void add_to(CLI::App& app);
+    /// For one of two peers: adds options such as --to-user, which reads SLUICE_TO_PASSWORD.
+    void add_as_end_to(CLI::App& app, std::string const& end, std::string const& group);
     CLI::Option* add_capability_to(CLI::App& app);
     /// What to send to or receive from: --address, else the path of the URL.
     /// @throws std::invalid_argument with what is wrong with the URL, or if there is neither
     std::string target() const;
     /// `target` as this broker needs it: RabbitMQ 4 has a leading '/' and percent-encoding.
     std::string address_for(client::remote_open const& broker, std::string const& target) const;
+    /// As address_for(). On the embedded broker, "queues/NAME" in a URL also gets a leading '/',
+    /// unless a queue has exactly that name.
+    std::string address_on(client::connection const& on, std::string const& target) const;
+    /// --vhost, else the URL's; empty if there is none.
+    std::string virtual_host() const;
+    /// For commands that destroy something.
+    /// @throws std::invalid_argument if --address overrides a path, which may be a virtual host
+    void refuse_ignored_path() const;
     /// The path of the URL as typed, without its first '/'. Empty unless it is the address.
     std::string raw_path() const;
     /// The path of the URL. @throws std::invalid_argument with what is wrong with the URL
@@ -48,6 +61,12 @@ struct peer_options {
     client::connection_options connection() const;
     /// Turns the trace on if asked to, which has to come before the first thread.
     std::unique_ptr<client::container> container() const;
+    /// Connects to endpoint() with connection(). @param timeout 0: the default
+    /// @throws std::exception that names the cause
+    client::connection connect(client::container& in, client::milliseconds timeout = {}) const;
+
+private:
+    void add_connection_options(CLI::App& app, std::string const& prefix, std::string const& group);
 };
 
 }  // namespace sluice::tools

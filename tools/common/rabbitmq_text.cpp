@@ -56,20 +56,49 @@ bool is_wire_address(std::string_view address)
            && std::ranges::all_of(address, allowed) && strictly_decoded(address);
 }
 
-std::optional<std::chrono::system_clock::time_point> utc_time(std::string_view text)
+/// Whether `text` is `form` with a digit for each '0'.
+bool has_form(std::string_view text, std::string_view form)
 {
-    constexpr std::string_view form = "0000-00-00T00:00:00Z";
-    auto const fits = [](char c, char f) { return f == '0' ? c >= '0' && c <= '9' : c == f; };
-    if (!std::ranges::equal(text, form, fits))
+    return std::ranges::equal(
+        text, form, [](char c, char f) { return f == '0' ? c >= '0' && c <= '9' : c == f; });
+}
+
+/// Reads "Z", "+01:00" or "-05:30".
+std::optional<std::chrono::minutes> utc_offset(std::string_view text)
+{
+    if (text == "Z" || text == "z")
+        return std::chrono::minutes{0};
+    if (!has_form(text, "+00:00") && !has_form(text, "-00:00"))
         return std::nullopt;
+    auto const hours = digits_as<int>(text.substr(1, 2)).value_or(0);
+    auto const minutes = digits_as<int>(text.substr(4)).value_or(0);
+    if (hours > 23 || minutes > 59)
+        return std::nullopt;
+    return std::chrono::minutes{(text[0] == '-' ? -1 : 1) * (hours * 60 + minutes)};
+}
+
+/// Drops a fraction of a second, and limits the result to the years that the clock can hold.
+std::optional<std::chrono::system_clock::time_point> rfc3339_time(std::string_view text)
+{
+    constexpr std::size_t seconds_end = 19;
+    if (text.size() <= seconds_end || !has_form(text.substr(0, 10), "0000-00-00")
+        || (text[10] != 'T' && text[10] != 't' && text[10] != ' ')
+        || !has_form(text.substr(11, 8), "00:00:00"))
+        return std::nullopt;
+    auto zone = text.substr(seconds_end);
+    if (has_form(zone.substr(0, 2), ".0") || has_form(zone.substr(0, 2), ",0"))
+        zone.remove_prefix(std::min(zone.find_first_not_of("0123456789", 1), zone.size()));
+    auto const offset = utc_offset(zone);
     auto const field = [&](std::size_t at) { return *digits_as<unsigned>(text.substr(at, 2)); };
     namespace chrono = std::chrono;
     auto const year = *digits_as<int>(text.substr(0, 4));
     auto const date = chrono::year{year} / chrono::month{field(5)} / chrono::day{field(8)};
-    if (!date.ok() || year < 1970 || year > 2200 || field(11) > 23 || field(14) > 59
-        || field(17) > 59)
+    if (!offset || !date.ok() || field(11) > 23 || field(14) > 59 || field(17) > 60)
         return std::nullopt;
-    return chrono::sys_days{date} + chrono::seconds{field(11) * 3600 + field(14) * 60 + field(17)};
+    auto const time = chrono::sys_days{date} - *offset
+                      + chrono::seconds{field(11) * 3600 + field(14) * 60 + field(17)};
+    return std::clamp<chrono::sys_seconds>(time, chrono::sys_seconds{},
+                                           chrono::sys_days{chrono::year{2201} / 1 / 1});
 }
 
 }  // namespace
@@ -116,7 +145,7 @@ rabbitmq::stream_offset parse_stream_offset(std::string const& text,
         return text == "first" ? position::first : text == "last" ? position::last : position::next;
     if (auto const offset = digits_as<std::int64_t>(text))
         return *offset;
-    if (auto const time = utc_time(text))
+    if (auto const time = rfc3339_time(text))
         return *time;
     auto age = text;
     convert_duration(age, 1);
@@ -124,10 +153,11 @@ rabbitmq::stream_offset parse_stream_offset(std::string const& text,
         return now
                - std::min(std::chrono::milliseconds{*ms},
                           std::chrono::floor<std::chrono::milliseconds>(now.time_since_epoch()));
-    throw std::invalid_argument{fmt::format(
-        "--offset: cannot read '{}'; give first, last, next, a number, an age such as 10m, or a "
-        "time such as 2026-01-31T12:00:00Z",
-        text)};
+    throw std::invalid_argument{
+        fmt::format("--offset: cannot read '{}'; give first, last, next, an offset, -N for the "
+                    "last N messages, "
+                    "an age such as 10m, or a time such as 2026-01-31T12:00:00+01:00",
+                    text)};
 }
 
 }  // namespace sluice::tools

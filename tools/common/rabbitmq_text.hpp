@@ -25,7 +25,7 @@ std::optional<rabbitmq_node> parse_rabbitmq_node(std::string_view address);
 /// @param raw_path that path as typed, without its first '/'; empty with --address
 std::string rabbitmq_address(std::string const& address, std::string_view raw_path);
 
-/// Reads "first", "last", "next", an offset, an age such as "10m", or "2026-01-31T12:00:00Z".
+/// Reads "first", "last", "next", an offset, an age such as "10m", or an RFC 3339 time.
 rabbitmq::stream_offset parse_stream_offset(std::string const& text,
                                             std::chrono::system_clock::time_point now);
 

@@ -1,6 +1,8 @@
 // Sends in flight.
 #include "tools/common/send_window.hpp"
 
+#include "tools/common/broker_advice.hpp"
+
 namespace sluice::tools {
 
 void send_totals::count(client::outcome const& o)
@@ -24,7 +26,8 @@ void send_totals::count(client::error_code const& why, std::string const& text)
         problem = text;
 }
 
-void send_window::send(client::sender const& to, bytes message, client::send_options options)
+void send_window::send(client::sender const& to, bytes message, client::send_options options,
+                       input_lines lines)
 {
     auto const size = message.size();
     {
@@ -33,16 +36,26 @@ void send_window::send(client::sender const& to, bytes message, client::send_opt
         bytes_ += size;
     }
     to.async_send(client::encoded_message{std::move(message)}, std::move(options),
-                  [this, to, size](client::error_code ec, client::outcome o) {
+                  [this, to, size, lines](client::error_code ec, client::outcome o) {
                       std::lock_guard const lock{mutex_};
                       bytes_ -= size;
-                      if (ec) {
+                      auto const good = totals_.accepted + totals_.settled;
+                      if (ec == make_error_code(error::message_size_exceeded)) {
+                          totals_.count(ec, oversize_text(to, size));
+                          broken_ = true;
+                      } else if (ec) {
                           auto const why = to.error();
+                          totals_.timed_out |=
+                              !why
+                              && (ec == make_error_code(error::timed_out)
+                                  || ec == make_error_code(error::outcome_unknown));
                           totals_.count(ec, why && !why->text.empty() ? why->text : ec.message());
                           broken_ = true;
                       } else {
                           totals_.count(o);
                       }
+                      if (lines.first != 0 && good == totals_.accepted + totals_.settled)
+                          failed_lines_.add(lines.first, lines.last);
                       if (waiting_ && (in_flight() <= wanted_ || broken_))
                           changed_.notify_all();
                   });
@@ -105,6 +118,12 @@ bool send_window::broken() const
 {
     std::lock_guard const lock{mutex_};
     return broken_;
+}
+
+number_ranges send_window::failed_lines() const
+{
+    std::lock_guard const lock{mutex_};
+    return failed_lines_;
 }
 
 send_totals send_window::totals() const

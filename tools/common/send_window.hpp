@@ -1,6 +1,8 @@
 // Messages in flight, at most so many, and what became of all of them.
 #pragma once
 
+#include "tools/common/number_ranges.hpp"
+
 #include <sluice/client/sender.hpp>
 
 #include <condition_variable>
@@ -20,6 +22,7 @@ struct send_totals {
     std::uint64_t unknown = 0;   ///< the peer may have them
     std::uint64_t not_sent = 0;  ///< the peer does not have them
     std::string problem;         ///< the first that was not as wanted, as a sentence; or empty
+    bool timed_out = false;      ///< a send ran out of time
 
     std::uint64_t done() const noexcept
     {
@@ -32,6 +35,12 @@ struct send_totals {
     void count(client::error_code const& why, std::string const& text);
 };
 
+/// The lines of the input that a message came from; 0 if it came from none.
+struct input_lines {
+    std::uint64_t first = 0;
+    std::uint64_t last = 0;
+};
+
 /// Thread-safe. Has to outlive the container of its sender, whose threads call it.
 class send_window {
 public:
@@ -41,7 +50,8 @@ public:
     explicit send_window(std::size_t in_flight_max) : in_flight_max_{in_flight_max} {}
 
     /// @pre !full()
-    void send(client::sender const& to, bytes message, client::send_options options);
+    void send(client::sender const& to, bytes message, client::send_options options,
+              input_lines lines);
     /// A message whose outcome is known already.
     void add(client::outcome const& o);
     void add(client::error_code const& why, std::string const& text);
@@ -57,6 +67,8 @@ public:
     /// A send failed for a reason that the next one will share.
     bool broken() const;
     send_totals totals() const;
+    /// The lines of the messages that were not accepted.
+    number_ranges failed_lines() const;
 
 private:
     std::size_t in_flight() const noexcept
@@ -70,6 +82,7 @@ private:
     mutable std::mutex mutex_;  // of what follows
     std::condition_variable changed_;
     send_totals totals_;
+    number_ranges failed_lines_;
     std::size_t bytes_ = 0;   // in flight
     std::size_t wanted_ = 0;  // somebody waits until so many or fewer are in flight
     bool waiting_ = false;

@@ -33,8 +33,15 @@ _sluice() {
         called+=("${COMP_WORDS[2]}") first=4
         [ "$subcommand" = channel ] || first=3
     fi
+    if [ "$subcommand" = node ]; then
+        if [ "$COMP_CWORD" = 2 ] && [[ $word != -* ]]; then
+            mapfile -t COMPREPLY < <(compgen -W "$(_sluice_subcommands "${called[@]}")" -- "$word")
+            return
+        fi
+        [[ ${COMP_WORDS[2]} == -* ]] || called+=("${COMP_WORDS[2]}")
+    fi
     case $previous in
-        -f | --*file | --html | --users | --tls-ca | --tls-cert | --tls-key | --tls-client-ca | --listen-tls | --listen-tls-key)
+        -f | --*file | --html | --users | --*tls-ca | --*tls-cert | --*tls-key | --tls-client-ca | --listen-tls)
             mapfile -t COMPREPLY < <(compgen -f -- "$word")
             return ;;
         -o | --output)
@@ -52,7 +59,7 @@ _sluice() {
         mapfile -t COMPREPLY < <(compgen -W "$(_sluice_options "${called[@]}")" -- "$word")
     elif [[ $subcommand =~ ^(audit|passwd)$ ]]; then
         mapfile -t COMPREPLY < <(compgen -f -- "$word")
-    elif [[ $subcommand =~ ^(send|recv|channel|bench|probe|rabbitmq)$ ]] && [ "$COMP_CWORD" -ge "$first" ]; then
+    elif [[ $subcommand =~ ^(send|recv|move|channel|bench|probe|rabbitmq)$ ]] && [ "$COMP_CWORD" -ge "$first" ]; then
         mapfile -t COMPREPLY < <(compgen -W 'amqp://localhost/ amqps:// ws:// wss://' -- "$word")
     fi
 }

@@ -3,6 +3,7 @@
 #include "tools/json/dump_reader.hpp"
 
 #include "tools/json/scalar_text.hpp"
+#include "tools/json/text.hpp"
 #include "tools/json/value.hpp"
 
 #include <set>
@@ -122,7 +123,9 @@ void apply_json_body(json_tree json, message& m)
             m.properties.content_type = symbol_string{"application/json"};
         return;
     }
-    auto const text = m.body_text();
+    auto text = m.body_text();
+    if (text && text->starts_with(utf8_byte_order_mark))
+        text->erase(0, utf8_byte_order_mark.size());
     if (text && is_embeddable_json(*text)) {
         auto body = json_parser{}.add_line(*text).value();
         normalize(body);

@@ -131,7 +131,9 @@ std::optional<std::string> json_body(message const& m)
     type = type.substr(0, type.find_first_of("; "));
     if (!boost::iends_with(type, "/json") && !boost::iends_with(type, "+json"))
         return std::nullopt;
-    auto const text = m.body_text();
+    auto text = m.body_text();
+    if (text && text->starts_with(utf8_byte_order_mark))
+        text->erase(0, utf8_byte_order_mark.size());
     if (!text || !is_embeddable_json(*text))
         return std::nullopt;
     // In valid JSON, C0 controls occur only between tokens, and other controls only in strings.

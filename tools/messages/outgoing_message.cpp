@@ -44,6 +44,8 @@ void outgoing_encoder::apply_to(message& m, std::uint64_t number) const
     }
     for (auto const& [name, content] : sections_.application_properties)
         m.application_properties[name] = content;
+    for (auto const& [name, content] : sections_.annotations)
+        m.message_annotations[symbol{name}] = content;
 }
 
 bytes outgoing_encoder::encode(std::uint64_t number) const

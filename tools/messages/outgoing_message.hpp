@@ -19,6 +19,7 @@ struct outgoing_sections {
     std::string message_id{};
     std::vector<std::pair<std::string, value>> application_properties{};
     bool text_as_data = false;
+    std::vector<std::pair<std::string, value>> annotations{};
 };
 
 /// Encodes messages with the same sections. Not thread-safe.

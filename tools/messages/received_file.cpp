@@ -51,6 +51,13 @@ received_file::received_file(file_names& names) : names_{names}, name_{names.nex
     if (auto const status = std::filesystem::status(name_, ignored);
         exists(status) && !is_regular_file(status)) {
         descriptor_ = platform::open_file(name_, platform::open_mode::write_existing);
+    } else if (exists(status)) {
+        // The new content is never readable by more users than the old.
+        part_ = name_ + ".part";
+        descriptor_ = platform::create_private_file(part_);
+        if (descriptor_ >= 0)
+            std::filesystem::permissions(part_, status.permissions() & std::filesystem::perms::all,
+                                         ignored);
     } else if (!name_.empty()) {
         // Another receiver may be writing NAME.part.
         for (unsigned attempt = 0; attempt == 0 || (descriptor_ < 0 && errno == EEXIST);

@@ -2,17 +2,19 @@
 // not written.
 #include "tools/messages/receiving.hpp"
 
+#include "io/memory_limit.hpp"
+#include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
+#include "tools/common/queue_lookup.hpp"
 #include "tools/common/rabbitmq_text.hpp"
 #include "tools/common/terminal.hpp"
 #include "tools/json/text.hpp"
 #include "tools/messages/received_file.hpp"
 #include "tools/platform/platform.hpp"
 
-#include <sluice/client/source_filters.hpp>
 #include <sluice/rabbitmq/address.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
@@ -25,6 +27,7 @@
 #include <memory>
 #include <stdexcept>
 #include <thread>
+#include <utility>
 #include <vector>
 
 namespace sluice::tools {
@@ -32,29 +35,6 @@ namespace {
 
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
-
-client::receiver_options with_filters(client::receiver_options o, recv_settings const& s,
-                                      client::remote_open const& broker)
-{
-    auto const reads_stream = s.offset || s.sql;
-    if (!rabbitmq::is_supported(broker)) {
-        if (reads_stream)
-            throw std::invalid_argument{"--offset and --sql need a stream on RabbitMQ 4; on other "
-                                        "brokers, filter with --selector"};
-        o.source.filter = client::source_filters{.selector = s.selector}.encoded();
-        return o;
-    }
-    if (!s.selector.empty())
-        throw std::invalid_argument{
-            "RabbitMQ does not apply the filter of --selector; for a stream, use --sql"};
-    if (!reads_stream && !s.browse)
-        return o;
-    // RabbitMQ 4 can browse only streams, and starts at their end unless it is given an offset.
-    auto const start =
-        s.browse ? rabbitmq::stream_position::first : rabbitmq::stream_position::next;
-    return rabbitmq::read_stream({.offset = s.offset.value_or(start), .sql = s.sql.value_or("")},
-                                 std::move(o));
-}
 
 struct recv_totals {
     std::uint64_t received = 0;
@@ -70,9 +50,14 @@ public:
         auto const address = s_.peer.target();
         std::ignore = files_.next();  // refuses before a message is taken
         container_ = s_.peer.container();
-        connection_ = container_->connect(s_.peer.endpoint(), s_.peer.connection());
+        connection_ = s_.peer.connect(*container_);
         broker_ = connection_.remote();
-        receiver_ = connection_.open_receiver(s_.peer.address_for(broker_, address), link());
+        address_ = s_.peer.address_on(connection_, address);
+        note(transient_queue_warning(broker_, address_));
+        subscribe_to_exchange();
+        receiver_ = connection_.open_receiver(address_, link());
+        if (s_.ack != answer::accept && s_.ack != answer::reject)
+            note(delivery_limit_warning(connection_, address_));
         auto const lines_file = streamed() || files_.numbered() ? std::string{} : files_.pattern;
         output_.emplace(s_.format, lines_file, files_.overwrite);
         if (!lines_file.empty())
@@ -81,6 +66,7 @@ public:
         began_ = last_ = clock::now();
         receive_all();
         explain_empty_stream();
+        warn_of_skipped_messages();
         finish();
         summary();
         return problem_.empty() && totals_.malformed == 0
@@ -105,24 +91,66 @@ private:
         o.streamed = streamed();
         o.max_message_size = s_.max_message_size;
         o.source.capabilities = s_.peer.capabilities;
-        if (s_.browse)
-            o.source.distribution_mode = "copy";
-        return with_filters(std::move(o), s_, broker_);
+        return s_.selection.apply(std::move(o), connection_, address_);
+    }
+
+    void note(std::string const& text)
+    {
+        if (!text.empty())
+            out_.note("sluice recv: " + text);
+    }
+
+    /// RabbitMQ delivers only from queues, so an exchange is read through a temporary one.
+    void subscribe_to_exchange()
+    {
+        if (!rabbitmq::is_supported(broker_) || !address_.starts_with("/exchanges/"))
+            return;
+        auto const exchange = parse_rabbitmq_node(address_).value_or(rabbitmq_node{});
+        topology_ = rabbitmq::management::open(connection_);
+        auto const queue = topology_.declare_queue({.durable = false, .exclusive = true}).name;
+        topology_.bind({.source = exchange.name, .to_queue = queue, .key = exchange.key});
+        address_ = rabbitmq::queue_address(queue);
+        note("bound a temporary queue to the exchange, so only new messages arrive");
     }
 
     /// A stream that is read from its end looks like an empty queue.
     void explain_empty_stream()
-    try {
-        if (totals_.received != 0 || over() || s_.offset || s_.browse
-            || !rabbitmq::is_supported(broker_))
+    {
+        if (totals_.received != 0 || over() || s_.selection.offset || s_.selection.browse)
             return;
-        auto const node = parse_rabbitmq_node(receiver_.address());
-        if (node
-            && rabbitmq::management::open(connection_, {.timeout = 2s}).get_queue(node->name).type
-                   == "stream")
-            out_.note("sluice recv: this is a stream, so only new messages arrive; use --offset "
-                      "first to read the stored ones");
-    } catch (std::exception const&) {  // The hint is optional.
+        if (auto const queue = find_rabbitmq_queue(connection_, address_);
+            queue && queue->type == "stream")
+            note("this is a stream, so only new messages arrive; use --offset first to read the "
+                 "stored ones");
+    }
+
+    /// A broker may pass over a message that exceeds the link's size limit, and say nothing.
+    void warn_of_skipped_messages()
+    {
+        constexpr std::uint64_t default_limit = std::uint64_t{1} << 30;
+        auto const is_explicit = s_.max_message_size != 0;
+        std::uint64_t const limit =
+            is_explicit ? s_.max_message_size : io::process_memory_limit() / 4;
+        if (!s_.drain || over() || (!is_explicit && (streamed() || limit >= default_limit)))
+            return;
+        auto const queue = find_node_queue(connection_, address_);
+        if (queue && queue->status == 200
+                ? number_in(queue->body, "ready") != 0 && number_in(queue->body, "bytes") > limit
+                : is_explicit)
+            note(fmt::format("warning: messages larger than {} may still be in the queue; raise "
+                             "--message-size-max, or use --format raw",
+                             counted(limit, "byte")));
+    }
+
+    /// Where a later run can continue a stream.
+    std::string resume_hint() const
+    try {
+        auto const offset =
+            last_written_ ? rabbitmq::offset_of(last_written_.message()) : std::nullopt;
+        return offset ? fmt::format("; continue with --offset {}, or use --reconnect", *offset + 1)
+                      : "";
+    } catch (boost::system::system_error const&) {
+        return {};
     }
 
     bool wants_more() const { return !s_.count || totals_.received < *s_.count; }
@@ -142,6 +170,7 @@ private:
                 if (!d) {
                     if (watched)
                         live.show(totals_.received);
+                    restore_credit();
                     if (is_empty() || is_late())
                         break;
                     continue;
@@ -187,6 +216,16 @@ private:
                 drained_ = true;
                 enough_.emit(boost::asio::cancellation_type::terminal);
             }));
+    }
+
+    /// Messages that were under way when the connection was lost have taken their credit along.
+    void restore_credit()
+    {
+        auto const reconnects = connection_.counters().reconnects;
+        if (draining_ || std::exchange(reconnects_, reconnects) == reconnects)
+            return;
+        receiver_.set_credit(0);
+        granted_ = totals_.received;
     }
 
     /// What its sender took back has used credit, too.
@@ -346,6 +385,8 @@ private:
     void flush()
     {
         output_->flush();
+        if (!waiting_.empty())
+            last_written_ = waiting_.back();
         for (auto& d : waiting_) settlements_.written(std::move(d));
         waiting_.clear();
         waiting_bytes_ = 0;
@@ -359,6 +400,7 @@ private:
             return;
         auto const why = receiver_.error() ? receiver_.error() : connection_.error();
         problem_ = why && !why->text.empty() ? why->text : what;
+        problem_ += resume_hint();
     }
 
     /// What was not taken, and what nobody answered, is released: it is for others.
@@ -373,6 +415,7 @@ private:
             receiver_.set_credit(0);  // or the broker redelivers to this link what it gets back
         settlements_.finish();
         waiting_.clear();
+        last_written_ = {};
         receiver_ = {};
         try {
             std::ignore = close_within_patience(connection_, *stop_);
@@ -427,7 +470,11 @@ private:
     std::unique_ptr<client::container> container_;
     client::connection connection_;
     client::remote_open broker_;
+    std::string address_;
+    rabbitmq::management topology_;  // restores the temporary queue after a reconnect
     client::receiver receiver_;
+    client::delivery last_written_;
+    std::uint64_t reconnects_ = 0;
     std::optional<interrupt> stop_;
     std::vector<client::delivery> waiting_;  // to be written, then answered
     std::size_t waiting_bytes_ = 0;

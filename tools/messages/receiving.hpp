@@ -5,8 +5,7 @@
 #include "tools/messages/message_output.hpp"
 #include "tools/messages/received_file.hpp"
 #include "tools/messages/settlements.hpp"
-
-#include <sluice/rabbitmq/stream.hpp>
+#include "tools/messages/source_selection.hpp"
 
 #include <optional>
 
@@ -19,10 +18,7 @@ struct recv_settings {
     answer ack = answer::accept;
     message_output::format format = message_output::format::text;
     file_names files;
-    std::string selector;  ///< of JMS, over headers and application properties; empty: none
-    std::optional<rabbitmq::stream_offset> offset;
-    std::optional<std::string> sql;
-    bool browse = false;
+    source_selection selection;
     bool drain = false;
     std::optional<double> timeout;  ///< seconds without a message
     bool json = false;

@@ -2,7 +2,6 @@
 #include "tools/command.hpp"
 #include "tools/common/nearest_word.hpp"
 #include "tools/common/option_text.hpp"
-#include "tools/common/rabbitmq_text.hpp"
 #include "tools/common/safe_text.hpp"
 #include "tools/messages/receiving.hpp"
 
@@ -19,7 +18,6 @@ struct recv_arguments : recv_settings {
     std::string output;
     std::string format_name;
     std::string size_limit;
-    std::optional<std::string> offset_text;
     std::string answer_name = "accept";
 };
 
@@ -34,6 +32,12 @@ void choose_output(recv_arguments& s)
                                                             {"none", format::none}};
     if (formats.contains(s.output)) {
         s.format_name = s.output;
+    } else if (s.output == "-" || s.files.pattern == "-") {
+        s.files.pattern.clear();
+        if (s.format_name.empty() && !s.json)
+            s.format_name = "raw";
+        if (s.format_name == "raw" && !s.drain && !s.timeout)
+            s.count = s.count.value_or(1);
     } else if (!s.output.empty()) {
         s.files.pattern = s.output;
         s.files.overwrite |= !s.files.numbered();  // scripts rely on -o FILE to replace the file
@@ -62,6 +66,10 @@ void choose_output(recv_arguments& s)
             fmt::format("recv: cannot write {} bodies to one file; put {{}} in the name to number "
                         "the files, as in {}.{{}}",
                         *s.count, s.files.pattern)};
+    if (!s.count && s.drain)
+        fmt::print(stderr,
+                   "sluice recv: warning: a raw file takes one message, so --drain leaves the "
+                   "others; use --format json, or put {{}} in the name to number the files\n");
     s.count = 1;
 }
 
@@ -77,7 +85,8 @@ void add_output_options(CLI::App& app, recv_arguments& s)
     auto* const file =
         app.add_option("--output-file", s.files.pattern,
                        "write one raw body to this file, or all lines with --format text or json. "
-                       "With {} in the name, each message gets a file with the next free number")
+                       "With {} in the name, each message gets a file with the next free number; - "
+                       "is standard output")
             ->group(group);
     app.add_flag("--overwrite", s.files.overwrite, "replace existing files")->group(group);
     app.add_option("-o,--output", s.output,
@@ -88,29 +97,6 @@ void add_output_options(CLI::App& app, recv_arguments& s)
     app.add_flag("--json", s.json,
                  "print the summary as a last line of JSON, and make json the default format")
         ->group(group);
-}
-
-void add_stream_options(CLI::App& app, recv_arguments& s)
-{
-    auto const group = "RabbitMQ streams";
-    app.add_option_function<std::string>(
-           "--offset", [&s](std::string const& text) { s.offset_text = text; },
-           "where to start: first, last, next (default), an offset, an age such as 10m, or a time "
-           "such as 2026-01-31T12:00:00Z")
-        ->group(group);
-    app.add_option_function<std::string>(
-           "--sql", [&s](std::string const& text) { s.sql = text; },
-           "receive only matching messages, such as \"region = 'eu' AND price > 10\"")
-        ->group(group);
-}
-
-void check_stream_options(recv_arguments& s)
-{
-    if (s.offset_text)
-        s.offset = parse_stream_offset(*s.offset_text, std::chrono::system_clock::now());
-    if (s.sql && s.sql->empty())
-        throw std::invalid_argument{"--sql: the value is empty; is a shell variable unset?"};
-    check_string("--sql", s.sql.value_or(""));
 }
 
 }  // namespace
@@ -132,10 +118,9 @@ void add_recv(CLI::App& program, action& chosen)
                    "stop after this long without a message: 5, 5s, 500ms")
         ->check(above_zero());
     app.add_flag("--drain", s->drain, "stop when the queue is empty");
-    app.add_option(
-        "--selector", s->selector,
-        "JMS selector, such as \"colour = 'red'\"; fails if the broker does not apply it");
-    app.add_flag("--browse", s->browse,
+    app.add_flag("--reconnect", s->peer.reconnect,
+                 "reconnect without a time limit; a RabbitMQ stream resumes where it stopped");
+    app.add_flag("--browse", s->selection.browse,
                  "leave the messages in the queue; fails if the broker cannot browse");
     app.add_option("--credit,--prefetch", s->credit, "maximum number of messages requested ahead")
         ->check(CLI::Range(1, 1'000'000))
@@ -148,7 +133,7 @@ void add_recv(CLI::App& program, action& chosen)
     app.add_option("--message-size-max", s->size_limit,
                    "largest message, such as 10MiB (default: 1GiB or a quarter of the memory "
                    "limit; raw bodies are streamed and unlimited)");
-    add_stream_options(app, *s);
+    s->selection.add_to(app);
     add_output_options(app, *s);
     app.callback([s, &chosen] {
         chosen = [s] {
@@ -161,8 +146,7 @@ void add_recv(CLI::App& program, action& chosen)
             choose_output(*s);
             if (!s->size_limit.empty())
                 s->max_message_size = parse_size(s->size_limit);
-            check_string("--selector", s->selector);
-            check_stream_options(*s);
+            s->selection.check();
             return run_recv(*s);
         };
     });

@@ -27,6 +27,7 @@ struct send_arguments : send_settings {
     std::string content_type;
     std::string group;
     std::vector<std::string> properties;
+    std::vector<std::string> annotations;
     std::optional<std::uint32_t> ttl;
     std::optional<std::uint8_t> priority;
     bool durable = false;
@@ -39,13 +40,15 @@ void choose_body(send_arguments& s)
     if (choices > 1)
         throw std::invalid_argument{
             "send: one body only: --body, --size, --file or - (the lines of standard input)"};
-    if (!s.dash.empty() && s.dash != "-")
+    if (s.dash != "-" && !s.input.empty())
+        s.lines_file = s.dash;
+    else if (!s.dash.empty() && s.dash != "-")
         throw std::invalid_argument{"send: unexpected argument after the URL; use --body TEXT, "
                                     "--file FILE, or - for the lines of standard input"};
     s.dump = s.input == "json";
     if ((!s.input.empty() || s.raw_lines) && s.dash.empty())
         throw std::invalid_argument{
-            "send: --input and --raw-lines apply to the lines of standard input; write - < FILE"};
+            "send: --input and --raw-lines apply to lines; write - < FILE, or --input FORMAT FILE"};
     if (s.dump && s.sections.text_as_data)
         throw std::invalid_argument{
             "send: --as-data does not apply to --input json, which keeps the type of each body"};
@@ -100,6 +103,14 @@ void fill_sections(send_arguments const& s, outgoing_sections& to)
     to.head.ttl = s.ttl;
     to.head.priority = s.priority;
     for (auto const& p : s.properties) to.application_properties.push_back(parse_property(p));
+    for (auto const& a : s.annotations) {
+        auto annotation = parse_property(a);
+        check_symbol("the name of an --annotation", annotation.first);
+        if (!annotation.first.starts_with("x-"))
+            throw std::invalid_argument{"--annotation: the name must begin with x-, because the "
+                                        "standard reserves all others"};
+        to.annotations.push_back(std::move(annotation));
+    }
 }
 
 /// A name may contain a colon, so a misspelt type cannot be refused.
@@ -120,7 +131,8 @@ void warn_of_misspelt_types(outgoing_sections const& sections)
 void add_body_options(CLI::App& app, send_arguments& s)
 {
     auto const group = "Body";
-    app.add_option("LINES", s.dash, "- sends each line of standard input as a message");
+    app.add_option("LINES", s.dash,
+                   "- sends each line of standard input as a message; with --input, also a file");
     app.add_option("-b,--body,-m,--message", s.body, "send this text")->group(group);
     app.add_option("-s,--size", s.size_text, "send this many zero bytes: 100, 64k, 20MiB")
         ->group(group);
@@ -132,11 +144,12 @@ void add_body_options(CLI::App& app, send_arguments& s)
                  "keep only the last")
         ->needs(file)
         ->group(group);
-    auto* const input = app.add_option("--input", s.input,
-                                       "with -: a line is a body (text, the default) or a whole "
-                                       "message from 'recv --format json'")
-                            ->check(CLI::IsMember({"text", "json"}))
-                            ->group(group);
+    auto* const input =
+        app.add_option("--input", s.input,
+                       "with LINES: a line is a body (text, the default) or a whole "
+                       "message from 'recv --format json'")
+            ->check(CLI::IsMember({"text", "json"}))
+            ->group(group);
     app.add_flag("--no-validate", s.unchecked,
                  "with --input json: also send messages that violate the standard")
         ->needs(input)
@@ -156,11 +169,14 @@ void add_message_options(CLI::App& app, send_arguments& s)
     auto const add = [&](char const* name, auto& into, char const* what) {
         return app.add_option(name, into, what)->group(group);
     };
-    add("-P,--property", s.properties,
+    add("-P,-H,--property", s.properties,
         "application property NAME=VALUE or NAME:TYPE=VALUE; repeatable. Without a type, true is a "
         "boolean, 5 a long, 2.5 a double, and 007 or red a string. Types: string, boolean, byte, "
         "short, int, long, ubyte, ushort, uint, ulong, float, double, char, symbol, timestamp, "
         "uuid, binary, decimal32/64/128, null")
+        ->allow_extra_args(false);
+    add("--annotation", s.annotations,
+        "message annotation x-NAME[:TYPE]=VALUE, typed like --property; repeatable")
         ->allow_extra_args(false);
     app.add_flag("--durable", s.durable, "ask the broker to keep the message across a restart")
         ->group(group);
@@ -198,6 +214,9 @@ void add_send(CLI::App& program, action& chosen)
                    "maximum number of messages in flight; sending also pauses at 64 MiB")
         ->capture_default_str()
         ->check(CLI::Range(1, 1'000'000));
+    app.add_option("-t,--timeout", s->timeout,
+                   "give up if connecting, or sending one message, takes longer: 5, 5s, 500ms")
+        ->check(above_zero());
     app.add_flag("--settled", s->settled, "send presettled (at-most-once, no confirmation)");
     app.add_flag("--json", s->json, "print the summary as JSON on standard output");
     add_body_options(app, *s);

@@ -1,6 +1,7 @@
 // `sluice send`: one loop that gives messages to a window, and a summary.
 #include "tools/messages/sending.hpp"
 
+#include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
 #include "tools/common/line_reader.hpp"
@@ -15,7 +16,12 @@
 
 #include <fmt/format.h>
 
+#include <cerrno>
+#include <cmath>
+#include <memory>
 #include <stdexcept>
+#include <system_error>
+#include <utility>
 
 namespace sluice::tools {
 namespace {
@@ -30,6 +36,30 @@ std::string text_of(client::failure_ptr const& why, std::string const& otherwise
     return why && !why->text.empty() ? why->text : otherwise;
 }
 
+/// Standard input, or a file that is open while this object exists.
+class line_source {
+public:
+    explicit line_source(std::string const& file)
+        : descriptor_{file.empty() ? platform::standard_input
+                                   : platform::open_file(file, platform::open_mode::read)}
+    {
+        if (descriptor_ < 0)
+            throw std::system_error{errno, std::generic_category(), "cannot read " + file};
+    }
+    ~line_source()
+    {
+        if (descriptor_ != platform::standard_input)
+            platform::close_file(descriptor_);
+    }
+    line_source(line_source const&) = delete;
+    line_source& operator=(line_source const&) = delete;
+
+    int descriptor() const noexcept { return descriptor_; }
+
+private:
+    int descriptor_;
+};
+
 class send_run {
 public:
     explicit send_run(send_settings const& s)
@@ -39,21 +69,26 @@ public:
 
     int execute()
     {
-        auto const address = s_.peer.target();
+        auto const target = s_.peer.target();
         container_ = s_.peer.container();
-        connection_ = container_->connect(s_.peer.endpoint(), s_.peer.connection());
+        connection_ = s_.peer.connect(*container_, timeout());
+        blocked_changes_.emplace(connection_.blocked());
+        auto const address = s_.peer.address_on(connection_, target);
+        if (auto const warning = transient_queue_warning(connection_.remote(), address);
+            !warning.empty())
+            out_.note("sluice send: " + warning);
+        release_cause_ = cause_of_release(connection_.remote(), address);
         client::sender_options options;
         options.name = s_.peer.link_name;
         options.target.capabilities = s_.peer.capabilities;
-        sender_ =
-            connection_.open_sender(s_.peer.address_for(connection_.remote(), address), options);
+        sender_ = connection_.open_sender(address, options);
         if (s_.peer.capabilities.empty()
             && connection_.remote().product == "apache-activemq-artemis")
             out_.note(
                 "sluice send: warning: by default Artemis makes a new address a topic, which drops "
                 "messages that have no subscriber; use --capability queue or --capability topic");
         stop_.emplace();
-        began_ = advanced_ = clock::now();
+        began_ = advanced_ = unblocked_ = clock::now();
         send_all();
         finish();
         summary();
@@ -71,7 +106,18 @@ private:
                                                            : std::optional<std::uint64_t>{1};
     }
 
-    bool over() const { return stop_->requested() || window_.broken() || !problem_.empty(); }
+    /// 0 without --timeout.
+    client::milliseconds timeout() const
+    {
+        return client::milliseconds{
+            static_cast<std::int64_t>(std::ceil(s_.timeout.value_or(0) * 1000))};
+    }
+
+    bool over() const
+    {
+        return stop_->requested() || window_.broken() || (s_.timeout && file_timed_out_)
+               || !problem_.empty();
+    }
 
     void send_all()
     {
@@ -91,11 +137,14 @@ private:
 
     void submit(bytes encoded, std::uint32_t format = 0)
     {
-        if (pace(number_++) && room())
-            window_.send(sender_, std::move(encoded),
-                         {.settled = s_.settled, .message_format = format});
-        else
+        if (!pace(number_++) || !room()) {
             cut_short_ = true;
+            return;
+        }
+        window_.send(sender_, std::move(encoded),
+                     {.settled = s_.settled, .message_format = format, .total_timeout = timeout()},
+                     {line_number_ == 0 ? 0 : lines_sent_ + 1, line_number_});
+        lines_sent_ = line_number_;
     }
 
     void send_copies()
@@ -111,21 +160,21 @@ private:
         line_options options{.raw = s_.raw_lines};
         if (s_.dump)
             options.line_max = dump_reader::object_max;
-        line_reader lines{platform::standard_input, *stop_, options};
+        line_reader lines{input_.descriptor(), *stop_, options};
         dump_reader dump;
-        std::uint64_t line_number = 0;
         try {
             for (std::string line; wants_more() && next_line(lines, line);) {
-                ++line_number;
+                ++line_number_;
                 if (!s_.dump)
                     submit(encoder_.with_text(number_, line));
                 else if (auto m = dump.add_line(line))
                     send_dumped(*std::move(m));
             }
+            input_left_ = over();
             if (!over())
                 dump.finish();
         } catch (std::invalid_argument const& e) {
-            problem_ = fmt::format("stopped at line {}: {}", line_number, e.what());
+            problem_ = fmt::format("stopped at line {}: {}", line_number_, e.what());
         }
     }
 
@@ -161,8 +210,23 @@ private:
         auto const stalled = clock::now() - advanced_ > 1s;
         if (stalled && !std::exchange(stall_reported_, true))
             out_.note("waiting for credit from the broker; the queue may be full");
-        live_.set_status(stalled ? "waiting for credit" : "");
+        live_.set_status(stalled                   ? "waiting for credit"
+                         : is_blocked(waits, done) ? "blocked by the broker"
+                                                   : "");
         live_.show(done);
+    }
+
+    /// Says so when the broker has granted credit, but has taken nothing for two seconds.
+    bool is_blocked(bool waits_for_credit, std::uint64_t done)
+    {
+        while (auto const change = blocked_changes_->try_next()) held_back_ = change->blocked;
+        if (std::exchange(done_unblocked_, done) != done || !held_back_ || waits_for_credit)
+            unblocked_ = clock::now();
+        auto const blocked = clock::now() - unblocked_ > 2s;
+        if (blocked && !std::exchange(block_reported_, true))
+            out_.note(
+                "waiting: the broker is blocking publishers; it may be low on memory or disk");
+        return blocked;
     }
 
     bool pace(std::uint64_t number)
@@ -238,26 +302,36 @@ private:
     void wait_for_credit()
     {
         advanced_ = clock::now();
+        auto const deadline = advanced_ + timeout();
         for (auto pause = 1ms; sender_.counters().credit == 0 && !sender_.error() && !over();
              pause = std::min(2 * pause, glance)) {
             window_.wait_until(clock::now() + pause);
             show_progress(true);
+            if (s_.timeout && clock::now() > deadline)
+                throw boost::system::system_error{make_error_code(error::timed_out)};
         }
     }
 
     void stream_file(body_file& file)
     {
         std::optional<client::body_stream> stream;
+        std::optional<std::uint64_t> size;
         try {
-            auto const size = section_size(file);
+            size = section_size(file);
             wait_for_credit();
-            stream = sender_.stream({.settled = s_.settled});
+            stream = sender_.stream({.settled = s_.settled, .total_timeout = timeout()});
             stop_->on_request([stream] { stream->abort(); });
             stream->write(encoder_.head(number_));
             write_body(file, size, *stream);
             window_.add(stream->finish());
         } catch (boost::system::system_error const& e) {
+            auto const too_large =
+                size && e.code() == make_error_code(error::message_size_exceeded);
+            file_timed_out_ = !sender_.error() && !stop_->requested()
+                              && (e.code() == make_error_code(error::timed_out)
+                                  || e.code() == make_error_code(error::outcome_unknown));
             window_.add(e.code(), stop_->requested() ? "interrupted: the message was given up"
+                                  : too_large        ? oversize_text(sender_, *size)
                                                      : text_of(sender_.error(), plain_text(e)));
         } catch (std::exception const& e) {
             if (stream)
@@ -307,6 +381,12 @@ private:
         took_ = clock::now() - began_;
         if (auto const why = sender_.error(); why && problem_.empty() && why->code)
             problem_ = why->text;
+        if (s_.timeout && problem_.empty() && (file_timed_out_ || window_.totals().timed_out)) {
+            silent_ = true;
+            problem_ = fmt::format("timed out: the broker did not take a message within {}{}",
+                                   duration_text(timeout()),
+                                   held_back_ ? "; it is blocking publishers" : "");
+        }
         try {
             if (!silent_ && close_within_patience(sender_, *stop_))
                 std::ignore = close_within_patience(connection_, *stop_);
@@ -321,11 +401,23 @@ private:
         container_.reset();  // completes whatever is left
     }
 
+    /// Tells which lines to send again.
+    void note_failed_lines(number_ranges const& failed)
+    {
+        if (!failed.empty())
+            out_.note("sluice send: lines that were not accepted: " + failed.text());
+        if (input_left_)
+            out_.note(fmt::format("sluice send: nothing after line {} was sent", lines_sent_));
+    }
+
     void summary()
     {
         auto const t = window_.totals();
         auto const rate = took_.count() > 0 ? static_cast<double>(t.done()) / took_.count() : 0;
-        auto const& problem = problem_.empty() ? t.problem : problem_;
+        auto problem = problem_.empty() ? t.problem : problem_;
+        if (t.released != 0 && !release_cause_.empty())
+            problem += ": " + release_cause_;
+        auto const failed = window_.failed_lines();
         if (s_.json) {
             json_object o;
             o.add("sent", t.sent - t.not_sent)
@@ -339,6 +431,10 @@ private:
             o.add("interrupted", stop_->requested());
             if (!problem.empty())
                 o.add("problem", problem);
+            if (!failed.empty())
+                o.add("failed_lines", failed.text());
+            if (input_left_)
+                o.add("last_line_sent", lines_sent_);
             return out_.result(json_object{}.add_json("summary", o.text()).text());
         }
         auto text = fmt::format("sent {}", grouped(t.sent - t.not_sent));
@@ -362,10 +458,12 @@ private:
         out_.note(text);
         if (!problem.empty())
             out_.note("sluice send: " + problem);
+        note_failed_lines(failed);
     }
 
     send_settings const& s_;
     terminal out_{stdout, stderr, terminal::when_full::wait};
+    line_source input_{s_.lines_file};
     outgoing_encoder encoder_;
     send_window window_;
     std::unique_ptr<client::container> container_;
@@ -379,6 +477,16 @@ private:
     std::chrono::milliseconds blocked_{0};  // likewise
     clock::time_point advanced_;            // when sends last did not wait for credit
     bool stall_reported_ = false;
+    std::optional<client::notifications<client::blocked_change>> blocked_changes_;
+    bool held_back_ = false;  // the latest of those
+    std::uint64_t done_unblocked_ = 0;
+    clock::time_point unblocked_;
+    bool block_reported_ = false;
+    bool file_timed_out_ = false;
+    std::string release_cause_;
+    std::uint64_t line_number_ = 0;
+    std::uint64_t lines_sent_ = 0;  // up to this one
+    bool input_left_ = false;       // sending stopped before the end of the input
     clock::time_point began_;
     std::chrono::duration<double> took_{0};
     bool silent_ = false;  // the peer, since Ctrl-C

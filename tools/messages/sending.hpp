@@ -22,6 +22,8 @@ struct send_settings {
     bool settled = false;
     double rate = 0;  ///< messages a second; 0: as fast as they go
     std::size_t window = 1000;
+    std::optional<double> timeout;  ///< seconds for each message, until its outcome
+    std::string lines_file;         ///< empty: standard input
     bool json = false;
     bool dump = false;       ///< the lines are a JSON dump
     bool unchecked = false;  ///< dumped messages are not validated

@@ -66,6 +66,25 @@ std::string prometheus_text(node::node_stats const& s, std::string_view version)
     return out;
 }
 
+std::string queue_metrics(std::vector<node::queue_info> const& queues)
+{
+    if (queues.empty())
+        return {};
+    std::string out =
+        "# HELP sluice_node_queue_messages Messages in a queue and at its consumers.\n"
+        "# TYPE sluice_node_queue_messages gauge\n";
+    for (auto const& queue : queues) {
+        std::string label;
+        for (auto const c : queue.name) {
+            if (c == '\\' || c == '"' || c == '\n')
+                label += '\\';
+            label += c == '\n' ? 'n' : c;
+        }
+        out += fmt::format("sluice_node_queue_messages{{queue=\"{}\"}} {}\n", label, queue.length);
+    }
+    return out;
+}
+
 std::string stats_json(node::node_stats const& s)
 {
     json_object o;

@@ -210,7 +210,7 @@ private:
             throw std::invalid_argument{"--metrics " + fault};
         try {
             metrics_ = std::make_unique<http_metrics>(where->host, where->port, [this] {
-                return prometheus_text(node_.stats(), SLUICE_VERSION);
+                return prometheus_text(node_.stats(), SLUICE_VERSION) + queue_metrics(node_.list());
             });
         } catch (boost::system::system_error const& e) {
             throw std::runtime_error{
@@ -432,7 +432,10 @@ void add_node(CLI::App& program, action& chosen)
     app.add_flag("--trace", s->trace, "print every frame to standard error");
     add_tls(app, *s);
     add_limits(app, *s);
-    app.callback([s, &chosen] { chosen = [s] { return run_node(*s); }; });
+    app.callback([s, &chosen] {
+        if (!chosen)  // by a subcommand
+            chosen = [s] { return run_node(*s); };
+    });
 }
 
 }  // namespace sluice::tools

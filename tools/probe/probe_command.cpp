@@ -76,7 +76,7 @@ broker_target target_of(peer_options const& peer)
         target.mechanisms = {peer.sasl == "plain" ? "PLAIN" : "ANONYMOUS"};
     if (auto const user = options.user ? options.user : target.url.user)
         target.credentials = {*user, options.password.value_or(target.url.password.value_or(""))};
-    target.hostname = target.url.host_for_peer();
+    target.hostname = options.hostname.empty() ? target.url.host_for_peer() : options.hostname;
     for (auto const& [name, value] : target.url.options) {
         if (name != "vhost" && name != "hostname")
             throw std::invalid_argument{fmt::format(

@@ -44,7 +44,11 @@ void add_rabbitmq(CLI::App& program, action& chosen)
                         "NAME[:TYPE]=VALUE, such as x-max-length=1000; repeatable")
             ->allow_extra_args(false);
     add("purge", topology_action::purge, "Delete the ready messages of a queue");
-    add("delete", topology_action::remove, "Delete a queue with its messages, or an exchange");
+    auto* const remove =
+        add("delete", topology_action::remove, "Delete a queue with its messages, or an exchange");
+    remove->add_flag("--if-empty", s->if_empty,
+                     "fail if the queue has messages, or consumers that may hold some");
+    remove->add_flag("--if-unused", s->if_unused, "fail if the queue has consumers");
     add("stat", topology_action::stat, "Show a queue's type, messages and consumers");
 }
 

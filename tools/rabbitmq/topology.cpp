@@ -34,6 +34,8 @@ rabbitmq_node node_to_manage(topology_action action, topology_settings const& s)
     require(node->key.empty(), "the address has a routing key; give only exchanges/NAME");
     require(node->is_queue || (action != topology_action::purge && action != topology_action::stat),
             "this works only on a queue; give queues/NAME");
+    require(node->is_queue || (!s.if_empty && !s.if_unused),
+            "--if-empty and --if-unused apply only to a queue");
     require(!node->is_queue || !s.internal, "--internal applies only to an exchange");
     require(!node->is_queue || s.type.empty() || s.type == "classic" || s.type == "quorum"
                 || s.type == "stream",
@@ -70,6 +72,38 @@ topology_result action_result(char const* done, rabbitmq_node const& node,
     return r;
 }
 
+/// RabbitMQ gives the same reply whether or not the thing existed, so this claims no change.
+topology_result absence_result(rabbitmq_node const& node, std::string text)
+{
+    topology_result r{std::move(text)};
+    r.json.add("name", node.name);
+    return r;
+}
+
+topology_result delete_queue_if_allowed(rabbitmq::management const& broker,
+                                        rabbitmq_node const& node, topology_settings const& s)
+{
+    rabbitmq::queue_info queue;
+    try {
+        queue = broker.get_queue(node.name);
+    } catch (boost::system::system_error const& e) {
+        if (e.code() == make_error_code(error::not_found)) {
+            auto r = absence_result(
+                node, fmt::format("there is no queue '{}'; nothing changed", printable(node.name)));
+            r.json.add("messages", std::uint64_t{0}).add("existed", false);
+            return r;
+        }
+        if (s.if_empty || s.if_unused)
+            throw;
+    }
+    if ((s.if_empty && queue.message_count != 0)
+        || ((s.if_empty || s.if_unused) && queue.consumer_count != 0))
+        throw std::runtime_error{fmt::format("kept the {}", queue_result(queue).text)};
+    auto r = action_result("deleted", node, broker.delete_queue(node.name));
+    r.json.add("existed", true);
+    return r;
+}
+
 topology_result manage(rabbitmq::management const& broker, topology_action action,
                        rabbitmq_node const& node, topology_settings const& s, value_map arguments)
 {
@@ -77,15 +111,23 @@ topology_result manage(rabbitmq::management const& broker, topology_action actio
     (node.is_queue ? binding.to_queue : binding.to_exchange) = node.name;
     switch (action) {
     case topology_action::bind: broker.bind(binding); return action_result("bound", node);
-    case topology_action::unbind: broker.unbind(binding); return action_result("unbound", node);
+    case topology_action::unbind:
+        broker.unbind(binding);
+        return absence_result(node, fmt::format("'{}' has no binding from '{}' with the key '{}' "
+                                                "now; RabbitMQ does not say whether it had one",
+                                                printable(node.name), printable(s.source),
+                                                printable(s.key)));
     case topology_action::purge:
         return action_result("purged", node, broker.purge_queue(node.name));
     case topology_action::stat: return queue_result(broker.get_queue(node.name));
     case topology_action::remove:
         if (node.is_queue)
-            return action_result("deleted", node, broker.delete_queue(node.name));
+            return delete_queue_if_allowed(broker, node, s);
         broker.delete_exchange(node.name);
-        return action_result("deleted", node);
+        return absence_result(
+            node, fmt::format(
+                      "there is no exchange '{}' now; RabbitMQ does not say whether there was one",
+                      printable(node.name)));
     case topology_action::declare: break;
     }
     if (!node.is_queue) {
@@ -110,13 +152,16 @@ topology_result manage(rabbitmq::management const& broker, topology_action actio
 int run_topology(topology_action action, topology_settings const& s)
 {
     auto const node = node_to_manage(action, s);
+    if (action == topology_action::purge || action == topology_action::remove
+        || action == topology_action::unbind)
+        s.peer.refuse_ignored_path();
     value_map arguments;
     for (auto const& text : s.arguments) {
         auto [name, content] = parse_property(text);
         arguments[name] = std::move(content);
     }
     auto const container = s.peer.container();
-    auto const connection = container->connect(s.peer.endpoint(), s.peer.connection());
+    auto const connection = s.peer.connect(*container);
     auto const broker = rabbitmq::management::open(connection, {.restore_topology = false});
     auto const result = manage(broker, action, node, s, std::move(arguments));
     fmt::print("{}\n", s.json ? result.json.text() : result.text);

@@ -15,6 +15,8 @@ struct topology_settings {
     std::vector<std::string> arguments;  ///< NAME[:TYPE]=VALUE
     std::string source;                  ///< of a binding
     std::string key;
+    bool if_empty = false;
+    bool if_unused = false;
     bool json = false;
 };
 

@@ -6,8 +6,11 @@
 #include "tools/audit/report/text.hpp"
 #include "tools/common/progress.hpp"
 
+#include <sluice/codec/printable.hpp>
+
 #include <algorithm>
 #include <iterator>
+#include <utility>
 
 namespace sluice::tools {
 namespace {
@@ -105,6 +108,15 @@ markup link_card(link_timeline const& link, time_series const& window, std::uint
     return out.add("</section>\n");
 }
 
+std::string blocked_link_line(link_description const& about, link_stall const& stall)
+{
+    return fmt::format(
+        "blocked: {} '{}' on {} for {}{}: {}", is_consumer(about) ? "consumer of" : "producer to",
+        printable(about.address.empty() ? about.name : about.address), about.connection,
+        duration_text(stall.length()), stall.to_the_end ? ", until the end" : "",
+        explain_stall(stall, about.direction));
+}
+
 bool list_has_room(markup const& list) noexcept
 {
     return list.html().size() < audit_page::list_bytes_max;
@@ -131,6 +143,10 @@ void audit_page::end_link(std::unique_ptr<link_timeline> link, time_series const
     auto level = link->about.failed ? 2 : summary.empty() ? 0 : 1;
     if (worst.blocked()) {
         ++stalled_links_;
+        if (blocked_links_.size() < plots_max)
+            blocked_links_.push_back(blocked_link_line(link->about, worst));
+        else
+            ++blocked_unlisted_;
         level = worst.to_the_end ? 4 : 3;
     }
     auto const& sent = link->deliveries.buckets();
@@ -142,6 +158,13 @@ void audit_page::end_link(std::unique_ptr<link_timeline> link, time_series const
         links_.erase(std::prev(links_.end()));
     }
     links_.emplace(position, section{std::move(summary), link_card(*link, window, id)});
+}
+
+std::vector<std::string> audit_page::take_blocked_links()
+{
+    if (auto const more = std::exchange(blocked_unlisted_, 0); more != 0)
+        blocked_links_.push_back(counted(more, "more blocked link") + " not listed");
+    return std::exchange(blocked_links_, {});
 }
 
 void audit_page::add_finding(audit::finding const& f, std::string const& where,

@@ -12,6 +12,7 @@
 #include <memory>
 #include <string>
 #include <tuple>
+#include <vector>
 
 namespace sluice::tools {
 
@@ -45,6 +46,9 @@ public:
     void add_remark(std::string const& text);
     void add_input(std::string const& title, std::string const& totals, bool checked);
 
+    /// One line for each link that was blocked and has ended since the last call.
+    std::vector<std::string> take_blocked_links();
+
     std::string html() const;
 
 private:
@@ -64,6 +68,8 @@ private:
     audit::time_point stall_min_;
     std::multimap<rank, section, std::greater<>> links_;
     std::map<std::tuple<audit::severity, audit::rule, audit::direction>, rule_section> rules_;
+    std::vector<std::string> blocked_links_;  // at most plots_max
+    std::uint64_t blocked_unlisted_ = 0;
     markup inputs_;
     markup connections_;
     markup remarks_;

@@ -280,6 +280,11 @@ void audit_report::summary(std::string const& title)
     if (!remarks.empty())
         table("");
     for (auto const& r : remarks) table(r);
+    auto const blocked =
+        options_.page != nullptr ? options_.page->take_blocked_links() : std::vector<std::string>{};
+    if (!blocked.empty())
+        table("");
+    for (auto const& line : blocked) table(line);
     table("");
     table(verdict());
     if (options_.page == nullptr)

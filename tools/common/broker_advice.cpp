@@ -1,0 +1,51 @@
+// The texts, and the brokers to which they apply.
+#include "tools/common/broker_advice.hpp"
+
+#include "tools/common/progress.hpp"
+#include "tools/common/queue_lookup.hpp"
+#include "tools/common/rabbitmq_text.hpp"
+
+#include <sluice/client/sender.hpp>
+#include <sluice/codec/printable.hpp>
+#include <sluice/rabbitmq/address.hpp>
+
+#include <fmt/format.h>
+
+namespace sluice::tools {
+
+std::string transient_queue_warning(client::remote_open const& broker, std::string const& address)
+{
+    constexpr std::string_view old_prefix = "/queue/";
+    auto const name = address.substr(address.starts_with(old_prefix) ? old_prefix.size() : 0);
+    if (!rabbitmq::is_supported(broker) || name.find('/') != std::string::npos)
+        return {};
+    return fmt::format("warning: if the queue '{0}' does not exist, this address creates one that "
+                       "is not durable; write queues/{0} to use only an existing queue",
+                       printable(name));
+}
+
+std::string delivery_limit_warning(client::connection const& on, std::string const& address)
+{
+    auto const queue = find_rabbitmq_queue(on, address);
+    if (!queue || queue->type != "quorum")
+        return {};
+    return "warning: this is a quorum queue, so each return of a message counts towards its "
+           "delivery limit (default: 20), after which the message is dropped or dead-lettered";
+}
+
+std::string cause_of_release(client::remote_open const& broker, std::string const& address)
+{
+    if (!rabbitmq::is_supported(broker) || !address.starts_with("/exchanges/"))
+        return {};
+    auto const node = parse_rabbitmq_node(address).value_or(rabbitmq_node{});
+    return fmt::format("no queue is bound for this key ('{}' on the exchange '{}')",
+                       printable(node.key), printable(node.name));
+}
+
+std::string oversize_text(client::sender const& to, std::uint64_t size)
+{
+    return fmt::format("a message of {} is larger than the link's max-message-size of {}",
+                       counted(size, "byte"), counted(to.remote().max_message_size, "byte"));
+}
+
+}  // namespace sluice::tools

@@ -1,0 +1,105 @@
+// Management requests that only read.
+#include "tools/common/queue_lookup.hpp"
+
+#include "tools/common/rabbitmq_text.hpp"
+
+#include <sluice/client/requester.hpp>
+#include <sluice/client/session.hpp>
+#include <sluice/rabbitmq/address.hpp>
+#include <sluice/rabbitmq/management.hpp>
+
+#include <chrono>
+#include <exception>
+
+namespace sluice::tools {
+namespace {
+
+constexpr std::chrono::seconds lookup_timeout{2};
+
+std::uint64_t count_of(value const& v)
+{
+    if (auto const* const n = v.get_if<std::uint64_t>())
+        return *n;
+    if (auto const* const n = v.get_if<std::uint32_t>())
+        return *n;
+    if (auto const* const n = v.get_if<std::int64_t>())
+        return static_cast<std::uint64_t>(*n);
+    auto const* const n = v.get_if<std::int32_t>();
+    return n != nullptr ? static_cast<std::uint64_t>(*n) : 0;
+}
+
+}  // namespace
+
+bool is_sluice_node(client::remote_open const& broker) noexcept
+{
+    return broker.product == "sluice";
+}
+
+node_reply ask_node(client::connection const& on, std::string const& operation,
+                    std::string const& queue, client::milliseconds timeout)
+{
+    client::requester_options options;
+    options.receiver.source.address = "$management";
+    options.reply_to = "sluice-command-replies";
+    message request;
+    request.application_properties["operation"] = operation;
+    if (!queue.empty())
+        request.application_properties["name"] = queue;
+    auto const service =
+        client::requester::open(on.begin({.timeout = timeout}), "$management", options);
+    auto const reply = service.request(std::move(request));
+    node_reply out;
+    for (auto const& [key, content] : reply.application_properties) {
+        if (key.text() == "statusCode")
+            out.status = static_cast<std::int64_t>(count_of(content));
+        else if (key.text() == "statusDescription")
+            out.description = content.text().value_or("");
+    }
+    if (auto const* const body = reply.body_value())
+        out.body = *body;
+    return out;
+}
+
+std::uint64_t number_in(value const& map, std::string_view key)
+{
+    if (auto const* const entries = map.get_if<value_map>())
+        for (auto const& [name, content] : *entries)
+            if (name.text() == key)
+                return count_of(content);
+    return 0;
+}
+
+std::optional<rabbitmq::queue_info> find_rabbitmq_queue(client::connection const& on,
+                                                        std::string const& address)
+try {
+    if (!rabbitmq::is_supported(on.remote()))
+        return std::nullopt;
+    auto const node = parse_rabbitmq_node(address).value_or(rabbitmq_node{.name = address});
+    if (!node.is_queue)
+        return std::nullopt;
+    return rabbitmq::management::open(on, {.timeout = lookup_timeout, .restore_topology = false})
+        .get_queue(node.name);
+} catch (std::exception const&) {
+    return std::nullopt;
+}
+
+std::optional<node_reply> find_node_queue(client::connection const& on, std::string const& address)
+try {
+    if (!is_sluice_node(on.remote()))
+        return std::nullopt;
+    return ask_node(on, "read", address, lookup_timeout);
+} catch (std::exception const&) {
+    return std::nullopt;
+}
+
+std::optional<std::uint64_t> ready_messages(client::connection const& on,
+                                            std::string const& address)
+{
+    if (auto const queue = find_rabbitmq_queue(on, address))
+        return queue->message_count;
+    if (auto const reply = find_node_queue(on, address); reply && reply->status == 200)
+        return number_in(reply->body, "ready");
+    return std::nullopt;
+}
+
+}  // namespace sluice::tools

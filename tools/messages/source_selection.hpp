@@ -1,0 +1,45 @@
+// Which messages of a source `recv` and `move` read.
+#pragma once
+
+#include <sluice/client/connection.hpp>
+#include <sluice/client/receiver.hpp>
+#include <sluice/rabbitmq/stream.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+namespace CLI {  // NOLINT(readability-identifier-naming): theirs
+class App;
+}  // namespace CLI
+
+namespace sluice::tools {
+
+struct source_selection {
+    std::string selector;  ///< of JMS, over headers and application properties; empty: none
+    std::optional<rabbitmq::stream_offset> offset;
+    std::int64_t tail = 0;  ///< if not 0, replaces `offset`: this many messages before the end
+    std::optional<std::string> sql;
+    bool browse = false;
+
+    /// Adds --selector, --offset and --sql.
+    void add_to(CLI::App& app);
+    /// Call after parsing. @throws std::invalid_argument for a value that cannot be used
+    void check();
+    /// `o` with the filters and the distribution mode for this broker.
+    /// @throws std::invalid_argument if the broker would not apply a filter
+    client::receiver_options apply(client::receiver_options o, client::connection const& on,
+                                   std::string const& address) const;
+
+private:
+    std::optional<std::string> offset_text_;
+};
+
+/// Grants `credit`, drains, and accepts what arrives after passing it to `visit`.
+/// @pre accepting removes nothing: `from` browses, or reads a stream
+/// @returns the number of messages @throws boost::system::system_error
+std::uint64_t scan_source(client::receiver const& from, std::uint32_t credit,
+                          std::function<void(client::delivery const&)> const& visit = {});
+
+}  // namespace sluice::tools

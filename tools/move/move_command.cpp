@@ -1,0 +1,77 @@
+// `sluice move`: messages from one address to another.
+#include "tools/command.hpp"
+#include "tools/move/moving.hpp"
+
+#include <memory>
+#include <string>
+#include <vector>
+
+namespace sluice::tools {
+namespace {
+
+struct move_arguments : move_settings {
+    std::vector<std::string> capabilities;
+    bool follow = false;
+    bool reconnect = false;
+    bool trace = false;
+};
+
+int start_move(move_arguments& s)
+{
+    s.selection.check();
+    s.limits.until_empty = !s.follow && !s.timeout;
+    for (auto* const peer : {&s.source, &s.target}) {
+        if (peer->capabilities.empty())
+            peer->capabilities = s.capabilities;
+        peer->reconnect = s.reconnect;
+        peer->trace = s.trace;
+    }
+    return run_move(s);
+}
+
+}  // namespace
+
+void add_move(CLI::App& program, action& chosen)
+{
+    auto s = std::make_shared<move_arguments>();
+    auto& app = *program.add_subcommand(
+        "move", "Move or copy messages to another address or broker\n"
+                "A message leaves the source only after the target has accepted it. The command "
+                "ends when the source is empty, or at the first message that the target refuses.\n"
+                "Exit status: 0 success; 1 it failed, was interrupted before the source was empty, "
+                "or moved fewer messages than --count; 2 could not run.");
+    app.add_option("SOURCE", s->source.url, "URL with the address to take messages from")
+        ->required();
+    app.add_option("TARGET", s->target.url, "URL with the address to send them to")->required();
+    app.add_option("-c,-n,--count", s->limits.count, "stop after this many messages")
+        ->check(above_zero());
+    app.add_flag("--copy", s->selection.browse,
+                 "leave the messages in the source; fails if the broker cannot browse");
+    auto* const follow =
+        app.add_flag("--follow", s->follow, "wait for new messages when the source is empty");
+    auto* const timeout =
+        app.add_option("-t,--timeout", s->timeout,
+                       "like --follow, but stop after this long without a moved message")
+            ->check(above_zero());
+    app.add_flag("--drain")
+        ->description("stop when the source is empty (the default)")
+        ->excludes(follow)
+        ->excludes(timeout);
+    app.add_flag("--reconnect", s->reconnect, "reconnect to either broker without a time limit");
+    app.add_option("--window", s->limits.window,
+                   "maximum number of messages in flight; receiving also pauses at 32 MiB")
+        ->check(CLI::Range(1, 1'000'000))
+        ->capture_default_str();
+    app.add_option("--capability", s->capabilities,
+                   "kind of both addresses, such as queue or topic; repeatable (default on "
+                   "Artemis: queue)")
+        ->allow_extra_args(false);
+    app.add_flag("--json", s->json, "print the summary as JSON on standard output");
+    app.add_flag("--trace", s->trace, "print every frame to standard error");
+    s->selection.add_to(app);
+    s->source.add_as_end_to(app, "from", "Source");
+    s->target.add_as_end_to(app, "to", "Target");
+    app.callback([s, &chosen] { chosen = [s] { return start_move(*s); }; });
+}
+
+}  // namespace sluice::tools
