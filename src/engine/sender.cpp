@@ -5,6 +5,7 @@
 #include <sluice/engine/sender.hpp>
 
 #include <algorithm>
+#include <utility>
 
 namespace sluice::engine {
 
@@ -197,6 +198,15 @@ void sender::on_drain()
         answer_drain();
 }
 
+bool sender::on_settlement_change(outgoing_delivery const& d)
+{
+    last_presettled_ = d.settled_;
+    awaits_flow_ = options_.separates_presettled;
+    if (awaits_flow_)
+        session_->queue_.request_flow(this, false);
+    return awaits_flow_;
+}
+
 void sender::drained()
 {
     drain_waits_ = false;
@@ -217,8 +227,10 @@ void sender::answer_drain()
     session_->queue_.request_flow(this, false);
 }
 
-void sender::fill_flow(flow& f) const noexcept
+void sender::fill_flow(flow& f) noexcept
 {
+    if (std::exchange(awaits_flow_, false))
+        wake();
     f.delivery_count = delivery_count_;
     f.link_credit = credit_;
     f.available = static_cast<std::uint32_t>(unbegun_) + available_;

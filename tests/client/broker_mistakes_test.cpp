@@ -195,6 +195,39 @@ TEST(PeerThatOverrunsTheWindow, HasItsMessageDelivered)
     EXPECT_EQ(text_of(from.receive(10s).body()), "abb");
 }
 
+TEST(PeerThatFailsOnMixedSettlement, GetsAFlowAtEachChange)
+{
+    product_rig rig{"Apache Qpid Broker-J Core"};
+    auto const to = rig.sender();
+    for (auto const settled : {false, true, true, false})
+        to.async_send("x", {.settled = settled}, [](error_code, client::outcome const&) {});
+    std::string wire;
+    for (int i = 0; i < 6; ++i)
+        wire += rig.peer.next().descriptor() == descriptor_of<flow> ? 'f' : 't';
+    EXPECT_EQ(wire, "tfttft");
+}
+
+TEST(PeerThatKeepsLinks, SeesTheReceiversCloseBeforeTheirSessionOrConnection)
+{
+    for (auto const whole_connection : {false, true}) {
+        client_rig rig{{}, {.reconnect = client::reconnect_options{}}};
+        auto const from = rig.receiver();
+        rig.peer.skip_to<flow>();
+        auto closing =
+            in_background([&] { whole_connection ? rig.connection.close() : rig.session.end(); });
+        EXPECT_TRUE(rig.peer.expect<detach>()->closed);
+        rig.peer.expect<end>();
+        rig.peer.send(detach{.closed = true});
+        rig.peer.send(end{});
+        if (whole_connection) {
+            rig.peer.expect<close>();
+            rig.peer.send(close{});
+        }
+        EXPECT_TRUE(get(closing).value);
+        EXPECT_EQ(from.error()->code, make_error_code(error::closed_locally));
+    }
+}
+
 TEST(LinkState, CanBeReadAndEachChangeIsReportedOnce)
 {
     product_rig rig{"RabbitMQ"};

@@ -112,6 +112,10 @@ struct link_options {
     bool repeats_drain = false;
     /// Raises event_kind::link_state and event_kind::delivery_withdrawn.
     bool reports_sender_state = false;
+
+    // sender only
+    /// Writes a flow between a presettled delivery and an unsettled one, in either order.
+    bool separates_presettled = false;
 };
 
 }  // namespace sluice::engine

@@ -92,13 +92,16 @@ private:
     void on_flow(flow const& peer);
     void on_drain();
     void answer_drain();
-    void fill_flow(flow& f) const noexcept;
+    void fill_flow(flow& f) noexcept;
     void on_first_frame(outgoing_delivery& d, delivery_number id);
     void on_last_frame(outgoing_delivery& d);
     void on_abort_frame(outgoing_delivery& d);
     void on_body_failed(outgoing_delivery& d);
     /// Completes a drain if it can. @returns sendable()
     bool after_turn();
+    /// `d` is next, and is presettled if the previous one was not, or the reverse.
+    /// @returns whether it waits for a flow
+    [[gnu::cold]] bool on_settlement_change(outgoing_delivery const& d);
     void withdraw(outgoing_delivery& d, std::error_code why);
     void withdraw_unbegun(std::error_code why);
     /// A frame of this link could go out if the session's window allows.
@@ -109,7 +112,8 @@ private:
             return false;
         if (d->state_ == outgoing_state::aborting)
             return true;
-        return d->source_ready_ && (d->state_ == outgoing_state::begun || credit_ > 0);
+        return d->source_ready_
+               && (d->state_ == outgoing_state::begun || (credit_ > 0 && !awaits_flow_));
     }
     bool begun() const noexcept
     {
@@ -128,6 +132,8 @@ private:
     bool drain_waits_ = false;  // for drained()
     std::uint32_t available_ = 0;
     bool needs_detach_ = false;
+    bool last_presettled_ = false;
+    bool awaits_flow_ = false;
     bytes flow_properties_;
 
 public:

@@ -589,6 +589,7 @@ void connection_core::begin_close(amqp_error why, bool overtake)
     for (auto const& s : std::vector{sessions_}) s->before_close(!overtake);
     advance(life_event::close_requested);
     steps_.stop();
+    for (auto const& session : sessions_) session->before_end();
     std::ignore = engine().close(std::move(why), overtake);
 }
 

@@ -93,6 +93,8 @@ public:
     void set_dependent(std::weak_ptr<link_core> sender) noexcept { dependent_ = std::move(sender); }
     /// The link that this one depends on is back, or has ended.
     virtual void on_dependency_changed() {}
+    /// This side is about to end the link's session or close its connection.
+    virtual void before_session_end() {}
     /// Whether it has been attached more than once.
     bool reattached() const noexcept { return recovery_.attaches() > 1; }
     /// A link that the peer attached is this one's from here on.

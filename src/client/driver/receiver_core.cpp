@@ -743,6 +743,17 @@ void receiver_core::on_detached(failure_ptr const& why)
     link_state_.close(why);
 }
 
+/// A peer that honours `keep_links` would reserve the unsettled messages for a link that never
+/// resumes. Closing it returns them at once.
+void receiver_core::before_session_end()
+{
+    auto const& asked = options_.source;
+    if (phase() == detail::phase::open && asked.durable == terminus_durability::none
+        && kept(asked).timeout != asked.timeout && remote().source.timeout != 0
+        && (engine()->held() > 0 || engine()->credit() > 0))
+        begin_close({}, false);
+}
+
 void receiver_core::on_stopping()
 {
     set_failure(closed_locally());

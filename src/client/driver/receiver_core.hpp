@@ -65,6 +65,7 @@ public:
     bool awaits_delivery() const;
     void publish() noexcept override;
     void on_events_done() override;
+    void before_session_end() override;
     void before_close(bool orderly) override;
     void before_session_ends() override;
 

@@ -277,6 +277,7 @@ engine::link_options sender_core::to_engine()
 {
     auto o = engine_options(options_, options_.source);
     o.aborts_by_detach = core().profile().mishandles_aborted && may_come_back();
+    o.separates_presettled = core().profile().fails_on_mixed_settlement;
     if (tells_unsettled())
         o.unsettled = unsettled_map(o.incomplete_unsettled);
     return o;

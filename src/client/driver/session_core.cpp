@@ -306,8 +306,14 @@ void session_core::begin_end(amqp_error why, bool overtake)
     if (ended() || !engine_)
         return;
     before_close(!overtake);
+    before_end();
     advance(life_event::close_requested);
     std::ignore = engine_->end(std::move(why), overtake);
+}
+
+void session_core::before_end()
+{
+    for (auto const& link : std::vector{links_}) link->before_session_end();
 }
 
 void session_core::before_close(bool orderly)

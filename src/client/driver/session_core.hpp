@@ -67,6 +67,8 @@ public:
     bool is_backing_off() const noexcept { return away() && !engine_; }
     /// Numbers the attaches of its links.
     std::uint64_t count_attach() noexcept { return ++attaches_; }
+    /// This side is about to end the session or close its connection.
+    void before_end();
     engine::session_options to_engine() const;
     /// The engine's session is gone, or never was.
     void on_ended(failure_ptr why);

@@ -24,9 +24,11 @@ peer_profile profile_of(remote_open const& peer) noexcept
     auto const rabbitmq = peer.product == "RabbitMQ";
     auto const rabbitmq3 = rabbitmq && peer.version.starts_with("3.");  // seen with 3.10
     auto const rabbitmq4 = rabbitmq && !rabbitmq3;                      // seen with 4.2
-    auto const broker_j = peer.product == "qpid";                       // seen with 10.1
-    auto const classic = peer.product == "ActiveMQ";                    // seen with 6.1 and 6.3
-    auto const artemis = peer.product.ends_with("-artemis");            // seen with 2.40
+    // Seen with 10.1, which is "Apache Qpid Broker-J Core". Older versions are "qpid".
+    auto const broker_j =
+        peer.product == "qpid" || peer.product.starts_with("Apache Qpid Broker-J");
+    auto const classic = peer.product == "ActiveMQ";          // seen with 6.1 and 6.3
+    auto const artemis = peer.product.ends_with("-artemis");  // seen with 2.40, 2.57
     auto const* const failed = peer.properties.find("amqp:connection-establishment-failed");
 
     peer_profile p;
@@ -38,6 +40,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.annotates_stream_offsets = rabbitmq;
     p.mishandles_aborted = rabbitmq || classic;
     p.answers_drain_early = classic || artemis;
+    p.fails_on_mixed_settlement = broker_j;
     p.refuses_modified = rabbitmq3;
     p.counts_returned_messages = rabbitmq;
     p.omits_modified_from_outcomes = rabbitmq4;

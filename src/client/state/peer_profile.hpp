@@ -35,6 +35,9 @@ struct peer_profile {
     bool mishandles_aborted = false;
     /// It answers a drain before it has written its deliveries, and then stops writing them.
     bool answers_drain_early = false;
+    /// It drops the connection if it reads a presettled and an unsettled delivery of one link
+    /// together, with no flow between them.
+    bool fails_on_mixed_settlement = false;
 
     // ---- outcomes
 

@@ -173,6 +173,9 @@ void gather_payload(payload const& p, std::size_t from, std::size_t count, std::
     assert(sender_.sendable());  // otherwise it would have been unscheduled
     if (delivery_.state_ == outgoing_state::aborting) [[unlikely]]
         return transfer_writer{sender_}.write_abort(out);
+    if (delivery_.settled_ != sender_.last_presettled_) [[unlikely]]
+        if (sender_.on_settlement_change(delivery_))
+            return {};
     if (delivery_.source_) [[unlikely]]
         return transfer_writer{sender_}.write_streamed(id, out);
     return write_payload(id, out);
