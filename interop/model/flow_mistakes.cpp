@@ -92,6 +92,16 @@ TEST_F(BrokerJFlow, AnOverrunEndsOnlyAStrictSession)
     EXPECT_EQ(real_rabbitmq::accept_text(tolerant.open_receiver(queue)).size(), 100'000u);
 }
 
+TEST_F(BrokerJFlow, PresettledAndUnsettledSendsShareALink)
+{
+    auto const to = connect().open_sender(queue);
+    for (int i = 0; i < 200; ++i)
+        to.async_send("x", {.settled = i % 2 == 0},
+                      [](client::error_code, client::outcome const&) {});
+    EXPECT_TRUE(to.send("last").accepted());
+    EXPECT_EQ(to.counters().failed, 0u);
+}
+
 TEST_F(AnyBrokerFlow, NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable)
 {
     auto const session = connect().begin();

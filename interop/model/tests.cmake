@@ -1,15 +1,32 @@
-# The public client against each broker's mistakes in flow control.
+# The public client against each broker: its known mistakes in flow control, and random sequences of calls.
 sluice_need(GTest SLUICE_INTEROP libgtest-dev)
+sluice_need(rapidcheck SLUICE_INTEROP librapidcheck-dev)
 file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/model/*.cpp)
 sluice_add_program(interop_model NAME model FOLDER interop SOURCES ${sources}
-    LIBRARIES sluice_rabbitmq GTest::gtest_main GTest::gmock)
+    LIBRARIES sluice_rabbitmq rapidcheck GTest::gtest_main GTest::gmock)
 target_include_directories(interop_model PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 sluice_unite(interop_model 0)
 sluice_compile_quickly(interop_model)
 
-set(model_brokers broker-j artemis activemq rabbitmq4)
-set(model_fixtures BrokerJ ProtonJ ProtonJ RabbitMq4)
-foreach(broker fixture IN ZIP_LISTS model_brokers model_fixtures)
-    sluice_add_interop_test(model.${broker} BROKER ${broker} TIMEOUT 300
-        COMMAND model --gtest_filter=AnyBroker*:${fixture}*)
-endforeach()
+if(TARGET sluice_command)
+    set(model_brokers sluice broker-j artemis activemq rabbitmq4)
+    set(model_fixtures AnyBroker BrokerJ ProtonJ ProtonJ RabbitMq4)
+    foreach(broker fixture IN ZIP_LISTS model_brokers model_fixtures)
+        sluice_add_interop_test(model.${broker} BROKER ${broker} TIMEOUT 300
+            COMMAND model --gtest_filter=AnyBroker*:${fixture}Flow.*:${fixture}Model.*)
+        set_property(TEST interop.model.${broker} APPEND PROPERTY ENVIRONMENT
+            SLUICE=$<TARGET_FILE:sluice_command> "RC_PARAMS=seed=1 max_success=20 max_size=30 noshrink=1")
+
+        sluice_add_interop_test(soak.model.${broker} SOAK BROKER ${broker} TIMEOUT 3600
+            COMMAND model --gtest_filter=AnyBrokerModel.*:${fixture}Model.*)
+        # Appended, because ./dev soak puts its seed into RC_PARAMS.
+        set_tests_properties(interop.soak.model.${broker} PROPERTIES
+            ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>
+            ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=1000 max_size=30")
+    endforeach()
+endif()
+
+sluice_add_interop_test(soak.forwarder SOAK BROKER rabbitmq4 TIMEOUT 1200
+    COMMAND model --gtest_filter=RabbitMq4Forwarder.*)
+set_property(TEST interop.soak.forwarder APPEND PROPERTY ENVIRONMENT
+    BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers FORWARD_SECONDS=600)
