@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go')
+LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'protonj2')
 
 
 def run(*command, cwd=None, **environment):
@@ -33,6 +33,8 @@ def agent(language, folder):
     """The command of the agent in the same folder, once it is built."""
     if language == 'python':
         return build(language, folder)[:1] + ['-B', os.path.join(HERE, 'python', 'agent.py')]
+    if language == 'protonj2':
+        return build(language, folder)
     return {'cpp': [os.path.join(folder, 'agent')],
             'javascript': ['node', os.path.join(folder, 'agent.js')],
             'go': [os.path.join(folder, 'client'), 'agent']}[language]
@@ -54,10 +56,22 @@ def build(language, folder):
                 run('c++', '-O1', '-std=c++17', '-Wall', '-Wextra', '-o', made, source, '-lqpid-proton-cpp')
         return [program]
     if language == 'python':
-        for python in ('/usr/bin/python3', sys.executable):  # Debian's package is for Debian's Python
-            if subprocess.run([python, '-c', 'import proton'], stderr=subprocess.DEVNULL).returncode == 0:
-                return [python, os.path.join(HERE, 'python', 'client.py')]
-        sys.exit('build.py: no Python has the module proton; install python3-qpid-proton')
+        requirements, installed = os.path.join(HERE, 'python', 'requirements.txt'), os.path.join(folder, 'installed')
+        if not newer(installed, requirements):  # pip compiles Proton-C, which is quicker without optimisation
+            run(sys.executable, '-m', 'venv', folder)
+            run(os.path.join(folder, 'bin', 'pip'), 'install', '--quiet', '-r', requirements, CFLAGS='-O0')
+            shutil.copy(requirements, installed)
+        return [os.path.join(folder, 'bin', 'python'), os.path.join(HERE, 'python', 'client.py')]
+    if language == 'protonj2':
+        sources = [os.path.join(HERE, language, name) for name in ('Agent.java', 'pom.xml')]
+        if not newer(os.path.join(folder, 'Agent.class'), *sources):
+            copy(language, folder)
+            shutil.rmtree(os.path.join(folder, 'lib'), ignore_errors=True)
+            run('mvn', '-B', '-q', 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies',
+                '-DoutputDirectory=lib', cwd=folder)
+            run('javac', '-cp', 'lib/*', 'Agent.java', cwd=folder)
+        return ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dslf4j.internal.verbosity=ERROR',
+                '-cp', '%s:%s/lib/*' % (folder, folder), 'Agent']
     if language == 'javascript':
         copy(language, folder)
         run('npm', 'ci', '--no-audit', '--no-fund', '--no-update-notifier', cwd=folder)

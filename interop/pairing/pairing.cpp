@@ -223,9 +223,17 @@ void streamed(settings const& s, peer& p)
     auto stream = sender.stream();
     std::uint8_t const head[] = {0x00, 0x53, 0x75, 0xb0, size >> 24, (size >> 16) & 0xff, 0, 0};
     stream.write(std::as_bytes(std::span{head}));
-    for (std::size_t at = 0; at < size; at += part)
-        stream.write(sluice::bytes_view{body}.subspan(at, part));
-    fact("outcome", stream.finish().to_string(), "accepted");
+    try {
+        for (std::size_t at = 0; at < size; at += part)
+            stream.write(sluice::bytes_view{body}.subspan(at, part));
+        fact("outcome", stream.finish().to_string(), "accepted");
+    } catch (system_error const& e) {
+        if (std::error_code{e.code()} != sluice::error::message_size_exceeded)
+            throw;
+        fact("outcome", fmt::format("the limit is {} bytes", sender.remote().max_message_size),
+             "accepted");
+        return connection.close();
+    }
     client::receiver_options o;
     o.streamed = true;
     o.credit_window = 1;

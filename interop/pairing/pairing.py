@@ -58,22 +58,31 @@ def text_of(*path):
         return f.read()
 
 
+def maven(artifact: str, *folder: str) -> str:
+    return text_of(*folder, 'pom.xml').split(artifact + '</artifactId>')[1].split('<version>')[1].split('<')[0]
+
+
 Peer = collections.namedtuple('Peer', 'kind title version')
 PEERS = collections.OrderedDict((
     ('proton-cpp', Peer('client', 'Qpid Proton, C++', lambda: debian('libqpid-proton-cpp12'))),
-    ('proton-python', Peer('client', 'Qpid Proton, Python', lambda: debian('python3-qpid-proton'))),
+    ('proton-python', Peer('client', 'Qpid Proton, Python',
+                           lambda: text_of('clients', 'python', 'requirements.txt').split('==')[1].strip())),
     ('rhea', Peer('client', 'rhea, JavaScript',
                   lambda: json.loads(text_of('clients', 'javascript', 'package.json'))['dependencies']['rhea'])),
     ('go-amqp', Peer('client', 'Azure/go-amqp, Go',
                      lambda: re.search(r'go-amqp v(\S+)', text_of('clients', 'go', 'go.mod')).group(1))),
+    ('protonj2', Peer('client', 'Qpid ProtonJ2, Java', lambda: maven('protonj2-client', 'clients', 'protonj2'))),
     ('broker-j', Peer('broker', 'Apache Qpid Broker-J', lambda: '10.1.0')),
     ('artemis', Peer('broker', 'Apache ActiveMQ Artemis',
                      lambda: re.search(r'^version=(\S+)', text_of('brokers', 'artemis', 'artemis'), re.M).group(1))),
+    ('activemq', Peer('broker', 'ActiveMQ Classic', lambda: maven('activemq-amqp', 'brokers', 'activemq'))),
+    ('rabbitmq4', Peer('broker', 'RabbitMQ',
+                       lambda: re.search(r'^version=(\S+)', text_of('brokers', 'rabbitmq4', 'rabbitmq4'), re.M)[1])),
     ('rabbitmq', Peer('broker', 'RabbitMQ', lambda: debian('rabbitmq-server'))),
     ('proton-listener', Peer('server', 'a server on Qpid Proton, C++', lambda: debian('libqpid-proton-cpp12'))),
 ))
 LANGUAGE = {'proton-cpp': 'cpp', 'proton-python': 'python', 'rhea': 'javascript', 'go-amqp': 'go',
-            'proton-listener': 'cpp'}
+            'protonj2': 'protonj2', 'proton-listener': 'cpp'}
 
 
 class Fault(Exception):
@@ -153,6 +162,8 @@ class Cell:
         known = set(expected().get(self.peer, {}).get('findings', []) if whose == 'theirs' else [])
         if (self.peer, self.name, whose) == ('rabbitmq', 'outcomes', 'ours'):
             known.add('outcome-not-listed')  # this cell tries `modified`, which RabbitMQ 3.10 does not list
+        if (self.peer, self.name, whose) == ('rabbitmq4', 'streamed', 'ours'):
+            known.add('delivery-unfinished')  # the message is too large, and a detach takes the place of its abort
         self.fact(THEIRS if whose == 'theirs' else OURS, ', '.join(sorted(rules - known)) or 'none that is new',
                   'none that is new')
 
@@ -413,9 +424,10 @@ def client_drain(c):
 
 
 def client_idle(c):
-    node, port = c.node('--idle-timeout', '2')
+    seconds = 8 if c.peer == 'protonj2' else 2  # its heartbeats are at least a second apart
+    node, port = c.node('--idle-timeout', str(seconds))
     waits = Agent(c, c.audited(port), 'recv', 'q', count=1, idle=2000)
-    time.sleep(5)
+    time.sleep(2 * seconds + 1)
     c.sluice('send', url_of(port, 'q'), '--body', 'm')
     status, text = waits.end()
     c.fact('silence of twice the time-out', 'the connection lives' if status == 0 else text.strip(),
@@ -503,7 +515,7 @@ def start(o, peer):
             subprocess.run([script, 'stop', '--dir', broker_folder(o, peer)], capture_output=True)
         if done.returncode != 0:
             print(done.stderr)
-            return 1
+            return 77 if done.returncode == 77 else 1
         state = dict(word.split('=', 1) for word in done.stdout.strip().splitlines()[-1].split())
         # Whoever started this may be killed: then the broker ends too, and its folder goes.
         subprocess.Popen(['setsid', 'bash', '-c', 'while kill -0 %d 2>/dev/null && [ -d "$1" ]; do sleep 1; done; '

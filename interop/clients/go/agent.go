@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"reflect"
 	"sort"
 	"strconv"
 	"strings"
@@ -155,16 +154,31 @@ func (a *agent) receive(ctx context.Context) error {
 	return nil
 }
 
-// drain says so where the library has no call for it, as in 1.0.5, whose documentation names one.
 func (a *agent) drain(ctx context.Context) error {
 	receiver, err := a.session.NewReceiver(ctx, a.address, &amqp.ReceiverOptions{Credit: -1})
 	if err != nil {
 		return err
 	}
-	if _, has := reflect.TypeOf(receiver).MethodByName("DrainCredit"); !has {
-		return errors.New("the library has no call for a drain")
+	if err := receiver.IssueCredit(uint32(a.number("credit"))); err != nil {
+		return err
 	}
-	return errors.New("the library has a call for a drain: use it here")
+	// The library drains with a credit of 0, which cancels credit that has not been used yet.
+	limited, done := context.WithTimeout(ctx, 3*time.Second)
+	defer done()
+	message, err := receiver.Receive(limited, nil)
+	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	if err := receiver.DrainCredit(ctx, nil); err != nil {
+		return err
+	}
+	for ; message != nil; message = receiver.Prefetched() {
+		a.received++
+		if err := receiver.AcceptMessage(ctx, message); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a *agent) run(url, mode string) error {
