@@ -1,45 +1,58 @@
-// A service that forwards messages, and shuts down gracefully on a signal.
+// A service with workers, confirmed results, retries, dead letters and graceful shutdown.
 // usage: service [URL [INPUT [OUTPUT]]]
 // [all]
 #include <sluice/client/client.hpp>
 
+#include <boost/asio/bind_executor.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/signal_set.hpp>
 
+#include <atomic>
 #include <iostream>
 
 namespace asio = boost::asio;
 namespace client = sluice::client;
 using namespace std::chrono_literals;
 
+/// The service's own work.
+sluice::message process(sluice::message order)
+{
+    if (order.body_text() == "poison")
+        throw std::runtime_error{"cannot process this order"};
+    return order;
+}
+
 int main(int argc, char** argv)
 try {
     asio::io_context main_thread;
     asio::signal_set signals{main_thread, SIGINT, SIGTERM};
-    signals.async_wait([](client::error_code, int) {});
+    std::atomic<std::size_t> processed{0};
 
-    std::size_t forwarded = 0;  // Only the handler uses it until the receiver has stopped.
-    client::container container{client::container_options{
-        .on_exception =
-            [&](std::exception_ptr const& e) {
-                asio::post(main_thread, [e] { std::rethrow_exception(e); });
-            },
-        .log_threshold = client::log_level::info}};  // reports each disconnect and reconnect
+    // The log reports each disconnect and reconnect at the level info.
+    client::container container{{.log_threshold = client::log_level::info}};
     auto const connection = container.connect(argc > 1 ? argv[1] : "amqp://localhost",
                                               {.reconnect = client::reconnect_options{}});
-    auto const from = connection.open_receiver(client::queue_address(argc > 2 ? argv[2] : "in"));
-    auto const to = connection.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"));
+    auto const results = connection.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"));
 
-    from.on_message([&forwarded, to](client::delivery const& delivery) {
-        to.send(delivery.message(), {.total_timeout = 20s}).or_throw();
-        delivery.try_accept();
-        ++forwarded;
-    });
-    main_thread.run();  // until a signal or an exception
+    // Returning accepts the order. An exception retries it, and the fifth rejects it.
+    auto const handle = [&](client::delivery const& order) {
+        results.send(process(order.message()), {.total_timeout = 20s}).or_throw();
+        ++processed;
+    };
+    auto const orders = connection.consume(client::queue_address(argc > 2 ? argv[2] : "in"), handle,
+                                           {.concurrency = 8, .attempts_max = 5});
 
-    from.stop(25s);  // The handler has returned, and is not called again.
+    // Run until a signal comes or the consumer ends, for example because its queue was deleted.
+    auto const quit = [&](client::error_code, auto const&) { main_thread.stop(); };
+    signals.async_wait(quit);
+    auto const ended = orders.ended();
+    ended.async_next(asio::bind_executor(main_thread, quit));
+    main_thread.run();
+
+    orders.stop(25s);  // Every handler has returned, so `results` and `processed` may go.
+    orders.wait();     // Throws the cause if it ended by itself.
     connection.close();
-    std::cout << "forwarded " << forwarded << " messages\n";
+    std::cout << "processed " << processed << " orders\n";
 } catch (std::exception const& e) {
     std::cerr << e.what() << '\n';
     return 1;

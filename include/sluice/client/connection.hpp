@@ -1,6 +1,7 @@
 // A connection to one peer.
 #pragma once
 
+#include <sluice/client/consumer.hpp>
 #include <sluice/client/counters.hpp>
 #include <sluice/client/notifications.hpp>
 #include <sluice/client/reconnect.hpp>
@@ -119,6 +120,35 @@ public:
     }
 #endif
 
+    /// Runs `handler` for each message from `address`, until the result is stopped or destroyed. A
+    /// handler that returns accepts its message, unless it has settled it; one that throws is
+    /// retried. Errors: those of async_open_receiver().
+    /// @param address a string or a typed_address
+    /// @param handler takes a delivery, and returns void or boost::asio::awaitable<void>
+    template <class Address, class Handler, detail::token Token = default_token>
+    auto async_consume(Address address, Handler handler, consumer_options options,
+                       Token&& token = {}) const
+    {
+        set_source(options.receiver.source, std::move(address));
+        return detail::initiate<consumer>(
+            get_executor(), std::forward<Token>(token),
+            [self = *this, h = detail::as_consumer_handler(std::move(handler)),
+             o = std::move(options)](detail::reply_ptr<consumer> r) mutable {
+                self.start_consume(std::move(h), std::move(o), std::move(r));
+            });
+    }
+    /// Blocking. @throws boost::system::system_error
+    template <class Address, class Handler>
+    [[nodiscard]] consumer consume(Address address, Handler handler,
+                                   consumer_options options = {}) const
+    {
+        set_source(options.receiver.source, std::move(address));
+        return detail::wait_for<consumer>([&](detail::reply_ptr<consumer> r) {
+            start_consume(detail::as_consumer_handler(std::move(handler)), std::move(options),
+                          std::move(r));
+        });
+    }
+
     /// Closes the connection. No handler starts any more, and running ones may finish first
     /// (docs/guides/shutdown.md). Settlements and messages that have begun are written, so finish
     /// or abort a body_stream. Other calls fail with error::closed_locally. Completes with the
@@ -195,12 +225,24 @@ private:
     friend class container;
     friend class connection_request;
     friend class detail::connection_core;
+    friend class detail::consumer_core;
     explicit connection(std::shared_ptr<detail::connection_core> core) noexcept
         : core_{std::move(core)}
     {
     }
+    static void set_source(terminus& source, std::string address)
+    {
+        source.address = std::move(address);
+    }
+    static void set_source(terminus& source, typed_address address)
+    {
+        address.apply_to(source);
+        source.address = std::move(address.name);
+    }
     void start_begin(session_options options, detail::reply_ptr<session> r) const;
     void start_close(amqp_error why, detail::reply_ptr<> r) const;
+    void start_consume(detail::consumer_handler handler, consumer_options options,
+                       detail::reply_ptr<consumer> r) const;
     void start_sleep(milliseconds delay, detail::reply_ptr<> r) const;
 
     std::shared_ptr<detail::connection_core> core_;

@@ -191,6 +191,7 @@ private:
     friend class link_request;
     friend class detail::receiver_core;
     friend class detail::requester_core;
+    friend class detail::consumer_core;
     explicit receiver(std::shared_ptr<detail::receiver_core> core) noexcept : core_{std::move(core)}
     {
     }

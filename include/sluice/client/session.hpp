@@ -182,6 +182,7 @@ private:
     friend class link_request;
     friend class detail::session_core;
     friend class detail::requester_core;
+    friend class detail::consumer_core;
     friend class answers_together;
     friend class responder;
     explicit session(std::shared_ptr<detail::session_core> core) noexcept : core_{std::move(core)}

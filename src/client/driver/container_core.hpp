@@ -37,6 +37,11 @@ public:
     bool tracing() const noexcept { return tracing_; }
     completion_queue& completions() noexcept { return *completions_; }
     std::shared_ptr<client::observer> const& observer() const noexcept { return options_.observer; }
+    /// 0 if handlers run on an executor of the application's.
+    unsigned handler_threads_max() const noexcept
+    {
+        return pool_ ? std::max(options_.handler_threads_max, 1u) : 0;
+    }
     /// A queue whose handlers run one after the other.
     /// @param parent the queue of the connection or listener that its owner belongs to
     std::shared_ptr<completion_queue> make_completions(

@@ -1,6 +1,7 @@
 // A received message, shared by the application's handles and the receiver.
 #pragma once
 
+#include "client/state/io_names.hpp"
 #include "client/threads/prefetch.hpp"
 
 #include <sluice/client/delivery.hpp>
@@ -68,6 +69,7 @@ public:
     engine::delivery_tag tag;
     delivery_number const id;
     std::uint32_t const message_format;
+    clock_time const arrived;  ///< in the inbox
 
     std::atomic<bool> settled;  ///< by the sender, in advance or by an abort
     std::atomic<bool> answered{false};

@@ -108,12 +108,7 @@ void session_core::abandon(std::shared_ptr<session_core> self)
 std::shared_ptr<notice_channel<failure_ptr>> session_core::ends()
 {
     auto made = ends_.subscribe(completions_, 1);
-    if (!ended())
-        return made;
-    made = std::make_shared<notice_channel<failure_ptr>>(completions_, 1);
-    made->publish(failure());
-    made->close(failure());
-    return made;
+    return ended() ? ended_channel(completions_, failure()) : made;
 }
 
 void session_core::announce_end(failure_ptr const& why)

@@ -157,6 +157,15 @@ void completion_queue::run()
 
 // ---- for channels of facts, whose templates stand in headers of users
 
+std::shared_ptr<notice_channel<failure_ptr>> ended_channel(std::shared_ptr<completion_queue> queue,
+                                                           failure_ptr const& why)
+{
+    auto made = std::make_shared<notice_channel<failure_ptr>>(std::move(queue), 1);
+    made->publish(why);
+    made->close(why);
+    return made;
+}
+
 void complete_reply(completion_queue& queue, reply_base& r) { queue.complete(owned_reply{&r}); }
 
 executor executor_of(completion_queue const& queue) { return queue.get_executor(); }

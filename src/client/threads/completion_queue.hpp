@@ -16,6 +16,9 @@
 
 namespace sluice::client::detail {
 
+template <class T>
+class notice_channel;
+
 using owned_reply = std::unique_ptr<reply_base, reply_deleter>;
 
 inline void prefetch_target(owned_reply const& r) noexcept
@@ -117,6 +120,10 @@ private:
     bool scheduled_ = false;
     std::atomic<std::uint64_t> spent_bytes_{0};  // of large payloads since the last batch began
 };
+
+/// The notification of an end, for whoever asks after it.
+std::shared_ptr<notice_channel<failure_ptr>> ended_channel(std::shared_ptr<completion_queue> queue,
+                                                           failure_ptr const& why);
 
 /// Users' objects end on no I/O thread: what they hold may call us when it goes, and wait.
 /// @param there the library's own, for a user's may be gone by now

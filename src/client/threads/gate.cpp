@@ -3,6 +3,7 @@
 
 #include <sluice/client/detail/reply.hpp>
 
+#include <algorithm>
 #include <new>
 
 namespace sluice::client::detail {
@@ -70,6 +71,8 @@ void gate::close() noexcept
     std::lock_guard const lock{mutex_};
     close_alone();
     closes_children_ = true;
+    if (coroutines_on_ && coroutines_on_->running_in_this_thread())
+        ++coroutines_closing_;
     for (auto& child : children_) child.close();
 }
 
@@ -77,6 +80,26 @@ std::shared_ptr<void> gate::expect_report(std::shared_ptr<gate> const& of)
 {
     ++of->queued_;
     return {of.get(), [of](void*) { --of->queued_; }};
+}
+
+std::shared_ptr<void> gate::hold(std::shared_ptr<gate> const& of, strand const& on)
+{
+    std::unique_lock lock{of->mutex_};
+    if (of->coroutines_++ == 0)
+        of->coroutines_on_ = on;
+    lock.unlock();
+    return {of.get(), [of](void*) {
+                std::optional<strand> last;  // destroyed outside of the lock
+                std::lock_guard const leaving{of->mutex_};
+                if (--of->coroutines_ == 0)
+                    last.swap(of->coroutines_on_);
+            }};
+}
+
+bool gate::runs_a_coroutine_here() const noexcept
+{
+    std::lock_guard const lock{mutex_};
+    return coroutines_on_ && coroutines_on_->running_in_this_thread();
 }
 
 gate::activity gate::inspect(code up_to, std::thread::id except) const noexcept
@@ -90,6 +113,7 @@ void gate::add_to(activity& sum, code up_to, std::thread::id except) const noexc
 {
     std::lock_guard const lock{mutex_};
     sum.queued += queued_;
+    sum.working += coroutines_ - std::min(coroutines_, coroutines_closing_);
     for (auto const& e : entries_) {
         if (e.kind_ > up_to || e.thread_ == except)
             continue;

@@ -1,12 +1,15 @@
 // Knows whether an object may start handlers, and which of them are still running.
 #pragma once
 
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/strand.hpp>
 #include <boost/intrusive/list.hpp>
 
 #include <atomic>
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <thread>
 
 namespace sluice::client::detail {
@@ -62,6 +65,11 @@ public:
 
     /// Counts a report as queued while the result exists.
     static std::shared_ptr<void> expect_report(std::shared_ptr<gate> const& of);
+    using strand = boost::asio::strand<boost::asio::any_io_executor>;
+    /// Counts a coroutine on `on` as working while the result exists. A close that is started on
+    /// that strand comes from one of them, and does not wait for it.
+    static std::shared_ptr<void> hold(std::shared_ptr<gate> const& of, strand const& on);
+    bool runs_a_coroutine_here() const noexcept;
     /// @param up_to code::completion counts completion handlers too
     /// @param except a thread whose entries do not count
     activity inspect(code up_to, std::thread::id except) const noexcept;
@@ -76,6 +84,9 @@ private:
     boost::intrusive::list<entry> entries_;
     boost::intrusive::list<gate> children_;
     bool closes_children_ = false;
+    std::optional<strand> coroutines_on_;  // while there are any
+    unsigned coroutines_ = 0;
+    unsigned coroutines_closing_ = 0;
 };
 
 }  // namespace sluice::client::detail

@@ -91,6 +91,7 @@ class sender_core;
 class receiver_core;
 class requester_core;
 class responder_core;
+class consumer_core;
 class link_core;
 class delivery_core;
 class stream_core;

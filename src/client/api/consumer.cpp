@@ -1,0 +1,204 @@
+// A consumer from its opening to its end.
+#include "client/api/consumer_worker.hpp"
+#include "client/api/gated_close.hpp"
+#include "client/driver/user_values.hpp"
+#include "client/threads/library_reply.hpp"
+
+namespace sluice::client {
+namespace detail {
+namespace {
+
+constexpr std::size_t concurrency_max = 10'000;
+/// Beyond it, a message that has failed is returned without a delay.
+constexpr std::size_t set_aside_max = 1'000;
+
+std::string fault_in_consumer(consumer_handler const& handler, consumer_options const& o,
+                              unsigned threads_max)
+{
+    if (std::visit([](auto const& f) { return !f; }, handler))
+        return "consume needs a handler";
+    if (o.concurrency == 0 || o.concurrency > concurrency_max)
+        return "consumer_options::concurrency must be from 1 to " + std::to_string(concurrency_max);
+    if (o.retry_for.count() < 0 || o.backoff_max.count() <= 0)
+        return "consumer_options::retry_for must not be negative, and backoff_max must be positive";
+    if (!o.adaptive_prefetch && o.receiver.credit_window == 0)
+        return "consumer_options::receiver.credit_window is 0, so no message would come";
+    if (std::holds_alternative<consumer_function>(handler) && threads_max != 0
+        && o.concurrency >= threads_max)
+        return "consumer_options::concurrency would leave no thread for other handlers; raise "
+               "container_options::handler_threads_max, or use a coroutine";
+    return {};
+}
+
+}  // namespace
+
+void consumer_core::open(connection const& on, consumer_handler handler, consumer_options options,
+                         reply_ptr<consumer> r)
+{
+    auto const core = on.core_->shared_from_this();
+    if (auto const why =
+            refusal(fault_in_consumer(handler, options, core->container().handler_threads_max())))
+        return refuse(*core->completions(), std::move(r), why);
+    options.receiver.adaptive_prefetch = options.adaptive_prefetch;
+    auto const cancelling = step_canceller::of(r.get(), true);
+    auto link_options = options.receiver;
+    auto finish = [core, handler = std::move(handler), options = std::move(options),
+                   r = std::move(r)](std::error_code code, failure_ptr why, receiver from) mutable {
+        consumer out;
+        if (code) {
+            core->completions()->let_go(std::make_shared<consumer_handler>(std::move(handler)));
+        } else {
+            auto made = std::make_shared<consumer_core>(std::move(from), std::move(handler),
+                                                        std::move(options));
+            for (auto i = made->options_.concurrency; i > 0; --i)
+                std::make_shared<worker>(made)->resume();
+            out = consumer{make_user_pointer(std::move(made))};
+        }
+        core->answer(*core->completions(), std::move(r), code, std::move(why), std::move(out));
+    };
+    auto begun = [o = std::move(link_options), finish = std::move(finish),
+                  cancelling](std::error_code code, failure_ptr why, session const& own) mutable {
+        if (code)
+            return finish(code, std::move(why), {});
+        own.start_receiver(std::move(o), continue_with<receiver>(std::move(finish), cancelling));
+    };
+    on.start_begin({}, continue_with<session>(std::move(begun), cancelling));
+}
+
+consumer_core::consumer_core(receiver from, consumer_handler handler, consumer_options options)
+    : from_{std::move(from)},
+      handler_{std::move(handler)},
+      options_{std::move(options)},
+      modifies_{profile_of(link().core().remote()).supports_modified(link().remote().source)},
+      workers_{options_.concurrency}
+{
+}
+
+void consumer_core::pause(milliseconds time, std::function<void()> then)
+{
+    auto const cancelling = std::make_shared<step_canceller>();
+    std::unique_lock lock{mutex_};
+    auto const place = pauses_.insert(pauses_.end(), cancelling);
+    lock.unlock();
+    if (link().handlers()->is_closed())
+        cancelling->cancel();
+    auto over = [self = shared_from_this(), place, then = std::move(then)](std::error_code,
+                                                                           failure_ptr const&) {
+        std::unique_lock erasing{self->mutex_};
+        self->pauses_.erase(place);
+        erasing.unlock();
+        then();
+    };
+    link().core().start_sleep(time, continue_with<>(std::move(over), cancelling));
+}
+
+void consumer_core::end_pauses()
+{
+    std::unique_lock lock{mutex_};
+    auto const all = pauses_;
+    lock.unlock();
+    for (auto const& each : all) each->cancel();
+}
+
+/// Most brokers would put it back at the head of the queue.
+void consumer_core::set_aside(delivery const& d)
+{
+    std::unique_lock lock{mutex_};
+    auto const has_room = pauses_.size() < options_.concurrency + set_aside_max;
+    lock.unlock();
+    pause(has_room ? std::max(options_.retry_for, options_.backoff_max) : milliseconds{0},
+          [this, d] { give_back(d, {.delivery_failed = true}); });
+}
+
+void consumer_core::give_back(delivery const& d, modification how) const
+{
+    std::ignore = modifies_ ? d.try_modify(std::move(how)) : d.try_release();
+}
+
+void consumer_core::start_stop(milliseconds timeout, reply_ptr<> r)
+{
+    auto end = [self = shared_from_this(), timeout,
+                by_handler = worker::runs_here(*this)](reply_ptr<> done) {
+        self->end_pauses();
+        auto& from = self->link();
+        if (!by_handler)
+            return from.start_stop(timeout, std::move(done));
+        from.start_stop(timeout, nullptr);  // It waits for the settlement of the caller's message.
+        from.complete(std::move(done), {}, nullptr);
+    };
+    close_through_gate(link().core().container(), link().core().io(),
+                       {.handlers = link().handlers(),
+                        .completions = link().completions(),
+                        .connection = link().connection(),
+                        .what = link().refers_to(),
+                        .timeout = timeout,
+                        .waits_first = false,
+                        .end = std::move(end)},
+                       std::move(r));
+}
+
+void consumer_core::abandon(std::shared_ptr<consumer_core>)
+{
+    link().handlers()->close();
+    end_pauses();
+    link().start_stop(default_timeout, nullptr);
+}
+
+void consumer_core::on_worker_gone()
+{
+    if (--workers_ > 0)
+        return;
+    end_pauses();
+    link().completions()->let_go(std::make_shared<consumer_handler>(std::move(handler_)));
+    auto why = link().failure();
+    if (!why)  // Its session or connection is closing.
+        why = make_failure(error::closed_locally, link().refers_to() + " closed by this side");
+    {
+        std::lock_guard const lock{mutex_};
+        ended_ = why;
+    }
+    ends_.publish(why);
+    ends_.close(why);
+}
+
+std::shared_ptr<notice_channel<failure_ptr>> consumer_core::ends()
+{
+    auto made = ends_.subscribe(link().completions(), 1);
+    std::lock_guard const lock{mutex_};
+    return ended_ ? ended_channel(link().completions(), ended_) : made;
+}
+
+}  // namespace detail
+
+void connection::start_consume(detail::consumer_handler handler, consumer_options options,
+                               detail::reply_ptr<consumer> r) const
+{
+    detail::consumer_core::open(*this, std::move(handler), std::move(options), std::move(r));
+}
+
+void consumer::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
+{
+    core_->start_stop(timeout, std::move(r));
+}
+void consumer::stop(milliseconds timeout) const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_stop(timeout, std::move(r)); });
+}
+
+notifications<failure_ptr> consumer::ended() const
+{
+    return notifications<failure_ptr>{core_->ends()};
+}
+void consumer::wait() const
+{
+    if (auto const why = ended().next().value(); why->code != sluice::error::closed_locally)
+        net::throw_error(why->code, why->text);
+}
+failure_ptr consumer::error() const { return core_->link().failure(); }
+receiver_counters consumer::counters() const noexcept { return core_->link().counters(); }
+executor const& consumer::get_executor() const noexcept
+{
+    return core_->link().completions()->get_executor();
+}
+
+}  // namespace sluice::client
