@@ -42,6 +42,11 @@ PARTS = {
         ("channel_bench",),
         partial(micro.program_table, "channel_bench", ["200", "1"]),
     ),
+    "prefetch": Part(
+        "adaptive and fixed prefetch over a round trip",
+        ("prefetch_bench",),
+        partial(micro.program_table, "prefetch_bench", ["0.01"]),
+    ),
     "instructions": Part(
         "instruction counts; needs no quiet machine",
         (*ENGINES, *CODECS, "socket_bench"),
