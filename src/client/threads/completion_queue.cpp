@@ -81,11 +81,22 @@ void completion_queue::schedule(std::unique_lock<std::mutex> lock, bool may_run_
 {
     if (std::exchange(scheduled_, true))
         return;
+    runner run{shared_from_this()};
+    // Others rely on this post once the lock is released, so the pool must know of it by then.
+    if (pool_) {
+        pool_->unless_stopped([&] {
+            lock.unlock();
+            boost::asio::post(executor_, std::move(run));
+        });
+        if (lock)
+            lock.unlock();
+        return;
+    }
     lock.unlock();
-    if (may_run_here && !pool_)
-        boost::asio::dispatch(executor_, runner{shared_from_this()});
+    if (may_run_here)
+        boost::asio::dispatch(executor_, std::move(run));
     else
-        post(runner{shared_from_this()});
+        boost::asio::post(executor_, std::move(run));
 }
 
 void completion_queue::let_go(std::shared_ptr<void> held) const noexcept
