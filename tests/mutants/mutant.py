@@ -27,6 +27,7 @@ PROGRAMS = {
     'net': ('sluice_net_tests', 'tests/sluice_net_tests'),
     'client': ('sluice_client_tests', 'tests/sluice_client_tests'),
     'node': ('sluice_node_tests', 'tests/sluice_node_tests'),
+    'schedules': ('sluice_schedules_tests', 'tests/sluice_schedules_tests'),
     'property': ('sluice_proptests', 'proptests/sluice_proptests'),
 }
 

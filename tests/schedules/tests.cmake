@@ -1,0 +1,38 @@
+# The scheduler replaces functions of glibc and libstdc++, so it needs a program of its own. A
+# sanitizer replaces the same functions; there, client.RandomShutdown runs the generated programs.
+if(NOT "client" IN_LIST tested_layers OR NOT TARGET sluice_node)
+    return()
+endif()
+add_test(NAME soak.random_shutdowns COMMAND sluice_client_tests --gtest_filter=RandomShutdown.*)
+set_tests_properties(soak.random_shutdowns PROPERTIES
+    LABELS soak TIMEOUT 3600 ENVIRONMENT SLUICE_RUNS=2000)
+
+if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux" OR CMAKE_CROSSCOMPILING OR NOT CMAKE_SIZEOF_VOID_P EQUAL 8
+   OR CMAKE_CXX_FLAGS MATCHES "-fsanitize=|--coverage")
+    return()
+endif()
+include(CheckCXXSourceCompiles)
+check_cxx_source_compiles([[
+    #include <cstdlib>
+    #if !defined(__GLIBC__) || !defined(__GLIBCXX__)
+    #error
+    #endif
+    int main() {}
+]] SLUICE_HAS_GNU_LIBRARIES)
+if(NOT SLUICE_HAS_GNU_LIBRARIES)
+    return()
+endif()
+
+file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/*.cpp)
+sluice_add_program(sluice_schedules_tests NAME sluice_schedules_tests FOLDER tests SOURCES ${sources}
+    LIBRARIES sluice_client sluice_node GTest::gtest_main GTest::gmock ${CMAKE_DL_LIBS})
+target_include_directories(sluice_schedules_tests PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+sluice_compile_quickly(sluice_schedules_tests codec engine audit client node)
+gtest_discover_tests(sluice_schedules_tests
+    TEST_PREFIX schedules.
+    DISCOVERY_MODE PRE_TEST
+    DISCOVERY_TIMEOUT 60
+    PROPERTIES LABELS unit TIMEOUT ${unit_timeout})
+add_test(NAME soak.schedules COMMAND sluice_schedules_tests --gtest_filter=ScheduledShutdown.KeepsTheContract)
+set_tests_properties(soak.schedules PROPERTIES
+    LABELS soak TIMEOUT 3600 ENVIRONMENT SLUICE_RUNS=20000)
