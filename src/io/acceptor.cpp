@@ -77,7 +77,8 @@ void acceptor::stop_listening() noexcept
 void acceptor::stop(clock_time timeout)
 {
     constexpr clock_time close_timeout_max{1'000};
-    if (stopping() && connections() != 0)
+    auto const is_polling = stop_timer_.expiry() != boost::asio::steady_timer::time_point{};
+    if (is_polling && connections() != 0)
         return;
     phase_ = std::max(phase_, phase::draining);
     stop_listening();
@@ -108,7 +109,7 @@ void acceptor::continue_stop(clock_time deadline, clock_time close_timeout)
 void acceptor::abort_now()
 {
     stop_listening();
-    stop_timer_.cancel();
+    stop_timer_.expires_at({});  // Cancels it, and tells a later stop() to poll again.
     on_stopped();
 }
 

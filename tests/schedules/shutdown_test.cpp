@@ -45,6 +45,11 @@ TEST(ScheduledShutdown, KeepsTheContract)
     }
 }
 
+TEST(ScheduledShutdown, AListenerStopsAgainWhileItsContainerIsDestroyed)
+{
+    EXPECT_EQ(run_seed(930).faults, "");
+}
+
 TEST(ScheduledShutdown, ASeedReplaysEverySwitch)
 {
     constexpr std::uint64_t count = 40;
