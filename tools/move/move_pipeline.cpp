@@ -63,11 +63,8 @@ void move_pipeline::advance()
 /// With a count, credit is exact, because a surplus message would count as a delivery attempt.
 void move_pipeline::grant()
 {
-    if (!limits_.count) {
-        if (!std::exchange(window_open_, true))
-            from_.set_credit_window(limits_.window);
+    if (!limits_.count)
         return;
-    }
     auto const target = std::min<std::uint64_t>(wanted(), limits_.window - in_flight_);
     if (target <= credit_ || target - credit_ < credit_ / 4)
         return;
@@ -110,9 +107,9 @@ void move_pipeline::on_silence(bool after_drain)
     auto const reconnects = source_.counters().reconnects;
     if (std::exchange(reconnects_, reconnects) != reconnects) {
         // The old connection took credit with it, and its messages return to the queue.
-        from_.set_credit(0);
+        if (limits_.count)
+            from_.set_credit(0);
         credit_ = 0;
-        window_open_ = false;
         arrived_ = true;
         empty_since_.reset();
     } else if (after_drain && drain_ == drain_state::ended) {
@@ -128,7 +125,6 @@ void move_pipeline::start_drain()
 {
     drain_ = drain_state::running;
     arrived_ = false;
-    window_open_ = false;
     from_.async_drain(
         boost::asio::bind_executor(context_.get_executor(), [this](client::error_code code) {
             drain_ = drain_state::ended;

@@ -37,7 +37,7 @@ public:
     /// No receive starts while this many bytes are in flight.
     static constexpr std::size_t bytes_max = std::size_t{32} << 20;
 
-    /// @pre `from` has no credit
+    /// @pre `from` has adaptive prefetch, or no credit if `limits` has a count
     move_pipeline(boost::asio::io_context& context, client::connection source,
                   client::receiver from, client::sender to, move_limits limits);
 
@@ -83,7 +83,6 @@ private:
     std::size_t in_flight_ = 0;
     std::size_t bytes_ = 0;     // in flight
     std::uint64_t credit_ = 0;  // with a count: granted and not yet received
-    bool window_open_ = false;  // without a count: the automatic window is on
     bool receiving_ = false;
     bool stopped_ = false;
     drain_state drain_ = drain_state::none;

@@ -109,15 +109,18 @@ private:
         sending.snd_settle_mode = sender_settle_mode::unsettled;
         sending.target.capabilities = target_.capabilities;
         sender_ = target_.connection.open_sender(target_.address, sending);
-        receiver_ = open_source(s_.selection);
         if (s_.limits.until_empty && source_.identity() == target_.identity())
             limit_to_present_messages();
+        receiver_ = open_source(s_.selection, !limits_.count);
     }
 
-    client::receiver open_source(source_selection const& selection) const
+    client::receiver open_source(source_selection const& selection, bool adaptive) const
     {
         client::receiver_options o;
-        o.credit_window = 0;  // the pipeline grants it
+        o.credit_window = 0;
+        o.adaptive_prefetch = adaptive;
+        o.prefetch_max = limits_.window;
+        o.prefetch_bytes_max = move_pipeline::bytes_max;
         if (!selection.browse)
             o.snd_settle_mode = sender_settle_mode::unsettled;
         o.source.capabilities = source_.capabilities;
@@ -137,7 +140,7 @@ private:
         if (!present && (is_stream || source_.queue_name() == target_.queue_name())) {
             auto browsing = s_.selection;
             browsing.browse = browsing.browse || !is_stream;
-            auto const browser = open_source(browsing);
+            auto const browser = open_source(browsing, false);
             constexpr std::uint32_t round = 100'000;
             present = 0;
             while (auto const count = scan_source(browser, round)) *present += count;
