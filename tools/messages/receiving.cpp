@@ -248,9 +248,8 @@ private:
             empty_since_.reset();
             return false;
         }
-        // It dispatches on another thread, so even an empty round can be premature there.
         empty_since_ = empty_since_.value_or(clock::now());
-        if (broker_.product != "ActiveMQ" || clock::now() - *empty_since_ > 1s)
+        if (!drains_prematurely(broker_) || clock::now() - *empty_since_ > 1s)
             return true;
         std::this_thread::sleep_for(1ms + (clock::now() - *empty_since_) / 4);
         return false;

@@ -36,6 +36,13 @@ private:
     std::optional<std::string> offset_text_;
 };
 
+/// ActiveMQ Classic and Artemis dispatch on another thread, and can answer a drain while they still
+/// have messages. There a queue counts as empty only after a second of empty drains.
+inline bool drains_prematurely(client::remote_open const& broker)
+{
+    return broker.product == "ActiveMQ" || broker.product.ends_with("-artemis");
+}
+
 /// Grants `credit`, drains, and accepts what arrives after passing it to `visit`.
 /// @pre accepting removes nothing: `from` browses, or reads a stream
 /// @returns the number of messages @throws boost::system::system_error

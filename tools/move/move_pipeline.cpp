@@ -2,6 +2,7 @@
 #include "tools/move/move_pipeline.hpp"
 
 #include "tools/common/broker_advice.hpp"
+#include "tools/messages/source_selection.hpp"
 
 #include <boost/asio/bind_executor.hpp>
 
@@ -133,7 +134,7 @@ void move_pipeline::start_drain()
         }));
 }
 
-/// Only a drain that brings nothing counts. ActiveMQ Classic answers before it has dispatched.
+/// Only a drain that brings nothing counts.
 bool move_pipeline::drain_shows_empty()
 {
     if (arrived_)
@@ -143,7 +144,7 @@ bool move_pipeline::drain_shows_empty()
         return false;
     }
     empty_since_ = empty_since_.value_or(clock::now());
-    return source_.remote().product != "ActiveMQ"
+    return !drains_prematurely(source_.remote())
            || clock::now() - *empty_since_ > std::chrono::seconds{1};
 }
 
