@@ -245,8 +245,9 @@ protected:
 /// The peer is a listener of the library, which remembers no link.
 class simulation final : public simulation_base {
 public:
-    explicit simulation(unsigned seed, threading mode = threading::io_thread)
-        : simulation_base{seed}
+    explicit simulation(unsigned seed, threading mode = threading::io_thread,
+                        restless_user::handlers handlers = restless_user::handlers::also_close)
+        : simulation_base{seed}, restless_{seed, handlers}
     {
         run(mode);
     }
@@ -258,6 +259,7 @@ public:
         to.met("reset", inflicted_.contains(network_fault::reset));
         to.met("one-way silence", inflicted_.contains(network_fault::silence));
         to.met("slow reader", inflicted_.contains(network_fault::slow_reader));
+        to.met("a handler closed something", restless_.closed_from_handler());
         to.met("came back", reconnects_ > 0);
         to.met("a send was repeated", some([](auto& s) { return s.outcome.possible_duplicate(); }));
         to.met("a send was cancelled", some([](auto& s) { return s.cancelled && s.code; }));
@@ -336,13 +338,14 @@ private:
     void judge(bool survives)
     {
         expect(restless_.not_completed().empty(), "these complete: " + restless_.not_completed());
+        faults_ += restless_.late_handlers();
         expect(std::ranges::includes(received_, served_), "what the client accepted, it has seen");
         judge_sends(survives);
     }
 
     std::vector<client::sender> senders_;  // the server's
     std::vector<client::receiver> receivers_;
-    restless_user restless_{seed_};   // beside them, on the same connection
+    restless_user restless_;   // beside them, on the same connection
     std::set<std::size_t> served_;    // by the server, and accepted
     std::set<std::size_t> received_;  // by the client
 };
@@ -543,8 +546,11 @@ TEST(ClientSimulation, ResumesLinksAndKeepsTransactionsAtomicInDirectMode)
 
 TEST(ClientSimulation, KeepsThemInRunsThatOnceWentWrong)
 {
-    EXPECT_EQ(simulation{1601441893}.faults(), "");  // a delivery is answered while a read waits
-    EXPECT_EQ(simulation{1219347858}.faults(), "");  // an answer in mode second, as its link ends
+    auto const faults_of = [](unsigned seed) {
+        return simulation{seed, threading::io_thread, restless_user::handlers::only_keep}.faults();
+    };
+    EXPECT_EQ(faults_of(1601441893), "");  // a delivery is answered while a read waits
+    EXPECT_EQ(faults_of(1219347858), "");  // an answer in mode second, as its link ends
     // A delivery is accepted in a new transaction before the broker has resumed it.
     EXPECT_EQ(broker_simulation{1826668318}.faults(), "");
 }
