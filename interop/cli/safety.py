@@ -499,6 +499,14 @@ class RabbitMQ4(Shell):
         self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")
         self.assertEqual(sorted(self.sh("sluice recv $Q -c 3").split()), [b"1", b"2", b"3"])
 
+    def test_sending_during_an_alarm_says_so_and_times_out(self):
+        script = Path(__file__).resolve().parents[1] / "brokers/rabbitmq4/rabbitmq4"
+        watermark = [script, "ctl", "--dir", os.environ["BROKER_DIR"], "--", "set_vm_memory_high_watermark"]
+        subprocess.run([*watermark, "0"], check=True)
+        self.addCleanup(subprocess.run, [*watermark, "absolute", "1GB"], check=True)
+        self.sh("while sluice send $H/queues/classic -b x --timeout 4; do sleep 0.1; done", says="waiting: the broker is blocking")
+        self.assertIn("timed out", self.errors)
+
 
 class StockArtemis(Shell):
     def test_the_queue_capability_creates_a_queue(self):
