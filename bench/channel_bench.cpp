@@ -4,7 +4,7 @@
 //   channel_bench [VALUES] [ROUNDS]
 //
 // On Redis, the baseline is a PING. The output is Markdown.
-#include "support/redis_server.hpp"
+#include "../tests/support/redis_server.hpp"
 
 #include <sluice/channel/channel.hpp>
 #include <sluice/client/client.hpp>

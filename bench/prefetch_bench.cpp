@@ -77,7 +77,7 @@ public:
     {
         constexpr milliseconds job{50};
         auto const count = fill(200, 10);
-        auto const late = join_late ? 300ms * scale_ : seconds{};
+        seconds const late{join_late ? 0.3 * scale_ : 0};
         auto const began = clock_type::now();
         std::vector<client::connection> workers;
         for (int i = 0; i < 4; ++i) {

@@ -201,7 +201,7 @@ void work(client::session const& session)
         }
     }};
     // [worker]
-    while (receiver.counters().received.accepted == 0) std::this_thread::yield();
+    while (receiver.counters().accepted == 0) std::this_thread::yield();
 }
 
 void recovering(client::container& container, std::string const& url)

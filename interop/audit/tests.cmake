@@ -19,7 +19,8 @@ if(TARGET sluice_command)
     sluice_add_program(interop_wrong_reproducer NAME wrong_reproducer FOLDER interop
         SOURCES $<TARGET_OBJECTS:interop_reproducer> ${sources} ${PROJECT_BINARY_DIR}/${mutant}.cpp
         LIBRARIES sluice_sluice fmt::fmt)
-    target_include_directories(interop_wrong_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/src/engine)
+    target_include_directories(interop_wrong_reproducer PRIVATE
+        ${PROJECT_SOURCE_DIR}/src ${PROJECT_SOURCE_DIR}/src/engine)
     sluice_unite(interop_wrong_reproducer 0)
     sluice_compile_quickly(interop_wrong_reproducer)
     sluice_add_interop_test(audit_wrong_client SERIAL BROKER broker-j
