@@ -347,11 +347,8 @@ try {
     std::vector<std::string> const arguments(argv, argv + argc);
     auto const& scenario = arguments.at(1);
     std::map<std::string, void (*)(azure::connection const&)> const connected{
-        {"service_bus", service_bus},
-        {"event_hubs", event_hubs},
-        {"handles", handles}, {"batch_count", batch_count},
-        {"locks", locks},
-        {"offsets", offsets}};
+        {"service_bus", service_bus}, {"event_hubs", event_hubs}, {"handles", handles},
+        {"batch_count", batch_count}, {"locks", locks},           {"offsets", offsets}};
     client::container container;
     azure::connection_options options;
     options.amqp.reconnect->max_delay = 100ms;  // The cuts come in quick succession.

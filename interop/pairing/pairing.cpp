@@ -77,6 +77,7 @@ public:
         client::connection_options o;
         o.timeout = patience;
         o.idle_timeout = idle;
+        o.container_id = fresh("container");  // ActiveMQ Classic allows one connection for each
         return container_.connect(s_.url, o);
     }
 

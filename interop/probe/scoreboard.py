@@ -77,7 +77,7 @@ def table_row(name: str, title: str, records: list[Record]) -> str:
 def failure_section(name: str, failure: Record, records: list[Record]) -> str:
     cases = [r['id'] for r in records if r['type'] == 'result' and r['section'] and failure['check'] in r['checks']]
     lines = [f'### {name} {failure["check"]}', '',
-             f'{failure["result"]} (section {failure["section"]}): `{failure["text"].replace("`", "")}`', '']
+             f'{failure["result"]} (section {failure["section"]}): ``{failure["text"].replace("`", "")}``', '']
     if name in BROKERS:
         lines += [f'- Cases: {", ".join(cases) or "only generated sequences"}.',
                   f'- Smallest script: `{failure["script"]}`',

@@ -1,4 +1,5 @@
 // Messages that come to a dispatcher: brought one by one, taken in by the batch.
+#include "client/driver/delivery_core.hpp"
 #include "dispatch/runner.hpp"
 
 #include <memory>
@@ -23,6 +24,9 @@ void runner::take_in(std::shared_ptr<place> const& p, client::delivery d)
     auto m = spare_.empty() ? std::make_unique<message>() : std::move(spare_.back());
     if (!spare_.empty())
         spare_.pop_back();
+    // The dispatcher drops the deliveries of a lost transaction on purpose, and they keep their
+    // order.
+    client::detail::delivery_core::of(d).for_handler = false;
     m->arrival = order_of(d);
     m->settled = d.settled();
     m->what = std::move(d);

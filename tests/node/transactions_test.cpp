@@ -106,7 +106,7 @@ TEST_F(Transactions, AreRolledBackIfAPostIsRefusedWhileTheCommitWaits)
     if (why == "no failure") {  // the third was refused before the commit was asked for
         EXPECT_EQ(peer.read("small")->length, 2u);
     } else {
-        EXPECT_THAT(why, HasSubstr("a send in it failed"));
+        EXPECT_THAT(why, HasSubstr(" it failed: the peer rejected"));
         EXPECT_THAT(why, HasSubstr("is full"));
         EXPECT_EQ(tx.error()->code, error::transaction_rolled_back);
         while (peer.read("small")->length > 0) std::this_thread::yield();

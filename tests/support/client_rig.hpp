@@ -6,6 +6,7 @@
 
 #include <sluice/client/client.hpp>
 
+#include <atomic>
 #include <functional>
 #include <future>
 #include <memory>
@@ -94,9 +95,42 @@ inline client::connection_options strict()
     return o;
 }
 
+/// Checks that a container's destructor completes pending calls once, in whatever state a test has
+/// left it. Declare it before the container.
+class calls_at_the_end {
+public:
+    calls_at_the_end() = default;
+    calls_at_the_end(calls_at_the_end const&) = delete;
+    calls_at_the_end& operator=(calls_at_the_end const&) = delete;
+    ~calls_at_the_end()
+    {
+        EXPECT_EQ(*completed_, started_) << "calls that the container completed";
+    }
+
+    void start(client::connection const& connection, client::session const& session)
+    {
+        auto const count = [completed = completed_](auto const&...) { ++*completed; };
+        if (connection) {
+            connection.async_sleep(client::no_timeout, count);
+            ++started_;
+        }
+        if (session) {
+            ended_ = session.ended();
+            ended_.async_next(count);
+            ++started_;
+        }
+    }
+
+private:
+    std::shared_ptr<std::atomic<int>> const completed_ = std::make_shared<std::atomic<int>>(0);
+    int started_ = 0;
+    client::notifications<client::failure_ptr> ended_;
+};
+
 /// Connection and session, up.
 struct client_rig {
     scripted_peer peer;
+    calls_at_the_end pending;
     client::container container;
     client::connection connection;
     client::session session;
@@ -115,6 +149,7 @@ struct client_rig {
     }
     ~client_rig()
     {
+        pending.start(connection, session);
         peer.shut();  // so that nothing waits for an answer
     }
 
