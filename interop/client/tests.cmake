@@ -40,6 +40,14 @@ if(TARGET sluice_command)
     set_tests_properties(interop.example.hello PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)
 endif()
 
+if(TARGET example_service AND TARGET sluice_command)
+    foreach(broker IN ITEMS artemis rabbitmq4)
+        sluice_add_interop_test(example.service.${broker} BROKER ${broker}
+            COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/client/service.py
+                $<TARGET_FILE:example_service> $<TARGET_FILE:sluice_command> {port})
+    endforeach()
+endif()
+
 sluice_add_interop_test(broker_basics BROKER broker-j
     COMMAND broker_basics --port {port} --anonymous-port {anonymous_port})
 
