@@ -3,6 +3,7 @@
 
 #include "client/driver/delivery_core.hpp"
 #include "client/threads/handover_list.hpp"
+#include "client/threads/short_mutex.hpp"
 
 #include <functional>
 #include <mutex>
@@ -82,7 +83,7 @@ private:
     void subtract(delivery_core const& d) noexcept;
 
     std::size_t const half_full_;
-    mutable std::mutex mutex_;  // guards the members below
+    mutable short_mutex mutex_;  // guards the members below
     handover_list<delivery_ref> deliveries_;
     level level_;
     std::size_t refill_at_ = 0;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/threads/handover_list.hpp"
+#include "client/threads/short_mutex.hpp"
 
 #include <atomic>
 #include <cstdint>
@@ -53,7 +54,7 @@ private:
         return std::move(commands_);
     }
 
-    std::mutex mutex_;
+    short_mutex mutex_;
     handover_list<Command> commands_;
     std::atomic<state> state_{state::empty};  // changed under the lock
 };
