@@ -28,7 +28,7 @@ TEST(SlowLine, OnlyATimeoutThatWasSetEndsASendThatProgresses)
         return container.connect("amqp://guest:guest@127.0.0.1:" + std::to_string(line.port()))
             .open_sender("q", options);
     };
-    std::string const large(9'000'000, 'x');
+    std::string const large(std::size_t{9'000'000}, 'x');
     client::sender_options timed;
     timed.timeout = client::default_timeout;
 
