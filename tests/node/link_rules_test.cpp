@@ -535,6 +535,7 @@ std::uint64_t ready_after(char const* policy, std::function<void(raw_client&)> c
     c->receiver("r", "q", [&](attach&, source& s, target&) { s.expiry_policy = policy; });
     c->credit("r", 1);
     c->deliver("s", "x");
+    std::ignore = c->until("transfer");
     std::ignore = c->wire();
     EXPECT_EQ(n.node.read("q")->ready, 0u);
     leave(*c);
@@ -572,6 +573,7 @@ TEST(NodeExpiry, WaitsForTheTimeOutOfTheTerminus)
     std::ignore = c->wire();
     c->credit("r", 1);
     c->deliver("s", "x");
+    std::ignore = c->until("transfer");
     std::ignore = c->wire();
     c->detach_link("r", false);
     EXPECT_EQ(c->wire_without_flows(), "detach(h1)");
