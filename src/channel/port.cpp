@@ -181,6 +181,8 @@ void port::start()
     receiver_ = {};
     links_ = {};
     lock.unlock();
+    if (auto const why = connection_.error())
+        return failed(attempt, make_error_code(sluice::error::closed_locally), why->text);
     connection_.async_begin(client::session_options{.incoming_window = 4096},
                             beside_handlers([weak = weak_from_this(),
                                              attempt](client::error_code code, client::session s) {
