@@ -2,11 +2,13 @@
 #include "azure/values.hpp"
 #include "codec/text_encoding.hpp"
 
+#include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
 #include <algorithm>
 #include <charconv>
+#include <memory>
 
 namespace sluice::azure {
 namespace {
@@ -15,6 +17,10 @@ constexpr std::string_view signature_prefix = "SharedAccessSignature ";
 
 std::string base64_hmac(std::string const& key, std::string const& text)
 {
+    // The calling thread may end after OpenSSL's exit handler has run, as those of Asio's system
+    // pool do. OpenSSL would then never free its state for that thread.
+    auto const stop = [](void const*) { OPENSSL_thread_stop(); };
+    std::unique_ptr<void const, decltype(stop)> const thread_state{&stop, stop};
     std::array<unsigned char, 32> digest{};
     if (!HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()),
               reinterpret_cast<unsigned char const*>(text.data()), text.size(), digest.data(),
