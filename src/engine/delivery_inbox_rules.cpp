@@ -12,7 +12,7 @@ bool delivery_inbox::is_within_tolerance(receiver const* link, transfer const& t
     if (continues && session_.options_.policy == flow_policy::tolerant
         && !session_.connection_.options().listener)
         return true;
-    // A peer that counts too low is told a window by that count, and keeps to it.
+    // If the peer's count is too low, the advertised window is based on that count.
     return (precedes(next_incoming_id_, promised_edge_) || peer_counts_far_ahead())
            && waiting_.size() < capacity_;
 }

@@ -218,7 +218,7 @@ private:
             }));
     }
 
-    /// Messages that were under way when the connection was lost have taken their credit along.
+    /// Messages that were in flight when the connection was lost have used up their credit.
     void restore_credit()
     {
         auto const reconnects = connection_.counters().reconnects;

@@ -108,7 +108,7 @@ local function pick_up(c, op, count)
         local offer = not own[handle] and call('HGET', c.meta, 'o:' .. handle)
         if offer then
             local space = find(offer, ' ', 1, true)
-            if call('TYPE', c.values).ok == 'none' then -- before the sender is told
+            if call('TYPE', c.values).ok == 'none' then -- before the reply to the sender
                 error(redis.error_reply(NO_STREAM))
             elseif notify(c, handle, sub(offer, 1, space - 1)) then
                 append(c, sub(offer, space + 1))
