@@ -9,12 +9,12 @@
     <dependency>
       <groupId>org.apache.activemq</groupId>
       <artifactId>activemq-amqp</artifactId>
-      <version>6.1.7</version>
+      <version>6.3.3</version>
     </dependency>
     <dependency>
       <groupId>org.apache.activemq</groupId>
       <artifactId>activemq-kahadb-store</artifactId>
-      <version>6.1.7</version>
+      <version>6.3.3</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
