@@ -60,6 +60,9 @@ void application::connect()
     };
     if (proxy_)
         options.reconnect = client::reconnect_options{.initial_delay = 5ms, .max_delay = 100ms};
+    if (proxy_ && peer_.is("broker-j"))
+        options.observer = attaches_ = std::make_shared<attach_watch>();
+    recovering_ = false;
     connection_ = container_.connect(url_at(proxy_ ? proxy_->port() : broker_port()), options);
     session_ = connection_.begin({.next_outgoing_id = transfer_id{settings_.first_id},
                                   .next_delivery_id = delivery_number{settings_.first_id},
@@ -92,6 +95,21 @@ void application::wait_until(std::string const& what, std::function<bool()> cons
     }
 }
 
+/// Broker-J 10.1 never answers an attach that crosses the end of the link's previous connection.
+/// Only a further connection gets the link back, so a cut lasts until all links are attached.
+bool application::may_reconnect_again()
+{
+    recovering_ = recovering_ && attaches_
+                  && !(attaches_->has_pair(queues_.main, connection_.reconnects())
+                       && attaches_->has_pair(queues_.bystander, connection_.reconnects()));
+    return recovering_;
+}
+
+void application::await_recovery()
+{
+    wait_until("all links to attach again", [&] { return !may_reconnect_again(); });
+}
+
 // ---- sending
 
 void application::send(std::size_t size, send_mode mode)
@@ -102,6 +120,8 @@ void application::send(std::size_t size, send_mode mode)
 
 void application::start_send(message_ledger::number n, message const& m, send_mode mode)
 {
+    if (may_reconnect_again())
+        ledger_.on_loss();
     auto& signal = signals_.emplace_back();
     auto done = [this, n, mode](client::error_code code, client::outcome const& outcome) {
         --pending_sends_;
@@ -151,6 +171,8 @@ void application::probe_sender() { bystander_to_.send("probe").or_throw(); }
 void application::begin_stream(std::size_t size)
 {
     auto const [n, m] = ledger_.make(size);
+    if (may_reconnect_again())
+        ledger_.on_loss();
     auto const whole = encoded(m);
     auto const first = bytes_view{whole}.first(whole.size() / 2);
     auto const rest = bytes_view{whole}.subspan(first.size());
@@ -179,6 +201,7 @@ void application::end_stream(stream_end how)
 
 void application::transact(std::size_t size, bool commit)
 {
+    await_recovery();
     auto const transaction = session_.begin_transaction();
     auto const [n, m] = ledger_.make(size);
     to_.send(m, transaction.posting()).or_throw();
@@ -196,7 +219,7 @@ void application::transact(std::size_t size, bool commit)
 
 bool application::try_hold()
 {
-    auto const d = from_.try_receive();
+    auto const d = may_reconnect_again() ? client::delivery{} : from_.try_receive();
     if (!d)
         return false;
     if (auto const n = ledger_.on_arrival(d.message()))
@@ -300,6 +323,7 @@ void application::open_refused(bool receiver)
 /// Brokers differ in what becomes of the send, but it has to complete.
 void application::use_deleted_queue()
 {
+    await_recovery();
     client::sender to;
     if (peer_.admin()) {
         auto const name = unique_name();
@@ -324,6 +348,7 @@ void application::cut(bool half_open)
     ledger_.on_loss();
     half_open ? proxy_.value().reset_clients(100ms) : proxy_.value().reset_all();
     wait_until("the reconnect", [&] { return connection_.reconnects() > before; });
+    recovering_ = true;
     // The node resumes its links, and a held delivery stays valid there until it is released.
     forget_held();
 }

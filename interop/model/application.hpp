@@ -1,6 +1,7 @@
 // An application of the public client, which the state-machine test drives step by step.
 #pragma once
 
+#include "attach_watch.hpp"
 #include "broker.hpp"
 #include "message_ledger.hpp"
 #include "support/chaos_proxy.hpp"
@@ -12,6 +13,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -90,6 +92,8 @@ private:
     void close();
     void open_receiver();
     void wait_until(std::string const& what, std::function<bool()> const& holds);
+    bool may_reconnect_again();
+    void await_recovery();
     void start_send(message_ledger::number n, message const& m, send_mode mode);
     void on_send_result(message_ledger::number n, send_mode mode, std::error_code code,
                         client::outcome const& outcome);
@@ -112,6 +116,8 @@ private:
     std::uint64_t findings_seen_ = 0;
     std::vector<std::string> findings_;  // against Sluice
     std::optional<chaos_proxy> proxy_;
+    std::shared_ptr<attach_watch> attaches_;  // only where may_reconnect_again() needs it
+    bool recovering_ = false;
     client::container container_{quiet()};
 
     client::connection connection_;
