@@ -102,6 +102,41 @@ TEST_F(BrokerJFlow, PresettledAndUnsettledSendsShareALink)
     EXPECT_EQ(to.counters().failed, 0u);
 }
 
+TEST_F(BrokerJFlow, EveryLinkResumesWhenAFullWindowReopens)
+{
+    auto const other = peer.make_queue();
+    auto const session = connect(1024).begin({.incoming_window = 4, .buffered_bytes_max = 1});
+    auto const idle = session.open_receiver(other);
+    client::receiver_options unread;
+    unread.credit_window = 2;
+    unread.inbox_bytes_max = 1;
+    auto const from = session.open_receiver(queue, unread);
+    auto const to = session.open_sender(other);
+    for (int round = 0; round < 5; ++round) {
+        fill(3, 20'000);
+        to.send("waits for the window").or_throw();
+        for (int i = 0; i < 3; ++i) {
+            auto const d = from.receive(60s);
+            from.request_flow();
+            d.accept();
+        }
+        ASSERT_EQ(real_rabbitmq::accept_text(idle), "waits for the window");
+    }
+}
+
+TEST_F(ProtonJFlow, ADrainOfLoweredCreditEndsAlthoughMessagesUseItUp)
+{
+    auto const session = connect().begin();
+    auto const from = manual_receiver(session);
+    for (auto const credit : {5u, 0u}) {
+        auto const flows = session.counters().flows_written;
+        from.set_credit(credit);
+        ASSERT_TRUE(eventually([&] { return session.counters().flows_written > flows; }));
+    }
+    session.open_sender(queue).send("x").or_throw();
+    ASSERT_TRUE(eventually([&] { return !drain(from, 1).empty(); }));
+}
+
 TEST_F(AnyBrokerFlow, NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable)
 {
     auto const session = connect().begin();

@@ -294,8 +294,10 @@ write_result control_writer::write_disposition(control& c, std::span<std::byte> 
 write_result control_writer::write_flow(link* l, transfer_id next_outgoing_id, bool echo,
                                         std::span<std::byte> out)
 {
-    flow f{.next_incoming_id = session_.inbox_.next_incoming_id(),
-           .incoming_window = session_.inbox_.window_to_write(),
+    auto& inbox = session_.inbox_;
+    auto const keeps_window = l && session_.queue_.separates_session_flows();
+    flow f{.next_incoming_id = inbox.next_incoming_id(),
+           .incoming_window = keeps_window ? inbox.promised_window() : inbox.window_to_write(),
            .next_outgoing_id = next_outgoing_id,
            .outgoing_window = session_.options_.outgoing_window,
            .echo = echo};

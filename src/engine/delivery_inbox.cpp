@@ -42,6 +42,13 @@ std::uint32_t delivery_inbox::window_to_write() noexcept
     auto const edge = counted_ + free;
     if (precedes(promised_edge_, edge))
         promised_edge_ = edge;
+    return promised_window();
+}
+
+std::uint32_t delivery_inbox::promised_window() const noexcept
+{
+    if (!begun_)
+        return capacity_;
     auto const start = peer_counts_far_ahead() ? counted_ : next_incoming_id_;
     return static_cast<std::uint32_t>(std::max(0, distance(start, promised_edge_)));
 }
@@ -170,7 +177,9 @@ inline bool delivery_inbox::check_first(receiver& link, transfer& t)
     --link.granted_;
     ++link.delivery_count_;
     ++link.held_;
-    if (link.credit_ > 0 && --link.credit_ == 0) [[unlikely]]
+    if (link.credit_ == 0) [[unlikely]]
+        link.on_unwanted_delivery();
+    else if (--link.credit_ == 0) [[unlikely]]
         link.top_up();
     return true;
 }
@@ -188,7 +197,7 @@ bool delivery_inbox::check_unusual_first(receiver& link, transfer& t)
     }
     if (!take_delivery_id(t))
         return false;
-    if (link.granted_ == 0 || asks_for_second(link, t))
+    if (asks_for_second(link, t) || (link.granted_ == 0 && !link.admit_overrun()))
         return refuse_first(link, t), false;
     return true;
 }

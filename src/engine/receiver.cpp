@@ -64,6 +64,9 @@ void receiver::drain()
     set_window(0);
     drain_ = true;
     drain_from_ = delivery_count_;
+    // Such a peer does not answer once the credit is used, so it never confirms a lower limit.
+    if (options_.repeats_drain && granted_ > surplus_)
+        credit_ = std::max(credit_, granted_ - surplus_);
     if (credit_ == 0 && granted_ <= surplus_)
         check_drained();  // nothing to ask for: only what is half here is awaited
     else
@@ -78,6 +81,14 @@ void receiver::stop_drain()
     drain_paused_ = false;
     gave_back_ = false;
     request_flow();
+}
+
+void receiver::repeat_drain()
+{
+    if (!drain_ || granted_ <= surplus_ || is_mid_delivery())
+        return;
+    if (options_.repeats_drain || (credit_ == 0 && !precedes(delivery_count_, written_limit_)))
+        request_flow();
 }
 
 /// The credit is gone and all that it paid for is here.
@@ -157,6 +168,9 @@ void receiver::on_flow(flow const& peer)
     if (options_.repeats_drain && peer.drain && peer.link_credit == 0u)
         on_early_drain_answer(wanted, progressed);
     check_drained();
+    // An answer beyond our limit: the peer used credit that was taken back, and may have more.
+    if (peer.drain && peer.link_credit == 0u && precedes(written_limit_, delivery_count_))
+        repeat_drain();
     if (peer.echo)
         request_flow();
     top_up();
@@ -191,6 +205,24 @@ void receiver::on_early_drain_answer(std::uint32_t wanted, bool progressed)
     }
     granted_ = std::max(granted_, credit_with_surplus());
     request_flow();
+}
+
+/// A delivery has begun although the owner wants none.
+[[gnu::noinline]] void receiver::on_unwanted_delivery()
+{
+    if (expects_overruns_ && precedes(written_limit_, delivery_count_ + surplus_))
+        request_flow();
+}
+
+/// Grants a delivery that has no credit its own, if the peer is known for that.
+bool receiver::admit_overrun() noexcept
+{
+    if (!expects_overruns_ || session_->options_.policy == flow_policy::strict
+        || overruns_ == overruns_max)
+        return false;
+    ++overruns_;
+    granted_ = 1;
+    return true;
 }
 
 std::uint32_t receiver::credit_with_surplus() const noexcept
@@ -239,6 +271,8 @@ std::uint32_t receiver::credit_to_write() noexcept
             hidden_limit_ = highest;
         hides_limit_ = true;
     }
+    if (credit_ > 0)
+        overruns_ = 0;
     granted_ = std::max(granted_, written);
     written_limit_ = limit;
     gave_back_ = false;

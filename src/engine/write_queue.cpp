@@ -161,11 +161,12 @@ template <class Sink>
     auto* const slot = flows_.front();
     write_result written;
     // Any link's flow also satisfies the session's request. [rule W2]
-    if (slot || (session_slot_.flow_pending && round_ == 1)) {
-        written = sink.write_flow(slot, next_outgoing_id_, session_slot_.echo_pending, out);
+    if (slot || (session_slot_.flow_pending && (round_ == 1 || separates_session_flows_))) {
+        auto* const own = slot && separates_session_flows_ ? nullptr : &session_slot_;
+        written = sink.write_flow(slot, next_outgoing_id_, own && own->echo_pending, out);
         if (written.status != write_status::wrote)
             return written;
-        for (auto* const request : {slot, &session_slot_})
+        for (auto* const request : {slot, own})
             if (request)
                 request->flow_pending = request->echo_pending = false;
     }

@@ -172,12 +172,38 @@ TEST(PeerThatAnswersADrainEarly, IsAskedAgainAfterTheMessageThatItInterrupted)
         from.add_credit(3);
         auto draining = in_background([&] { from.drain(); });
         answer_drain(1);
-        EXPECT_FALSE(rig.peer.skip_to<flow>()->drain);
+        while (rig.peer.skip_to<flow>()->drain) {}  // until the credit for the rest of the message
         rig.peer.send(transfer{}, 0, octets("second"));
         answer_drain(2);
         EXPECT_TRUE(get(draining).value);
         EXPECT_EQ(text_of(from.receive(10s).body()), "first second");
     }
+}
+
+TEST(PeerThatIgnoresADrain, IsAskedAgain)
+{
+    product_rig rig{"apache-activemq-artemis"};
+    auto const from = rig.receiver();
+    auto draining = in_background([&] { from.drain(); });
+    for (int drains = 0; drains < 2;) drains += rig.peer.skip_to<flow>()->drain ? 1 : 0;
+    rig.peer.send(flow{.incoming_window = 2048,
+                       .outgoing_window = 2048,
+                       .handle = handle{0},
+                       .delivery_count = sequence_number{100},
+                       .link_credit = 0u,
+                       .drain = true});
+    EXPECT_TRUE(get(draining).value);
+}
+
+TEST(PeerThatMishandlesLoweredCredit, HasItsMessageWithoutCreditDelivered)
+{
+    product_rig rig{"ActiveMQ"};
+    client::receiver_options manual;
+    manual.credit_window = 0;
+    auto const from = rig.receiver(manual);
+    rig.peer.deliver(0, octets("extra"));
+    EXPECT_EQ(text_of(from.receive(10s).body()), "extra");
+    EXPECT_EQ(rig.peer.skip_to<flow>()->delivery_count, sequence_number{1});
 }
 
 TEST(PeerThatOverrunsTheWindow, HasItsMessageDelivered)

@@ -182,6 +182,25 @@ TEST(Recovery, AReceiverComesBackWithItsWindowAndWhoWaitsReceives)
     EXPECT_EQ(get(waiting).value->message().body_text(), "x");
 }
 
+// Broker-J ends the session for a flow that precedes its attach.
+TEST(Recovery, AReceiverThatStopsWhileItAttachesAgainWritesNoFlow)
+{
+    recovery_rig rig;
+    auto const receiver = rig.receiver(with_credit(10));
+    rig.peer.skip_to<flow>();
+    rig.peer.deliver(0, data_message("x"));
+    auto const held = receiver.receive();
+    rig.peer.reset();
+    rig.come_back();
+    rig.peer.skip_to<attach>();
+    receiver.async_stop(client::no_timeout, [](error_code) {});
+    EXPECT_THROW(receiver.receive(), boost::system::system_error);
+    rig.session.async_open_sender("other", [](error_code, client::sender const&) {});
+    for (auto next = rig.peer.next(); next.descriptor() != descriptor_of<attach>;
+         next = rig.peer.next())
+        EXPECT_NE(next.descriptor(), descriptor_of<flow>);
+}
+
 TEST(Recovery, CreditByHandComesBackAsItWasLeft)
 {
     recovery_rig rig;

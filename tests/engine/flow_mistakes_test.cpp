@@ -119,13 +119,18 @@ TEST(AbortByDetach, WritesNoAbortedFrameEvenWhenTheDetachOvertakes)
     EXPECT_THAT(wire, Not(HasSubstr("transfer")));
 }
 
-struct EarlyDrainAnswer : testing::Test {
-    EarlyDrainAnswer()
+struct WithReceiver : testing::Test {
+    explicit WithReceiver(bool repeats_drain = false, e::session_options const& session = {})
     {
-        peer.open_session();
+        peer.open_session(session);
         auto options = link_named("R");
-        options.repeats_drain = true;
+        options.repeats_drain = repeats_drain;
         link = &peer.open_receiver(options);
+    }
+    void set_credit(std::uint32_t credit)
+    {
+        link->set_credit(credit);
+        peer.forget_so_far();
     }
     void drain(std::uint32_t credit)
     {
@@ -152,6 +157,10 @@ struct EarlyDrainAnswer : testing::Test {
 
     engine_peer peer;
     e::receiver* link = nullptr;
+};
+
+struct EarlyDrainAnswer : WithReceiver {
+    EarlyDrainAnswer() : WithReceiver{true} {}
 };
 
 TEST_F(EarlyDrainAnswer, InTheMiddleOfADeliveryIsFollowedByCreditAndAnotherDrain)
@@ -198,6 +207,112 @@ TEST_F(EarlyDrainAnswer, ToADrainThatWasGivenUpStillLetsTheDeliveryFinish)
     link->stop_drain();
     EXPECT_FALSE(answer(3));
     EXPECT_EQ(last_flow(), "3+1");
+}
+
+TEST_F(EarlyDrainAnswer, IsNotAwaitedOnceCreditThatWasTakenBackIsUsedToo)
+{
+    set_credit(3);
+    link->set_credit(1);
+    link->drain();
+    EXPECT_EQ(last_flow(), "0+3 drain");
+    for (std::uint32_t id = 0; id < 3; ++id) {
+        EXPECT_FALSE(drained());
+        deliver(peer, id, 1);
+    }
+    EXPECT_TRUE(drained());
+}
+
+TEST_F(EarlyDrainAnswer, ThatIsMissingIsAskedForAgainBetweenDeliveries)
+{
+    drain(3);
+    link->repeat_drain();
+    EXPECT_EQ(last_flow(), "0+3 drain");
+    deliver(peer, 0, 1, false);
+    link->repeat_drain();
+    EXPECT_EQ(last_flow(), "none");
+}
+
+using DrainOfLoweredCredit = WithReceiver;
+
+TEST_F(DrainOfLoweredCredit, IsRepeatedOnlyWhenItsOwnCreditIsUsed)
+{
+    set_credit(4);
+    drain(1);
+    link->repeat_drain();
+    EXPECT_EQ(last_flow(), "none");
+    deliver(peer, 0, 1);
+    EXPECT_FALSE(drained());
+    link->repeat_drain();
+    EXPECT_EQ(last_flow(), "1+3 drain");
+    EXPECT_TRUE(answer(4));
+}
+
+TEST_F(DrainOfLoweredCredit, IsRepeatedAfterAnAnswerBeyondItsLimit)
+{
+    set_credit(4);
+    drain(1);
+    deliver(peer, 0, 1);
+    deliver(peer, 1, 1);
+    EXPECT_FALSE(answer(2));
+    EXPECT_EQ(last_flow(), "2+2 drain");
+    EXPECT_TRUE(answer(4));
+}
+
+using CreditOverrun = WithReceiver;
+
+TEST_F(CreditOverrun, IsStoppedByAFlowWithTheCurrentCount)
+{
+    link->expect_overruns();
+    set_credit(2);
+    set_credit(0);
+    deliver(peer, 0, 1, false);
+    EXPECT_EQ(last_flow(), "1+0") << "this also lets the peer finish the delivery";
+}
+
+TEST_F(CreditOverrun, IsTakenUpToALimitAfterEachGrant)
+{
+    link->expect_overruns();
+    std::uint32_t id = 0;
+    for (int grant = 0; grant < 2; ++grant) {
+        set_credit(1);
+        for (std::uint32_t i = 0; i <= e::receiver::overruns_max; ++i) {
+            deliver(peer, id++, 1);
+            peer.forget_so_far();
+        }
+    }
+    EXPECT_EQ(link->held(), id);
+    deliver(peer, id, 1);
+    EXPECT_THAT(peer.wire(), HasSubstr("transfer-limit-exceeded"));
+}
+
+struct StrictCreditOverrun : WithReceiver {
+    StrictCreditOverrun() : WithReceiver{false, {.policy = e::flow_policy::strict}} {}
+};
+
+TEST_F(StrictCreditOverrun, EndsTheLink)
+{
+    link->expect_overruns();
+    deliver(peer, 0, 1);
+    EXPECT_THAT(peer.wire(), HasSubstr("transfer-limit-exceeded"));
+}
+
+TEST(SeparateSessionFlows, AloneExtendTheWindow)
+{
+    engine_peer peer;
+    auto& session = peer.open_session({.incoming_window = 4});
+    auto& link = peer.open_receiver(link_named("R", 10));
+    session.separate_session_flows();
+    deliver(peer, 0, 1);
+    link.request_flow();
+    EXPECT_EQ(peer.frames().back().as<flow>().incoming_window, 3u);
+
+    link.request_flow();
+    session.request_flow();
+    auto const frames = peer.frames();
+    ASSERT_EQ(frames.size(), 2u);
+    EXPECT_EQ(frames[0].as<flow>().incoming_window, 3u);
+    EXPECT_FALSE(frames[1].as<flow>().handle);
+    EXPECT_EQ(frames[1].as<flow>().incoming_window, 4u);
 }
 
 }  // namespace

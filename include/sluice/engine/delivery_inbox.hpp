@@ -57,6 +57,8 @@ public:
     /// The value to write, raising the promise. Absent before the peer's begin.
     std::optional<transfer_id> next_incoming_id() const noexcept;
     std::uint32_t window_to_write() noexcept;
+    /// As window_to_write(), but without moving the window's end.
+    std::uint32_t promised_window() const noexcept;
 
     /// The transfer frames seen, as an id: what an exact flow of the peer states.
     transfer_id counted() const noexcept { return counted_; }

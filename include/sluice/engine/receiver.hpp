@@ -28,6 +28,14 @@ public:
     /// Gives a drain up that is not answered yet: it will not be reported, and what credit there is
     /// can be used.
     void stop_drain();
+    /// Writes an unanswered drain again, if that can help: with link_options::repeats_drain, or if
+    /// only credit that was taken back remains. The owner calls this from time to time.
+    void repeat_drain();
+    /// For a peer that takes a limit below its delivery-count for unlimited credit. A delivery
+    /// beyond the limit is answered with a flow, which stops the peer. Unless the session is
+    /// strict, up to overruns_max deliveries without credit are taken after each grant.
+    void expect_overruns() noexcept { expects_overruns_ = true; }
+    static constexpr std::uint32_t overruns_max = 1024;
     /// Asks for a flow on this link; with `echo` the peer is asked for one of its own. [2.7.4]
     void request_flow(bool echo = false);
 
@@ -96,6 +104,8 @@ private:
     void on_flow(flow const& peer);
     void on_flow_properties(raw_value properties);
     void on_early_drain_answer(std::uint32_t wanted, bool progressed);
+    void on_unwanted_delivery();
+    bool admit_overrun() noexcept;
     void on_sender_state(incoming_delivery& delivery);
     /// With frames of the link waiting, the newest of them tells.
     bool is_mid_delivery() const noexcept
@@ -145,6 +155,9 @@ private:
     sequence_number drain_from_;  // the delivery-count when this round of the drain began
     bool drain_paused_ = false;   // until the delivery that the last answer interrupted is whole
     std::uint32_t surplus_ = 0;   // credit that the peer spends on that delivery again: 0 or 1
+
+    bool expects_overruns_ = false;
+    std::uint32_t overruns_ = 0;  // deliveries without credit since the last grant
 };
 
 }  // namespace sluice::engine

@@ -50,6 +50,9 @@ public:
 
     /// Asks for a session flow, with `echo` for one of the peer's. [2.7.4]
     void request_flow(bool echo = false) { queue_.request_flow(nullptr, echo); }
+    /// From now on, only a flow without a link extends the incoming window. This is for a peer that
+    /// restarts no other link when a link's flow does so.
+    void separate_session_flows() noexcept { queue_.separate_session_flows(); }
 
     /// Gives a link back after its event_kind::link_detached (or session_ended): its deliveries are
     /// gone, the rest goes as soon as the peer has answered.

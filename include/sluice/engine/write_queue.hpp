@@ -37,6 +37,9 @@ public:
     /// Requests a flow for `l`, or for the session (nullptr). It merges with a pending one. A body
     /// source may call this.
     void request_flow(link* l, bool echo);
+    /// From now on, a link's flow does not satisfy a request for the session's.
+    void separate_session_flows() noexcept { separates_session_flows_ = true; }
+    bool separates_session_flows() const noexcept { return separates_session_flows_; }
 
     /// Adds a sender that has a frame to send to the turn order.
     void schedule(sender& s) noexcept;
@@ -97,6 +100,7 @@ private:
     std::uint32_t low_window_ = 1;     // below this, the peer is asked for an update
     std::uint32_t last_peer_window_ = 0;
     bool asked_for_window_ = false;
+    bool separates_session_flows_ = false;
 
     detail::ring<detail::write_slot*> flows_;  // nullptr: the session's
     std::size_t round_ = 0;  // entries at the front of flows_ that are written before any transfer

@@ -125,6 +125,10 @@ result<engine::link*> receiver_core::attach(engine::session& on)
     auto made = on.attach_receiver(to_engine());
     if (!made)
         return unexpected{made.error()};
+    if (core().profile().mishandles_lowered_credit)
+        (*made)->expect_overruns();
+    if (core().profile().needs_session_flow_to_resume)
+        on.separate_session_flows();
     return *made;
 }
 
@@ -169,7 +173,7 @@ void receiver_core::on_attached()
     if (adaptive_)
         adaptive_->on_attached();
     if (!draining_.empty())
-        engine()->drain();
+        write_drain();
     core().schedule_flush(shared_from_this());
 }
 
@@ -267,7 +271,22 @@ void receiver_core::begin_drain(drain_call c)
     if (adaptive_)
         adaptive_->on_drain();
     if (draining_.add(std::move(c), timeout(), core().now()) && plan_.on_drain() && !away())
-        engine()->drain();
+        write_drain();
+}
+
+void receiver_core::write_drain()
+{
+    engine()->drain();
+    core().arm(drain_silence_, drain_silence_max);
+}
+
+/// Artemis ignores a drain that closely follows its answer to the previous one.
+void receiver_core::on_drain_silence()
+{
+    if (plan_.state() != credit_state::draining || !engine())
+        return;
+    engine()->repeat_drain();
+    core().arm(drain_silence_, drain_silence_max);
 }
 
 void receiver_core::give_up_drain(drain_call c, std::error_code why)
@@ -275,6 +294,7 @@ void receiver_core::give_up_drain(drain_call c, std::error_code why)
     complete(std::move(c.reply), why, make_failure(why, refers_to() + ": no answer to the drain"));
     if (!draining_.empty())
         return;
+    core().disarm(drain_silence_);
     if (plan_.state() == credit_state::draining)
         engine()->stop_drain();
     grant(plan_.on_drain_end());
@@ -283,6 +303,7 @@ void receiver_core::give_up_drain(drain_call c, std::error_code why)
 
 [[gnu::noinline]] void receiver_core::complete_drains(failure_ptr const& why)
 {
+    core().disarm(drain_silence_);
     while (auto c = draining_.pop())
         complete(std::move(c->reply), why ? why->code : std::error_code{}, why);
     if (!ended())
@@ -767,7 +788,8 @@ void receiver_core::on_abandoned()
     auto untaken = drop_inbox();
     plan_.stop();
     if (engine() && !ended()) {
-        engine()->set_credit(0);
+        if (!away())  // See on_attached().
+            engine()->set_credit(0);
         for (auto* const d : std::exchange(backlog_, {}))
             std::ignore = engine()->settle(*d, {encoded_released});
     }

@@ -126,6 +126,8 @@ private:
     void adapt_credit();
     void on_miss();
     void begin_drain(drain_call c);
+    void write_drain();
+    void on_drain_silence();
     void give_up_drain(drain_call c, std::error_code why);
     void complete_drains(failure_ptr const& why);
 
@@ -174,6 +176,8 @@ private:
                                        std::bind_front(&receiver_core::give_up_receive, this)};
     call_list<drain_call> draining_{core().deadlines(), retraction::impossible,
                                     std::bind_front(&receiver_core::give_up_drain, this)};
+    static constexpr milliseconds drain_silence_max{500};
+    timer drain_silence_{[this] { on_drain_silence(); }};
 };
 
 }  // namespace sluice::client::detail

@@ -40,6 +40,8 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.annotates_stream_offsets = rabbitmq;
     p.mishandles_aborted = rabbitmq || classic;
     p.answers_drain_early = classic || artemis;
+    p.mishandles_lowered_credit = classic || artemis;
+    p.needs_session_flow_to_resume = broker_j;
     p.fails_on_mixed_settlement = broker_j;
     p.refuses_modified = rabbitmq3;
     p.counts_returned_messages = rabbitmq;

@@ -35,6 +35,11 @@ struct peer_profile {
     bool mishandles_aborted = false;
     /// It answers a drain before it has written its deliveries, and then stops writing them.
     bool answers_drain_early = false;
+    /// If credit is lowered while deliveries are on their way, it sends all that it has queued, or
+    /// stops in the middle of a delivery.
+    bool mishandles_lowered_credit = false;
+    /// A link's flow that reopens the session window restarts only that link.
+    bool needs_session_flow_to_resume = false;
     /// It drops the connection if it reads a presettled and an unsettled delivery of one link
     /// together, with no flow between them.
     bool fails_on_mixed_settlement = false;
