@@ -12,6 +12,7 @@
 
 #include <atomic>
 #include <cstdlib>
+#include <future>
 #include <memory>
 #include <set>
 #include <thread>
@@ -114,6 +115,17 @@ TEST_F(ActiveMqClassic, AnswersARequest)
     auto const other = container.connect(url, {.container_id = "requester"});
     EXPECT_EQ(client::requester::open(other.begin(), queue).request(message{"x"}).body_text(),
               "reply");
+}
+
+/// JMS takes the reply-to for an ordinary queue unless the request says that it is temporary.
+TEST_F(ActiveMqClassic, ARequestIsAnsweredByAJmsServer)
+{
+    auto const command = R"(python3 -B "$JMS_SERVER" jms-server )" + url + " " + queue;
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
+    auto server = std::async(std::launch::async, [&] { return std::system(command.c_str()); });
+    auto const asking = client::requester::open(connection.begin(), queue);
+    EXPECT_EQ(asking.request(message{"tea"}, 180s).body_text(), "re: tea");
+    EXPECT_EQ(server.get(), 0);
 }
 
 TEST_F(ActiveMqClassic, LosesNothingAcrossReconnects)

@@ -26,6 +26,8 @@ endif()
 if(TARGET example_ten_lines AND TARGET sluice_command)
     sluice_add_interop_test(client.activemq BROKER activemq TIMEOUT 300
         COMMAND $<TARGET_FILE:interop_client> --gtest_filter=AnyBroker.*:ActiveMqClassic.*)
+    set_property(TEST interop.client.activemq APPEND PROPERTY ENVIRONMENT
+        JMS_SERVER=${PROJECT_SOURCE_DIR}/interop/client/jms_server.py)
     sluice_add_interop_test(example.artemis BROKER artemis COMMAND artemis "amqp://guest:guest@127.0.0.1:{port}")
     sluice_add_interop_test(example.broker_j BROKER broker-j
         COMMAND broker_j "amqp://guest:guest@127.0.0.1:{port}" default q)
