@@ -254,6 +254,21 @@ TEST(PeerThatKeepsLinks, SeesTheReceiversCloseBeforeTheirSessionOrConnection)
     }
 }
 
+TEST(PeerThatKeepsLinks, SeesTheCloseOfAReceiverWhoseCreditWasTakenBack)
+{
+    client_rig rig{{}, {.reconnect = client::reconnect_options{}}};
+    auto const from = rig.receiver();
+    rig.peer.skip_to<flow>();
+    from.set_credit(0);
+    rig.peer.skip_to<flow>();
+    auto closing = in_background([&] { rig.session.end(); });
+    EXPECT_TRUE(rig.peer.expect<detach>()->closed) << "a delivery may be on its way";
+    rig.peer.expect<end>();
+    rig.peer.send(detach{.closed = true});
+    rig.peer.send(end{});
+    EXPECT_TRUE(get(closing).value);
+}
+
 TEST(LinkState, CanBeReadAndEachChangeIsReportedOnce)
 {
     product_rig rig{"RabbitMQ"};

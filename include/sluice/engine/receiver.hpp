@@ -63,6 +63,8 @@ public:
     void consume(incoming_delivery& delivery, std::size_t count);
 
     std::uint32_t credit() const noexcept { return credit_; }
+    /// Whether a delivery can still begin, also on credit that was taken back.
+    bool may_receive() const noexcept { return credit_ > 0 || granted_ > 0; }
     sequence_number delivery_count() const noexcept { return delivery_count_; }
     /// Deliveries begun and not settled by the owner.
     std::uint32_t held() const noexcept { return held_; }

@@ -771,7 +771,7 @@ void receiver_core::before_session_end()
     auto const& asked = options_.source;
     if (phase() == detail::phase::open && asked.durable == terminus_durability::none
         && kept(asked).timeout != asked.timeout && remote().source.timeout != 0
-        && (engine()->held() > 0 || engine()->credit() > 0))
+        && (engine()->held() > 0 || engine()->may_receive()))
         begin_close({}, false);
 }
 
