@@ -95,9 +95,9 @@ public:
 
     std::string fault;
 
-    void send(std::size_t link, body kind)
+    void send(std::size_t link, body kind, std::size_t large_size = 600)
     {
-        static constexpr std::array<std::byte, 600> content{};
+        static constexpr std::array<std::byte, 16'384> content{};
         if (views_[link].leaving)
             return;
         auto const tag = static_cast<std::byte>(messages_.size());
@@ -105,7 +105,7 @@ public:
         m.kind = kind;
         m.link = link;
         m.ready = kind != body::late;
-        m.size = kind == body::small ? 1 : kind == body::large ? content.size() : 0;
+        m.size = kind == body::small ? 1 : kind == body::large ? large_size : 0;
         m.during_write = [this, link] { request_flow(link == a ? r : whole); };
         e::send_options const options{.tag = {&tag, 1}, .context = &m};
         m.delivery = m.size > 0
@@ -244,7 +244,7 @@ public:
         write_all();
         bodies_ready();
         for (int i = 0; (front(a) || front(b)) && fault.empty(); ++i) {
-            require(i < 20, "a delivery never ended");
+            require(i < 40, "a delivery never ended");
             set_window(2);
             for (auto const link : {a, b})
                 if (front(link))
@@ -464,10 +464,15 @@ constexpr action actions[] = {
 };
 
 /// @returns the fault and the sequence that led to it; empty if there is none
-std::string check(std::uint32_t window, std::uint32_t credit, int length, std::size_t number)
+std::string check(std::uint32_t window, std::uint32_t credit, int length, std::size_t number,
+                  action const* first)
 {
     run it{window, credit};
     std::vector<char const*> names;
+    if (first != nullptr) {
+        names.push_back(first->name);
+        first->apply(it);
+    }
     for (int i = 0; i < length && it.fault.empty(); ++i, number /= std::size(actions)) {
         auto const& next = actions[number % std::size(actions)];
         names.push_back(next.name);
@@ -495,13 +500,24 @@ int depth()
 #endif
 }
 
-TEST(BoundedCheck, FlowsAreExactAndPromptAndEverythingMakesProgress)
+void check_all(int length_max, action const* first = nullptr)
 {
     std::size_t sequences = 1;
-    for (int length = 0; length <= depth(); ++length, sequences *= std::size(actions))
+    for (int length = 0; length <= length_max; ++length, sequences *= std::size(actions))
         for (std::size_t number = 0; number < sequences; ++number)
             for (std::uint32_t start = 0; start < 9; ++start)
-                ASSERT_EQ(check(start / 3, start % 3, length, number), "");
+                ASSERT_EQ(check(start / 3, start % 3, length, number, first), "");
+}
+
+TEST(BoundedCheck, FlowsAreExactAndPromptAndEverythingMakesProgress) { check_all(depth()); }
+
+TEST(BoundedCheck, TheSameHoldsAfterAHugeWindowOrBody)
+{
+    constexpr action firsts[] = {
+        {"window 2^32 - 1", [](run& it) { it.set_window(0xffff'ffff); }},
+        {"b sends 16 KiB", [](run& it) { it.send(b, body::large, 16'384); }},
+    };
+    for (auto const& first : firsts) check_all(depth() - 2, &first);
 }
 
 }  // namespace
