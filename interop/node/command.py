@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""`sluice node` as a process: memory limits and protection options. Usage: command.py SLUICE"""
+"""`sluice node` as a process: memory limits, protection options and refusals. Usage: command.py SLUICE"""
 import contextlib
 import socket
 import struct
 import subprocess
 import sys
+import threading
 import time
 import unittest
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
+from frame_relay import relay
 from node_process import running_node
 
 SLUICE = sys.argv.pop(1)
@@ -145,6 +147,30 @@ class Options(unittest.TestCase):
             for address, exists in ('news', True), ('dead', True), ('other', False):
                 done = sluice('send', f'amqp://127.0.0.1:{port}/{address}', '--body', 'x')
                 self.assertEqual(done.returncode == 0, exists, done.stderr)
+
+
+class Refusals(unittest.TestCase):
+    def test_send_reports_an_error_that_crosses_its_own_detach(self) -> None:
+        detach = b'\x00\x53' + bytes([DETACH])
+        detached = threading.Event()
+
+        def note_detach(frame: bytes) -> bytes:
+            if frame[8:11] == detach:
+                detached.set()
+                return b''  # the node has to detach of its own accord
+            return frame
+
+        def delay_detach(frame: bytes) -> bytes:
+            if frame[8:11] == detach:
+                detached.wait(30)
+            return frame
+
+        with (running_node(SLUICE, '--queue', 'f:length_max=1') as (port, _),
+              relay(port, note_detach, delay_detach) as url):
+            done = sluice('send', f'{url}/f', '--settled', '-n', '3', '--body', 'hi')
+        self.assertTrue(detached.is_set())
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn('amqp:resource-limit-exceeded', done.stderr)
 
 
 if __name__ == '__main__':
