@@ -1,10 +1,14 @@
 #!/usr/bin/env python3
-"""Tests `sluice probe` on loopback: command.py SLUICE [PROBE]"""
+"""Tests `sluice probe` on loopback: command.py SLUICE PROBE_CLIENT"""
 import contextlib
+import html
 import json
+import os
 import pathlib
 import re
+import shutil
 import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -16,12 +20,25 @@ from xml.etree import ElementTree
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'support'))
 from frame_relay import Edit, relay
 
-SLUICE = PROBE = ''
+SLUICE = PROBE_CLIENT = ''
 FLOW, TRANSFER, DISPOSITION = b'\x00\x53\x13', b'\x00\x53\x14', b'\x00\x53\x15'
+CLOSE, ERROR = b'\x00\x53\x18', b'\x00\x53\x1d'
+MARKUP = '</p><img src=x><script>1</script>'
+# The report forbids scripts, so a parent page inspects it.
+INSPECTOR = """<iframe src=report.html width=1000 height=400></iframe><pre></pre><script>
+onload = () => {
+  const page = frames[0].document;
+  page.querySelector('td a').click();
+  document.querySelector('pre').textContent = JSON.stringify({
+    foreign: page.querySelectorAll('script, img, link, iframe, [src]').length,
+    overflow: page.documentElement.scrollWidth > 1000,
+    failure: page.querySelector(':target').innerText});
+};
+</script>"""
 
 
 def probe(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([PROBE, 'probe', *arguments], capture_output=True, text=True, timeout=250, check=False)
+    return subprocess.run([SLUICE, 'probe', *arguments], capture_output=True, text=True, timeout=250, check=False)
 
 
 def records(output: str, kind: str) -> list[dict[str, Any]]:
@@ -44,17 +61,49 @@ def stale_flow(frame: bytes) -> bytes:
     """Lowers a flow's next-outgoing-id, its third field, by one."""
     if frame[8:11] != FLOW:
         return frame
-    widths = {0x40: 0, 0x43: 0, 0x52: 1, 0x70: 4}
-    at = 14 if frame[11] == 0xc0 else 20
-    for _ in range(2):
-        at += 1 + widths[frame[at]]
-    width = widths[frame[at]]
-    value = int.from_bytes(frame[at + 1:at + 1 + width], 'big')
-    return frame[:at + 1] + max(value - 1, 0).to_bytes(width, 'big') + frame[at + 1 + width:]
+    fields = flow_fields(frame)
+    fields[2] = b'\x70' + struct.pack('>I', max(int.from_bytes(fields[2][1:], 'big') - 1, 0))
+    return framed(frame, FLOW, *fields)
 
 
 def damage_body(frame: bytes) -> bytes:
     return frame[:-1] + bytes([frame[-1] ^ 1]) if frame[8:11] == TRANSFER and len(frame) > 1000 else frame
+
+
+def framed(like: bytes, descriptor: bytes, *fields: bytes) -> bytes:
+    body = b''.join(fields)
+    rest = like[4:8] + descriptor + bytes([0xc0, len(body) + 1, len(fields)]) + body
+    return struct.pack('>I', 4 + len(rest)) + rest
+
+
+def flow_fields(frame: bytes) -> list[bytes]:
+    """All fields up to echo, encoded."""
+    widths = {0x52: 1, 0x70: 4}
+    fields, at = [], 14 if frame[11] == 0xc0 else 20
+    while at < len(frame):
+        fields.append(frame[at:at + 1 + widths.get(frame[at], 0)])
+        at += len(fields[-1])
+    return fields + [b'\x40'] * (10 - len(fields))
+
+
+def always_echo(frame: bytes) -> bytes:
+    return framed(frame, FLOW, *flow_fields(frame)[:9], b'\x41') if frame[8:11] == FLOW else frame
+
+
+def never_shut(frame: bytes) -> bytes:
+    if frame[8:11] != FLOW:
+        return frame
+    next_incoming_id, window, *rest = flow_fields(frame)
+    return framed(frame, FLOW, next_incoming_id, b'\x52\x64' if window == b'\x43' else window, *rest)
+
+
+def blaming_close(like: bytes) -> bytes:
+    description = bytes([0xa1, len(MARKUP)]) + MARKUP.encode()
+    return framed(like, CLOSE, framed(like, ERROR, b'\xa3\x1damqp:session:window-violation', description)[8:])
+
+
+def blaming_instead_of(performative: bytes) -> Edit:
+    return lambda frame: blaming_close(frame) if frame[8:11] == performative else frame
 
 
 def drop_dispositions(frame: bytes) -> bytes:
@@ -73,9 +122,9 @@ class Probe(unittest.TestCase):
         self.assertGreaterEqual(records(done.stdout, 'summary')[0]['pass'], 85)
 
     def test_a_failure_is_shrunk_reported_and_replayed(self) -> None:
-        junit, html = self.folder / 'junit.xml', self.folder / 'report.html'
+        junit, page = self.folder / 'junit.xml', self.folder / 'report.html'
         with relay(self.port, downstream=damage_body) as url:
-            done = probe(url, '--case', '2.7', '--case', '6.2', '--json', '--junit', str(junit), '--html', str(html))
+            done = probe(url, '--case', '2.7', '--case', '6.2', '--json', '--junit', str(junit), '--html', str(page))
             [failure] = records(done.stdout, 'failure')
             self.assertEqual((done.returncode, failure['check'], failure['result']), (1, 'content', 'MUST broken'))
             self.assertRegex(failure['script'], r'^send:\d+$')
@@ -85,7 +134,22 @@ class Probe(unittest.TestCase):
             self.assertIn('content [3.2] MUST broken', replayed.stdout)
         suite = ElementTree.parse(junit).getroot()
         self.assertEqual((suite.get('tests'), len(suite.findall('*/failure'))), ('2', 1))
-        self.assertIn("href='#content'", html.read_text())
+        self.assertIn("href='#content'", page.read_text())
+
+    @unittest.skipUnless(shutil.which('chromium'), 'chromium is not installed')
+    def test_chromium_draws_the_report_and_peer_text_stays_text(self) -> None:
+        with relay(self.port, downstream=blaming_instead_of(DISPOSITION)) as url:
+            probe(url, '--replay', 'send:1', '--html', str(self.folder / 'report.html'))
+        inspector = self.folder / 'inspector.html'
+        inspector.write_text(INSPECTOR)
+        command = ['chromium', '--headless', '--no-sandbox', '--disable-gpu', '--disable-background-networking',
+                   '--host-resolver-rules=MAP * ~NOTFOUND', '--no-proxy-server', '--allow-file-access-from-files',
+                   f'--user-data-dir={self.folder}/profile', '--dump-dom', inspector.as_uri()]
+        dom = subprocess.run(command, capture_output=True, text=True, timeout=200, check=True).stdout
+        seen = json.loads(html.unescape(re.findall('<pre>(.*)</pre>', dom)[0]))
+        self.assertEqual((seen['foreign'], seen['overflow']), (0, False))
+        for text in 'legal-frames-refused', MARKUP, "--replay 'send:1'", 'transfer, channel 0':
+            self.assertIn(text, seen['failure'])
 
     def test_a_stall_counts_only_if_a_replay_confirms_it(self) -> None:
         with relay(self.port, downstream=drop_dispositions) as url:
@@ -95,6 +159,19 @@ class Probe(unittest.TestCase):
         with relay(self.port, downstream=lambda f: first.pop()(f) if first and f[8:11] == DISPOSITION else f) as url:
             done = probe(url, '--replay', 'send:1', '--json')
         self.assertEqual(records(done.stdout, 'result')[0]['result'], 'inconclusive')
+
+    def failures(self, url: str, *arguments: str) -> list[str]:
+        return [failure['check'] for failure in records(probe(url, *arguments, '--json').stdout, 'failure')]
+
+    def test_a_transfer_into_a_shut_window_is_reported(self) -> None:
+        with relay(self.port, upstream=never_shut) as url:
+            for script in 'shut credit:6', 'credit:6 shut':
+                self.assertEqual(self.failures(url, '--replay', f'window=2 burst:6 sync {script} session-echo'),
+                                 ['session-window'])
+
+    def test_answering_echoes_with_echoes_is_reported(self) -> None:
+        with relay(self.port, downstream=always_echo) as url:
+            self.assertEqual(self.failures(url, '--replay', 'session-echo'), ['echo-repeated'])
 
     def test_a_message_of_somebody_else_is_not_consumed(self) -> None:
         subprocess.run([SLUICE, 'send', f'{self.url}/q', '-'], input=b'precious\n', check=True, capture_output=True)
@@ -123,7 +200,7 @@ class Probe(unittest.TestCase):
 
     def listen_to_a_client(self, edit: Edit) -> tuple[int, str]:
         lines = ''.join(f'{n} {"x" * n * 20}\n' for n in range(100))
-        with server(PROBE, 'probe', '--listen', '127.0.0.1:0', '--connections', '2') as (port, listener):
+        with server(SLUICE, 'probe', '--listen', '127.0.0.1:0', '--connections', '2') as (port, listener):
             with relay(port, upstream=edit) as url:
                 subprocess.run([SLUICE, 'send', f'{url}/q', '-'], input=lines, text=True, check=True, timeout=100)
                 got = subprocess.run([SLUICE, 'recv', f'{url}/q', '--count', '100'], capture_output=True, text=True,
@@ -141,7 +218,19 @@ class Probe(unittest.TestCase):
         self.assertEqual(status, 1, output)
         self.assertIn('next-outgoing-id [2.5.6] MUST broken', output)
 
+    def test_the_listener_reports_a_client_that_refuses_legal_frames(self) -> None:
+        status, output = self.listen_to_a_client(blaming_instead_of(CLOSE))
+        self.assertEqual(status, 1, output)
+        self.assertIn('legal-frames-refused [2.8.15] SHOULD broken', output)
+
+    def test_generated_client_sequences_are_not_accused(self) -> None:
+        count = os.environ.get('SLUICE_RUNS', '50')
+        with server(SLUICE, 'probe', '--listen', '127.0.0.1:0', '--connections', count) as (port, listener):
+            with subprocess.Popen([PROBE_CLIENT, f'amqp://127.0.0.1:{port}', count, '30000']) as client:
+                output = listener.communicate()[0]
+            self.assertEqual((client.returncode, listener.returncode), (0, 0), output[-5000:])
+
 
 if __name__ == '__main__':
-    SLUICE, PROBE = sys.argv[1], sys.argv[-1]
+    SLUICE, PROBE_CLIENT = sys.argv[1:]
     unittest.main(argv=sys.argv[:1])

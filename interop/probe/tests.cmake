@@ -1,7 +1,11 @@
 # `sluice probe` against the node, its own listener, and a relay that injects faults.
 if(TARGET sluice_command)
-    sluice_add_interop_test(probe.command TIMEOUT 300
-        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/probe/command.py $<TARGET_FILE:sluice_command>)
+    sluice_add_interop_programs(probe/*.cpp)
+    set(probe_tests python3 -B ${PROJECT_SOURCE_DIR}/interop/probe/command.py
+        $<TARGET_FILE:sluice_command> {program:probe_client})
+    sluice_add_interop_test(probe.command TIMEOUT 300 COMMAND ${probe_tests})
+    sluice_add_interop_test(soak.probe_clients SOAK TIMEOUT 3600 COMMAND ${probe_tests})
+    set_tests_properties(interop.soak.probe_clients PROPERTIES ENVIRONMENT SLUICE_RUNS=10000)
     sluice_add_interop_test(soak.probe SOAK BROKER sluice TIMEOUT 3600
         COMMAND $<TARGET_FILE:sluice_command> probe "amqp://guest:guest@127.0.0.1:{port}" --sequences 10000)
     set_tests_properties(interop.soak.probe PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)

@@ -61,28 +61,30 @@ fault campaign::shrink(fault const& found)
 {
     auto const deadline = probe_clock::now() + shrink_time_max;
     auto const has_time = [&] { return probe_clock::now() < deadline && !interrupted_(); };
-    auto plan = parse_script(found.script);
-    auto smallest = found;
-    auto candidates = simpler_scripts(plan);
+    std::vector smaller{found};
+    auto candidates = simpler_scripts(parse_script(found.script));
     // After a success the search continues at the same position, and wraps until nothing helps.
     for (std::size_t at = 0, failures = 0; failures < candidates.size() && has_time();) {
         auto const& candidate = candidates[at %= candidates.size()];
         auto const result = run_(candidate, timeout_ / 4);
         if (auto const* const same = result.find(found.check)) {
-            smallest = *same;
-            plan = candidate;
-            candidates = simpler_scripts(plan);
+            smaller.push_back(*same);
+            candidates = simpler_scripts(candidate);
             failures = 0;
         } else {
             ++at;
             ++failures;
         }
     }
-    if (!found.needs_replay || smallest.script == found.script)
-        return smallest;
-    auto const confirmed = judge(plan);
-    auto const* const same = confirmed.find(found.check);
-    return same != nullptr ? *same : found;
+    if (!found.needs_replay)
+        return smaller.back();
+    // The short timeout may have misled the search, so go back until a stall is confirmed.
+    for (std::size_t back = 1; back < smaller.size() && !interrupted_(); back *= 2) {
+        auto const confirmed = judge(parse_script(smaller[smaller.size() - back].script));
+        if (auto const* const same = confirmed.find(found.check))
+            return *same;
+    }
+    return found;
 }
 
 }  // namespace sluice::tools::probe

@@ -28,6 +28,13 @@ constexpr numbered_case case_table[] = {
      "window=4 frame=1024 send:2500 send:2500 sync credit:2 receive"},
     {"2.6", "2.5.6", "Window of 2^31 - 1 frames", "window=2147483647 burst:5"},
     {"2.7", "2.5.6", "The broker renews its own window", "frame=512 send:600000 send:600000"},
+    {"2.8", "2.5.6", "Window of 2^32 - 1 frames", "window=4294967295 burst:5"},
+    {"2.9", "2.5.6", "No transfer while the window is shut",
+     "window=2 burst:6 sync shut credit:6 pause"},
+    {"2.10", "2.5.6", "The window shuts behind transfers in flight",
+     "window=2 burst:6 sync credit:6 shut pause"},
+    {"2.11", "2.5.6", "The broker renews its own window across the wrap",
+     "id=4294965000 frame=512 send:600000 send:600000"},
     // Link credit
     {"3.1", "2.6.7", "No delivery without credit", "send:100 sync pause"},
     {"3.2", "2.6.7", "Credit of one at a time", "burst:3 credit:1 receive pause credit:1 receive"},
@@ -44,6 +51,8 @@ constexpr numbered_case case_table[] = {
     {"3.9", "2.6.7", "The delivery-count wraps at 2^32", "count=4294967293 burst:6 sync burst:2"},
     {"3.10", "2.6.7", "Credit of 2^31 - 1", "credit:2147483647 burst:5 receive"},
     {"3.11", "2.6.7", "The broker renews credit", "burst:1200"},
+    {"3.12", "2.6.7", "A flow crosses deliveries at the wrap of the delivery-count",
+     "drain:2147483647 drain:2147483647 burst:6 sync credit:3 shut receive pause"},
     // Drain
     {"4.1", "2.6.7", "Drain of an empty queue", "drain:5"},
     {"4.2", "2.6.8", "Drain with fewer messages than credit", "burst:2 sync drain:5"},
@@ -63,6 +72,8 @@ constexpr numbered_case case_table[] = {
      "burst:3 credit:2 receive credit:0 link-echo"},
     {"5.4", "2.7.4", "Echo within a delivery",
      "window=2 frame=512 send:8000 sync credit:1 echo echo receive"},
+    {"5.5", "2.7.4", "Echo while the window is shut", "shut session-echo"},
+    {"5.6", "2.7.4", "Echoes on two links in one write", "two-echoes"},
     // Multi-frame and aborted deliveries
     {"6.1", "2.6.14", "Sizes around one frame",
      "frame=512 send:380 send:400 send:420 send:440 send:460 send:480 send:512"},
@@ -74,8 +85,8 @@ constexpr numbered_case case_table[] = {
     {"6.7", "2.6.14", "A message follows an abort on its link", "abort:3000 send:100"},
     {"6.8", "2.5.6", "An abort frame is counted", "frame=512 abort:1000 flow other:100 sync echo"},
     // Interleaved links
-    {"7.1", "2.6.14", "Two links alternate frames", "frame=512 send:3000 other:3000"},
-    {"7.2", "2.6.14", "A message and a flow within another delivery", "split:2000"},
+    {"7.1", "2.6.14", "Two links alternate frames", "frame=512 other:1 sync send:3000 other:3000"},
+    {"7.2", "2.6.14", "A message and a flow within another delivery", "frame=512 split:2000"},
     {"7.3", "2.6.14", "Each link keeps its order",
      "frame=1024 send:3000 other:1 send:1 other:3000 send:500 other:500"},
     {"7.4", "2.5.6", "Both directions at once on one session",

@@ -49,8 +49,10 @@ public:
             listener_->resume();
         auto busy = false;
         for (auto c = clients_.begin(); c != clients_.end();) {
-            busy = c->broker->turn() || busy;
-            show_failures(*c);
+            auto const exchanged = c->broker->turn();
+            busy = busy || exchanged;
+            if (exchanged)
+                show_failures(*c);
             c = c->broker->wire().finished() ? conclude(c) : std::next(c);
         }
         if (busy)
@@ -71,19 +73,20 @@ private:
 
     void show_failures(client& c)
     {
-        for (auto const& f : c.broker->wire().audited().faults) {
+        auto judged = c.broker->judged();
+        for (auto& f : judged.faults) {
             if (results_.has_failure(f.check) || test_.ignored.contains(f.check))
                 continue;
-            auto example = f;
-            example.seed = c.seed;
-            results_.add_failure(std::move(example));
+            f.seed = c.seed;
+            results_.add_failure(std::move(f));
         }
     }
 
     std::list<client>::iterator conclude(std::list<client>::iterator c)
     {
         auto& wire = c->broker->wire();
-        auto result = wire.audited();
+        show_failures(*c);
+        auto result = c->broker->judged();
         std::erase_if(result.faults,
                       [this](fault const& f) { return test_.ignored.contains(f.check); });
         auto const& engine = wire.engine();

@@ -96,9 +96,37 @@ void demanding_broker::on_event(engine::event const& e)
         forget(*e.link);
         e.session->forget(*e.link);
     } else if (e.kind == session_ended) {
+        if (e.session->ended_by_peer())
+            on_ended("session", e.session->error());
         e.session->for_each_link([this](engine::link& l) { forget(l); });
         connection.forget(*e.session);
+    } else if (e.kind == connection_closed && connection.closed_by_peer()) {
+        on_ended("connection", connection.error());
     }
+}
+
+/// Only conditions about frames: an application may give any other as its own reason.
+void demanding_broker::on_ended(std::string_view what, amqp_error const& why)
+{
+    using namespace sluice::condition;
+    constexpr std::array<std::string_view, 5> blaming{
+        framing_error, invalid_field, window_violation, unattached_handle, handle_in_use};
+    if (refusal_ || std::ranges::count(blaming, why.condition) == 0)
+        return;
+    refusal_ = fault{
+        .check = std::string{checks::refused.name},
+        .section = std::string{checks::refused.section},
+        .verdict = checks::refused.verdict,
+        .text = fmt::format("the client ended the {} with {}", what, peer_error_text(why.view())),
+        .diagram = wire_.diagram()};
+}
+
+outcome demanding_broker::judged() const
+{
+    auto out = wire_.audited();
+    if (refusal_ && out.otherwise == verdict::pass)
+        out.faults.push_back(*refusal_);
+    return out;
 }
 
 void demanding_broker::on_attach(engine::link& l)

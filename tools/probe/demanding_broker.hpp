@@ -7,6 +7,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 namespace sluice::tools::probe {
@@ -36,6 +37,8 @@ public:
     /// Exchanges frames without blocking. @returns whether any were exchanged
     bool turn();
     audited_wire& wire() noexcept { return wire_; }
+    /// What the auditor found, and whether the client refused legal frames.
+    outcome judged() const;
     std::uint64_t messages() const noexcept { return messages_; }
 
 private:
@@ -51,6 +54,7 @@ private:
     void on_attach(engine::link& l);
     void on_message(engine::receiver& from, engine::incoming_delivery& d);
     void on_outcome(engine::event const& e);
+    void on_ended(std::string_view what, amqp_error const& why);
     void forget(engine::link& l);
     void deliver(engine::sender& to, route& r);
     void grant(engine::receiver& from, route& r);
@@ -64,6 +68,7 @@ private:
     std::map<engine::outgoing_delivery const*, std::uint64_t> numbers_;
     std::uint64_t next_number_ = 0;
     std::uint64_t messages_ = 0;
+    std::optional<fault> refusal_;
     audited_wire wire_;
 };
 

@@ -43,6 +43,7 @@ inline constexpr own_check content{"content", "3.2", verdict::must_broken, false
 inline constexpr own_check aborted{"aborted-delivered", "2.6.14", verdict::must_broken, false};
 inline constexpr own_check drain{"drain-unanswered", "2.6.7", verdict::must_broken, true};
 inline constexpr own_check echo{"echo-unanswered", "2.7.4", verdict::should_broken, true};
+inline constexpr own_check echo_loop{"echo-repeated", "2.7.4", verdict::should_broken, true};
 inline constexpr own_check order{"order", "2.6", verdict::should_broken, true};
 inline constexpr own_check duplicate{"duplicate", "2.6.12", verdict::should_broken, true};
 inline constexpr own_check partial{"delivery-stalled", "2.6.14", verdict::should_broken, true};
@@ -55,7 +56,7 @@ inline constexpr own_check refused{"legal-frames-refused", "2.8.15", verdict::sh
 inline constexpr std::array own_checks{checks::content,    checks::aborted, checks::drain,
                                        checks::echo,       checks::order,   checks::duplicate,
                                        checks::partial,    checks::missing, checks::outcome,
-                                       checks::settlement, checks::refused};
+                                       checks::settlement, checks::refused, checks::echo_loop};
 
 /// Of one script, or of one client connection.
 struct outcome {

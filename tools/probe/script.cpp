@@ -20,7 +20,7 @@ constexpr std::uint32_t message_size_max = 1'000'000;
 constexpr std::uint32_t serial_step_max = 0x7fff'ffff;  // [RFC 1982]
 
 constexpr std::array<word_rule, static_cast<std::size_t>(setting::count_)> setting_rules{{
-    {"window", 1, serial_step_max, 2048},
+    {"window", 1, 0xffff'ffff, 2048},
     {"frame", 512, 65'536, 65'536},
     {"id", 0, 0xffff'ffff},
     {"count", 0, 0xffff'ffff},
@@ -53,6 +53,8 @@ constexpr std::array<word_rule, static_cast<std::size_t>(verb::count_)> verb_rul
     {"link-echo"},
     {"session-echo"},
     {"pause"},
+    {"shut"},
+    {"two-echoes"},
 }};
 
 word_rule const& rule_of(verb v) { return verb_rules[static_cast<std::size_t>(v)]; }
@@ -152,7 +154,7 @@ script generate_script(std::uint64_t seed)
     std::vector verbs{verb::send, verb::send, verb::credit, verb::receive, verb::sync};
     for (auto const v :
          {verb::other, verb::settled, verb::burst, verb::stream, verb::split, verb::abort,
-          verb::detach, verb::end, verb::accept, verb::release, verb::flow, verb::echo})
+          verb::detach, verb::end, verb::accept, verb::release, verb::flow, verb::echo, verb::shut})
         if (d.one_in(4))
             verbs.push_back(v);
     if (d.one_in(2))

@@ -46,6 +46,8 @@ enum class verb : std::uint8_t {
     link_echo,
     session_echo,
     pause,
+    shut,
+    two_echoes,
     count_
 };
 

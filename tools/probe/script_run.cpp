@@ -6,12 +6,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <thread>
 
 namespace sluice::tools::probe {
 namespace {
 
 constexpr milliseconds pause_length{60};
 constexpr milliseconds purge_silence{500};
+constexpr milliseconds crossing_time{20};
 
 /// Conditions with which a broker says that the frames were wrong, or that it failed on them.
 bool blames_frames(std::string_view name)
@@ -21,6 +23,20 @@ bool blames_frames(std::string_view name)
         internal_error,   decode_error,      invalid_field, illegal_state,          framing_error,
         window_violation, unattached_handle, handle_in_use, transfer_limit_exceeded};
     return std::ranges::count(blaming, name) > 0;
+}
+
+bool keeps_window_shut(verb v)
+{
+    constexpr std::array keeping{verb::credit,       verb::flow,  verb::echo,
+                                 verb::session_echo, verb::pause, verb::shut};
+    return std::ranges::count(keeping, v) > 0;
+}
+
+/// A window that the engine cannot state itself.
+std::optional<std::uint32_t> huge_window(script const& plan)
+{
+    auto const window = plan[setting::window];
+    return window > 0x7fff'ffff ? std::optional{window} : std::nullopt;
 }
 
 }  // namespace
@@ -37,6 +53,7 @@ script_run::script_run(broker_target const& target, script const& plan, ledger m
 {
     if (plan[setting::window] <= 64)
         connection_.delay_replies();
+    connection_.wire().override_window(huge_window(plan));
 }
 
 outcome script_run::execute()
@@ -194,6 +211,8 @@ void script_run::set_up()
 
 void script_run::perform(step s)
 {
+    if (!keeps_window_shut(s.verb))
+        open_window();
     switch (s.verb) {
     case verb::send: send(0, s.number); break;
     case verb::other: send(1, s.number); break;
@@ -217,6 +236,8 @@ void script_run::perform(step s)
     case verb::link_echo:
     case verb::session_echo: echo(s.verb == verb::link_echo); break;
     case verb::pause: wait([] { return false; }, pause_length); break;
+    case verb::two_echoes: echo_two_links(); break;
+    case verb::shut: shut_window(); break;
     case verb::count_: break;
     }
     if (s.verb != verb::send && s.verb != verb::other)  // consecutive sends share a write
@@ -255,7 +276,7 @@ void script_run::stream(std::uint32_t size, bool split)
 {
     auto const [m, delivery] = send_part(*senders_[0], size);
     if (split) {
-        send(1, 100);
+        send(1, 600);  // two frames of the smallest size
         session_->request_flow();
         require([this] { return senders_[1]->queued() == 0; }, "credit and window");
     }
@@ -347,12 +368,22 @@ void script_run::settle_held(bool release)
     }
 }
 
+/// A broker with messages waiting may have its own reason to ask for the probe's state.
 void script_run::echo(bool on_link)
+{
+    for (int asked = 0; asked < 3; ++asked)
+        if (!answer_has_echo(on_link) || shut_ || ledger_.queued() > 0 || !ledger_.all_resolved())
+            return;
+    accuse(checks::echo_loop, "the broker answered each of three echoes with an echo");
+}
+
+bool script_run::answer_has_echo(bool on_link)
 {
     wait([] { return false; }, pause_length);  // an earlier flow must not pass for the answer
     auto const& seen = connection_.wire().seen();
     auto const& flows = on_link ? seen.peer_link_flows : seen.peer_flows;
     auto const before = flows;
+    auto const echoes = seen.peer_echoes;
     if (on_link)
         receiver_->request_flow(true);
     else
@@ -360,10 +391,49 @@ void script_run::echo(bool on_link)
     if (!expect([&] { return flows != before; }))
         stall(checks::echo,
               fmt::format("no flow answered an echo on the {}", on_link ? "link" : "session"));
+    return seen.peer_echoes != echoes;
+}
+
+/// The second receiver gets no credit.
+void script_run::echo_two_links()
+{
+    auto const second = receiver_->session().attach_receiver(link_options("receiver"));
+    if (!second) {
+        excuse(verdict::unsupported, "cannot attach a receiver: " + second.error().message());
+        throw stopped{};
+    }
+    require([&] { return (*second)->attached(); }, "an attach");
+    wait([] { return false; }, pause_length);
+    auto const& flows = connection_.wire().seen().peer_link_flows;
+    auto const wanted = flows + 2;
+    receiver_->request_flow(true);
+    (*second)->request_flow(true);
+    if (!expect([&] { return flows >= wanted; }))
+        stall(checks::echo, "echoes on two links did not get two flows");
+}
+
+/// Nothing is read meanwhile, so the flow crosses transfers that earlier credit has set off.
+void script_run::shut_window()
+{
+    shut_ = true;
+    std::this_thread::sleep_for(crossing_time);
+    connection_.wire().override_window(0);
+    receiver_->request_flow();
+    connection_.wire().write();
+    std::this_thread::sleep_for(crossing_time);
+}
+
+void script_run::open_window()
+{
+    if (!std::exchange(shut_, false))
+        return;
+    connection_.wire().override_window(huge_window(plan_));
+    receiver_->session().request_flow();
 }
 
 void script_run::conclude()
 {
+    open_window();
     sync();
     while (ledger_.queued() > 0) {
         set_credit(ledger_.queued());

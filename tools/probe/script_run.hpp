@@ -49,6 +49,10 @@ private:
     void drain(std::uint32_t credit);
     void settle_held(bool release);
     void echo(bool on_link);
+    bool answer_has_echo(bool on_link);
+    void echo_two_links();
+    void shut_window();
+    void open_window();
     void conclude();
     void close();
 
@@ -82,6 +86,7 @@ private:
     engine::session* leaving_session_ = nullptr;
     unsigned links_ = 0;
     bool ready_ = false;  // the links are attached
+    bool shut_ = false;   // the incoming window
     bool purging_ = false;
     bool closing_ = false;
     bool stopped_ = false;

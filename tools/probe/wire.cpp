@@ -1,5 +1,8 @@
 #include "tools/probe/wire.hpp"
 
+#include <sluice/codec/codec.hpp>
+#include <sluice/codec/frame.hpp>
+
 #include <boost/asio/error.hpp>
 #include <fmt/format.h>
 
@@ -13,6 +16,29 @@ bool is_in_scope(audit::rule r) noexcept
 {
     return r == audit::rule::frame_size
            || (r >= audit::rule::channel_in_use && r <= audit::rule::disposition_nothing);
+}
+
+/// @pre `frames` are whole frames without extended headers
+bytes with_window(bytes_view frames, std::uint32_t window)
+{
+    bytes out;
+    while (!frames.empty()) {
+        auto const header = read_frame_header(frames.data());
+        auto const frame = frames.first(header.size);
+        frames = frames.subspan(header.size);
+        auto const at = out.size();
+        auto body = frame.subspan(frame_header_size);
+        if (flow f; !decode(body, f)) {
+            f.incoming_window = window;
+            out.resize(at + frame_header_size);
+            append(out, f);
+            write_frame_header(&out[at], static_cast<std::uint32_t>(out.size() - at),
+                               frame_type::amqp, header.channel);
+        } else {
+            out.insert(out.end(), frame.begin(), frame.end());
+        }
+    }
+    return out;
 }
 
 }  // namespace
@@ -67,6 +93,7 @@ void audited_wire::on_frame(audit::observed_frame const& frame)
     if (auto const* const f = std::get_if<flow>(&traced.content)) {
         ++seen_.peer_flows;
         seen_.peer_link_flows += f->handle ? 1U : 0U;
+        seen_.peer_echoes += f->echo ? 1U : 0U;
     }
 }
 
@@ -134,7 +161,7 @@ void audited_wire::write()
     for (int i = 0; i < buffers_per_turn && !lost_; ++i) {
         if (output_.empty()) {
             auto const fresh = bytes_view{buffer_}.first(engine_.write(buffer_, now()));
-            output_.assign(fresh.begin(), fresh.end());
+            output_ = window_ ? with_window(fresh, *window_) : bytes(fresh.begin(), fresh.end());
             checker_.feed(
                 audit::opposite(peer_), output_,
                 std::chrono::duration_cast<audit::time_point>(probe_clock::now() - started_));

@@ -12,6 +12,7 @@
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <optional>
 
 namespace sluice::tools::probe {
 
@@ -47,10 +48,14 @@ public:
         std::uint64_t peer_transfers = 0;
         std::uint64_t peer_flows = 0;
         std::uint64_t peer_link_flows = 0;
+        std::uint64_t peer_echoes = 0;
     };
     /// A peer may have received a reduction of credit that its link has not applied yet, so later
     /// deliveries are not held against it. [2.6.10]
     void allow_excess_deliveries() noexcept { allows_excess_ = true; }
+    /// Later flows state this incoming window instead of the engine's, which is never reduced and
+    /// never above 2^31 - 1.
+    void override_window(std::optional<std::uint32_t> window) noexcept { window_ = window; }
     tally const& seen() const noexcept { return seen_; }
     /// The peer's product and version, as its open states them.
     std::string peer_product() const;
@@ -81,6 +86,7 @@ private:
     bytes output_;  // audited, but not yet accepted by the stream
     tally seen_;
     outcome audited_;
+    std::optional<std::uint32_t> window_;
     bool allows_excess_ = false;
     bool closed_ = false;
     bool lost_ = false;
