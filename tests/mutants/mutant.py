@@ -29,6 +29,8 @@ PROGRAMS = {
     'node': ('sluice_node_tests', 'tests/sluice_node_tests'),
     'schedules': ('sluice_schedules_tests', 'tests/sluice_schedules_tests'),
     'property': ('sluice_proptests', 'proptests/sluice_proptests'),
+    'command': ('sluice_command', 'tools/sluice'),
+    'probe_client': ('interop_probe_client', 'interop/probe_client'),
 }
 
 

@@ -3,6 +3,7 @@
 
     run.py [NAME...] [--cases N] [--seed S] [--write-docs]     the seeded mutants (*.mutant), or those named
     run.py --mechanical [FILE...] [--cases N] [--write-docs]   flipped comparisons, dropped increments
+    run.py --probe [NAME...]                                   does `sluice probe` find those in on_the_wire.txt?
     run.py --check                                             do all mutants still apply? builds nothing
 
 Works on a copy in build/mutants/. Exit status: 0 if each was caught, 1 if one survived, 2 if it could not run.
@@ -19,6 +20,7 @@ sys.dont_write_bytecode = True
 import docs
 import mechanical
 import mutant as mutants_of
+import on_the_wire
 from mutant import PROGRAMS, Unusable
 from workshop import BuildFailed, Workshop
 
@@ -188,7 +190,8 @@ def run_mechanical(files, cases, seed, jobs):
 
 
 def run_check():
-    wrong = mutants_of.check(ROOT, mutants_of.load(HERE)) + mechanical.check(ROOT, HERE / 'survivors.txt')
+    mutants = mutants_of.load(HERE)
+    wrong = mutants_of.check(ROOT, mutants) + mechanical.check(ROOT, HERE / 'survivors.txt') + on_the_wire.check(mutants)
     for line in wrong:
         say(line)
     return 1 if wrong else 0
@@ -198,6 +201,7 @@ def main():
     parser = argparse.ArgumentParser(prog='./dev mutants', description='The tests against a library with faults.')
     parser.add_argument('names', nargs='*', help='mutants (or, with --mechanical, files); all of them if none is named')
     parser.add_argument('--mechanical', action='store_true', help='flipped comparisons and dropped increments')
+    parser.add_argument('--probe', action='store_true', help='test mutated nodes and clients with `sluice probe`')
     parser.add_argument('--cases', type=int, default=300, help='cases of each property (default 300)')
     parser.add_argument('--seed', type=int, help='of the properties; otherwise one is picked and shown')
     parser.add_argument('--jobs', type=int, default=2, help='compile jobs')
@@ -208,6 +212,11 @@ def main():
     try:
         if options.check:
             return run_check()
+        if options.probe:
+            if options.mechanical or options.write_docs or options.seed is not None:
+                parser.error('--probe takes only names and --jobs')
+            shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'probe', options.jobs)
+            return on_the_wire.run(shop, mutants_of.load(HERE), options.names)
         run = run_mechanical if options.mechanical else run_seeded
         status = run(options.names, options.cases, seed, options.jobs)
         if options.write_docs:

@@ -10,8 +10,8 @@ import time
 
 from mutant import PROGRAMS, layer_of
 
-COPIED = ('CMakeLists.txt', 'CMakePresets.json', 'LICENSE', 'cmake', 'include', 'interop', 'src', 'tests', 'proptests',
-          'tools')
+COPIED = ('CMakeLists.txt', 'CMakePresets.json', 'LICENSE', 'bench', 'cmake', 'include', 'interop', 'src', 'tests',
+          'proptests', 'tools')
 MEMORY_MAX = 3 << 30  # a mutant may ask for memory without end
 TEST_SECONDS_MAX = 30
 
@@ -46,7 +46,7 @@ class Workshop:
         # Objects are found again in other copies, and in the next run.
         self.environment = dict(os.environ, CCACHE_BASEDIR=str(self.tree), CCACHE_NOHASHDIR='1')
 
-    def prepare(self, mutated):
+    def prepare(self, mutated, interop=False):
         """Makes the copy like the sources are now; touches only what differs, and configures.
 
         The files named in `mutated` are compiled each by itself, for they are compiled again and again.
@@ -75,7 +75,7 @@ class Workshop:
             % (file, '-O1' if layer_of(file) in ('codec', 'engine') else '-O0') for file in sorted(mutated)))
         # As `release`: ccache has most of it, and there are no assertions, so that a test has to notice.
         flags = ['--preset', 'release', '-DCMAKE_PROJECT_INCLUDE=%s' % alone,
-                 '-DSLUICE_EXAMPLES=OFF', '-DSLUICE_INTEROP=OFF', '-DSLUICE_BENCH=OFF']
+                 '-DSLUICE_EXAMPLES=OFF', '-DSLUICE_INTEROP=%s' % ('ON' if interop else 'OFF'), '-DSLUICE_BENCH=OFF']
         if shutil.which('ld.gold'):
             flags.append('-DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=gold')
         self.call(['cmake', '-S', self.tree] + flags, 'configuring failed')
