@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'protonj2')
+LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'protonj2', 'java')
 
 
 def run(*command, cwd=None, **environment):
@@ -34,7 +34,7 @@ def agent(language, folder):
     if language == 'python':
         return build(language, folder)[:1] + ['-B', os.path.join(HERE, 'python', 'agent.py')]
     if language == 'protonj2':
-        return build(language, folder)
+        return build(language, folder)[:-1] + ['Agent']
     return {'cpp': [os.path.join(folder, 'agent')],
             'javascript': ['node', os.path.join(folder, 'agent.js')],
             'go': [os.path.join(folder, 'client'), 'agent']}[language]
@@ -62,16 +62,16 @@ def build(language, folder):
             run(os.path.join(folder, 'bin', 'pip'), 'install', '--quiet', '-r', requirements, CFLAGS='-O0')
             shutil.copy(requirements, installed)
         return [os.path.join(folder, 'bin', 'python'), os.path.join(HERE, 'python', 'client.py')]
-    if language == 'protonj2':
-        sources = [os.path.join(HERE, language, name) for name in ('Agent.java', 'pom.xml')]
-        if not newer(os.path.join(folder, 'Agent.class'), *sources):
+    if language in ('protonj2', 'java'):
+        names = os.listdir(os.path.join(HERE, language))
+        if not newer(os.path.join(folder, 'Transfer.class'), *(os.path.join(HERE, language, name) for name in names)):
             copy(language, folder)
             shutil.rmtree(os.path.join(folder, 'lib'), ignore_errors=True)
             run('mvn', '-B', '-q', 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies',
                 '-DoutputDirectory=lib', cwd=folder)
-            run('javac', '-cp', 'lib/*', 'Agent.java', cwd=folder)
+            run('javac', '-cp', 'lib/*', *(name for name in names if name.endswith('.java')), cwd=folder)
         return ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dslf4j.internal.verbosity=ERROR',
-                '-cp', '%s:%s/lib/*' % (folder, folder), 'Agent']
+                '-cp', '%s:%s/lib/*' % (folder, folder), 'Transfer']
     if language == 'javascript':
         copy(language, folder)
         run('npm', 'ci', '--no-audit', '--no-fund', '--no-update-notifier', cwd=folder)
