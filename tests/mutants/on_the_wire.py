@@ -14,7 +14,9 @@ from workshop import Workshop, limit
 TABLE = pathlib.Path(__file__).with_name('on_the_wire.txt')
 # The program that has the fault, and the side of the probe that tests it.
 SIDES = {'node': 'command', 'client': 'probe_client', 'script': 'command'}
-SEQUENCES = 300
+NODE_SEQUENCES = 300
+CLIENT_SEQUENCES = 2000  # some of the client's faults need a race between its threads
+CLIENT_TIMEOUT_MS = 1000
 SECONDS_MAX = 120
 
 
@@ -72,11 +74,11 @@ def first_failure(probe: subprocess.Popen[str], client: subprocess.Popen[str] | 
 def find(probe: pathlib.Path, side: str, program: pathlib.Path) -> str:
     if side == 'node':
         with (running(program, 'node', '--listen', '127.0.0.1:0') as node,
-              running(probe, 'probe', url_of(node), '--json', '--sequences', SEQUENCES) as judge):
+              running(probe, 'probe', url_of(node), '--json', '--sequences', NODE_SEQUENCES) as judge):
             return first_failure(judge)
     with running(probe, 'probe', '--listen', '127.0.0.1:0', '--json') as judge:
         url = url_of(judge)
-        arguments = (url, SEQUENCES, 1000) if side == 'client' else ('probe', url, '--case', '9')
+        arguments = (url, CLIENT_SEQUENCES, CLIENT_TIMEOUT_MS) if side == 'client' else ('probe', url, '--case', '9')
         with running(program, *arguments) as client:
             return first_failure(judge, client)
 
