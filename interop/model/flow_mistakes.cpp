@@ -108,12 +108,13 @@ TEST_F(BrokerJFlow, EveryLinkResumesWhenAFullWindowReopens)
     auto const session = connect(1024).begin({.incoming_window = 4, .buffered_bytes_max = 1});
     auto const idle = session.open_receiver(other);
     client::receiver_options unread;
-    unread.credit_window = 2;
+    unread.credit_window = 3;
     unread.inbox_bytes_max = 1;
     auto const from = session.open_receiver(queue, unread);
     auto const to = session.open_sender(other);
-    for (int round = 0; round < 5; ++round) {
+    for (unsigned round = 0; round < 20; ++round) {
         fill(3, 20'000);
+        ASSERT_TRUE(eventually([&] { return from.counters().messages > 3u * round; }));
         to.send("waits for the window").or_throw();
         for (int i = 0; i < 3; ++i) {
             auto const d = from.receive(60s);
