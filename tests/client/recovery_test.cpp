@@ -201,6 +201,19 @@ TEST(Recovery, AReceiverThatStopsWhileItAttachesAgainWritesNoFlow)
         EXPECT_NE(next.descriptor(), descriptor_of<flow>);
 }
 
+// The peer would keep the link, and the messages that it had before the loss.
+TEST(Recovery, AReceiverThatAttachesAgainIsClosedBeforeItsSessionEnds)
+{
+    recovery_rig rig;
+    auto const receiver = rig.receiver(with_credit(10));
+    rig.peer.skip_to<flow>();
+    rig.peer.reset();
+    rig.come_back();
+    rig.peer.skip_to<attach>();
+    rig.connection.async_close([](error_code) {});
+    EXPECT_TRUE(rig.peer.expect<detach>()->closed);
+}
+
 TEST(Recovery, CreditByHandComesBackAsItWasLeft)
 {
     recovery_rig rig;

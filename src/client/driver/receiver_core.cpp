@@ -769,9 +769,11 @@ void receiver_core::on_detached(failure_ptr const& why)
 void receiver_core::before_session_end()
 {
     auto const& asked = options_.source;
-    if (phase() == detail::phase::open && asked.durable == terminus_durability::none
-        && kept(asked).timeout != asked.timeout && remote().source.timeout != 0
-        && (engine()->held() > 0 || engine()->may_receive()))
+    auto const may_hold = phase() == detail::phase::open
+                              ? engine()->held() > 0 || engine()->may_receive()
+                              : phase() == detail::phase::recovering && engine();
+    if (may_hold && asked.durable == terminus_durability::none
+        && kept(asked).timeout != asked.timeout && remote().source.timeout != 0)
         begin_close({}, false);
 }
 
