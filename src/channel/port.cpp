@@ -120,7 +120,7 @@ std::shared_ptr<port> port::of(client::connection const& c)
 port::port(client::connection c)
     : backend{core_of(c).shared_io(), core_of(c).completions(), {}},
       connection_{std::move(c)},
-      own_{boost::asio::make_strand(core_of(connection_).container().own_executor())}
+      own_{core_of(connection_).container().make_own_strand()}
 {
 }
 
@@ -181,8 +181,6 @@ void port::start()
     receiver_ = {};
     links_ = {};
     lock.unlock();
-    if (auto const why = connection_.error())
-        return failed(attempt, make_error_code(sluice::error::closed_locally), why->text);
     connection_.async_begin(client::session_options{.incoming_window = 4096},
                             beside_handlers([weak = weak_from_this(),
                                              attempt](client::error_code code, client::session s) {

@@ -1,6 +1,7 @@
 // Declares the topology again after a reconnect.
 #include "rabbitmq/restoration.hpp"
 
+#include "client/threads/handler_pool.hpp"
 #include "rabbitmq/management_state.hpp"
 
 #include <boost/asio/bind_executor.hpp>
@@ -38,7 +39,7 @@ management::restoration::restoration(std::shared_ptr<state> const& of, client::r
     : of_{of},
       connection_{of->connection},
       step_{std::move(step)},
-      strand_{boost::asio::make_strand(connection_.get_executor().get_inner_executor())},
+      strand_{client::detail::make_sibling_strand(connection_.get_executor())},
       number_{++of->restorations}
 {
     std::lock_guard const lock{of->mutex};

@@ -3,6 +3,7 @@
 
 #include <sluice/client/requester.hpp>
 
+#include <boost/asio/bind_executor.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <gtest/gtest.h>
 
@@ -146,6 +147,22 @@ TEST(ContainerEnd, WaitsForCodeThatRunsOnTheApplicationsExecutor)
         EXPECT_TRUE(returned);
         handlers.join();
     }
+}
+
+TEST(ContainerEnd, ASessionThatIsBegunAfterItKeepsNoHandlers)
+{
+    node_rig rig;
+    rig.container.reset();
+    asio::io_context here;
+    client::session late;
+    rig.connection.async_begin({}, asio::bind_executor(here, [&](error_code code, auto session) {
+                                   EXPECT_TRUE(code);
+                                   late = session;
+                               }));
+    here.run();
+    auto const held = std::make_shared<int>();
+    asio::post(late.get_executor(), [late, held] {});
+    EXPECT_EQ(held.use_count(), 1);
 }
 
 TEST(ContainerEnd, JoinsItsThreads)

@@ -22,7 +22,7 @@ gate& gate_of(connection const& c)
 token_loop::token_loop(connection on, io::backoff retries, callbacks calls)
     : connection_{std::move(on)},
       calls_{std::move(calls)},
-      strand_{asio::make_strand(connection_.get_executor().get_inner_executor())},
+      strand_{make_sibling_strand(connection_.get_executor())},
       retries_{retries}
 {
 }

@@ -52,7 +52,9 @@ container_core::container_core(container_options options)
     if (!options_.handler_executor)
         pool_ = handler_pool::make(options_.handler_threads_max, sink_,
                                    [this] { retry_threads_later(); });
-    completions_ = make_completions();
+    auto const handlers = pool_ ? pool_->get_executor() : *options_.handler_executor;
+    completions_ =
+        std::make_shared<completion_queue>(boost::asio::make_strand(handlers), sink_, gate_, pool_);
     if (options_.io_executor)
         io_.push_back(std::make_shared<io_thread>(*options_.io_executor));
     while (io_.size() < std::max(options_.io_threads, 1u))
@@ -111,11 +113,8 @@ void container_core::retry_threads_later()
 std::shared_ptr<completion_queue> container_core::make_completions(
     completion_queue const* parent) const
 {
-    auto const under = options_.handler_executor
-                           ? *options_.handler_executor
-                           : boost::asio::any_io_executor{pool_->get_executor()};
-    return std::make_shared<completion_queue>(boost::asio::make_strand(under), sink_,
-                                              parent ? parent->handlers() : gate_, pool_);
+    return std::make_shared<completion_queue>(make_sibling_strand(completions_->get_executor()),
+                                              sink_, parent ? parent->handlers() : gate_, pool_);
 }
 
 std::shared_ptr<io_thread> container_core::next_io_thread() noexcept

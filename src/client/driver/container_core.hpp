@@ -50,6 +50,7 @@ public:
     /// For what handlers may be waiting for, such as a login: were it to wait behind them, nobody
     /// would go on.
     boost::asio::any_io_executor own_executor() const { return own_pool_->get_executor(); }
+    executor make_own_strand() const { return make_sibling_strand(own_strand_); }
     /// The same for code of the user's.
     boost::asio::any_io_executor token_executor() const
     {
@@ -82,6 +83,7 @@ private:
     std::shared_ptr<handler_pool> pool_;
     std::shared_ptr<handler_pool> const
         own_pool_;  // no handlers; no thread while it has nothing to do
+    executor const own_strand_{own_executor()};
     std::shared_ptr<completion_queue> completions_;
     std::vector<std::shared_ptr<io_thread>> io_;
     std::atomic<std::size_t> next_io_{0};

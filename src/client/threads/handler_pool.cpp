@@ -298,6 +298,17 @@ unsigned handler_pool::threads() const
     return state_->threads;
 }
 
+executor make_sibling_strand(executor const& sibling)
+{
+    auto const inner = sibling.get_inner_executor();
+    if (inner.target_type() != typeid(handler_pool::executor_type))
+        return boost::asio::make_strand(inner);
+    auto made = sibling;
+    static_cast<handler_pool&>(boost::asio::query(inner, boost::asio::execution::context))
+        .unless_stopped([&] { made = boost::asio::make_strand(inner); });
+    return made;
+}
+
 namespace {
 
 struct shared_work {
@@ -310,13 +321,9 @@ struct latest_work : std::weak_ptr<shared_work const> {
     ~latest_work() { latest_work_gone = true; }
 };
 
-}  // namespace
-
 /// The pending calls that a thread has made on one strand share one unit of work.
-std::shared_ptr<void const> work_on(executor const& handlers)
+[[gnu::noinline]] std::shared_ptr<void const> shared_work_on(executor const& handlers)
 {
-    if (user_executors.load(std::memory_order_relaxed) == 0)
-        return nullptr;
     auto* const of_thread = latest_work_gone ? nullptr : platform::thread_instance<latest_work>();
     std::weak_ptr<shared_work const> none;  // for calls from destructors as the thread ends
     auto& latest = of_thread ? *of_thread : none;
@@ -329,6 +336,13 @@ std::shared_ptr<void const> work_on(executor const& handlers)
         handlers, boost::asio::prefer(inner, boost::asio::execution::outstanding_work.tracked)});
     latest = made;
     return made;
+}
+
+}  // namespace
+
+std::shared_ptr<void const> work_on(executor const& handlers)
+{
+    return user_executors.load(std::memory_order_relaxed) == 0 ? nullptr : shared_work_on(handlers);
 }
 
 }  // namespace sluice::client::detail

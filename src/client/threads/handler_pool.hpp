@@ -1,8 +1,10 @@
 // Threads for the users' handlers: few, and more while those are blocked.
 #pragma once
 
+#include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/execution.hpp>
 #include <boost/asio/execution_context.hpp>
+#include <boost/asio/strand.hpp>
 
 #include <atomic>
 #include <exception>
@@ -131,5 +133,10 @@ inline handler_pool::executor_type handler_pool::get_executor() noexcept
 {
     return executor_type{shared_from_this()};
 }
+
+/// A new strand on the threads of `sibling`, or `sibling` itself if its pool has stopped. A strand
+/// that is made after the stop would keep its handlers forever, and they would keep the pool.
+boost::asio::strand<boost::asio::any_io_executor> make_sibling_strand(
+    boost::asio::strand<boost::asio::any_io_executor> const& sibling);
 
 }  // namespace sluice::client::detail
