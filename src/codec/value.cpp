@@ -2,6 +2,7 @@
 #include "codec/text_encoding.hpp"
 #include "detail/scalar_value.hpp"
 
+#include <sluice/codec/encoded_map.hpp>
 #include <sluice/codec/printable.hpp>
 
 #include <algorithm>
@@ -88,12 +89,12 @@ value const& value_map::at(std::string_view key) const
     throw std::out_of_range{"the map has no key '" + printable(key, 64) + "'"};
 }
 
-value_map::operator bytes() const
+bytes encoded_map::encode(value_map const& map)
 {
-    if (empty())
+    if (map.empty())
         return {};
-    bytes out(encoded_size_bound(*this));
-    out.resize(static_cast<std::size_t>(encode_annotations(*this, out.data()) - out.data()));
+    bytes out(encoded_size_bound(map));
+    out.resize(static_cast<std::size_t>(encode_annotations(map, out.data()) - out.data()));
     return out;
 }
 

@@ -2,6 +2,7 @@
 #include "../../src/codec/lenient_decoding.hpp"
 #include "support/codec_hex.hpp"
 
+#include <sluice/codec/encoded_map.hpp>
 #include <sluice/codec/validation.hpp>
 
 #include <gmock/gmock.h>
@@ -138,13 +139,30 @@ TEST(ValueConvenience, AtNamesAMissingKey)
                 testing::ThrowsMessage<std::out_of_range>(testing::HasSubstr("'x-key'")));
 }
 
-TEST(ValueConvenience, AMapConvertsToItsEncodingWithSymbolKeysButIsAValueAsABody)
+TEST(ValueConvenience, AnEncodedMapTakesAMapWithSymbolKeysOrBytes)
 {
     value_map const map{{"a", 1}};
-    bytes option = map;
+    encoded_map option = map;
     EXPECT_EQ(option, encoded(value_map{{symbol{"a"}, 1}}));
     option = value_map{};
     EXPECT_TRUE(option.empty());
+    option = encoded(map);
+    EXPECT_EQ(option, encoded(map));
+    option = {};
+    EXPECT_TRUE(option.empty());
+    option = {std::byte{0x40}};
+    EXPECT_EQ(bytes{option}, bytes{std::byte{0x40}});
+}
+
+TEST(ValueConvenience, AMapChoosesTheOverloadForAValueAndNotTheOneForBytes)
+{
+    struct overloads {
+        static bool is_value(value const&) { return true; }
+        static bool is_value(bytes const&) { return false; }
+    };
+    value_map const map{{"a", 1}};
+    EXPECT_TRUE(overloads::is_value(map));
+    EXPECT_FALSE(overloads::is_value(encoded_map{map}));
     EXPECT_EQ(*message{map}.body_value(), value{map});
 }
 

@@ -15,7 +15,7 @@ namespace sluice::client {
 struct modification {
     bool delivery_failed = true;
     bool undeliverable_here = false;
-    bytes message_annotations{};  ///< an encoded map, or empty
+    encoded_map message_annotations{};
 };
 
 /// A handle on a delivery; copies refer to the same one. It does not keep its link open.

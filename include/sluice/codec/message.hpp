@@ -58,11 +58,6 @@ struct SLUICE_EXPORT message {
     message() = default;
     /// The body is one value: a string, a number, a map, …
     explicit message(value v) : body{std::move(v)} {}
-    /// A map also converts to bytes; as a body it is a value.
-    template <std::same_as<value_map> Map>
-    explicit message(Map map) : body{value{std::move(map)}}
-    {
-    }
     explicit message(std::nullptr_t) : body{value{}} {}
     explicit message(char const* text) : body{value{text}} {}
     explicit message(std::string text) : body{value{std::move(text)}} {}

@@ -81,10 +81,6 @@ public:
     /// Appends an entry of two nulls, to be filled in.
     entry& add_null();
 
-    /// The encoding, for every option that takes an encoded map. String keys become symbols, and an
-    /// empty map becomes no bytes.
-    operator bytes() const;  // NOLINT(google-explicit-constructor)
-
     /// Same entries in the same order.
     friend SLUICE_EXPORT bool operator==(value_map const& a, value_map const& b) noexcept;
 

@@ -1,6 +1,7 @@
 // The standard's error conditions by name, and an error that owns its text. [2.8.14-18]
 #pragma once
 
+#include <sluice/codec/encoded_map.hpp>
 #include <sluice/codec/performatives.hpp>
 #include <sluice/export.hpp>
 
@@ -12,7 +13,7 @@ namespace sluice {
 struct SLUICE_EXPORT amqp_error {
     std::string condition{};
     std::string description{};
-    bytes info{};  ///< an encoded map, or empty
+    encoded_map info{};
 
     bool empty() const noexcept { return condition.empty(); }
     /// "amqp:not-found: no such queue"

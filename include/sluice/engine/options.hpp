@@ -51,7 +51,7 @@ struct connection_options {
     bool writes_between = false;
     std::vector<std::string> offered_capabilities{};
     std::vector<std::string> desired_capabilities{};
-    bytes properties{};  ///< an encoded map, or empty
+    encoded_map properties{};
     /// With `writes_between`: receive() pauses after a stray_frame until the owner has called
     /// connection::take_stray().
     bool report_strays = false;
@@ -72,7 +72,7 @@ struct session_options {
     flow_policy policy = flow_policy::tolerant;
     std::vector<std::string> offered_capabilities{};
     std::vector<std::string> desired_capabilities{};
-    bytes properties{};
+    encoded_map properties{};
 };
 
 struct link_options {
@@ -88,7 +88,7 @@ struct link_options {
     bool incomplete_unsettled = false;
     std::vector<std::string> offered_capabilities{};
     std::vector<std::string> desired_capabilities{};
-    bytes properties{};
+    encoded_map properties{};
 
     // receiver only
     std::uint32_t credit_window =
