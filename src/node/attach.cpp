@@ -410,7 +410,7 @@ void attach_producer(request& r)
     auto& receiver = static_cast<engine::receiver&>(r.link);
     r.answer.source = copy(r.asked().source);
     r.answer.max_message_size = r.core().options().message_size_max;
-    r.answer.credit_window = r.core().options().credit;
+    r.answer.credit_window = initial_credit(r.core().options());
     if (*address == management_address) {
         if (!r.is_allowed(net::access::manage))
             return;
@@ -466,7 +466,7 @@ void attach_controller(request& r)
             given.emplace_back(name);
     r.answer.source = copy(r.asked().source);
     r.answer.target = encoded(coordinator{.capabilities = symbols{std::span<symbol const>{given}}});
-    r.answer.credit_window = r.core().options().credit;
+    r.answer.credit_window = initial_credit(r.core().options());
     accept(r, std::make_unique<coordinator_link>(r.who, static_cast<engine::receiver&>(r.link),
                                                  knows(r.from, "amqp:rejected:list")));
 }

@@ -2,6 +2,7 @@
 #include "node/destination.hpp"
 
 #include "node/node_core.hpp"
+#include "node/producer_credit.hpp"
 
 #include <algorithm>
 
@@ -88,7 +89,7 @@ void destination::grant_credit()
     if (left <= promised)
         return;
     left -= promised;
-    auto const most = std::uint64_t{core_.options().credit};
+    auto const most = std::uint64_t{initial_credit(core_.options())};
     auto const share = std::max<std::uint64_t>(1, (left + promised) / writers_.size());
     for (std::size_t i = 0; i < writers_.size() && left > 0; ++i) {
         auto& w = *writers_[next_writer_++ % writers_.size()];

@@ -14,6 +14,11 @@ namespace sluice::node::detail {
 producer::producer(peer& p, engine::receiver& r, std::shared_ptr<destination> to, settings how)
     : node_link{p, r}, receiver_{r}, to_{std::move(to)}, how_{std::move(how)}
 {
+    // Credit promises room in a destination that withholds it, and bounds `accepted_`.
+    if (auto const& options = p.core().options();
+        options.credit == adaptive_credit && !(to_ && to_->withholds())
+        && r.remote_attach().rcv_settle_mode == receiver_settle_mode::first)
+        adaptive_.emplace(r, options);
     if (!to_)
         return;
     added_ = true;  // from here on, so that its queue does not go before the attach is out
@@ -52,6 +57,8 @@ void producer::on_event(engine::event const& e)
 
 void producer::take(engine::incoming_delivery& d)
 {
+    if (adaptive_)
+        adaptive_->on_arrival(d.body().size());
     if (d.resumed()) {
         if (accepted_.erase(to_bytes(d.tag())) > 0)
             return accept(d);

@@ -3,8 +3,10 @@
 
 #include "node/address_space.hpp"
 #include "node/node_link.hpp"
+#include "node/producer_credit.hpp"
 #include "node/suspended.hpp"
 
+#include <optional>
 #include <set>
 
 namespace sluice::node::detail {
@@ -46,6 +48,7 @@ private:
     engine::receiver& receiver_;
     std::shared_ptr<destination> to_;
     settings how_;
+    std::optional<producer_credit> adaptive_;
     bytes presettled_in_;  // the transaction of the latest settled transfer
     bool added_ = false;
     std::set<bytes> accepted_;  // in mode second: not settled by the sender yet

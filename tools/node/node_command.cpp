@@ -358,7 +358,9 @@ void add_limits(CLI::App& app, node_arguments& s)
         ->check(above_zero());
     add("--full", s.full, "what a full queue does: reject, or withhold credit")
         ->check(CLI::IsMember({"reject", "withhold"}));
-    add("--credit", n.credit, "link credit for each sender")->check(CLI::Range(1, 1'000'000));
+    add("--credit", n.credit, "fixed link credit for each sender")
+        ->check(CLI::Range(1, 1'000'000))
+        ->default_str("adaptive");
     add("--incoming-window", n.incoming_window, "session window in transfer frames")
         ->check(CLI::Range(1, 1'000'000));
     add("--unsettled-max", n.unsettled_max, "maximum unsettled deliveries per consumer")

@@ -42,6 +42,9 @@ struct node_transport {
     bool websocket = false;  ///< and nothing without it
 };
 
+/// The default of node_options::credit.
+inline constexpr std::uint32_t adaptive_credit = 0xffff'ffff;
+
 struct node_options {
     std::string container_id = "sluice-node";  ///< [2.7.1]
     bool auto_create = true;  ///< a queue comes into being with the first link or message to it
@@ -83,8 +86,11 @@ struct node_options {
     std::uint32_t handle_max = 1023;         ///< links a session, less one
     std::uint32_t links_max = 4'096;  ///< links a connection; more: amqp:resource-limit-exceeded
     std::uint64_t message_size_max = 128u << 20;  ///< beyond: amqp:link:message-size-exceeded
-    std::uint32_t incoming_window = 1024;         ///< transfer frames a session
-    std::uint32_t credit = 500;                   ///< of a sender's link, kept topped up
+    /// Transfer frames a session. If it is left at its default, it grows with adaptive credit.
+    std::uint32_t incoming_window = 1024;
+    /// Of a sender's link, kept topped up. Adaptive credit starts at 500 and grows to at most
+    /// 65,536 while the round trip limits the sender.
+    std::uint32_t credit = adaptive_credit;
     std::uint32_t unsettled_max = 20'000;  ///< deliveries at one consumer; more wait for answers
     std::uint32_t connection_unsettled_max = 200'000;  ///< of all consumers of one connection
     /// Octets of half-received messages: of one connection (amqp:resource-limit-exceeded closes it)
