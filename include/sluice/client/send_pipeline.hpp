@@ -8,9 +8,10 @@
 namespace sluice::client {
 
 struct pipeline_options {
-    std::size_t messages_max =
-        4'096;  ///< in flight; at least 1, at most sender_options::outstanding_max
-    std::size_t bytes_max = 4u << 20;  ///< in flight; one message may exceed it
+    /// In flight; at least 1, at most sender_options::outstanding_max. A limit that is left at its
+    /// default starts at 4,096 messages or 4 MiB, and grows while the round trip limits the rate.
+    std::size_t messages_max = 131'072;
+    std::size_t bytes_max = 64u << 20;  ///< in flight; one message may exceed it
     /// Once this many failures wait for a flush, push() fails with error::queue_full.
     std::size_t failures_max = 10'000;
     send_options send{};  ///< for every message; `tag` must be empty

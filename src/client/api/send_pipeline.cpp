@@ -2,6 +2,7 @@
 #include "client/driver/sender_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/driver/user_values.hpp"
+#include "client/state/pipeline_limits.hpp"
 #include "client/threads/library_reply.hpp"
 
 #include <sluice/client/send_pipeline.hpp>
@@ -24,8 +25,9 @@ public:
         std::uint64_t id = 0;
     };
 
-    pipeline_window(std::shared_ptr<session_core> session, pipeline_options options)
-        : session_{std::move(session)}, options_{std::move(options)}
+    pipeline_window(std::shared_ptr<session_core> session, pipeline_options options,
+                    pipeline_limits limits)
+        : session_{std::move(session)}, options_{std::move(options)}, limits_{limits}
     {
     }
     ~pipeline_window()
@@ -49,16 +51,19 @@ public:
         std::lock_guard const lock{mutex_};
         if (results_.failures.size() >= options_.failures_max)
             return std::nullopt;
-        bytes_ += size;
-        full = ++messages_ >= options_.messages_max || bytes_ >= options_.bytes_max;
+        ++held_.messages;
+        held_.bytes += size;
+        full = limits_.is_full(held_);
+        limits_.on_queued(next_index_, held_, pipeline_limits::clock::now);
         return next_index_++;
     }
     /// @param unseen tells a transaction when a flush has reported the failure
     void remove(std::uint64_t index, std::size_t size, failure_ptr why, failure_ptr unseen)
     {
         std::unique_lock lock{mutex_};
-        --messages_;
-        bytes_ -= size;
+        --held_.messages;
+        held_.bytes -= size;
+        limits_.on_outcome(index, pipeline_limits::clock::now);
         if (why) {
             results_.failures.push_back({index, std::move(why)});
             unseen_.push_back(std::move(unseen));
@@ -131,9 +136,9 @@ private:
     }
     void wake(std::unique_lock<std::mutex>& lock)
     {
-        while (messages_ <= options_.messages_max / 2 && bytes_ <= options_.bytes_max / 2) {
+        while (limits_.is_half_free(held_)) {
             auto const due = std::ranges::find_if(
-                waiters_, [&](waiter const& w) { return w.push || messages_ == 0; });
+                waiters_, [&](waiter const& w) { return w.push || held_.messages == 0; });
             if (due == waiters_.end())
                 return;
             auto w = std::move(*due);
@@ -150,8 +155,8 @@ private:
     std::shared_ptr<session_core> const session_;
     pipeline_options const options_;
     std::mutex mutex_;  // guards the members below
-    std::size_t messages_ = 0;
-    std::size_t bytes_ = 0;
+    pipeline_limits limits_;
+    pipeline_limits::amount held_;
     std::uint64_t next_index_ = 0;
     std::uint64_t last_waiter_ = 0;
     flush_result results_;
@@ -159,6 +164,23 @@ private:
     std::list<waiter> waiters_;
 };
 
+namespace {
+
+pipeline_limits limits_of(pipeline_options const& o, sender_options const& link)
+{
+    pipeline_options const defaults;
+    pipeline_limits::amount const most{
+        .messages = std::min<std::size_t>(o.messages_max, link.outstanding_max),
+        .bytes = std::min(o.bytes_max, link.outstanding_bytes_max)};
+    auto first = most;
+    if (o.messages_max == defaults.messages_max)
+        first.messages = std::min<std::size_t>(most.messages, 4'096);
+    if (o.bytes_max == defaults.bytes_max)
+        first.bytes = std::min<std::size_t>(most.bytes, 4u << 20);
+    return {first, most};
+}
+
+}  // namespace
 }  // namespace detail
 
 void flush_result::or_throw() const
@@ -187,11 +209,9 @@ send_pipeline::send_pipeline(sender to, pipeline_options options)
         detail::require_none(
             "pipeline_options::send.tag is set, but each delivery needs its own tag");
     detail::require_none(detail::fault_in(options.send));
-    auto const& limits = to.core_->options();
-    options.messages_max = std::min<std::size_t>(options.messages_max, limits.outstanding_max);
-    options.bytes_max = std::min(options.bytes_max, limits.outstanding_bytes_max);
+    auto const limits = detail::limits_of(options, to.core_->options());
     auto window =
-        std::make_shared<detail::pipeline_window>(to.core_->session(), std::move(options));
+        std::make_shared<detail::pipeline_window>(to.core_->session(), std::move(options), limits);
     shared_ = std::make_shared<shared const>(shared{std::move(to), std::move(window)});
 }
 
