@@ -14,6 +14,7 @@ constexpr double share_to_grow = 0.6;
 constexpr double share_aimed_at = 0.45;
 constexpr double share_to_shrink = 0.25;
 constexpr double share_to_shrink_if_starved = 0.1;
+/// The most that the window grows in one step, unless many messages show the need.
 constexpr double growth_max = 16;
 /// Below this need, waiting for each message costs less than leaving one with a busy worker.
 constexpr double need_for_prefetch = 0.05;
@@ -127,7 +128,8 @@ void prefetch_controller::on_period(period const& p) noexcept
     if (need > window * share_to_grow || (window_ == 0 && need > 2 * need_for_prefetch)) {
         auto const busy = std::max(1.0, as_number(p.length - p.idle));
         auto const if_never_idle = taken * trip_ / busy / share_aimed_at;
-        resize(std::max(need / share_aimed_at, std::min(if_never_idle, window * growth_max)));
+        auto const most = window * std::max(growth_max, taken * taken);
+        resize(std::max(need / share_aimed_at, std::min(if_never_idle, most)));
     } else if (need < window * (starved_ ? share_to_shrink_if_starved : share_to_shrink)) {
         low_ = need;
         if (auto const most = std::max(need, was_low.value_or(0)); was_low)
