@@ -163,6 +163,12 @@ class Embedded(Shell):
         self.inject("005373 c00401 a10161")
         self.assertEqual(self.sh("sluice recv $Q -c 2 -o raw", says="2 accepted"), b"")
 
+    def test_an_adaptive_prefetch_takes_no_more_than_the_count(self):
+        self.sh("seq 3000 | sluice send $Q -")
+        self.assertEqual(len(self.sh("sluice recv $Q -c 2500 --trace").splitlines()), 2500)
+        self.assertEqual(self.errors.count("transfer"), 2500)
+        self.assertEqual(self.values(), [str(n) for n in range(2501, 3001)])
+
     def test_returned_messages_are_shown_once(self):
         self.sh("seq 3 | sluice send $Q -")
         for ack in ("release", "modify", "none"):

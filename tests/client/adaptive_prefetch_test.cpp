@@ -100,6 +100,43 @@ TEST_F(AdaptivePrefetch, KeepsToItsLimits)
         }
 }
 
+TEST_F(AdaptivePrefetch, RequestsNoMoreThanItsTotal)
+{
+    load("q", 1'000);
+    auto limited = adaptive();
+    limited.prefetch_total = 700;
+    auto const from = far_away().open_receiver("q", limited);
+    for (int i = 0; i < 700; ++i) from.receive(10s).accept();
+    EXPECT_EQ(get(in_background([&] { from.receive(400ms); })).code, error::timed_out);
+    EXPECT_EQ(broker.read("q").value().ready, 300u);
+}
+
+/// Sends until the link has more credit than `credit`, or 40 round trips' worth of that.
+bool credit_exceeds(client::sender const& to, std::uint32_t credit)
+{
+    client::send_pipeline const pipeline{to, {.messages_max = 2'000}};
+    for (std::uint32_t i = 0; i < 40 * credit && to.counters().credit <= credit; ++i)
+        pipeline.push("x");
+    pipeline.flush().or_throw();
+    return to.counters().credit > credit;
+}
+
+TEST_F(AdaptivePrefetch, TheNodeRaisesTheCreditOfADistantSender)
+{
+    EXPECT_TRUE(credit_exceeds(far_away().open_sender("q"), 500));
+}
+
+TEST_F(AdaptivePrefetch, TheNodeKeepsACreditThatWasConfigured)
+{
+    node::node_options options;
+    options.credit = 100;
+    node::node fixed{options};
+    delay_relay const line{fixed.listen("127.0.0.1", 0).value(), 10ms};
+    auto const far = container->connect("amqp://127.0.0.1:" + std::to_string(line.port()));
+    EXPECT_FALSE(credit_exceeds(far.open_sender("q"), 100));
+    far.close();
+}
+
 TEST_F(AdaptivePrefetch, DoesNotStallItsNeighboursWhenItIsNotRead)
 {
     load("unread", 1'500, 2'000);
@@ -166,6 +203,9 @@ TEST_F(AdaptivePrefetch, RefusesOptionsThatItCannotHonour)
         return get(in_background([&] { session.open_receiver("q", o); })).what;
     };
     EXPECT_THAT(refusal(streamed), testing::HasSubstr("adaptive_prefetch"));
+    client::receiver_options fixed;
+    fixed.prefetch_total = 1;
+    EXPECT_THAT(refusal(fixed), testing::HasSubstr("prefetch_total"));
     EXPECT_THAT(refusal(none), testing::HasSubstr("prefetch_max"));
 }
 

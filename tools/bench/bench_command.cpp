@@ -32,7 +32,7 @@ void add_bench(CLI::App& program, action& chosen)
     app.add_flag("--durable", s->durable, "send durable messages");
     app.add_option("--credit", s->credit, "prefetch of each receiver")
         ->check(CLI::Range(1, 1'000'000))
-        ->capture_default_str();
+        ->default_str("adaptive");
     app.add_option("--window", s->window, "messages in flight per sender")
         ->check(CLI::Range(1, 1'000'000))
         ->capture_default_str();

@@ -35,6 +35,10 @@ using clock = std::chrono::steady_clock;
 
 std::int64_t nanoseconds() { return clock::now().time_since_epoch().count(); }
 
+/// At a given rate, a message should not wait for credit, because its latency is measured.
+bool is_adaptive(bench_settings const& s) { return !s.credit && s.rate <= 0; }
+std::uint32_t fixed_credit(bench_settings const& s) { return s.credit.value_or(500); }
+
 std::string foreign_message_text(client::receiver const& from)
 {
     return fmt::format("the queue '{}' has messages that this run did not send; they stay there. "
@@ -79,7 +83,8 @@ public:
     {
         rate_ = rate;
         began_ = clock::now();
-        from_.set_credit_window(s_.credit);
+        if (!is_adaptive(s_))
+            from_.set_credit_window(fixed_credit(s_));
         from_.on_message([this](client::delivery d) { on_message(std::move(d)); });
         pump();
     }
@@ -164,7 +169,7 @@ private:
                    < std::chrono::duration<double>{clock::now() - began_}.count() * rate_;
         std::uint64_t const fitting = send_window::bytes_max / s_.pairs / (s_.size + 1) + 1;
         auto const backlog_max =
-            std::min(std::uint64_t{4} * std::max(s_.window, s_.credit), fitting);
+            std::min(std::uint64_t{4} * std::max(s_.window, fixed_credit(s_)), fitting);
         return running_ && problem_.empty() && due && sent_ - outcomes_ < s_.window
                && sent_ - std::min(received_, sent_) < backlog_max;
     }
@@ -204,6 +209,8 @@ private:
         if (!own) {
             std::lock_guard const lock{mutex_};
             running_ = false;
+            if (foreign_.empty())  // Adaptive prefetch would request more for each that is held.
+                from_.set_credit_window(fixed_credit(s_));
             foreign_.push_back(std::move(d));
             return;
         }
@@ -304,7 +311,8 @@ private:
             if (!is_named)
                 address = create_queue(address);
             client::receiver_options options;
-            options.credit_window = 1;  // until the queue is known to be empty
+            options.credit_window = 1;                    // until the queue is known to be empty
+            options.adaptive_prefetch = is_adaptive(s_);  // which also starts with one message
             options.source.capabilities = s_.peer.capabilities;
             client::sender_options sending;
             sending.target.capabilities = s_.peer.capabilities;

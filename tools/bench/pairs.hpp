@@ -6,6 +6,7 @@
 #include "tools/common/terminal.hpp"
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 namespace sluice::tools {
@@ -18,7 +19,7 @@ struct bench_settings {
     std::uint64_t size = 100;  ///< octets of a body
     bool settled = false;
     bool durable = false;
-    std::uint32_t credit = 500;
+    std::optional<std::uint32_t> credit;
     std::uint32_t window = 500;  ///< sends without an outcome, of each sender
     double seconds = 5;
     double rate = 0;  ///< of all pairs together, a second; 0: as fast as they go

@@ -87,7 +87,9 @@ private:
         client::receiver_options o;
         o.name = s_.peer.link_name;
         o.credit_window = 0;  // by hand, so that no more comes than is wanted
-        o.inbox_max = std::max(s_.credit, o.inbox_max);
+        o.inbox_max = std::max(credit_, o.inbox_max);
+        o.adaptive_prefetch = adaptive_;
+        o.prefetch_total = adaptive_ ? s_.count.value_or(0) : 0;
         o.streamed = streamed();
         o.max_message_size = s_.max_message_size;
         o.source.capabilities = s_.peer.capabilities;
@@ -195,12 +197,14 @@ private:
     /// With --drain in rounds, each ended by a drain; else topped up when half of it is used.
     void grant()
     {
+        if (adaptive_)
+            return;
         granted_ = std::max(granted_, totals_.received);
         auto const under_way = granted_ - totals_.received;
-        auto want = s_.credit - std::min<std::uint64_t>(under_way, s_.credit);
+        auto want = credit_ - std::min<std::uint64_t>(under_way, credit_);
         if (s_.count)
             want = std::min(want, *s_.count - granted_);
-        if (s_.drain ? draining_ : want == 0 || under_way > s_.credit / 2)
+        if (s_.drain ? draining_ : want == 0 || under_way > credit_ / 2)
             return;
         receiver_.add_credit(static_cast<std::uint32_t>(want));
         granted_ += want;
@@ -218,14 +222,25 @@ private:
             }));
     }
 
+    /// From now on, grant() counts the credit.
+    void restart_manual_credit()
+    {
+        adaptive_ = false;
+        receiver_.set_credit(0);
+        granted_ = totals_.received;
+    }
+
     /// Messages that were in flight when the connection was lost have used up their credit.
     void restore_credit()
     {
+        if (adaptive_ && s_.drain)
+            restart_manual_credit();
+        if (adaptive_ && !s_.count)
+            return;
         auto const reconnects = connection_.counters().reconnects;
         if (draining_ || std::exchange(reconnects_, reconnects) == reconnects)
             return;
-        receiver_.set_credit(0);
-        granted_ = totals_.received;
+        restart_manual_credit();
     }
 
     /// What its sender took back has used credit, too.
@@ -274,12 +289,21 @@ private:
             return {};
         try {
             return draining_ && !was_drained_ ? next_or_drained()
-                                              : receiver_.receive(was_drained_ ? 1ms : glance);
+                                              : receiver_.receive(was_drained_ ? 1ms : patience());
         } catch (boost::system::system_error const& e) {
             if (e.code() != make_error_code(error::timed_out))
                 fail(plain_text(e));
             return {};
         }
+    }
+
+    /// With --drain, a pause of a few round trips suggests that the queue is empty.
+    std::chrono::milliseconds patience() const
+    {
+        if (!adaptive_ || !s_.drain)
+            return glance;
+        return std::chrono::ceil<std::chrono::milliseconds>(3 * receiver_.counters().round_trip)
+               + 10ms;
     }
 
     /// Waits for a message, and no longer than the drain takes: its end withdraws the receive,
@@ -330,7 +354,7 @@ private:
         waiting_bytes_ += d.body().size();
         waiting_.push_back(std::move(d));
         if (output_->full() || waiting_bytes_ >= message_output::buffered_max
-            || waiting_.size() >= std::max<std::size_t>(s_.credit / 4, 1))
+            || waiting_.size() >= std::max<std::size_t>(credit_ / 4, 1))
             flush();
     }
 
@@ -410,7 +434,7 @@ private:
         if (s_.drain && settlements_.held() != 0 && wants_more())
             out_.note("sluice recv: the queue may have more messages, because brokers limit how "
                       "many a receiver holds unsettled");
-        if (receiver_.credit() != 0)
+        if (adaptive_ || receiver_.credit() != 0)
             receiver_.set_credit(0);  // or the broker redelivers to this link what it gets back
         settlements_.finish();
         waiting_.clear();
@@ -462,6 +486,9 @@ private:
     }
 
     recv_settings const& s_;
+    std::uint32_t const credit_ = s_.credit.value_or(500);  // of manual credit
+    /// Messages in flight at the switch to a drain could exceed a count.
+    bool adaptive_ = !s_.credit && !streamed() && (!s_.count || (*s_.count > credit_ && !s_.drain));
     terminal out_{stdout, stderr, terminal::when_full::wait};
     std::optional<message_output> output_;
     boost::asio::io_context here_;             // for this thread, when it waits for two things

@@ -14,7 +14,7 @@ namespace sluice::tools {
 struct recv_settings {
     peer_options peer;
     std::optional<std::uint64_t> count;  ///< unset: until something else ends it
-    std::uint32_t credit = 500;
+    std::optional<std::uint32_t> credit;
     answer ack = answer::accept;
     message_output::format format = message_output::format::text;
     file_names files;

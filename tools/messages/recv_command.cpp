@@ -124,7 +124,7 @@ void add_recv(CLI::App& program, action& chosen)
                  "leave the messages in the queue; fails if the broker cannot browse");
     app.add_option("--credit,--prefetch", s->credit, "maximum number of messages requested ahead")
         ->check(CLI::Range(1, 1'000'000))
-        ->capture_default_str();
+        ->default_str("adaptive");
     app.add_option("--ack", s->answer_name,
                    "how to settle messages. release, modify (a failed attempt) and none return "
                    "them to the queue when the command ends")

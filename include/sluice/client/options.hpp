@@ -175,7 +175,7 @@ struct connection_options {
     std::shared_ptr<client::observer> observer{};
     std::vector<std::string> offered_capabilities{};
     std::vector<std::string> desired_capabilities{};
-    bytes properties{};  ///< an encoded map, or empty
+    encoded_map properties{};
     /// Unset: a lost connection ends everything on it. Set: it comes back, with what is on it. The
     /// first connect() tries each URL once.
     std::optional<reconnect_options> reconnect{};
@@ -205,7 +205,7 @@ struct session_options {
     milliseconds timeout{0};  ///< of calls on it that expect an answer; 0: the connection's
     std::vector<std::string> offered_capabilities{};
     std::vector<std::string> desired_capabilities{};
-    bytes properties{};
+    encoded_map properties{};
 };
 
 /// A source or target. [3.5.3, 3.5.4]
@@ -216,12 +216,12 @@ struct terminus {
     std::string expiry_policy = "session-end";
     std::uint32_t timeout = 0;  ///< seconds
     std::vector<std::string> capabilities{};
-    bytes dynamic_node_properties{};  ///< an encoded map, or empty
+    encoded_map dynamic_node_properties{};
     // sources only
     std::string distribution_mode{};  ///< "move", "copy" or empty
-    /// An encoded map, or empty. A receiver whose peer leaves one of its filters out of the attach,
+    /// A receiver whose peer leaves one of its filters out of the attach,
     /// and so does not apply it [3.5.8], does not open: error::precondition_failed, naming it.
-    bytes filter{};
+    encoded_map filter{};
     bytes default_outcome{};              ///< encoded, or empty
     std::vector<std::string> outcomes{};  ///< such as "amqp:accepted:list"; empty: not said
 };
@@ -264,7 +264,7 @@ struct link_options {
     milliseconds timeout{0};  ///< of calls on it that expect an answer; 0: the session's
     std::vector<std::string> offered_capabilities{};
     std::vector<std::string> desired_capabilities{};
-    bytes properties{};
+    encoded_map properties{};
     /// Attaches at once after a reconnect, so that the steps of connection::on_reconnect() can use
     /// it. Other links wait for those steps.
     bool attach_first = false;
@@ -323,6 +323,8 @@ struct receiver_options : link_options {
     bool adaptive_prefetch = false;
     std::uint32_t prefetch_max = 65'536;         ///< of adaptive prefetch, in messages; not 0
     std::size_t prefetch_bytes_max = 64u << 20;  ///< the same in bytes; one message may exceed it
+    /// Adaptive prefetch requests no more than this many messages in all. 0: no limit.
+    std::uint64_t prefetch_total = 0;
 };
 
 /// Settings of one send.

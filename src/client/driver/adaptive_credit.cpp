@@ -3,6 +3,8 @@
 
 #include <sluice/engine/connection.hpp>
 
+#include <algorithm>
+
 namespace sluice::client::detail {
 
 using std::chrono::microseconds;
@@ -35,8 +37,10 @@ void adaptive_credit::turn_off() noexcept
 void adaptive_credit::update(engine::receiver* link, supply ready)
 {
     changed_ = false;
-    if (link && state_ == state::drained && (ready.call_waits || ready.has_handler))
+    if (link && state_ == state::drained && (ready.call_waits || ready.has_handler)) {
         state_ = state::on;
+        granted_ = std::min(total_, seen_.arrived);  // The drain gave the rest back.
+    }
     if (!link || state_ != state::on)
         return;
     seen_.now = std::chrono::floor<microseconds>(clock::now().time_since_epoch());
@@ -44,10 +48,14 @@ void adaptive_credit::update(engine::receiver* link, supply ready)
     seen_.queued = static_cast<std::uint32_t>(ready.messages + link->waiting_frames());
     seen_.queued_bytes = ready.bytes + link->unread_bytes();
     seen_.waiting = seen_.queued == 0 && (ready.call_waits || missed_);
-    if (auto const credit = controller_.update(seen_)) {
-        link->reserve(std::max(controller_.window(), *credit + seen_.queued),
+    auto const due = controller_.update(seen_).value_or(seen_.credit);
+    auto const used = granted_ - std::min<std::uint64_t>(granted_, seen_.credit);
+    auto const credit = static_cast<std::uint32_t>(std::min<std::uint64_t>(due, total_ - used));
+    if (credit != seen_.credit) {
+        granted_ = used + credit;
+        link->reserve(std::max(controller_.window(), credit + seen_.queued),
                       controller_.message_size());
-        link->set_credit(*credit);
+        link->set_credit(credit);
     }
     window_.store(controller_.window(), std::memory_order_relaxed);
     round_trip_us_.store(controller_.round_trip().count(), std::memory_order_relaxed);

@@ -14,7 +14,11 @@ namespace sluice::client::detail {
 /// Strand only, unless stated otherwise.
 class adaptive_credit {
 public:
-    explicit adaptive_credit(engine::prefetch_limits limits) noexcept : controller_{limits} {}
+    /// @param total how many messages to request in all; 0: no limit
+    adaptive_credit(engine::prefetch_limits limits, std::uint64_t total) noexcept
+        : controller_{limits}, total_{total == 0 ? UINT64_MAX : total}
+    {
+    }
 
     /// Any thread. The application found no message. @returns true if the strand must be told
     bool on_miss() noexcept { return !missed_.exchange(true); }
@@ -53,6 +57,8 @@ private:
     enum class state : std::uint8_t { on, drained, off };
 
     engine::prefetch_controller controller_;
+    std::uint64_t total_;
+    std::uint64_t granted_ = 0;  // in all; at most total_
     engine::prefetch_observation seen_;
     clock::time_point attach_sent_;
     state state_ = state::on;

@@ -20,9 +20,11 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
     if (options_.max_message_size == 0 && !options_.streamed)
         options_.max_message_size = std::min(std::size_t{1} << 30, process_memory_limit() / 4);
     if (options_.adaptive_prefetch)
-        adaptive_ = std::make_unique<adaptive_credit>(engine::prefetch_limits{
-            .messages_max = options_.prefetch_max,
-            .bytes_max = std::min(options_.prefetch_bytes_max, process_memory_limit() / 8)});
+        adaptive_ = std::make_unique<adaptive_credit>(
+            engine::prefetch_limits{
+                .messages_max = options_.prefetch_max,
+                .bytes_max = std::min(options_.prefetch_bytes_max, process_memory_limit() / 8)},
+            options_.prefetch_total);
 }
 
 receiver_core::~receiver_core()
