@@ -19,6 +19,7 @@ add_rabbitmq_test(rabbitmq4.cluster "RabbitMqCluster.*" RABBITMQ4_NODES=3 SERIAL
 add_rabbitmq_test(soak.rabbitmq4.cluster "RabbitMqCluster.*" "RABBITMQ4_NODES=3;ROUNDS=3;DOWN_SECONDS=90"
     SERIAL SOAK TIMEOUT 2400)
 add_rabbitmq_test(soak.rabbitmq4.tokens "*.FiveSecondTokens*" "RABBITMQ4_OAUTH=1;TOKEN_SECONDS=60" SOAK TIMEOUT 300)
+add_rabbitmq_test(soak.rabbitmq4.outage "RabbitMqOutage.*" "" SOAK TIMEOUT 400)
 
 if(TARGET example_rabbitmq AND TARGET sluice_command)
     add_rabbitmq_test(rabbitmq4.node "RabbitMqNode*" "RABBITMQ4_OAUTH=1;SLUICE=$<TARGET_FILE:sluice_command>"
