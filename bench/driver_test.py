@@ -7,8 +7,9 @@ import unittest
 from dataclasses import replace
 from pathlib import Path
 from unittest import mock
+from xml.etree import ElementTree
 
-from driver import cases, tcp
+from driver import cases, chart, prefetch, tcp
 from driver.main import main
 from driver.parts import PARTS, Part
 from driver.peers import CLIENT, PROTON_37, PROTON_40, Timed, combine
@@ -60,6 +61,15 @@ class Measuring(unittest.TestCase):
         results = tcp.measure(list(map(with_system_proton, cases.RATES + cases.API + cases.LATENCY)), settings)
         self.assertEqual(settings.failures, [])
         self.assertNotIn("failed", tcp.render_rates(results))
+
+    def test_every_prefetch_case_runs_and_is_drawn(self):
+        settings = context(rounds=1, smoke=True)
+        with mock.patch.object(prefetch, "ROUND_TRIPS", (1, 2)), mock.patch.object(prefetch, "FIXED", dict.fromkeys(prefetch.SIZES, (300,))):
+            results = prefetch.measure(settings)
+        self.assertEqual(settings.failures, [])
+        self.assertIn("| Node | 100 B, 1 ms |", prefetch.render(results))
+        labels = [element.text for element in ElementTree.fromstring(chart.svg(results))]
+        self.assertIn("Backlog of 64 KiB, 2 ms round trip", labels)
 
 
 class Publishing(unittest.TestCase):

@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Sequence
 from pathlib import Path
 
-from . import brokers, servers, tcp
+from . import brokers, prefetch, servers, tcp
 from .parts import PARTS, WITH_CASES, markdown
 from .process import Command
 from .publish import Record, busy_percent, describe_machine, publish
@@ -18,7 +18,7 @@ from .rounds import MEASUREMENT_ERRORS, ROOT, Context
 
 
 def parse(arguments: Sequence[str]) -> argparse.Namespace:
-    listing = [f" {' ' if part.default else '*'}{name:14}{part.summary}" for name, part in PARTS.items()]
+    listing = [f" {' ' if part.default else '*'}{name:18}{part.summary}" for name, part in PARTS.items()]
     parser = argparse.ArgumentParser(
         prog="./dev bench",
         description="Builds and runs the benchmarks. bench/README.md describes the method.",
@@ -86,6 +86,8 @@ def prepare(context: Context, parts: Sequence[str]) -> None:
         ]
     if "brokers" in parts:
         optional |= {name: [servers.script(script), "fetch"] for name, script in brokers.OTHERS.items()}
+    if "prefetch-brokers" in parts:
+        optional |= {name: [servers.script(script), "fetch"] for name, script in prefetch.SCRIPTS.items()}
     for name, command in optional.items():
         if subprocess.run(command, stdout=sys.stderr, check=False).returncode != 0:
             context.fail(name, "could not be downloaded or built")

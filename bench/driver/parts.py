@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from . import brokers, cases, micro, tcp
+from . import brokers, cases, micro, prefetch, tcp
 from .rounds import Context, Results
 
 
@@ -43,9 +43,14 @@ PARTS = {
         partial(micro.program_table, "channel_bench", ["200", "1"]),
     ),
     "prefetch": Part(
-        "adaptive and fixed prefetch over a round trip",
+        "adaptive and fixed prefetch over a round trip", ("prefetch_bench", "sluice"), prefetch.measure, prefetch.render
+    ),
+    "prefetch-brokers": Part(
+        "the same on Broker-J, Artemis and RabbitMQ",
         ("prefetch_bench",),
-        partial(micro.program_table, "prefetch_bench", ["0.01"]),
+        prefetch.measure_brokers,
+        prefetch.render_brokers,
+        default=False,
     ),
     "instructions": Part(
         "instruction counts; needs no quiet machine",

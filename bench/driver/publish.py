@@ -7,12 +7,13 @@ import time
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from . import headlines, tcp
+from . import chart, headlines, tcp
 from .parts import PARTS, markdown
 from .process import BenchError, output_of, proc_field
 from .rounds import Results
 
 MANUAL, BENCH_PAGE = "docs/reference/performance.md", "bench/README.md"
+CHART = "docs/reference/prefetch.svg"
 ON_BENCH_PAGE = {"tuning", "engine", "codec", "audit", "dispatcher", "instructions", "hostile", "floods"}
 COMPARED_BY = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us"]}
 
@@ -89,6 +90,8 @@ def publish(folder: Path, root: Path) -> None:
     samples = {part: record.results for part, record in records.items() if not isinstance(record.results, str)}
     pages["README.md"] = fill(pages["README.md"], "headlines", headlines.markdown(samples))
     pages = {name: fill(page, "machine", f"Measured on {machine}.") for name, page in pages.items()}
+    if "prefetch" in samples:
+        pages[CHART] = chart.svg(samples["prefetch"])
     for name, page in pages.items():
         (root / name).write_text(page, "utf-8")
         print(f"wrote {name}")

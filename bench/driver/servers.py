@@ -52,9 +52,9 @@ def free_ports(count: int) -> int:
 
 
 @contextlib.contextmanager
-def node(sluice: Path) -> Iterator[Server]:
+def node(sluice: Path, *options: str) -> Iterator[Server]:
     began = now()
-    with Process([sluice, "node", "--listen", "127.0.0.1:0", "--json"], 3600) as process:
+    with Process([sluice, "node", "--listen", "127.0.0.1:0", "--json", *options], 3600) as process:
         port = json.loads(process.line())["port"]
         if not answers(port):
             raise BenchError(f"{sluice} node does not answer on port {port}")
