@@ -203,6 +203,27 @@ RC_GTEST_PROP(Prefetch, FollowsAChangeOfTheRoundTripOrTheApplication, ())
     RC_CLASSIFY(after.round_trip > 3 * before.round_trip, "a much longer round trip");
 }
 
+TEST(Prefetch, DoesNotTakeTheRestOfAPartialMessageForARoundTrip)
+{
+    using namespace std::chrono_literals;
+    engine::prefetch_controller controller{{.messages_min = 4}};
+    controller.restart(50ms);
+    ASSERT_TRUE(controller.update({.now = 0us, .waiting = true, .partial = true}));
+    controller.update({.now = 100us, .arrived = 1, .credit = 4, .waiting = true});
+    EXPECT_EQ(controller.round_trip(), 50ms);
+}
+
+TEST(Prefetch, KeepsItsRoundTripAfterOneShortSample)
+{
+    using namespace std::chrono_literals;
+    engine::prefetch_controller controller;
+    controller.restart(50ms);
+    ASSERT_TRUE(controller.update({.now = 0ms, .waiting = true}));
+    ASSERT_TRUE(controller.update({.now = 50ms, .arrived = 1, .waiting = true}));
+    controller.update({.now = 51ms, .arrived = 2, .waiting = true});
+    EXPECT_GT(controller.round_trip(), 30ms);
+}
+
 RC_GTEST_PROP(Prefetch, DoesNotTakeAnEmptyQueueForASlowNetwork, ())
 {
     auto given = some_backlog(10);

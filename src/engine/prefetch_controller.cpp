@@ -43,8 +43,10 @@ prefetch_controller::prefetch_controller(prefetch_limits limits) noexcept
 
 void prefetch_controller::restart(std::optional<duration> round_trip) noexcept
 {
-    if (round_trip)
+    if (round_trip) {
         raw_trip_ = trip_ = std::max(1.0, as_number(*round_trip));
+        last_trip_ = 0;
+    }
     if (trial_)
         window_ = trial_->window_before;
     last_.reset();
@@ -102,12 +104,14 @@ void prefetch_controller::account(prefetch_observation const& o) noexcept
 
 void prefetch_controller::on_sample(double trip, bool sender_was_ahead) noexcept
 {
-    last_trip_ = trip;
+    // An attach can take far longer than a round trip. Later, one short time may be a message that
+    // was sent on credit that had been taken back.
+    auto const confirmed = std::max(trip, std::exchange(last_trip_, trip));
     if (trip_ == 0)
         raw_trip_ = trip_ = trip;
     raw_trip_ += (trip - raw_trip_) * sample_weight;
-    if (trip < trip_ / 4)  // An attach can take far longer than a round trip.
-        trip_ = 2 * trip;
+    if (confirmed < trip_ / 4)
+        trip_ = 2 * confirmed;
     else if (sender_was_ahead)  // One pause of the sender must not count for much.
         trip_ += (std::min(trip, 3 * trip_) - trip_) * sample_weight;
     else if (trip <= trip_ * sample_excess_max)
@@ -217,7 +221,8 @@ std::optional<std::uint32_t> prefetch_controller::credit_due(prefetch_observatio
     if (wanted <= o.credit || (wanted - o.credit < step && o.credit + o.queued > 0))
         return std::nullopt;
     if (!probe_)
-        probe_ = probe{.granted = o.now, .limit_before = o.arrived + o.credit};
+        probe_ =
+            probe{.granted = o.now, .limit_before = o.arrived + o.credit + (o.partial ? 1 : 0)};
     return wanted;
 }
 

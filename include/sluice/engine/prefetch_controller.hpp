@@ -28,6 +28,7 @@ struct prefetch_observation {
         0;  ///< messages that have arrived and that the application has not taken
     std::size_t queued_bytes = 0;
     bool waiting = false;  ///< the application wants a message, and none is queued
+    bool partial = false;  ///< receiver::is_mid_delivery(); that message has not arrived
 };
 
 /// Keeps just enough messages coming for the application not to wait: about twice what it takes in

@@ -75,6 +75,11 @@ public:
     std::size_t unread_bytes() const noexcept { return unread_; }
     /// This link's share of session::waiting_frames().
     std::size_t waiting_frames() const noexcept { return waiting_frames_; }
+    /// Whether a delivery has used credit and its last frame has not come.
+    bool is_mid_delivery() const noexcept
+    {
+        return waiting_frames_ > 0 ? half_waits_ : partial_ != nullptr;
+    }
 
     /// Calls `f(incoming_delivery&)` for each delivery that is here, in order of arrival.
     /// Settling one discards its events that have not been polled.
@@ -109,11 +114,6 @@ private:
     void on_unwanted_delivery();
     bool admit_overrun() noexcept;
     void on_sender_state(incoming_delivery& delivery);
-    /// With frames of the link waiting, the newest of them tells.
-    bool is_mid_delivery() const noexcept
-    {
-        return waiting_frames_ > 0 ? half_waits_ : partial_ != nullptr;
-    }
     void on_limit_known(flow const& peer) noexcept;
     void set_window(std::uint32_t window) noexcept;
     void top_up();

@@ -48,6 +48,7 @@ void adaptive_credit::update(engine::receiver* link, supply ready)
     seen_.queued = static_cast<std::uint32_t>(ready.messages + link->waiting_frames());
     seen_.queued_bytes = ready.bytes + link->unread_bytes();
     seen_.waiting = seen_.queued == 0 && (ready.call_waits || missed_);
+    seen_.partial = link->is_mid_delivery();
     auto const due = controller_.update(seen_).value_or(seen_.credit);
     auto const used = granted_ - std::min<std::uint64_t>(granted_, seen_.credit);
     auto const credit = static_cast<std::uint32_t>(std::min<std::uint64_t>(due, total_ - used));
