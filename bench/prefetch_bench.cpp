@@ -108,13 +108,21 @@ public:
         options.adaptive_prefetch = true;
         auto const connection = container_.connect(url());
         auto const from = connection.open_receiver(address_, options);
-        from.on_message([this](client::delivery const& d) {
-            if (++handled_ > s_.count)
+        std::atomic<bool> slows{true};
+        from.on_message([&](client::delivery const& d) {
+            if (++handled_ > s_.count && slows)
                 std::this_thread::sleep_for(1ms * s_.job_ms);
             d.accept();
         });
         await(s_.count + 6, clock::now() + 30s);
-        auto const held = from.counters().messages - handled_;
+        // Without new credit, the handler now gets only what was prefetched.
+        from.set_credit(0);
+        std::this_thread::sleep_for(100ms);
+        auto const before = handled_.load();
+        slows = false;
+        for (auto seen = before - 1; std::exchange(seen, handled_) != handled_;)
+            std::this_thread::sleep_for(200ms);
+        auto const held = handled_ - before;
         connection.close();
         std::printf("{\"held\": %.0f, \"taken\": %.0f}\n", static_cast<double>(held),
                     static_cast<double>(handled_));

@@ -15,6 +15,7 @@ from .rounds import ROOT
 
 # The heap limit of a stock instance; the interop tests use a smaller one.
 ARTEMIS_JAVA_OPTS = "-Xms512m -Xmx2g -XX:+UseG1GC"
+BROKER_J_JAVA_OPTS = "-Xmx512m -XX:MaxDirectMemorySize=1536m"
 
 
 @dataclass(frozen=True)
@@ -72,7 +73,8 @@ def broker(name: str) -> Iterator[Server]:
     with tempfile.TemporaryDirectory(prefix=f"sluice-{name}.") as folder:
         start = [str(script(name)), "start", "--port", str(port), "--dir", folder]
         try:
-            with Process(["env", f"ARTEMIS_JAVA_OPTS={ARTEMIS_JAVA_OPTS}", *start], 240) as starting:
+            java = f"ARTEMIS_JAVA_OPTS={ARTEMIS_JAVA_OPTS}", f"BROKER_J_JAVA_OPTS={BROKER_J_JAVA_OPTS}"
+            with Process(["env", *java, *start], 240) as starting:
                 while starting.running() and not answers(port):
                     time.sleep(0.02)
                 ready = now()
