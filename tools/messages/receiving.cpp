@@ -166,6 +166,10 @@ private:
         // Outlives an exception, so that it is released: a full disk is not a failed delivery.
         client::delivery d;
         try {
+            if (adaptive_ && s_.drain) {  // Its first credit shows whether there is a backlog.
+                granted_ = 1;
+                start_drain();
+            }
             while (!over()) {
                 grant();
                 d = next();
@@ -208,8 +212,12 @@ private:
             return;
         receiver_.add_credit(static_cast<std::uint32_t>(want));
         granted_ += want;
-        if (!s_.drain)
-            return;
+        if (s_.drain)
+            start_drain();
+    }
+
+    void start_drain()
+    {
         draining_ = true;
         round_ends_ = granted_;
         arrivals_before_ = arrivals();
@@ -233,8 +241,10 @@ private:
     /// Messages that were in flight when the connection was lost have used up their credit.
     void restore_credit()
     {
-        if (adaptive_ && s_.drain)
+        if (adaptive_ && s_.drain && (!draining_ || (was_drained_ && arrivals() == 0))) {
+            draining_ = was_drained_ = false;  // Only manual rounds show that the queue is empty.
             restart_manual_credit();
+        }
         if (adaptive_ && !s_.count)
             return;
         auto const reconnects = connection_.counters().reconnects;
