@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include <ctime>
+#include <thread>
 
 namespace sluice::tools::http_metrics_test {
 namespace {
@@ -22,10 +23,8 @@ public:
     shortage()
     {
         ::getrlimit(RLIMIT_NOFILE, &before_);
-        auto const first_free = ::dup(0);
-        ::close(first_free);
         auto now = before_;
-        now.rlim_cur = static_cast<rlim_t>(first_free);
+        now.rlim_cur = 3;  // the standard streams, so that closing a socket frees none
         ::setrlimit(RLIMIT_NOFILE, &now);
     }
     ~shortage() { ::setrlimit(RLIMIT_NOFILE, &before_); }
@@ -58,7 +57,12 @@ TEST(HttpMetrics, WaitsForDescriptorsWithoutTakingTheWholeProcessor)
     asio::io_context io;
     tcp::socket first{io};
     first.connect({asio::ip::address_v4::loopback(), served.port()});
-    EXPECT_NE(page_of(first).find("the page"), std::string::npos);  // its thread is under way
+    EXPECT_NE(page_of(first).find("the page"), std::string::npos);  // its thread is running
+    // UBSan needs a descriptor for each new type that it checks, so let the server close first.
+    for (boost::system::error_code reset; !reset;) {
+        first.write_some(asio::buffer("x"), reset);
+        std::this_thread::sleep_for(std::chrono::milliseconds{10});
+    }
     tcp::socket client{io};
     client.open(tcp::v4());
     {
