@@ -214,6 +214,7 @@ TEST(EndedSession, SparesASendInFlightBesideARefusedOpen)
     logged_rig rig;
     auto const sender = rig.sender();
     auto good = sender.async_send("good", use_future);
+    rig.expect_message("good");
     auto secret = rig.session.async_open_sender("secret", use_future);
     rig.peer.skip_to<attach>();
     rig.end_with(denied);
