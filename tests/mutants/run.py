@@ -67,15 +67,14 @@ def try_mutant(shop, mutant, cases, seed):
     try:
         shop.build(programs)
         result = {'digest': mutant.digest, 'caught': {}, 'missed': [], 'also': {}, 'ended': {}}
-        for program, tests in mutant.catchers:
-            if program == 'property' and mutant.seeded:
-                tests = ENGINE_PROPERTIES
+        for program, patterns in mutant.catchers:
+            tests = ENGINE_PROPERTIES if program == 'property' and mutant.seeded else patterns
             run = shop.run(program, tests, seed, cases)
             result['ended'][program] = run.ended
             if program == 'property':
                 result.update(properties=run.failed, seed=seed, cases=cases)
             # Each pattern is a promise of its own.
-            for pattern in dict(mutant.catchers)[program].split(':'):
+            for pattern in patterns.split(':'):
                 hits = [one for one in run.failed if mutants_of.matches(pattern, *split_name(one))]
                 if hits:
                     result['caught'].setdefault(program, []).extend(hits)

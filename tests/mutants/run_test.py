@@ -2,10 +2,13 @@
 import pathlib
 import tempfile
 import unittest
+from unittest import mock
 
 import mechanical
 import mutant
+import run
 from mutant import Unusable
+from workshop import Run
 
 TEXT = '''wrong: counts twice
 caught by: engine Counter.CountsOnce
@@ -37,6 +40,14 @@ class Mutants(unittest.TestCase):
         self.assertEqual(self.problems(), [])
         texts = mutant.parse('double', TEXT).apply(self.root)
         self.assertEqual(texts['src/engine/counter.cpp'], 'int n;\nvoid count() { n += 2; }\n')
+
+    def test_each_of_two_catchers_in_one_program_is_judged_by_its_own_tests(self):
+        twice = mutant.parse('double', TEXT.replace('--- src', 'caught by: engine Counter.Other\n--- src'))
+        for failing, missed in ((['Counter.CountsOnce', 'Counter.Other'], []), (['Counter.Other'], ['engine Counter.CountsOnce'])):
+            shop = mock.Mock(tree=self.root)
+            shop.run.side_effect = lambda program, tests='*', *_, failing=failing: Run(
+                program, [name for name in failing if name == tests], 'well')
+            self.assertEqual(run.try_mutant(shop, twice, 1, 1)['missed'], missed)
 
     def test_how_lines_are_broken_does_not_matter(self):
         self.write('src/engine/counter.cpp', 'void count() {\n    ++n;\n}\n')
