@@ -1,5 +1,6 @@
 // Tokens, lifetimes and calling styles. interop/azure/ has the tests of the wire format.
 #include "azure/failure.hpp"
+#include "support/eventually.hpp"
 
 #include <sluice/azure/azure.hpp>
 
@@ -16,21 +17,11 @@ namespace {
 
 namespace asio = boost::asio;
 using namespace std::chrono_literals;
+using test::eventually;
 using testing::AllOf;
 using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::Not;
-
-bool eventually(std::function<bool()> const& condition)
-{
-    auto const deadline = std::chrono::steady_clock::now() + 60s;
-    while (!condition()) {
-        if (std::chrono::steady_clock::now() > deadline)
-            return false;
-        std::this_thread::sleep_for(2ms);
-    }
-    return true;
-}
 
 /// Serves $cbs for one connection at a time, and attaches links that have a token.
 class token_service {

@@ -1,4 +1,5 @@
 // The retry policy, failover, redirects and reconnect steps, against scripted peers.
+#include "support/eventually.hpp"
 #include "support/held_thread.hpp"
 #include "support/recovery_rig.hpp"
 
@@ -18,15 +19,6 @@ using client::failed_attempt;
 using testing::HasSubstr;
 
 constexpr milliseconds patience{10'000};
-
-template <class Condition>
-bool eventually(Condition holds)
-{
-    auto const end = std::chrono::steady_clock::now() + patience;
-    while (!holds() && std::chrono::steady_clock::now() < end)
-        std::this_thread::sleep_for(milliseconds{1});
-    return holds();
-}
 
 class attempt_log {
 public:

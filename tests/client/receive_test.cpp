@@ -1,5 +1,6 @@
 // Receiving: credit, answers, settle modes, handlers.
 #include "support/client_rig.hpp"
+#include "support/eventually.hpp"
 
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
@@ -474,6 +475,7 @@ TEST(Receive, AnAbandonedReceiverGivesBackWhatWasNotTaken)
         auto const receiver = rig.receiver();
         rig.peer.deliver(0, data_message("a"));
         rig.peer.deliver(1, data_message("b"));
+        ASSERT_TRUE(eventually([&] { return receiver.counters().unsettled == 2; }));
         get(in_background([&] { return receiver.receive(); })).value->accept();
     }
     auto settled = 0u;

@@ -221,8 +221,10 @@ TEST(Recovery, CreditByHandComesBackAsItWasLeft)
     receiver.add_credit(10);
     rig.peer.skip_to<flow>();
     for (std::uint32_t i = 0; i < 7; ++i) rig.peer.deliver(i, data_message("x"));
-    for (int i = 0; i < 7; ++i)
+    for (int i = 0; i < 7; ++i) {
         get(in_background([&] { return receiver.receive(); })).value->accept();
+        rig.peer.skip_to<disposition>();  // or the delivery is resumed, which takes credit
+    }
     rig.peer.reset();
     rig.come_back();
     rig.peer.attach_link();
