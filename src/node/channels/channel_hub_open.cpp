@@ -40,9 +40,12 @@ std::string difference(protocol::channel_options const& asked, protocol::channel
 
 void channel_hub::on(channel_port& p, protocol::open const& r)
 {
-    if (auto* const c = open_channel(p, r); c && bind(p, r, *c))
-        tell(p,
-             protocol::opened{.id = r.id, .channel = c->id, .node = node_, .options = c->options});
+    auto* const c = open_channel(p, r);
+    if (!c || !bind(p, r, *c))
+        return;
+    if (p.sink_.may(protocol::dead_letter_queue(c->name, c->options)) & port_sink::may_send)
+        c->may_write_default_dead_letters = true;
+    tell(p, protocol::opened{.id = r.id, .channel = c->id, .node = node_, .options = c->options});
 }
 
 /// Null: it was answered why not.

@@ -241,6 +241,8 @@ void channel_hub::bury(channel_value& v, std::string_view reason, bool rejected)
     auto const queue = rejected ? o.dead_letter : protocol::dead_letter_queue(v.of->name, o);
     auto const octets = v.view();
     outside_.release(std::exchange(v.size, 0));  // first: a full node has room for what it has
+    auto const by_default = o.dead_letter.empty();
+    auto const permitted = !by_default || v.of->may_write_default_dead_letters;
     auto const taken = queue.empty()
                        || outside_.dead_letter({.queue = queue,
                                                 .channel = v.of->name,
@@ -248,7 +250,8 @@ void channel_hub::bury(channel_value& v, std::string_view reason, bool rejected)
                                                 .tries = v.tries,
                                                 .reason = reason,
                                                 .octets = octets,
-                                                .by_default = o.dead_letter.empty()});
+                                                .by_default = by_default,
+                                                .permitted = permitted});
     if (taken || rejected || !outside_.reserve(octets.size()))
         return drop(v);
     v.size = octets.size();

@@ -6,6 +6,7 @@
 #include "node/peer.hpp"
 
 #include <sluice/codec/message.hpp>
+#include <sluice/codec/printable.hpp>
 
 #include <random>
 
@@ -62,6 +63,13 @@ bool channel_service::reserve(std::size_t octets)
 
 bool channel_service::dead_letter(letter const& l)
 {
+    if (!l.permitted) {
+        core_.on_dead_letter_refused(
+            {.condition = std::string{condition::unauthorized_access},
+             .description =
+                 "no user who has opened the channel may write to '" + printable(l.queue) + "'"});
+        return false;
+    }
     sluice::message m;
     m.body = data_body{{bytes(l.octets.begin(), l.octets.end())}};
     m.application_properties["channel"] = std::string{l.channel};

@@ -165,6 +165,7 @@ struct channel_state {
     std::string name;
     protocol::channel_options options;
     bool closed = false;
+    bool may_write_default_dead_letters = false;
     bool dirty = false;  // to be looked at before the hub returns
     bool armed = false;  // among the hub's deadlines
     clock_time armed_for{0};
