@@ -13,7 +13,7 @@ if(TARGET sluice_command)
     set(model_fixtures AnyBroker BrokerJ ProtonJ ProtonJ RabbitMq4)
     foreach(broker fixture IN ZIP_LISTS model_brokers model_fixtures)
         sluice_add_interop_test(model.${broker} BROKER ${broker} TIMEOUT 300
-            COMMAND model --gtest_filter=AnyBroker*:${fixture}Flow.*:${fixture}Model.*)
+            COMMAND model --gtest_filter=AnyBroker*:${fixture}Flow.*:${fixture}Ending.*:${fixture}Model.*)
         set_property(TEST interop.model.${broker} APPEND PROPERTY ENVIRONMENT
             SLUICE=$<TARGET_FILE:sluice_command> "RC_PARAMS=seed=1 max_success=20 max_size=30 noshrink=1")
 
