@@ -5,6 +5,7 @@ Usage: captures.py SLUICE [TEST...]. SLUICE_TEST_SEED and SLUICE_CASES vary the 
 
 import bz2
 import gzip
+import json
 import lzma
 import os
 import random
@@ -168,6 +169,12 @@ class Captures(AuditTest):
         out = ' '.join(self.audit(pcap(conversation()))[1].split())
         self.assertIn('the flow is 1 behind', out)
         self.assertRegex(out, r'transfer-id=\d+')
+
+    def test_rules_as_json_are_the_rules_as_text(self):
+        rules = [json.loads(line) for line in self.audit([], '--rules', '--json')[1].splitlines()]
+        self.assertEqual([[r['rule'], *r['section'].split(), r['severity'], *r['text'].split()] for r in rules],
+                         [line.split() for line in self.audit([], '--rules', '--oneline')[1].splitlines()])
+        self.assertIn('next-outgoing-id', [r['rule'] for r in rules])
 
     def test_output_fits_80_columns_and_peer_text_stays_text(self):
         text = '\x1b[2J\r\n\x9b\u202e' + 'long' * 100

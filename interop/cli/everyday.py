@@ -434,14 +434,15 @@ class Everyday(unittest.TestCase):
     def test_a_sender_to_a_full_channel_can_be_interrupted(self):
         url = self.node.url('')
         self.assertEqual(run('channel', 'send', 'c', url, '--capacity', 1, '--body', 'one').returncode, 0)
-        p = subprocess.Popen([SLUICE, 'channel', 'send', 'c', url], stdin=subprocess.PIPE, stderr=subprocess.PIPE)
-        p.stdin.write(b'two\n')
-        p.stdin.flush()
-        self.assertIn(b'is full: waiting to send: two', p.stderr.readline())
-        p.send_signal(signal.SIGINT)
-        _, said = p.communicate(timeout=PATIENCE)
-        self.assertEqual((p.returncode, said), (1, b'interrupted: not sent: two\n'))
-        self.assertIn(b'waiting senders   0', run('channel', 'stat', 'c', url).stdout)
+        for body, line in (([], b'two\n'), (['--body', 'two'], b'')):
+            p = subprocess.Popen([SLUICE, 'channel', 'send', 'c', url, *body], stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+            p.stdin.write(line)
+            p.stdin.flush()
+            self.assertIn(b'is full: waiting to send: two', p.stderr.readline())
+            p.send_signal(signal.SIGINT)
+            _, said = p.communicate(timeout=PATIENCE)
+            self.assertEqual((p.returncode, said), (1, b'interrupted: not sent: two\n'))
+            self.assertIn(b'waiting senders   0', run('channel', 'stat', 'c', url).stdout)
 
     def test_an_interrupted_sender_says_what_was_settled(self):
         for by in (signal.SIGINT, signal.SIGTERM):

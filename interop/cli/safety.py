@@ -229,6 +229,10 @@ class Embedded(Shell):
         self.sh("echo 'padded ' | sluice passwd users you --stdin", says="ends with a space")
         self.assertEqual(self.sh("sluice passwd users --list | cut -d' ' -f1"), b"me\nyou\n")
 
+    def test_browsing_does_not_claim_to_have_accepted(self):
+        self.sh("seq 2 | sluice send $Q -")
+        self.sh("sluice recv $Q --browse --drain", says="received 2: 2 browsed")
+
     def test_a_dump_can_be_sent_again(self):
         self.sh("sluice send $Q -b x -P n:int=5 -P zip=01234 -P v:string=1.10 -P price=2.50 -P d:double=nan")
         self.inject("005375 a00161 005375 a00162")

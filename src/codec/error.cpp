@@ -174,8 +174,8 @@ char const* upper_text(error e) noexcept
     case error::stale_delivery:
         return "the delivery's link was closed or lost; the peer will deliver the message again";
     case error::inbox_overflow:
-        return "the session ended because its event queue overflowed; poll more often or raise the "
-               "limit";
+        return "the session ended because too many requests waited for a handler; return from "
+               "handlers sooner or raise events_max";
     case error::queue_full: return "a bounded queue is full; try again later";
     case error::not_found:
         return "nothing with that name exists; check the name, or create it first";

@@ -8,6 +8,7 @@
 #include "tools/command.hpp"
 #include "tools/common/address.hpp"
 #include "tools/common/terminal.hpp"
+#include "tools/json/text.hpp"
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/signal_set.hpp>
@@ -152,11 +153,18 @@ int run_captures(audit_arguments const& s)
     return static_cast<int>(worst);
 }
 
-int print_rules(bool oneline)
+int print_rules(bool oneline, bool json)
 {
     for (auto const& r : audit::rules()) {
         auto const head = fmt::format("{:<28} {:<8} ", r.name, r.section);
-        if (oneline)
+        if (json)
+            fmt::print("{}\n", json_object{}
+                                   .add("rule", r.name)
+                                   .add("section", r.section)
+                                   .add("severity", audit::name(r.severity))
+                                   .add("text", r.says)
+                                   .text());
+        else if (oneline)
             fmt::print("{}{:<10} {}\n", head, audit::name(r.severity), r.says);
         else
             fmt::print("{}{}\n{}\n", head, audit::name(r.severity),
@@ -218,7 +226,7 @@ int run_with_page(audit_arguments s, int (*run_mode)(audit_arguments const&))
 int run_audit(audit_arguments const& s)
 {
     if (s.rules)
-        return print_rules(s.oneline);
+        return print_rules(s.oneline, s.report.json);
     bool const proxy = !s.listen.empty() || !s.forward.empty();
     if (proxy && !s.files.empty())
         throw std::invalid_argument{"audit: give either capture files or --listen and --forward"};
@@ -292,7 +300,7 @@ void add_audit(CLI::App& program, action& chosen)
                    "shortest pause that counts as a stall; default: 1")
         ->check(above_zero());
     app.add_flag("--json", s->report.json,
-                 "print one JSON object per finding; the summary goes to standard error");
+                 "print one JSON object per finding or rule; the summary goes to standard error");
     app.add_flag("--oneline", s->oneline,
                  "print each finding or rule on one line, without a diagram");
     app.add_option("--findings", s->shown,

@@ -86,10 +86,10 @@ auto start_send(Channel const& c, std::string const& value, channels::millisecon
         });
 }
 
-/// @param stop who waits for a slot is let go by it; null: the signal itself ends the program
+/// @param stop ends the wait for a slot
 template <class Channel>
 bool send_one(Channel const& c, channel_settings const& s, std::string const& value,
-              interrupt const* stop = nullptr)
+              interrupt const& stop)
 {
     if (s.now) {
         if (c.try_send(value))
@@ -104,7 +104,7 @@ bool send_one(Channel const& c, channel_settings const& s, std::string const& va
         fmt::print(stderr, "channel '{}' is not responding or is full: waiting to send: {}\n",
                    safe_text(s.name), printable(value));
         while (sent.wait_for(50ms) != std::future_status::ready)
-            if (stop && stop->requested()) {
+            if (stop.requested()) {
                 c.stop();  // asks the node: the value is withdrawn, or was taken after all
                 break;
             }
@@ -112,7 +112,7 @@ bool send_one(Channel const& c, channel_settings const& s, std::string const& va
     auto const [code, text] = sent.get();
     if (!code)
         return true;
-    if (stop && stop->requested() && code == channels::errc::channel_stopped) {
+    if (stop.requested() && code == channels::errc::channel_stopped) {
         fmt::print(stderr, "interrupted: not sent: {}\n", printable(value));
         return false;
     }
@@ -211,9 +211,9 @@ printed print_unacknowledged(Channel const& c, channel_settings const& s)
 int run_channel_send(channel_settings const& s)
 {
     return with_channel(s, [&](auto const& c) {
-        if (s.body)
-            return send_one(c, s, *s.body) ? 0 : 1;
         interrupt const stop;
+        if (s.body)
+            return send_one(c, s, *s.body, stop) ? 0 : 1;
         line_reader lines{platform::standard_input,
                           stop,
                           {.raw = s.raw_lines || c.core()->in_force().codec == bytes_name}};
@@ -223,7 +223,7 @@ int run_channel_send(channel_settings const& s)
             auto const what = lines.next(line);
             if (what == line_reader::result::end || what == line_reader::result::interrupted)
                 return status;
-            if (what == line_reader::result::line && !send_one(c, s, line, &stop))
+            if (what == line_reader::result::line && !send_one(c, s, line, stop))
                 status = 1;
         }
     });

@@ -479,7 +479,8 @@ private:
             return out_.result(json_object{}.add_json("summary", o.text()).text());
         }
         auto text = fmt::format("received {}: {} {}", grouped(t.received),
-                                grouped(settlements_.succeeded()), what);
+                                grouped(settlements_.succeeded()),
+                                s_.selection.browse && s_.ack == answer::accept ? "browsed" : what);
         if (t.malformed != 0)
             text += fmt::format(", {} not readable", grouped(t.malformed));
         if (settlements_.failed() != 0)
