@@ -99,7 +99,11 @@ function(sluice_add_layer name)
         target_compile_options(${target} PRIVATE -O3)
     endif()
     # Hot paths run through several files: in one unit the compiler sees them whole.
-    sluice_unite(${target} 0)
+    if(MINGW)  # The section names of one object file are limited to 10 MB, which the unoptimised client exceeds.
+        sluice_unite(${target} 40)
+    else()
+        sluice_unite(${target} 0)
+    endif()
     # But in a unit that large g++ makes the encoder of transfers a tenth longer.
     if(name STREQUAL "codec" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
         set_source_files_properties(${PROJECT_SOURCE_DIR}/src/codec/performatives.cpp

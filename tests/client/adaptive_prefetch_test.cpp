@@ -91,8 +91,9 @@ TEST_F(AdaptivePrefetch, KeepsToItsLimits)
     few.prefetch_max = 10;
     auto small = adaptive();
     small.prefetch_bytes_max = 105'000;
-    auto const far = far_away();
-    for (auto const& from : {far.open_receiver("few", few), far.open_receiver("small", small)})
+    auto const distant = far_away();
+    for (auto const& from :
+         {distant.open_receiver("few", few), distant.open_receiver("small", small)})
         for (int i = 0; i < 60; ++i) {
             from.receive(10s).accept();
             ASSERT_LE(from.counters().prefetch, 10u);
@@ -132,22 +133,22 @@ TEST_F(AdaptivePrefetch, TheNodeKeepsACreditThatWasConfigured)
     options.credit = 100;
     node::node fixed{options};
     delay_relay const line{fixed.listen("127.0.0.1", 0).value(), 10ms};
-    auto const far = container->connect("amqp://127.0.0.1:" + std::to_string(line.port()));
-    EXPECT_FALSE(credit_exceeds(far.open_sender("q"), 100));
-    far.close();
+    auto const distant = container->connect("amqp://127.0.0.1:" + std::to_string(line.port()));
+    EXPECT_FALSE(credit_exceeds(distant.open_sender("q"), 100));
+    distant.close();
 }
 
 TEST_F(AdaptivePrefetch, DoesNotStallItsNeighboursWhenItIsNotRead)
 {
     load("unread", 1'500, 2'000);
     load("other", 50, 2'000);
-    auto const far = far_away({.incoming_window = 16, .buffered_bytes_max = 50'000});
+    auto const distant = far_away({.incoming_window = 16, .buffered_bytes_max = 50'000});
     auto options = adaptive();
     options.inbox_max = 1;
-    auto const unread = far.open_receiver("unread", options);
+    auto const unread = distant.open_receiver("unread", options);
     for (int i = 0; i < 1'000 && unread.counters().prefetch < 100; ++i)
         unread.receive(10s).accept();
-    auto const other = far.open_receiver("other");
+    auto const other = distant.open_receiver("other");
     for (int i = 0; i < 50; ++i) other.receive(10s).accept();
     EXPECT_EQ(other.counters().messages, 50u);
 }

@@ -58,12 +58,12 @@ private:
     task accept_all()
     {
         while (true) {
-            auto near = std::make_shared<tcp::socket>(io_);
-            auto far = std::make_shared<tcp::socket>(io_);
-            co_await acceptor_.async_accept(*near, boost::asio::use_awaitable);
-            far->connect({boost::asio::ip::address_v4::loopback(), to_});
-            relay(near, far);
-            relay(far, near);
+            auto client = std::make_shared<tcp::socket>(io_);
+            auto server = std::make_shared<tcp::socket>(io_);
+            co_await acceptor_.async_accept(*client, boost::asio::use_awaitable);
+            server->connect({boost::asio::ip::address_v4::loopback(), to_});
+            relay(client, server);
+            relay(server, client);
         }
     }
     void relay(std::shared_ptr<tcp::socket> const& from, std::shared_ptr<tcp::socket> const& to)
