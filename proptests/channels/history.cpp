@@ -99,6 +99,8 @@ RC_GTEST_PROP(ChannelsHistory, OfAnyInterleavingIsLinearizable,
     channel_clients w{{any_options(), any_options()}, *rc::gen::arbitrary<std::uint64_t>()};
     for (auto const* const part : {&first, &second, &third})
         for (auto const& [what, which] : *part) do_step(w, what, which);
+    if (*rc::gen::arbitrary<bool>())  // The end is where most calls wait for a close.
+        w.end(*rc::gen::inRange(0u, channel_clients::handles_max), protocol::ending::close);
     w.rest();
     RC_ASSERT(w.fault == "");
     auto found = linearizable(channel_model{w.history}, w.history.times);
