@@ -89,7 +89,8 @@ def switches_of(file, text, first):
         if statement and not pieces:
             start, stop = statement.span(2)
             number = add('without ' + line[start:stop])
-            changed = '%sif (!sluice::mutation::on(%d)) { %s; }%s' % (
+            # An expression, because an `if` would capture an `else` that follows.
+            changed = '%ssluice::mutation::on(%d) ? void() : void(%s);%s' % (
                 line[:start], number, line[start:stop], line[stop + 1:])
         lines[i] = changed
     include = '#include "%s"\n' % SWITCH_FILE

@@ -92,7 +92,7 @@ class Mechanical(unittest.TestCase):
     def test_each_step_is_a_switch(self):
         found, planted = self.switches('    ++a->b;\n    if (c)\n        --d;  // why\n    e += f - g;\n')
         self.assertEqual(found, ['without ++a->b', 'without --d', 'without e += f - g'])
-        self.assertIn('if (!sluice::mutation::on(2)) { --d; }  // why', planted)
+        self.assertIn('sluice::mutation::on(2) ? void() : void(--d);  // why', planted)
 
     def test_assertions_texts_and_templates_are_left_alone(self):
         self.assertEqual(self.switches('    assert(a == b\n           || c == d);\n    say("a < b");\n    std::max<int>(a, b);\n')[0], [])
