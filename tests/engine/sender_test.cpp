@@ -291,6 +291,20 @@ TEST_F(Sender, ForgetsAPresettledDeliveryOnceItIsWritten)
     EXPECT_EQ(s.unsettled(), 0u);
 }
 
+TEST_F(Sender, CanSeparatePresettledFromUnsettledDeliveriesByAFlow)
+{
+    auto options = link_named("separating");
+    options.separates_presettled = true;
+    auto& separating = peer.open_sender(options);
+    peer.grant(10, separating);
+    peer.forget_so_far();
+    for (auto const settled : {false, true, true, false})
+        std::ignore = separating.send({body}, {.settled = settled});
+    EXPECT_EQ(peer.wire(), "transfer(h1 id=0 'x') flow(nii=0 iw=2048 noi=1 h1 dc=1 lc=9 av=3) "
+                           "transfer(h1 id=1 settled 'x') transfer(h1 id=2 settled 'x') "
+                           "flow(nii=0 iw=2048 noi=3 h1 dc=3 lc=7 av=1) transfer(h1 id=3 'x')");
+}
+
 TEST_F(Sender, KeepsToTheSettleModeOfItsLink)
 {
     auto options = link_named("settled");
