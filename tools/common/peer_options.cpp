@@ -206,7 +206,7 @@ void peer_options::refuse_ignored_path() const
     if (!address.empty() && !in_url.empty() && in_url != address && in_url != virtual_host())
         throw std::invalid_argument{
             fmt::format("the path '{0}' of the URL would be ignored; for a virtual host write "
-                        "?vhost={0}, and otherwise remove the path",
+                        "?vhost={0} or use --vhost, and otherwise remove the path",
                         in_url)};
 }
 
