@@ -73,6 +73,30 @@ TEST(Notifications, AskedForAfterTheEndAreClosedWithTheReason)
     expect_closed(receiver.detached(), "detached, receiver");
 }
 
+TEST(Notifications, AskedForAsSoonAsTheEndIsVisibleAreClosed)
+{
+    for (int round = 0; round < 5; ++round) {
+        client_rig rig;
+        auto const sender = rig.sender();
+        auto const receiver = rig.receiver();
+        // Each subscriber lengthens the time between the first notice and the last close.
+        std::vector<client::notifications<client::state_change>> early;
+        for (int i = 0; i < 500; ++i) early.push_back(rig.connection.state_changes());
+        std::vector<client::notifications<client::detach_notice>> early_detaches;
+        for (int i = 0; i < 500; ++i) early_detaches.push_back(sender.detached());
+        rig.peer.reset();
+        ASSERT_TRUE(early_detaches.front().next(patience));
+        ASSERT_TRUE(sender.detached().closed());
+        ASSERT_TRUE(sender.outcomes().closed());
+        ASSERT_TRUE(receiver.detached().closed());
+        ASSERT_TRUE(receiver.link_state_changes().closed());
+        ASSERT_TRUE(early.front().next(patience));
+        ASSERT_TRUE(rig.connection.state_changes().closed());
+        ASSERT_TRUE(rig.connection.closed().closed());
+        ASSERT_TRUE(rig.connection.blocked().closed());
+    }
+}
+
 TEST(Notifications, NotReadDoNotHoldUpAShutdown)
 {
     client_rig rig;

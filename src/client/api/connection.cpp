@@ -33,15 +33,15 @@ void connection::start_sleep(milliseconds delay, detail::reply_ptr<> r) const
 }
 notifications<state_change> connection::state_changes() const
 {
-    return notifications<state_change>{core_->reports().state_changes()};
+    return notifications<state_change>{core_->reports().state_changes(core_->end_reason())};
 }
 notifications<failure_ptr> connection::closed() const
 {
-    return notifications<failure_ptr>{core_->reports().closed()};
+    return notifications<failure_ptr>{core_->reports().closed(core_->end_reason())};
 }
 notifications<blocked_change> connection::blocked() const
 {
-    return notifications<blocked_change>{core_->reports().blocked()};
+    return notifications<blocked_change>{core_->reports().blocked(core_->end_reason())};
 }
 executor connection::get_executor() const { return core_->completions()->get_executor(); }
 

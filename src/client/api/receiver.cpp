@@ -68,7 +68,8 @@ notifications<detach_notice> receiver::detached() const
 value_map receiver::link_state() const { return core_->link_state().current(); }
 notifications<link_state_change> receiver::link_state_changes() const
 {
-    return notifications<link_state_change>{core_->link_state().subscribe(core_->completions())};
+    return notifications<link_state_change>{
+        core_->link_state().subscribe(core_->visible_end(), core_->completions())};
 }
 failure_ptr receiver::error() const { return core_->failure(); }
 executor const& receiver::get_executor() const noexcept

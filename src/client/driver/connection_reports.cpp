@@ -2,6 +2,7 @@
 #include "client/driver/connection_reports.hpp"
 
 #include "client/threads/endpoint.hpp"
+#include "client/threads/subscription.hpp"
 
 namespace sluice::client::detail {
 namespace {
@@ -41,17 +42,18 @@ connection_counters connection_reports::counters() const noexcept
     return out;
 }
 
-std::shared_ptr<notice_channel<state_change>> connection_reports::state_changes()
+std::shared_ptr<notice_channel<state_change>> connection_reports::state_changes(
+    failure_ptr const& end)
 {
-    return states_.subscribe(completions_, events_kept);
+    return subscribe(states_, end, completions_, events_kept);
 }
-std::shared_ptr<notice_channel<failure_ptr>> connection_reports::closed()
+std::shared_ptr<notice_channel<failure_ptr>> connection_reports::closed(failure_ptr const& end)
 {
-    return closed_.subscribe(completions_, 1);
+    return subscribe(closed_, end, completions_, 1);
 }
-std::shared_ptr<notice_channel<blocked_change>> connection_reports::blocked()
+std::shared_ptr<notice_channel<blocked_change>> connection_reports::blocked(failure_ptr const& end)
 {
-    return blocked_.subscribe(completions_, events_kept);
+    return subscribe(blocked_, end, completions_, events_kept);
 }
 
 void connection_reports::count_traffic(engine::connection const& engine) noexcept

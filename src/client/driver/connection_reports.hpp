@@ -33,9 +33,10 @@ public:
     }
     /// Null if nobody observes.
     observer_feed* observed() const noexcept { return feed_.get(); }
-    std::shared_ptr<notice_channel<state_change>> state_changes();
-    std::shared_ptr<notice_channel<failure_ptr>> closed();
-    std::shared_ptr<notice_channel<blocked_change>> blocked();
+    /// @param end why the connection has ended, or null
+    std::shared_ptr<notice_channel<state_change>> state_changes(failure_ptr const& end);
+    std::shared_ptr<notice_channel<failure_ptr>> closed(failure_ptr const& end);
+    std::shared_ptr<notice_channel<blocked_change>> blocked(failure_ptr const& end);
 
     // ---- strand
 

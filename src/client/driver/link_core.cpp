@@ -2,6 +2,7 @@
 #include "client/driver/link_core.hpp"
 
 #include "client/driver/management_link.hpp"
+#include "client/threads/subscription.hpp"
 
 #include <sluice/codec/codec.hpp>
 
@@ -103,10 +104,19 @@ void link_core::abandon(std::shared_ptr<link_core> self)
 std::shared_ptr<notice_channel<detach_notice>> link_core::detaches()
 {
     constexpr std::size_t kept = 64;
-    auto made = detaches_.subscribe(completions(), kept);
+    auto made = subscribe(detaches_, visible_end(), completions(), kept);
     if (!ended() && connection()->ended())  // never attached, and never will be
         made->close(connection()->failure());
     return made;
+}
+
+failure_ptr link_core::visible_end() const
+{
+    if (auto why = end_reason())
+        return why;
+    if (auto why = session_->end_reason())
+        return why;
+    return connection()->end_reason();
 }
 
 // ---- strand

@@ -49,6 +49,8 @@ public:
     void start_stop(milliseconds timeout, reply_ptr<> r);
     void abandon(std::shared_ptr<link_core> self);
     std::shared_ptr<notice_channel<detach_notice>> detaches();
+    /// Why the link has ended, or else the session or connection that is about to end it.
+    failure_ptr visible_end() const;
     /// What the observer is told of it.
     link_facts facts() const;
 

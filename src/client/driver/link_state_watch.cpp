@@ -1,6 +1,8 @@
 // Decodes link-state properties and publishes their changes.
 #include "client/driver/link_state_watch.hpp"
 
+#include "client/threads/subscription.hpp"
+
 #include <sluice/codec/codec.hpp>
 
 namespace sluice::client::detail {
@@ -12,10 +14,10 @@ value_map link_state_watch::current() const
 }
 
 std::shared_ptr<notice_channel<link_state_change>> link_state_watch::subscribe(
-    std::shared_ptr<completion_queue> queue)
+    failure_ptr const& end, std::shared_ptr<completion_queue> queue)
 {
     constexpr std::size_t kept = 16;
-    return changes_.subscribe(std::move(queue), kept);
+    return detail::subscribe(changes_, end, std::move(queue), kept);
 }
 
 void link_state_watch::set(raw_value properties)

@@ -13,8 +13,9 @@ namespace sluice::client::detail {
 class link_state_watch {
 public:
     value_map current() const;
+    /// @param end why the link has ended, or null
     std::shared_ptr<notice_channel<link_state_change>> subscribe(
-        std::shared_ptr<completion_queue> queue);
+        failure_ptr const& end, std::shared_ptr<completion_queue> queue);
 
     /// Notifies the subscribers if the properties differ. What is not a map counts as empty.
     void set(raw_value properties);

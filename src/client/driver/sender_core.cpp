@@ -3,6 +3,7 @@
 
 #include "client/driver/stream_core.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "client/threads/subscription.hpp"
 #include "io/memory_limit.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -262,7 +263,7 @@ sender_counters sender_core::counters() const noexcept
 std::shared_ptr<notice_channel<send_result>> sender_core::results()
 {
     constexpr std::size_t kept = 32;
-    return results_.subscribe(completions(), kept);
+    return subscribe(results_, visible_end(), completions(), kept);
 }
 
 void sender_core::end_unattached() noexcept

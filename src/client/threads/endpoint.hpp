@@ -50,6 +50,8 @@ public:
         std::lock_guard const lock{mutex_};
         return failure_;
     }
+    /// Null until the end is final; failure() may be set earlier.
+    failure_ptr end_reason() const { return ended() ? failure() : nullptr; }
 
 protected:
     ~endpoint() = default;
