@@ -460,6 +460,13 @@ class Embedded(Shell):
         self.sh(f"sluice move $Q localhost:{self.node.port}/q", says="moved 50")
         self.assertEqual(self.length(), 50)
 
+    def test_move_errors_name_the_options_of_each_end(self):
+        self.sh("sluice move $Q $H/to --to-tls-insecure", 2, "--to-tls-insecure needs an amqps://")
+        self.sh("sluice move $Q $H/to --from-password x", 2, "in --from-user or in the URL")
+        self.sh("sluice move $Q $H/to --from-address other", 2, "or use --from-vhost")
+        self.sh("sluice move $Q $H/to?vhost=a --to-vhost b", 2, "--to-vhost contradicts")
+        self.sh("sluice move $Q $H", 2, "or give --to-address")
+
     def test_move_survives_kills_and_lost_connections(self):
         node = Node("--container-id", "other")
         self.addCleanup(node.kill)

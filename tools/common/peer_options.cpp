@@ -38,32 +38,32 @@ bool is_on_command_line(std::string const& secret, std::string const& variable)
 
 void refuse_unused_protection(peer_options const& o, net::url const& where)
 {
-    auto const refuse = [](bool wrong, std::string const& why) {
+    auto const refuse = [&](bool wrong, std::string const& why) {
         if (wrong)
-            throw std::invalid_argument{why};
+            throw std::invalid_argument{fmt::format(fmt::runtime(why), o.option_prefix)};
     };
     for (auto const& [name, given] : std::initializer_list<std::pair<std::string, bool>>{
-             {"--tls-ca", !o.tls.ca_file.empty()},
-             {"--tls-cert", !o.tls.cert_file.empty()},
-             {"--tls-key", !o.tls.key_file.empty()},
-             {"--tls-key-password",
+             {"{0}tls-ca", !o.tls.ca_file.empty()},
+             {"{0}tls-cert", !o.tls.cert_file.empty()},
+             {"{0}tls-key", !o.tls.key_file.empty()},
+             {"{0}tls-key-password",
               is_on_command_line(o.tls.key_password, o.variable_prefix + "TLS_KEY_PASSWORD")},
-             {"--tls-server-name", !o.tls.server_name.empty()},
-             {"--tls-insecure", o.tls_insecure}})
+             {"{0}tls-server-name", !o.tls.server_name.empty()},
+             {"{0}tls-insecure", o.tls_insecure}})
         refuse(given && !where.tls,
                name + " needs an amqps:// or wss:// URL; this connection would not be encrypted");
     refuse(o.tls_insecure && !o.tls.ca_file.empty(),
-           "--tls-insecure disables the check that --tls-ca asks for; use only one of them");
-    refuse(!o.tls.key_file.empty() && o.tls.cert_file.empty(), "--tls-key needs --tls-cert");
+           "{0}tls-insecure disables the check that {0}tls-ca asks for; use only one of them");
+    refuse(!o.tls.key_file.empty() && o.tls.cert_file.empty(), "{0}tls-key needs {0}tls-cert");
     auto const is_chosen = [&](std::string const& name) {
         return CLI::detail::to_lower(name) == o.sasl;
     };
     refuse(!o.sasl.empty() && !o.mechanisms.empty()
                && std::ranges::none_of(o.mechanisms, is_chosen),
-           "--sasl contradicts --sasl-mechanism; use only one of them");
+           "{0}sasl contradicts {0}sasl-mechanism; use only one of them");
     refuse(is_on_command_line(o.password, o.variable_prefix + "PASSWORD") && o.user.empty()
                && !where.user,
-           "--password needs a user name, in --user or in the URL");
+           "{0}password needs a user name, in {0}user or in the URL");
 }
 
 }  // namespace
@@ -75,27 +75,27 @@ void peer_options::add_to(CLI::App& app)
                    "and wss:// the path is the WebSocket path, so use --address");
     app.add_option("-a,--address", address, "queue or topic; overrides the path of the URL");
     auto const group = "Connection";
-    add_connection_options(app, "--", group);
+    add_connection_options(app, group);
     app.add_option("--link-name", link_name, "link name (default: generated)")->group(group);
     app.add_flag("--trace", trace, "print every frame to standard error")->group(group);
 }
 
 void peer_options::add_as_end_to(CLI::App& app, std::string const& end, std::string const& group)
 {
-    auto const prefix = "--" + end + "-";
+    option_prefix += end + "-";
     for (auto const c : end) variable_prefix += static_cast<char>(c - 'a' + 'A');
     variable_prefix += '_';
-    app.add_option(prefix + "address", address, "queue or topic, if the URL has none")
+    app.add_option(option_prefix + "address", address, "queue or topic, if the URL has none")
         ->group(group);
-    app.add_option(prefix + "capability", capabilities, "overrides --capability; repeatable")
+    app.add_option(option_prefix + "capability", capabilities, "overrides --capability; repeatable")
         ->allow_extra_args(false)
         ->group(group);
-    add_connection_options(app, prefix, group);
+    add_connection_options(app, group);
 }
 
-void peer_options::add_connection_options(CLI::App& app, std::string const& prefix,
-                                          std::string const& group)
+void peer_options::add_connection_options(CLI::App& app, std::string const& group)
 {
+    auto const& prefix = option_prefix;
     app.add_option(prefix == "--" ? "-u,--user" : prefix + "user", user,
                    "user name; overrides the URL")
         ->group(group);
@@ -206,8 +206,8 @@ void peer_options::refuse_ignored_path() const
     if (!address.empty() && !in_url.empty() && in_url != address && in_url != virtual_host())
         throw std::invalid_argument{
             fmt::format("the path '{0}' of the URL would be ignored; for a virtual host write "
-                        "?vhost={0} or use --vhost, and otherwise remove the path",
-                        in_url)};
+                        "?vhost={0} or use {1}vhost, and otherwise remove the path",
+                        in_url, option_prefix)};
 }
 
 std::string peer_options::target() const
@@ -217,7 +217,8 @@ std::string peer_options::target() const
     if (out.empty())
         throw std::invalid_argument{
             "no address: put it after the host, as in amqp://localhost/queue (not with ws:// and "
-            "wss://), or give --address"};
+            "wss://), or give "
+            + option_prefix + "address"};
     check_string("the address", out);
     return out;
 }
@@ -243,7 +244,8 @@ client::connection_options peer_options::connection() const
     o.allow_plain_unencrypted = allow_plain_unencrypted;
     if (auto const where = net::parse_url(url); where && !vhost.empty()) {
         if (where->option("hostname") || where->option("vhost").value_or(vhost) != vhost)
-            throw std::invalid_argument{"--vhost contradicts the URL; use only one of them"};
+            throw std::invalid_argument{option_prefix
+                                        + "vhost contradicts the URL; use only one of them"};
         o.hostname = rabbitmq::virtual_host(vhost);
     }
     // Without keep_links, a broker requeues the messages of a killed command at once.

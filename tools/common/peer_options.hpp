@@ -31,6 +31,7 @@ struct peer_options {
     std::vector<std::string> capabilities;  ///< of the source or target
     std::string vhost;
     bool reconnect = false;
+    std::string option_prefix = "--";         ///< of the connection options, for error texts
     std::string variable_prefix = "SLUICE_";  ///< of the variables that hold passwords
 
     void add_to(CLI::App& app);
@@ -66,7 +67,7 @@ struct peer_options {
     client::connection connect(client::container& in, client::milliseconds timeout = {}) const;
 
 private:
-    void add_connection_options(CLI::App& app, std::string const& prefix, std::string const& group);
+    void add_connection_options(CLI::App& app, std::string const& group);
 };
 
 }  // namespace sluice::tools
