@@ -15,7 +15,8 @@ from pathlib import Path
 from processes import Server, node, run
 
 HERE = Path(__file__).resolve().parent
-SUBCOMMANDS = ['', 'node', 'send', 'recv', 'bench', 'audit', 'passwd',
+SUBCOMMANDS = ['', 'node', 'send', 'recv', 'bench', 'audit', 'passwd', 'move', 'probe',
+               *(f'node {verb}' for verb in ('list', 'stat', 'purge')),
                *(f'channel {verb}' for verb in ('send', 'recv', 'close', 'destroy', 'stat')),
                *(f'rabbitmq {verb}' for verb in ('declare', 'bind', 'unbind', 'purge', 'delete', 'stat'))]
 MESSAGE = ('--subject s -P flag=true -P count=5 -P price=2.50 -P name=x --durable --priority 7 --message-id id-{} '
@@ -74,6 +75,15 @@ def dump(sluice, url, folder):
     yield from keys('dump', (folder / 'dump').read_text(), exact=True)
 
 
+def operations(sluice, url):
+    run(sluice, 'send', f'{url}/from', '-', stdin='one\ntwo\n')
+    yield from keys('move', run(sluice, 'move', f'{url}/from', f'{url}/to', '-c', '1', '--json'))
+    yield from keys('node-list', run(sluice, 'node', 'list', url, '--json'))
+    yield from keys('node-stat', run(sluice, 'node', 'stat', f'{url}/to', '--json'))
+    yield from keys('node-purge', run(sluice, 'node', 'purge', f'{url}/to', '--json'))
+    yield from keys('probe', run(sluice, 'probe', url, '--case', '1', '--json'))
+
+
 def audit(sluice, port):
     with Server(sluice, 'audit', '--listen', '127.0.0.1:0', '--forward', f'127.0.0.1:{port}', '--json') as proxy:
         proxy_port = int(proxy.wait_for(rf'127\.0\.0\.1:(?!{port}\D)(\d+)\D')[1])
@@ -113,6 +123,7 @@ def observe(sluice, folder):
     with node(sluice, '--stats', '--metrics', '127.0.0.1:0', '--queue', 'q:length_max=9,full=withhold') as server:
         yield from messages(sluice, f'amqp://127.0.0.1:{server.port()}', folder)
         yield from dump(sluice, f'amqp://127.0.0.1:{server.port()}', folder)
+        yield from operations(sluice, f'amqp://127.0.0.1:{server.port()}')
         yield from audit(sluice, server.port())
         yield from metrics(server.port('metrics'))
         server.wait_for('"event":"stats"')
