@@ -190,6 +190,26 @@ TEST_F(EarlyDrainAnswer, NeedsNoRepetitionOnceTheCreditIsUsed)
     EXPECT_EQ(last_flow(), "3+2") << "the peer has counted the first delivery twice";
 }
 
+TEST_F(EarlyDrainAnswer, InTheMiddleOfTheLastDeliveryIsFollowedByNoOtherDrain)
+{
+    drain(1);
+    deliver(peer, 0, 1, false);
+    EXPECT_FALSE(answer(1));
+    EXPECT_EQ(last_flow(), "1+1");
+    peer.send(transfer{}, "end");
+    EXPECT_TRUE(drained());
+    EXPECT_EQ(last_flow(), "none");
+}
+
+TEST_F(EarlyDrainAnswer, EndsTheDrainIfNoMoreDeliveriesAreWanted)
+{
+    drain(3);
+    deliver(peer, 0, 1);
+    set_credit(0);
+    EXPECT_TRUE(answer(3));
+    EXPECT_EQ(last_flow(), "none");
+}
+
 TEST_F(EarlyDrainAnswer, BetweenDeliveriesIsRepeatedUntilNoneComes)
 {
     drain(5);
@@ -230,6 +250,24 @@ TEST_F(EarlyDrainAnswer, ThatIsMissingIsAskedForAgainBetweenDeliveries)
     deliver(peer, 0, 1, false);
     link->repeat_drain();
     EXPECT_EQ(last_flow(), "none");
+}
+
+TEST(RepeatedDrain, IsNotWrittenWhileOnlyUnreadDeliveriesKeepItFromEnding)
+{
+    engine_peer peer;
+    auto& session = peer.open_session({.buffered_bytes_max = 1});
+    auto options = link_named("R", 2);
+    options.repeats_drain = true;
+    options.streamed = true;
+    auto& link = peer.open_receiver(options);
+    link.drain();
+    peer.forget_so_far();
+    deliver(peer, 0, 1);
+    deliver(peer, 1, 1);
+    ASSERT_EQ(session.waiting_frames(), 1u);
+    EXPECT_THAT(peer.events(), Not(HasSubstr("drained")));
+    link.repeat_drain();
+    EXPECT_EQ(peer.wire(), "");
 }
 
 using DrainOfLoweredCredit = WithReceiver;
