@@ -11,6 +11,10 @@
 
 namespace sluice::engine {
 
+namespace detail {
+struct write_queue_access;
+}
+
 /// Holds the ids, the peer's window, the pending flows and the links' turn order. It encodes
 /// nothing. Distinct sessions: safe to use concurrently. One session: unsafe.
 ///
@@ -79,6 +83,8 @@ public:
     write_result write_next(detail::frame_sink& sink, std::span<std::byte> out);
 
 private:
+    friend struct detail::write_queue_access;  // defined by the test that explores every state
+
     enum class step : std::uint8_t { idle, control, abort, flow, transfer };
     class session_sink;
 
