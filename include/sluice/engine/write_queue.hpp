@@ -24,6 +24,7 @@ struct write_queue_access;
 ///     that loop for one frame, and write_many() until it is idle or out of room.
 ///  3. A flow's fields are read when it is written, never when it is requested.
 ///  4. A requested flow waits for one transfer frame at most, not for the rest of a delivery.
+///     Control frames go first, and with a detach the abort of its link's partial delivery.
 ///  5. Flows and transfers take turns: a flow requested during a round of flows joins the next one.
 class SLUICE_EXPORT write_queue {
 public:
@@ -110,7 +111,7 @@ private:
 
     detail::ring<detail::write_slot*> flows_;  // nullptr: the session's
     std::size_t round_ = 0;  // entries at the front of flows_ that are written before any transfer
-    bool owes_transfer_ = false;  // a flow was requested during a round: a transfer goes first
+    bool owes_transfer_ = false;  // a transfer goes before the next round of flows
     detail::write_slot session_slot_;
     detail::turn_list ready_;
 };
