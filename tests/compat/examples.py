@@ -119,7 +119,7 @@ def run_example(program, example, sluice):
     arguments, expected = RUNS.get(example, ('', ''))
     with node(sluice) as server:
         os.environ['NODE_URL'] = f'amqp://guest:guest@127.0.0.1:{server.port()}'
-        if example == 'service':
+        if example in ('service', 'coroutine_service'):
             run_service(program, sluice, os.environ['NODE_URL'])
         else:
             output = run(program, *arguments.format(port=server.port()).split())

@@ -1,4 +1,4 @@
-# Programs, scripts and files from commits 2d71830 and 272a66e keep working. See README.md in this folder.
+# Programs, scripts and files from earlier releases keep working. See README.md in this folder.
 set(compat ${PROJECT_SOURCE_DIR}/tests/compat)
 
 # Debian installs the libclang bindings for its own interpreter only.
