@@ -34,6 +34,9 @@ if(PROJECT_IS_TOP_LEVEL)
     option(SLUICE_TESTS "Build the unit tests (GoogleTest)" OFF)
     set(SLUICE_TEST_LAYERS "" CACHE STRING
         "Build the unit tests of these layers only (a list); empty: of all")
+    set(SLUICE_TEST_NAME "" CACHE STRING
+        "Compile only the files that have a unit or property test whose Suite.Name matches this regular expression")
+    set(SLUICE_UNIT_FILES_MAX 0 CACHE STRING "Limit the files of one unity unit, for quicker rebuilds; 0: no limit")
     option(SLUICE_PROPTESTS "Build the property tests (GoogleTest, RapidCheck)" OFF)
     option(SLUICE_INTEROP "Build the programs that run against real brokers (CLI11, fmt)" OFF)
     option(SLUICE_BENCH "Build the benchmarks (Google Benchmark; an optimised build only)" OFF)
@@ -71,6 +74,10 @@ sluice_finish_layers()
 
 if(SLUICE_TOOLS AND TARGET sluice_node)
     include(SluiceTools)
+endif()
+
+if(PROJECT_IS_TOP_LEVEL AND SLUICE_HAS_NETWORK AND EXISTS ${PROJECT_SOURCE_DIR}/tests)
+    include(SluiceDemo)
 endif()
 
 if(SLUICE_INSTALL)

@@ -38,6 +38,9 @@ endmacro()
 # Most of a file's compile time is that of Asio and GoogleTest, so files are compiled together, `files_max` at a time
 # (0: all). Local names therefore differ between the files of a folder. The preset `dev` compiles each file alone.
 function(sluice_unite target files_max)
+    if(SLUICE_UNIT_FILES_MAX AND (files_max EQUAL 0 OR files_max GREATER SLUICE_UNIT_FILES_MAX))
+        set(files_max ${SLUICE_UNIT_FILES_MAX})
+    endif()
     set_target_properties(${target} PROPERTIES UNITY_BUILD ${SLUICE_UNITY} UNITY_BUILD_BATCH_SIZE ${files_max})
     # A unit names its files by their whole paths. Without those in __FILE__, ccache serves a clone in another folder.
     if(NOT MSVC)

@@ -17,7 +17,9 @@ target_link_libraries(sluice_tools PUBLIC
     ZLIB::ZLIB)
 target_compile_features(sluice_tools PUBLIC cxx_std_20)
 set_target_properties(sluice_tools PROPERTIES CXX_EXTENSIONS OFF)
-sluice_unite(sluice_tools 0)
+list(LENGTH sources count)
+math(EXPR half "(${count} + 1) / 2")
+sluice_unite(sluice_tools ${half})
 sluice_set_warnings(sluice_tools)
 
 add_executable(sluice_command ${command_sources})
@@ -37,18 +39,6 @@ elseif(WIN32)
 else()
     sluice_need(Pcap SLUICE_TOOLS libpcap-dev)
     target_link_libraries(sluice_tools PUBLIC Pcap::pcap)
-endif()
-
-# The program of `./dev demo`, for a build without the other interop programs.
-if(NOT SLUICE_INTEROP AND NOT WIN32)
-    add_executable(interop_reproducer EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/interop/flow/reproducer.cpp)
-    target_include_directories(interop_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/tests)
-    target_link_libraries(interop_reproducer PRIVATE sluice_client fmt::fmt CLI11::CLI11)
-    set_target_properties(interop_reproducer PROPERTIES
-        CXX_EXTENSIONS OFF
-        OUTPUT_NAME reproducer
-        RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/interop)
-    sluice_set_warnings(interop_reproducer)
 endif()
 
 install(TARGETS sluice_command COMPONENT tools RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -3,6 +3,8 @@
 // demo` runs it.
 #include "run.hpp"
 
+#include <sluice/node/node.hpp>
+
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 #include <unistd.h>
@@ -11,6 +13,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <map>
+#include <optional>
 
 namespace {
 
@@ -220,7 +223,7 @@ int main(int argc, char** argv)
                                                  {"streamed", body_form::streamed},
                                                  {"mixed", body_form::mixed}};
     CLI::App app{"Sends and receives on one session, flat out, and counts what can go wrong."};
-    app.add_option("--url", p.url, "amqp://user:password@host:port")->required();
+    app.add_option("--url", p.url, "amqp://user:password@host:port; default: a node in this process");
     app.add_option("--seconds", p.seconds, "of sending, each run")->check(CLI::PositiveNumber);
     app.add_option("--patience", p.patience, "seconds more, if a minimum is not reached by then")
         ->check(CLI::NonNegativeNumber);
@@ -259,6 +262,14 @@ int main(int argc, char** argv)
     std::signal(SIGTERM, on_signal);
     std::signal(SIGPIPE, SIG_IGN);
     try {
+        std::optional<sluice::node::node> node;
+        if (p.url.empty()) {
+            std::string fault;
+            auto const port = node.emplace().listen("127.0.0.1", 0, &fault);
+            if (!port)
+                sluice::net::throw_error(port.error(), fault);
+            p.url = fmt::format("amqp://127.0.0.1:{}", *port);
+        }
         return run_all(p, d, runs);
     } catch (std::exception const& e) {
         fmt::print(stderr, "reproducer: {}\n", e.what());

@@ -1,0 +1,21 @@
+# The program of `./dev demo`, and the relay through which it and the tests watch or break a connection.
+include_guard(GLOBAL)
+include(SluiceLayer)
+
+add_library(sluice_relay STATIC EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/tests/support/relay.cpp)
+target_link_libraries(sluice_relay PRIVATE Boost::headers Threads::Threads ${SLUICE_SYSTEM_LIBRARIES})
+target_compile_features(sluice_relay PUBLIC cxx_std_20)
+set_target_properties(sluice_relay PROPERTIES CXX_EXTENSIONS OFF)
+sluice_set_warnings(sluice_relay)
+
+# With SLUICE_INTEROP it is one of the programs of interop/flow.
+if(SLUICE_TOOLS AND NOT SLUICE_INTEROP AND NOT WIN32)
+    add_executable(interop_reproducer EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/interop/flow/reproducer.cpp)
+    target_include_directories(interop_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+    target_link_libraries(interop_reproducer PRIVATE sluice_node sluice_relay fmt::fmt CLI11::CLI11)
+    set_target_properties(interop_reproducer PROPERTIES
+        CXX_EXTENSIONS OFF
+        OUTPUT_NAME reproducer
+        RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/interop)
+    sluice_set_warnings(interop_reproducer)
+endif()
