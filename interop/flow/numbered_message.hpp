@@ -2,7 +2,7 @@
 // number.
 #pragma once
 
-#include <sluice/client/client.hpp>
+#include "support/client.hpp"
 #include <sluice/codec/message_writer.hpp>
 
 #include <cstdint>

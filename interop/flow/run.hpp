@@ -2,11 +2,11 @@
 // thread of its own.
 #pragma once
 
+#include "support/client.hpp"
 #include "numbered_message.hpp"
 #include "plan.hpp"
 #include "support/audited_relay.hpp"
 
-#include <sluice/client/client.hpp>
 #include <sluice/net/url.hpp>
 
 #include <fmt/format.h>

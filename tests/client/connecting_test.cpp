@@ -1,8 +1,7 @@
 // URL options, WebSocket requests and proxies, as a user of the client sets them.
+#include "support/client.hpp"
 #include "support/http_peer.hpp"
 #include "support/recorded_log.hpp"
-
-#include <sluice/client/client.hpp>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // A consumer that holds unsettled deliveries receives more while its prefetch window has room.
-#include <sluice/client/client.hpp>
+#include "support/client.hpp"
 #include <sluice/node/node.hpp>
 
 #include <gtest/gtest.h>

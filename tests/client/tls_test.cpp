@@ -1,7 +1,6 @@
 // A listener of the client layer over TLS and WebSocket, and connections that come back over TLS.
+#include "support/client.hpp"
 #include "support/certificates.hpp"
-
-#include <sluice/client/client.hpp>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -2,9 +2,8 @@
 // for with a limit.
 #pragma once
 
+#include "support/client.hpp"
 #include "support/scripted_peer.hpp"
-
-#include <sluice/client/client.hpp>
 
 #include <atomic>
 #include <functional>

@@ -1,7 +1,7 @@
 // A container's I/O thread, kept busy by a test, so that the test says what comes together.
 #pragma once
 
-#include <sluice/client/client.hpp>
+#include "support/client.hpp"
 
 #include <future>
 #include <memory>

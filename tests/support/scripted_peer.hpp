@@ -1,6 +1,8 @@
 // The library's fake_peer on a real socket.
 #pragma once
 
+#include "support/client.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/frame.hpp>
 #include <sluice/test/fake_peer.hpp>

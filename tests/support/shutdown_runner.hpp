@@ -1,10 +1,10 @@
 // Runs a generated program against a node, and checks the shutdown contract meanwhile.
 #pragma once
 
+#include "support/client.hpp"
 #include "support/shutdown_monitor.hpp"
 #include "support/shutdown_program.hpp"
 
-#include <sluice/client/client.hpp>
 #include <sluice/client/requester.hpp>
 #include <sluice/client/responder.hpp>
 #include <sluice/node/node.hpp>
