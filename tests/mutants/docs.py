@@ -1,4 +1,4 @@
-"""Writes tests/mutants/README.md from the results of the runs."""
+"""Writes build/mutants/report.md from the results of the runs."""
 import re
 
 import mechanical
@@ -9,7 +9,7 @@ INTRODUCTION = '''# Which change makes which test fail
 
 A test proves something only if it can fail. For each row below, the library was built with the change, and the
 test failed. `./dev mutants --write-docs` writes this page from its last runs; a test (`house.mutants_apply`) fails when
-a mutant no longer fits the sources. The mutants are in this folder, one file each.
+a mutant no longer fits the sources. The mutants are in tests/mutants, one file each.
 '''
 
 
@@ -106,4 +106,4 @@ def write(root, folder, results):
     lines += seeded_table(mutants, seeded)
     lines += proofs_table(mutants, seeded)
     lines += mechanical_part(root, folder, results)
-    (folder / 'README.md').write_text('\n'.join(lines).rstrip() + '\n', encoding='utf-8')
+    (root / 'build/mutants/report.md').write_text('\n'.join(lines).rstrip() + '\n', encoding='utf-8')

@@ -205,7 +205,7 @@ def main():
     parser.add_argument('--seed', type=int, help='of the properties; otherwise one is picked and shown')
     parser.add_argument('--jobs', type=int, default=2, help='compile jobs')
     parser.add_argument('--check', action='store_true', help='only whether the mutants fit the sources')
-    parser.add_argument('--write-docs', action='store_true', help='write tests/mutants/README.md from the results so far')
+    parser.add_argument('--write-docs', action='store_true', help='write build/mutants/report.md from the results so far')
     options = parser.parse_args()
     seed = options.seed if options.seed is not None else random.randrange(1, 1 << 31)
     try:
