@@ -361,19 +361,26 @@ TEST_P(Scorecard, AClosedChannelCanBeKeptUntilItIsDestroyed)
 
 TEST_P(Scorecard, AKeptChannelExpiresUnlessItHasAHandle)
 {
-    auto const first = sluice::channel<int>::open(left, "c", {.keep_closed = 300ms});
-    first.close();
-    first.stop();
-    auto const is_closed = [&] {
-        auto const c = sluice::channel<int>::open(right, "c");
-        auto const closed = c.state().closed;
-        std::this_thread::sleep_for(closed ? 400ms : 0ms);
-        EXPECT_EQ(c.state().closed, closed);
-        c.stop();
-        return closed;
-    };
-    is_closed();
-    EXPECT_FALSE(is_closed());
+    // The back ends have their own clocks. An attempt counts only if the second handle was open
+    // before the channel could expire; a slower machine gets a longer time.
+    using clock = std::chrono::steady_clock;
+    for (auto kept = 200ms;; kept *= 2) {
+        ASSERT_LT(kept, 1min);
+        auto const name = "c" + std::to_string(kept.count());
+        auto const first = sluice::channel<int>::open(left, name, {.keep_closed = kept});
+        auto const closing = clock::now();
+        first.close();
+        first.stop();
+        auto const late = sluice::channel<int>::open(right, name);
+        if (clock::now() - closing > kept / 2)
+            continue;
+        EXPECT_TRUE(late.state().closed);
+        std::this_thread::sleep_for(2 * kept);
+        EXPECT_TRUE(late.state().closed);
+        late.stop();
+        EXPECT_FALSE(sluice::channel<int>::open(right, name).state().closed);
+        break;
+    }
 
     auto const second = sluice::channel<int>::open(left, "d", {.keep_closed = 100ms});
     second.close();
