@@ -69,6 +69,9 @@ if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=" AND CMAKE_BUILD_TYPE STREQUAL "Debug")
             target_compile_options(sluice_${name} PRIVATE -O0)
         endif()
     endforeach()
+    if(TARGET sluice_command)  # no test runs it under a sanitizer
+        set_target_properties(sluice_command PROPERTIES EXCLUDE_FROM_ALL ON)
+    endif()
 endif()
 
 # Optimising CLI11 and Beast takes minutes, for code that parses arguments and serves metrics. A build with tests
@@ -150,6 +153,9 @@ foreach(layer IN LISTS tested_layers)
     list(APPEND sources ${PROJECT_SOURCE_DIR}/tests/support/tsan_suppressions.cpp ${heap_counter})
     if(WIN32)  # these need fork, resource limits or a POSIX shell
         list(FILTER sources EXCLUDE REGEX "/(channel/processes|tools/http_metrics|net/tls_files)_test.cpp$")
+    endif()
+    if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=thread")  # these run on one thread, or talk to the node only by socket
+        list(FILTER sources EXCLUDE REGEX "/node/(session_rules|channel_hub|selector|sasl)_test.cpp$")
     endif()
     sluice_select_tests(sources)
     set(target sluice_${layer}_tests)
@@ -295,7 +301,9 @@ if(SLUICE_EXAMPLES AND layers)
     include(${PROJECT_SOURCE_DIR}/examples/tests.cmake OPTIONAL)
 endif()
 
+# The benchmarks are built on demand. A test checks the syntax of each.
 if(SLUICE_BENCH AND layers)
+    add_custom_target(benchmarks)
     file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/bench/*.cpp)
     if(sources)
         sluice_need(benchmark SLUICE_BENCH libbenchmark-dev)
@@ -309,18 +317,41 @@ if(SLUICE_BENCH AND layers)
             target_link_libraries(bench_${name} PRIVATE Proton::cpp)
             target_compile_definitions(bench_${name} PRIVATE SLUICE_HAVE_PROTON_CPP=1)
         endif()
+        set_target_properties(bench_${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+        add_dependencies(benchmarks bench_${name})
+        add_test(NAME bench.syntax.${name} COMMAND_EXPAND_LISTS
+            COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -fsyntax-only ${source}
+                "$<TARGET_PROPERTY:bench_${name},COMPILE_OPTIONS>"
+                "-I$<JOIN:$<TARGET_PROPERTY:bench_${name},INCLUDE_DIRECTORIES>,;-I>"
+                "-D$<JOIN:NDEBUG;$<TARGET_PROPERTY:bench_${name},COMPILE_DEFINITIONS>,;-D>")
+        set_tests_properties(bench.syntax.${name} PROPERTIES LABELS house TIMEOUT 300)
     endforeach()
 endif()
 
-# sluice_add_interop_test(<name> [BROKER <broker>] [TIMEOUT <seconds>] [SERIAL] [SOAK]
+# The CTest fixture shared_<broker>, which starts one broker for all tests that require it.
+function(sluice_share_broker broker)
+    set(name interop.shared.${broker})
+    if(TEST ${name}.start)
+        return()
+    endif()
+    set(wrapper ${PROJECT_SOURCE_DIR}/interop/with-broker ${broker})
+    add_test(NAME ${name}.start COMMAND ${wrapper} --share ${PROJECT_BINARY_DIR}/${broker}.shared)
+    add_test(NAME ${name}.stop COMMAND ${wrapper} --unshare ${PROJECT_BINARY_DIR}/${broker}.shared)
+    set_tests_properties(${name}.start PROPERTIES FIXTURES_SETUP shared_${broker})
+    set_tests_properties(${name}.stop PROPERTIES FIXTURES_CLEANUP shared_${broker})
+    set_tests_properties(${name}.start ${name}.stop PROPERTIES LABELS interop TIMEOUT 420 SKIP_RETURN_CODE 77)
+endfunction()
+
+# sluice_add_interop_test(<name> [BROKER <broker> [OWN]] [TIMEOUT <seconds>] [SERIAL] [SOAK]
 #                         COMMAND <program of interop/ or examples/, or any command> [argument...])
 # A ctest test with the labels interop and, with BROKER, the broker's name. It then runs below
-# interop/with-broker, which starts that broker for it, replaces {port} and the like in the arguments
-# and gives the same as BROKER_PORT and so on. {program:<name>} in an argument is the path of that
-# program. A SERIAL test needs a minimum throughput and runs alone. A SOAK test has the label soak
-# only. Each folder of interop/ registers its tests in its own tests.cmake.
+# interop/with-broker, which replaces {port} and the like in the arguments and gives the same as
+# BROKER_PORT and so on. {program:<name>} in an argument is the path of that program.
+# Tests share the broker, so each uses its own queues. With OWN a test gets a broker that it may kill
+# or reconfigure; so do SOAK tests, which have the label soak only, and tests of the node, which
+# starts at once. A SERIAL test runs alone. Each folder of interop/ has a tests.cmake.
 function(sluice_add_interop_test name)
-    cmake_parse_arguments(PARSE_ARGV 1 test "SERIAL;SOAK" "BROKER;TIMEOUT" "COMMAND")
+    cmake_parse_arguments(PARSE_ARGV 1 test "OWN;SERIAL;SOAK" "BROKER;TIMEOUT" "COMMAND")
     if(NOT test_TIMEOUT)
         set(test_TIMEOUT 120)
     endif()
@@ -334,10 +365,17 @@ function(sluice_add_interop_test name)
     list(TRANSFORM test_COMMAND REPLACE "{program:([a-z0-9_]+)}" "$<TARGET_FILE:interop_\\1>")
     set(labels interop)
     set(ctest_timeout ${test_TIMEOUT})
+    set(fixture "")
+    set(sharing "")
+    if(test_BROKER AND NOT (test_OWN OR test_SOAK OR test_BROKER STREQUAL "sluice"))
+        sluice_share_broker(${test_BROKER})
+        set(fixture shared_${test_BROKER})
+        set(sharing --shared ${PROJECT_BINARY_DIR}/${test_BROKER}.shared)
+    endif()
     if(test_BROKER)
         list(APPEND labels ${test_BROKER})
         list(PREPEND test_COMMAND
-            ${PROJECT_SOURCE_DIR}/interop/with-broker ${test_BROKER} --timeout ${test_TIMEOUT} --)
+            ${PROJECT_SOURCE_DIR}/interop/with-broker ${test_BROKER} ${sharing} --timeout ${test_TIMEOUT} --)
         # The wrapper gives up first, since it has a broker to stop; starting one takes time too.
         math(EXPR ctest_timeout "${test_TIMEOUT} + 120")
     endif()
@@ -345,7 +383,7 @@ function(sluice_add_interop_test name)
         set(labels soak)
     endif()
     add_test(NAME interop.${name} COMMAND ${test_COMMAND})
-    set_tests_properties(interop.${name} PROPERTIES
+    set_tests_properties(interop.${name} PROPERTIES FIXTURES_REQUIRED "${fixture}"
         LABELS "${labels}" TIMEOUT ${ctest_timeout} RUN_SERIAL ${test_SERIAL} SKIP_RETURN_CODE 77)
 endfunction()
 
@@ -359,7 +397,7 @@ function(sluice_add_interop_programs)
             LIBRARIES sluice_sluice fmt::fmt CLI11::CLI11)
         target_include_directories(interop_${name} PRIVATE ${PROJECT_SOURCE_DIR}/interop ${PROJECT_SOURCE_DIR}/tests)
         sluice_link_proton(interop_${name})
-        if(NOT name MATCHES "^(reproducer|chaos)$")  # these have to be fast to show anything
+        if(NOT name STREQUAL "reproducer")  # it has to be fast to show anything
             sluice_compile_quickly(interop_${name})
         endif()
     endforeach()

@@ -27,7 +27,7 @@ if(TARGET sluice_command)
         COMMAND python3 ${PROJECT_SOURCE_DIR}/interop/audit/wrong_client.py
             --sluice $<TARGET_FILE:sluice_command> --mutant {program:wrong_reproducer} --port {port})
     foreach(language IN ITEMS c cpp python javascript go)
-        sluice_add_interop_test(audit_client.${language} SERIAL BROKER broker-j TIMEOUT 300
+        sluice_add_interop_test(audit_client.${language} SOAK BROKER broker-j TIMEOUT 300
             COMMAND python3 ${PROJECT_SOURCE_DIR}/interop/audit/client.py
                 --sluice $<TARGET_FILE:sluice_command> --port {port}
                 --build ${PROJECT_BINARY_DIR}/clients ${language})

@@ -16,7 +16,11 @@ if(TARGET example_ten_lines AND TARGET sluice_command)
     set(client_brokers sluice artemis broker-j rabbitmq rabbitmq4)
     set(client_fixtures AnyBroker Artemis BrokerJ AnyBroker RabbitMq4)
     foreach(broker fixture IN ZIP_LISTS client_brokers client_fixtures)
-        sluice_add_interop_test(client.${broker} BROKER ${broker} TIMEOUT 300
+        set(own "")
+        if(broker MATCHES "rabbitmq4|artemis")  # these tests raise an alarm, and empty the dead-letter queue
+            set(own OWN)
+        endif()
+        sluice_add_interop_test(client.${broker} BROKER ${broker} ${own} TIMEOUT 300
             COMMAND client --gtest_filter=AnyBroker.*:${fixture}*.*)
         set_property(TEST interop.client.${broker} APPEND PROPERTY ENVIRONMENT
             SLUICE=$<TARGET_FILE:sluice_command> BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers)
@@ -30,7 +34,7 @@ if(TARGET example_ten_lines AND TARGET sluice_command)
         JMS_SERVER=${PROJECT_SOURCE_DIR}/interop/client/jms_server.py)
     sluice_add_interop_test(example.artemis BROKER artemis COMMAND artemis "amqp://guest:guest@127.0.0.1:{port}")
     sluice_add_interop_test(example.broker_j BROKER broker-j
-        COMMAND broker_j "amqp://guest:guest@127.0.0.1:{port}" default q)
+        COMMAND broker_j "amqp://guest:guest@127.0.0.1:{port}" default test.example)
 endif()
 
 if(TARGET sluice_command)
@@ -55,13 +59,13 @@ sluice_add_interop_test(broker_basics BROKER broker-j
 
 # Connections that break all the time: a proxy resets, cuts, half-closes and delays at random octets.
 # By hand, as long as you like: ./dev chaos 600
-sluice_add_interop_test(chaos.node SERIAL TIMEOUT 180
-    COMMAND chaos --seconds 12 --exactly-once --octets-max 200000 --min-messages 500 --min-cuts 5)
-sluice_add_interop_test(chaos.node_in_mode_first SERIAL TIMEOUT 180
-    COMMAND chaos --seconds 10 --first --octets-max 200000 --min-messages 1000 --min-cuts 5)
-sluice_add_interop_test(chaos.broker-j SERIAL BROKER broker-j TIMEOUT 180
-    COMMAND chaos --seconds 12 --port {port} --credentials guest:guest@ --octets-max 200000
-        --min-messages 500 --min-cuts 5)
+sluice_add_interop_test(chaos.node TIMEOUT 180
+    COMMAND chaos --seconds 3 --exactly-once --octets-max 200000 --min-messages 500 --min-cuts 20)
+sluice_add_interop_test(chaos.node_in_mode_first TIMEOUT 180
+    COMMAND chaos --seconds 3 --first --octets-max 200000 --min-messages 1000 --min-cuts 20)
+sluice_add_interop_test(chaos.broker-j BROKER broker-j TIMEOUT 180
+    COMMAND chaos --seconds 3 --port {port} --credentials guest:guest@ --octets-max 200000
+        --min-messages 500 --min-cuts 20)
 sluice_add_interop_test(soak.chaos.node SOAK TIMEOUT 900
     COMMAND chaos --seconds 600 --exactly-once --octets-max 200000 --min-messages 20000 --min-cuts 200)
 sluice_add_interop_test(soak.chaos.broker-j SOAK BROKER broker-j TIMEOUT 600

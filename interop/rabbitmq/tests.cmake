@@ -9,7 +9,7 @@ sluice_compile_quickly(interop_rabbitmq)
 
 # add_rabbitmq_test(<name> <gtest filter> <environment> [option of sluice_add_interop_test...])
 function(add_rabbitmq_test name filter environment)
-    sluice_add_interop_test(${name} BROKER rabbitmq4 ${ARGN}
+    sluice_add_interop_test(${name} BROKER rabbitmq4 OWN ${ARGN}
         COMMAND $<TARGET_FILE:interop_rabbitmq> --gtest_filter=${filter})
     set_property(TEST interop.${name} APPEND PROPERTY ENVIRONMENT
         BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers ${environment})

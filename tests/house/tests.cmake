@@ -77,9 +77,9 @@ endif()
 # What brokers offer beyond queues.
 if(TARGET example_broker_features)
     sluice_add_interop_test(example.broker_features.artemis BROKER artemis
-        COMMAND broker_features "amqp://guest:guest@127.0.0.1:{port}" news q)
+        COMMAND broker_features "amqp://guest:guest@127.0.0.1:{port}" features.news features.q)
     sluice_add_interop_test(example.broker_features.broker-j BROKER broker-j
-        COMMAND broker_features "amqp://guest:guest@127.0.0.1:{port}" amq.topic q)
+        COMMAND broker_features "amqp://guest:guest@127.0.0.1:{port}" amq.topic test.features)
 endif()
 
 # The API reference has no fault: ./dev api writes it.

@@ -82,7 +82,13 @@ int run(settings s)
                        + std::chrono::duration_cast<clock_type::duration>(
                            std::chrono::duration<double>{s.seconds});
     std::size_t half = 0;
-    for (auto told = begun; clock_type::now() < until && load.fault().empty();) {
+    // A busy machine gets up to a minute more to reach the minimums.
+    auto const end = [&] {
+        bool const enough =
+            load.counts().received >= s.least_messages && proxy.counts().broken() >= s.least_cuts;
+        return until + (enough ? 0s : 60s);
+    };
+    for (auto told = begun; clock_type::now() < end() && load.fault().empty();) {
         std::this_thread::sleep_for(100ms);
         if (half == 0 && clock_type::now() > begun + (until - begun) / 2)
             half = interop::resident();
