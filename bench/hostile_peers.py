@@ -124,11 +124,11 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     cases = (('a receiver that does not read, credit 1,000,000', True, lambda n: [receiver(n, 1000000, False)]),
              ('a receiver that reads 1 KiB/s', True, slow),
-             ('a receiver with credit 2^31 that answers nothing', True, lambda n: [receiver(n, 2**31 - 1, True)]),
-             ('a sender that ignores credit, 20,000 of 1,000 bytes', False, ignores_credit),
-             ('100 connections that are half open', False, half_open),
+             ('a receiver with credit 2^31 that never settles', True, lambda n: [receiver(n, 2**31 - 1, True)]),
+             ('a sender that ignores credit, 20,000 messages of 1,000 bytes', False, ignores_credit),
+             ('100 connections that attach and go silent', False, half_open),
              ('a connection that sends a byte a second', False, drip),
-             ('%d connects that say nothing' % o.connections, False, lambda n: silent(n, o.connections)))
+             (f'{o.connections:,} connections that send nothing', False, lambda n: silent(n, o.connections)))
     print('| peers | MiB before | MiB with them | others are served |\n|---|---|---|---|')
     good = True
     for what, filled, come in cases:
