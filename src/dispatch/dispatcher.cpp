@@ -91,8 +91,7 @@ void dispatcher::stop() { runner_->change(lifecycle_event::stop); }
 void dispatcher::stop(milliseconds timeout)
 {
     client::detail::require_blocking_allowed();
-    stop();
-    runner_->wait_for_listener(timeout);
+    runner_->stop_and_wait(timeout);
 }
 bool dispatcher::running() const { return runner_->state() == lifecycle::running; }
 void dispatcher::close() { close(runner_->options().timeout); }

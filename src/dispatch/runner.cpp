@@ -140,11 +140,23 @@ void runner::change(lifecycle_event e)
     changed_.notify_all();  // consumers that wait in receive()
 }
 
-void runner::wait_for_listener(milliseconds timeout)
+void runner::stop_and_wait(milliseconds timeout)
 {
     auto const until = deadline_after(timeout);
     auto const waiting = client::detail::mark_waiting();
     auto l = hold();
+    auto const was_closed = core_.closed();
+    if (!was_closed)
+        core_.change(lifecycle_event::stop);
+    wake();
+    changed_.notify_all();
+    wait_for_listener(l, until);
+    if (was_closed)
+        fail(core_.reason());
+}
+
+void runner::wait_for_listener(lock& l, clock::time_point until)
+{
     auto const turn = listener_turns_;
     if (turn % 2 == 0 || on_own_thread())
         return;
@@ -338,6 +350,9 @@ void runner::run(request_kind kind, milliseconds timeout)
     core_.leave(r);
     wake();
     changed_.notify_all();
+    // A core that has ended completes the request at once, although a listener may be running.
+    if (kind == request_kind::close && core_.closed())
+        wait_for_listener(l, until);
     if (why)
         fail(why);
 }

@@ -56,7 +56,8 @@ public:
     runner(client::session session, dispatcher_options options, client::transaction first);
 
     void change(lifecycle_event e);
-    void wait_for_listener(milliseconds timeout);
+    /// Stops, and waits for a running listener.
+    void stop_and_wait(milliseconds timeout);
     lifecycle state();
     std::shared_ptr<place> add(std::shared_ptr<place> p, client::receiver from);
     void remove(std::shared_ptr<place> const& p);
@@ -139,6 +140,7 @@ private:
     void call_listener(message& m, lock& l);
     void wake() noexcept;
     bool wait(lock& l, std::condition_variable& on, clock::time_point until);
+    void wait_for_listener(lock& l, clock::time_point until);
     void look_around();
     void give_up_drains();
     /// Where there is no dispatcher any more.

@@ -1,4 +1,5 @@
 // docs/guides/shutdown.md for the listeners of a dispatcher.
+#include "support/chaos_proxy.hpp"
 #include "support/node_rig.hpp"
 
 #include <sluice/dispatch/dispatcher.hpp>
@@ -59,6 +60,32 @@ struct DispatcherShutdown : testing::Test, test::node_rig {
     client::receiver from;
     dispatcher d{session};
 };
+
+TEST_F(DispatcherShutdown, CloseAndStopWaitForAListenerAfterTheConnectionIsLost)
+{
+    for (std::string const call : {"close", "stop"}) {
+        fill(call, 1);
+        test::chaos_proxy line{broker.listen("127.0.0.1", 0).value()};
+        auto const doomed =
+            container->connect("amqp://127.0.0.1:" + std::to_string(line.port())).begin();
+        std::atomic<bool> ending = false;
+        dispatcher lost{doomed};
+        lost.register_consumer(doomed.open_receiver(call, without_credit()), {},
+                               [&](client::delivery const&) {
+                                   ++started;
+                                   eventually([&] { return ending.load(); });
+                                   std::this_thread::sleep_for(200ms);
+                                   ++finished;
+                               });
+        lost.start();
+        eventually([&] { return started > finished; });
+        line.reset_all();
+        EXPECT_ANY_THROW(lost.barrier());
+        ending = true;
+        EXPECT_ANY_THROW(call == "close" ? lost.close() : lost.stop(20s));
+        EXPECT_EQ(started, finished) << call;
+    }
+}
 
 TEST_F(DispatcherShutdown, ClosingTheDispatcherEndsItsListeners)
 {
