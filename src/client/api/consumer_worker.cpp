@@ -104,10 +104,11 @@ bool consumer_core::worker::attempt()
     }
     if (auto const* const coroutine = std::get_if<consumer_coroutine>(&of_->handler_)) {
         auto const& on = of_->link().completions()->get_executor();
+        auto held = gate::hold(of_->link().handlers(), on);
         boost::asio::co_spawn(
-            on, [coroutine, d = current_] { return (*coroutine)(d); },
+            held.executor, [coroutine, d = current_] { return (*coroutine)(d); },
             [self = shared_from_this(),
-             running = gate::hold(of_->link().handlers(), on)](std::exception_ptr const& thrown) {
+             running = std::move(held.running)](std::exception_ptr const& thrown) {
                 if (self->on_result(thrown))
                     self->resume();
             });

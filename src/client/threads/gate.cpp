@@ -13,6 +13,64 @@ constinit thread_local gate::entry* outermost_entry = nullptr;
 
 }  // namespace
 
+struct gate::coroutine {
+    std::atomic<gate const*> of{nullptr};  ///< null once it has returned
+    bool is_closing = false;               ///< guarded by that gate's mutex
+};
+
+gate::coroutine*& gate::current_coroutine() noexcept
+{
+    static constinit thread_local coroutine* current = nullptr;
+    return current;
+}
+
+/// A strand that sets current_coroutine() while it runs a function.
+class gate::coroutine_executor {
+public:
+    coroutine_executor(strand on, std::shared_ptr<coroutine> whose) noexcept
+        : on_{std::move(on)}, whose_{std::move(whose)}
+    {
+    }
+    bool operator==(coroutine_executor const&) const noexcept = default;
+
+    template <class Property>
+        requires boost::asio::can_query<strand const&, Property>::value
+    decltype(auto) query(Property const& p) const noexcept
+    {
+        return boost::asio::query(on_, p);
+    }
+    template <class Property>
+        requires boost::asio::can_require<strand const&, Property>::value
+    coroutine_executor require(Property const& p) const
+    {
+        return {boost::asio::require(on_, p), whose_};
+    }
+    template <class Property>
+        requires boost::asio::can_prefer<strand const&, Property>::value
+    coroutine_executor prefer(Property const& p) const
+    {
+        return {boost::asio::prefer(on_, p), whose_};
+    }
+
+    template <class Function>
+    void execute(Function f) const
+    {
+        on_.execute([whose = whose_, f = std::move(f)]() mutable {
+            restorer const scope{std::exchange(current_coroutine(), whose.get())};
+            f();
+        });
+    }
+
+private:
+    struct restorer {
+        coroutine* before;
+        ~restorer() { current_coroutine() = before; }
+    };
+
+    strand on_;
+    std::shared_ptr<coroutine> whose_;
+};
+
 gate::entry::entry(gate& of, code kind) noexcept
     : of_{of}, outermost_{outermost_entry ? *outermost_entry : *this}, kind_{kind}
 {
@@ -71,7 +129,7 @@ void gate::close() noexcept
     std::lock_guard const lock{mutex_};
     close_alone();
     closes_children_ = true;
-    if (coroutines_on_ && coroutines_on_->running_in_this_thread())
+    if (runs_a_coroutine_here() && !std::exchange(current_coroutine()->is_closing, true))
         ++coroutines_closing_;
     for (auto& child : children_) child.close();
 }
@@ -82,24 +140,32 @@ std::shared_ptr<void> gate::expect_report(std::shared_ptr<gate> const& of)
     return {of.get(), [of](void*) { --of->queued_; }};
 }
 
-std::shared_ptr<void> gate::hold(std::shared_ptr<gate> const& of, strand const& on)
+gate::held_coroutine gate::hold(std::shared_ptr<gate> const& of, strand const& on)
 {
+    auto const held = std::make_shared<coroutine>();
+    held->of = of.get();
+    boost::asio::any_io_executor marking{coroutine_executor{on, held}};
     std::unique_lock lock{of->mutex_};
-    if (of->coroutines_++ == 0)
-        of->coroutines_on_ = on;
+    ++of->coroutines_;
     lock.unlock();
-    return {of.get(), [of](void*) {
-                std::optional<strand> last;  // destroyed outside of the lock
-                std::lock_guard const leaving{of->mutex_};
-                if (--of->coroutines_ == 0)
-                    last.swap(of->coroutines_on_);
-            }};
+    auto const leave = [of, held](void*) {
+        std::lock_guard const leaving{of->mutex_};
+        held->of = nullptr;
+        --of->coroutines_;
+        if (held->is_closing)
+            --of->coroutines_closing_;
+    };
+    return {std::move(marking), {of.get(), leave}};
 }
 
 bool gate::runs_a_coroutine_here() const noexcept
 {
-    std::lock_guard const lock{mutex_};
-    return coroutines_on_ && coroutines_on_->running_in_this_thread();
+    return current_coroutine() && current_coroutine()->of == this;
+}
+
+bool gate::is_in_coroutine() noexcept
+{
+    return current_coroutine() && current_coroutine()->of != nullptr;
 }
 
 gate::activity gate::inspect(code up_to, std::thread::id except) const noexcept
@@ -113,7 +179,8 @@ void gate::add_to(activity& sum, code up_to, std::thread::id except) const noexc
 {
     std::lock_guard const lock{mutex_};
     sum.queued += queued_;
-    sum.working += coroutines_ - std::min(coroutines_, coroutines_closing_);
+    sum.working += coroutines_;
+    sum.closing += coroutines_closing_;
     for (auto const& e : entries_) {
         if (e.kind_ > up_to || e.thread_ == except)
             continue;

@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <thread>
 
 namespace sluice::client::detail {
@@ -47,6 +46,7 @@ public:
     struct activity {
         unsigned working = 0;
         unsigned waiting = 0;     ///< in a Sluice call
+        unsigned closing = 0;     ///< coroutines among the working that have started a close
         unsigned queued = 0;      ///< reports that have not started
         std::uint64_t calls = 0;  ///< changes when one that waits begins another call
     };
@@ -66,15 +66,26 @@ public:
     /// Counts a report as queued while the result exists.
     static std::shared_ptr<void> expect_report(std::shared_ptr<gate> const& of);
     using strand = boost::asio::strand<boost::asio::any_io_executor>;
-    /// Counts a coroutine on `on` as working while the result exists. A close that is started on
-    /// that strand comes from one of them, and does not wait for it.
-    static std::shared_ptr<void> hold(std::shared_ptr<gate> const& of, strand const& on);
+    struct held_coroutine {
+        /// Spawn the coroutine on this. It runs on the strand, and tells the coroutine from other
+        /// code there.
+        boost::asio::any_io_executor executor;
+        std::shared_ptr<void> running;  ///< the coroutine counts as working while this exists
+    };
+    static held_coroutine hold(std::shared_ptr<gate> const& of, strand const& on);
+    /// Whether the caller is one of this gate's coroutines.
     bool runs_a_coroutine_here() const noexcept;
+    /// Whether the caller is a coroutine of any gate.
+    static bool is_in_coroutine() noexcept;
     /// @param up_to code::completion counts completion handlers too
     /// @param except a thread whose entries do not count
     activity inspect(code up_to, std::thread::id except) const noexcept;
 
 private:
+    struct coroutine;
+    class coroutine_executor;
+
+    static coroutine*& current_coroutine() noexcept;
     void add_to(activity& sum, code up_to, std::thread::id except) const noexcept;
 
     std::shared_ptr<gate> const parent_;
@@ -84,7 +95,6 @@ private:
     boost::intrusive::list<entry> entries_;
     boost::intrusive::list<gate> children_;
     bool closes_children_ = false;
-    std::optional<strand> coroutines_on_;  // while there are any
     unsigned coroutines_ = 0;
     unsigned coroutines_closing_ = 0;
 };

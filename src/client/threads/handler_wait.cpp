@@ -9,7 +9,9 @@ namespace sluice::client::detail {
 std::optional<handler_wait::duration> handler_wait::poll()
 {
     constexpr duration pause_max{10'000};
-    auto const now = of_->inspect(how_.up_to, how_.except);
+    auto now = of_->inspect(how_.up_to, how_.except);
+    if (by_coroutine_)  // It waits neither for itself nor for one that waits for it.
+        now.working -= now.closing;
     if (now.working + now.waiting + (how_.counts_queued ? now.queued : 0) == 0)
         return end_round(result::returned);
     auto& r = round_ ? *round_ : round_.emplace(round{.began = clock::now()});

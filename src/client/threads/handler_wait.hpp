@@ -55,6 +55,7 @@ private:
 
     std::shared_ptr<gate> of_;
     settings how_;
+    bool by_coroutine_ = gate::is_in_coroutine();
     std::optional<round> round_;
     clock::duration spent_{};  // in earlier rounds
     result last_ = result::returned;
