@@ -203,6 +203,12 @@ RC_GTEST_PROP(Prefetch, FollowsAChangeOfTheRoundTripOrTheApplication, ())
     RC_CLASSIFY(after.round_trip > 3 * before.round_trip, "a much longer round trip");
 }
 
+TEST(Prefetch, LeavesSlowJobsInTheQueue)
+{
+    conditions const given{.round_trip = 1'000, .job = 200'000};
+    EXPECT_EQ(line{given}.run(given, 100, 0).outstanding_max, 1u);
+}
+
 TEST(Prefetch, DoesNotTakeTheRestOfAPartialMessageForARoundTrip)
 {
     using namespace std::chrono_literals;

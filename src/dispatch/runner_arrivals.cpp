@@ -26,7 +26,7 @@ void runner::take_in(std::shared_ptr<place> const& p, client::delivery d)
         spare_.pop_back();
     // The dispatcher drops the deliveries of a lost transaction on purpose, and they keep their
     // order.
-    client::detail::delivery_core::of(d).for_handler = false;
+    client::detail::delivery_core::of(d).on_drop = client::detail::delivery_core::backoff::never;
     m->arrival = order_of(d);
     m->settled = d.settled();
     m->what = std::move(d);

@@ -14,8 +14,8 @@ constexpr double share_to_grow = 0.6;
 constexpr double share_aimed_at = 0.45;
 constexpr double share_to_shrink = 0.25;
 constexpr double share_to_shrink_if_starved = 0.1;
-/// The most that the window grows in one step, unless many messages show the need.
-constexpr double growth_max = 16;
+/// The window grows to at most this multiple of the measured need.
+constexpr double growth_max = 8;
 /// Below this need, waiting for each message costs less than leaving one with a busy worker.
 constexpr double need_for_prefetch = 0.05;
 
@@ -58,8 +58,22 @@ void prefetch_controller::restart(std::optional<duration> round_trip) noexcept
     trial_patience_ = 1;
 }
 
+void prefetch_controller::shrink_to(double need) noexcept
+{
+    auto const patience = std::min(trial_patience_ * (trial_ ? 2 : 1), trial_patience_max);
+    restart();
+    trial_patience_ = patience;
+    resize(std::max(1.0, std::min<double>(window_, need / share_aimed_at)));
+}
+
+prefetch_controller::duration prefetch_controller::credit_cycle() const noexcept
+{
+    return duration{static_cast<duration::rep>(std::max(trip_, std::min(raw_trip_, last_trip_)))};
+}
+
 std::optional<std::uint32_t> prefetch_controller::update(prefetch_observation const& o) noexcept
 {
+    workers_ = std::max(workers_, o.waiters);
     if (last_)
         account(o);
     last_ = o;
@@ -93,10 +107,12 @@ void prefetch_controller::account(prefetch_observation const& o) noexcept
         return;
     }
     period_->length += passed;
-    period_->idle += last_->waiting ? passed : duration{};
+    if (last_->waiting)
+        period_->idle += passed * std::max(1u, last_->waiters) / workers_;
     period_->taken += taken;
-    auto const cycle = std::max({as_number(period_min), trip_, std::min(raw_trip_, last_trip_)});
-    if (taken > 0 && as_number(period_->length) >= cycle) {
+    // Free workers all take a message at once. Only their next ones show how long a job takes.
+    auto const is_rate = period_->taken >= 2 * std::uint64_t{workers_} - 1;
+    if (taken > 0 && is_rate && period_->length >= std::max(period_min, credit_cycle())) {
         on_period(*period_);
         period_ = period{};
     }
@@ -132,7 +148,7 @@ void prefetch_controller::on_period(period const& p) noexcept
     if (need > window * share_to_grow || (window_ == 0 && need > 2 * need_for_prefetch)) {
         auto const busy = std::max(1.0, as_number(p.length - p.idle));
         auto const if_never_idle = taken * trip_ / busy / share_aimed_at;
-        auto const most = window * std::max(growth_max, taken * taken);
+        auto const most = growth_max * need;
         resize(std::max(need / share_aimed_at, std::min(if_never_idle, most)));
     } else if (need < window * (starved_ ? share_to_shrink_if_starved : share_to_shrink)) {
         low_ = need;
@@ -209,7 +225,10 @@ std::optional<std::uint32_t> prefetch_controller::credit_due(prefetch_observatio
     auto const queued_bytes = static_cast<double>(o.queued_bytes);
     auto const fitting = std::max(0.0, bytes_max - queued_bytes) / std::max(size_, 1.0);
     auto const room = window_ - std::min(window_, o.queued);
-    auto const least = o.waiting || (o.queued == 0 && window_ > 0) ? 1u : 0u;
+    auto const startable =  // The first message shows how many fit.
+        std::min<double>(std::min(o.waiters, limits_.messages_max), size_ == 0 ? 1 : fitting);
+    auto const least = o.waiting ? std::max(1u, static_cast<std::uint32_t>(startable))
+                                 : (o.queued == 0 && window_ > 0 ? 1u : 0u);
     auto const guaranteed = limits_.messages_min - std::min(limits_.messages_min, o.queued);
     auto const wanted = std::max({least, std::min(room, guaranteed),
                                   static_cast<std::uint32_t>(std::min<double>(room, fitting))});

@@ -42,6 +42,13 @@ void receiver::set_credit_window(std::uint32_t window)
     request_flow();
 }
 
+void receiver::exclude_from_window(incoming_delivery& d)
+{
+    if (!std::exchange(d.excluded_, true) && held_ > 0)
+        --held_;
+    top_up();
+}
+
 void receiver::reserve(std::uint32_t messages, std::size_t message_size) noexcept
 {
     constexpr std::uint64_t window_max = 0x7fff'ffff;
@@ -293,7 +300,7 @@ void receiver::let_go(incoming_delivery& d)
     if (d.noted_) [[unlikely]]
         session_->connection_.purge(d);
     discard_body(d);  // as part_with(), whose call each message would pay for
-    if (held_ > 0)
+    if (held_ > 0 && !d.excluded_)
         --held_;
     here_.remove(d);
     session_->release(d);
@@ -304,7 +311,7 @@ void receiver::let_go(incoming_delivery& d)
 void receiver::part_with(incoming_delivery& d)
 {
     discard_body(d);
-    if (held_ > 0)
+    if (held_ > 0 && !d.excluded_)
         --held_;
     here_.remove(d);
     top_up();

@@ -11,7 +11,6 @@ namespace sluice::test::adaptive_prefetch_test {
 namespace {
 
 using namespace std::chrono_literals;
-using std::this_thread::sleep_for;
 
 client::receiver_options adaptive()
 {
@@ -42,24 +41,27 @@ TEST_F(AdaptivePrefetch, GrowsBeyondTheSessionWindowOnALongLine)
     constexpr int count = 3'000;
     load("q", count);
     auto const from = far_away({.incoming_window = 8}).open_receiver("q", adaptive());
-    from.on_message([](client::delivery const& d) { d.accept(); });
+    std::uint32_t largest = 0;
+    from.on_message([&](client::delivery const& d) {
+        largest = std::max(largest, from.counters().prefetch);
+        d.accept();
+    });
     eventually([&] { return from.counters().accepted == count; });  // 37 s at 8 for each trip
+    from.close();
     auto const seen = from.counters();
-    EXPECT_GT(seen.prefetch, 8u);
+    EXPECT_GT(largest, 8u);
     EXPECT_GE(seen.round_trip, 100ms);
     EXPECT_GE(seen.credit_wait, 100ms);
 }
 
-TEST_F(AdaptivePrefetch, LeavesSlowJobsInTheQueue)
+TEST_F(AdaptivePrefetch, RequestsNothingAheadBeforeItHasMeasuredARate)
 {
     load("q", 100);
     auto const from = session.open_receiver("q", adaptive());
-    for (int i = 1; i <= 4; ++i) {
-        auto const d = from.receive(10s);
-        sleep_for(200ms);
-        EXPECT_LE(from.counters().messages, static_cast<unsigned>(i) + 3);
-        d.accept();
-    }
+    from.receive(10s).accept();
+    eventually([&] { return length("q") == 99; });
+    from.drain();
+    EXPECT_EQ(from.counters().messages, 1u);
 }
 
 TEST_F(AdaptivePrefetch, FeedsAnApplicationThatHoldsItsDeliveries)

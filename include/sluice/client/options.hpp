@@ -294,6 +294,15 @@ struct sender_options : link_options {
     bool text_as_data = false;
 };
 
+/// Whether adaptive prefetch releases messages that the application will not reach soon, so that
+/// other receivers get them. See docs/guides/flow.md.
+enum class surplus_release : std::uint8_t {
+    automatic,  ///< a receiver: never; a consumer: in_order with one worker, else any_order
+    never,
+    in_order,  ///< only if the broker delivers them again in their order
+    any_order,
+};
+
 /// Settings of a receiver. Assign its members: g++ warns of braces that leave the base out.
 struct receiver_options : link_options {
     terminus source{};  ///< its address is set by open_receiver(address)
@@ -325,6 +334,7 @@ struct receiver_options : link_options {
     std::size_t prefetch_bytes_max = 64u << 20;  ///< the same in bytes; one message may exceed it
     /// Adaptive prefetch requests no more than this many messages in all. 0: no limit.
     std::uint64_t prefetch_total = 0;
+    surplus_release release_surplus = surplus_release::automatic;
 };
 
 /// Settings of one send.

@@ -371,6 +371,7 @@ inline void session::release(incoming_delivery& d) noexcept
     d.announced_ = false;
     d.dropped_ = false;
     d.noted_ = false;
+    d.excluded_ = false;
     d.indexed_ = false;
     d.remote_state_.clear();
     connection_.incoming_pool_.release(d);

@@ -179,6 +179,7 @@ private:
     bool announced_ = false;  // streamed: an event for unread octets waits already
     bool dropped_ = false;    // the owner settled a partial one
     bool noted_ = false;      // the owner may settle it while an event of it waits
+    bool excluded_ = false;   // from its link's credit window
     bool indexed_ = false;
     receiver_settle_mode mode_ = receiver_settle_mode::first;
     delivery_tag tag_;

@@ -27,13 +27,14 @@ struct prefetch_observation {
     std::uint32_t queued =
         0;  ///< messages that have arrived and that the application has not taken
     std::size_t queued_bytes = 0;
-    bool waiting = false;  ///< the application wants a message, and none is queued
-    bool partial = false;  ///< receiver::is_mid_delivery(); that message has not arrived
+    bool waiting = false;       ///< the application wants a message, and none is queued
+    bool partial = false;       ///< receiver::is_mid_delivery(); that message has not arrived
+    std::uint32_t waiters = 1;  ///< how many messages the application could start on at once
 };
 
 /// Keeps just enough messages coming for the application not to wait: about twice what it takes in
 /// one round trip. The window counts credit and queued messages, not those that the application
-/// holds. At a window of 0, one message is requested whenever the application waits.
+/// holds. At a window of 0, one message is requested for each worker that waits.
 ///
 /// The round trip is the time from granting credit to the first message that needs it, so no echo
 /// is required. An empty queue also makes that time long. A longer time therefore counts only while
@@ -51,13 +52,22 @@ public:
     ///     credit only if messages have become so large that bytes_max would be exceeded twice
     ///     over.
     std::optional<std::uint32_t> update(prefetch_observation const& o) noexcept;
-    /// Discards the measurement in progress, after a drain or a reconnect.
+    /// Discards the measurement in progress, after a pause or a reconnect.
     /// @param round_trip of the attach, if it was measured
     void restart(std::optional<duration> round_trip = std::nullopt) noexcept;
+    /// The credit is being drained. The measurement of the rate continues.
+    void on_drain() noexcept { probe_.reset(); }
+    /// Lowers the window, but not below 1. The caller withdraws the credit beyond it.
+    /// @param need the messages that the application takes in one round trip
+    void shrink_to(double need) noexcept;
 
     std::uint32_t window() const noexcept { return window_; }
     /// The estimate; 0 before the first measurement.
     duration round_trip() const noexcept { return duration{static_cast<duration::rep>(trip_)}; }
+    /// How long recent credit took to bring a message. An empty queue makes it exceed round_trip().
+    duration credit_cycle() const noexcept;
+    /// The most waiters that were seen.
+    std::uint32_t workers() const noexcept { return workers_; }
     /// How long the application has waited while credit was on its way, in total.
     duration credit_wait() const noexcept { return credit_wait_; }
     /// The mean size of recent messages, in bytes.
@@ -67,7 +77,7 @@ private:
     /// The messages that the application took over some time.
     struct period {
         duration length{};
-        duration idle{};
+        duration idle{};  ///< the mean of all workers
         std::uint64_t taken = 0;
     };
     /// A grant whose first message has not arrived.
@@ -94,6 +104,7 @@ private:
 
     prefetch_limits limits_;
     std::uint32_t window_;
+    std::uint32_t workers_ = 1;
     double size_ = 0;
     double trip_ = 0;      // microseconds
     double raw_trip_ = 0;  // the mean of all samples, trusted or not

@@ -17,6 +17,9 @@ public:
     /// Automatic credit: deliveries held by the owner and credit outstanding are kept at `window`
     /// together.
     void set_credit_window(std::uint32_t window);
+    /// Frees the place of `delivery` in that window now, instead of when it is settled. It no
+    /// longer counts in held().
+    void exclude_from_window(incoming_delivery& delivery);
     /// Enlarges the session's window and buffer by room for this many messages, so that a large
     /// prefetch is not limited by them and leaves them to the other links. It replaces the link's
     /// earlier reservation, and ends with the link.

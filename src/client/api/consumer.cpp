@@ -40,6 +40,9 @@ void consumer_core::open(connection const& on, consumer_handler handler, consume
             refusal(fault_in_consumer(handler, options, core->container().handler_threads_max())))
         return refuse(*core->completions(), std::move(r), why);
     options.receiver.adaptive_prefetch = options.adaptive_prefetch;
+    if (options.adaptive_prefetch && options.receiver.release_surplus == surplus_release::automatic)
+        options.receiver.release_surplus =
+            options.concurrency == 1 ? surplus_release::in_order : surplus_release::any_order;
     auto const cancelling = step_canceller::of(r.get(), true);
     auto link_options = options.receiver;
     auto finish = [core, handler = std::move(handler), options = std::move(options),

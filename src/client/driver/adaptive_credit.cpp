@@ -1,4 +1,4 @@
-// Observes a receiver, and grants the credit that the controller asks for.
+// Observes a receiver, and grants the credit that the policy asks for.
 #include "client/driver/adaptive_credit.hpp"
 
 #include <sluice/engine/connection.hpp>
@@ -16,16 +16,25 @@ void adaptive_credit::read(receiver_counters& into) const noexcept
     into.credit_wait = microseconds{credit_wait_us_.load(std::memory_order_relaxed)};
 }
 
-void adaptive_credit::on_attached() noexcept
+void adaptive_credit::on_attached(bool drains, prefetch_policy::releasing releases) noexcept
 {
-    controller_.restart(std::chrono::floor<microseconds>(clock::now() - attach_sent_));
+    policy_.on_attached(
+        {.round_trip = std::chrono::floor<microseconds>(clock::now() - attach_sent_),
+         .drains = drains,
+         .releases = releases});
 }
 
 void adaptive_credit::on_drain() noexcept
 {
     if (is_on())
         state_ = state::drained;
-    controller_.restart();
+    policy_.on_application_drain();
+}
+
+void adaptive_credit::on_drained() noexcept
+{
+    granted_ = std::min(total_, seen_.arrived);  // The drain gave the rest back.
+    policy_.on_drained();
 }
 
 void adaptive_credit::turn_off() noexcept
@@ -34,33 +43,49 @@ void adaptive_credit::turn_off() noexcept
     window_.store(0, std::memory_order_relaxed);
 }
 
-void adaptive_credit::update(engine::receiver* link, supply ready)
+std::optional<std::chrono::milliseconds> adaptive_credit::time_to_review() const noexcept
+{
+    auto const at = policy_.next_review();
+    if (!at || state_ != state::on)
+        return std::nullopt;
+    // The review moves forward if the round trip turns out to be shorter.
+    return std::clamp(std::chrono::ceil<std::chrono::milliseconds>(*at - seen_.now),
+                      std::chrono::milliseconds{1}, prefetch_policy::review_interval_min);
+}
+
+prefetch_policy::actions adaptive_credit::update(engine::receiver* link, supply ready)
 {
     changed_ = false;
-    if (link && state_ == state::drained && (ready.call_waits || ready.has_handler)) {
+    more_workers_ = false;
+    policy_.keep_messages(keeps_);
+    if (link && state_ == state::drained && (ready.calls > 0 || ready.has_handler))
         state_ = state::on;
-        granted_ = std::min(total_, seen_.arrived);  // The drain gave the rest back.
-    }
     if (!link || state_ != state::on)
-        return;
+        return {};
     seen_.now = std::chrono::floor<microseconds>(clock::now().time_since_epoch());
     seen_.credit = link->credit();
     seen_.queued = static_cast<std::uint32_t>(ready.messages + link->waiting_frames());
     seen_.queued_bytes = ready.bytes + link->unread_bytes();
-    seen_.waiting = seen_.queued == 0 && (ready.call_waits || missed_);
+    seen_.waiting = seen_.queued == 0 && (ready.calls > 0 || missed_);
+    seen_.waiters = std::max(static_cast<std::uint32_t>(ready.calls), free_workers_.load());
     seen_.partial = link->is_mid_delivery();
-    auto const due = controller_.update(seen_).value_or(seen_.credit);
-    auto const used = granted_ - std::min<std::uint64_t>(granted_, seen_.credit);
-    auto const credit = static_cast<std::uint32_t>(std::min<std::uint64_t>(due, total_ - used));
+    auto const due = policy_.update(seen_);
+    auto const& controller = policy_.controller();
+    // Messages can also arrive on credit that was lowered.
+    auto const used = std::max(granted_ - std::min<std::uint64_t>(granted_, seen_.credit),
+                               std::min(total_, seen_.arrived));
+    auto const wanted = due.credit.value_or(seen_.credit);
+    auto const credit = static_cast<std::uint32_t>(std::min<std::uint64_t>(wanted, total_ - used));
     if (credit != seen_.credit) {
         granted_ = used + credit;
-        link->reserve(std::max(controller_.window(), credit + seen_.queued),
-                      controller_.message_size());
+        link->reserve(std::max(controller.window(), credit + seen_.queued),
+                      controller.message_size());
         link->set_credit(credit);
     }
-    window_.store(controller_.window(), std::memory_order_relaxed);
-    round_trip_us_.store(controller_.round_trip().count(), std::memory_order_relaxed);
-    credit_wait_us_.store(controller_.credit_wait().count(), std::memory_order_relaxed);
+    window_.store(controller.window(), std::memory_order_relaxed);
+    round_trip_us_.store(controller.round_trip().count(), std::memory_order_relaxed);
+    credit_wait_us_.store(controller.credit_wait().count(), std::memory_order_relaxed);
+    return due;
 }
 
 }  // namespace sluice::client::detail

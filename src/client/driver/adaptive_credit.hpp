@@ -1,8 +1,9 @@
-// Applies a prefetch controller to a receiver's link and session.
+// Applies the prefetch policy to a receiver's link and session.
 #pragma once
 
+#include "client/state/prefetch_policy.hpp"
+
 #include <sluice/client/counters.hpp>
-#include <sluice/engine/prefetch_controller.hpp>
 #include <sluice/engine/receiver.hpp>
 
 #include <atomic>
@@ -16,17 +17,24 @@ class adaptive_credit {
 public:
     /// @param total how many messages to request in all; 0: no limit
     adaptive_credit(engine::prefetch_limits limits, std::uint64_t total) noexcept
-        : controller_{limits}, total_{total == 0 ? UINT64_MAX : total}
+        : policy_{limits}, total_{total == 0 ? UINT64_MAX : total}
     {
     }
 
     /// Any thread. The application found no message. @returns true if the strand must be told
     bool on_miss() noexcept { return !missed_.exchange(true); }
+    /// Any thread. @returns true if the strand must be told
+    bool set_free_workers(std::uint32_t count) noexcept
+    {
+        return free_workers_.exchange(count) < count && count > 1 && !more_workers_.exchange(true);
+    }
+    /// Any thread. @returns true if the strand must be told
+    bool keep_messages(bool keeps) noexcept { return keeps_.exchange(keeps) != keeps; }
     /// Any thread.
     void read(receiver_counters& into) const noexcept;
 
     void on_attach_sent() noexcept { attach_sent_ = clock::now(); }
-    void on_attached() noexcept;
+    void on_attached(bool drains, prefetch_policy::releasing releases) noexcept;
     void on_arrival(std::size_t size) noexcept
     {
         ++seen_.arrived;
@@ -37,26 +45,43 @@ public:
     bool on_change() noexcept { return !std::exchange(changed_, true); }
     /// No credit is granted until a call or a handler waits again.
     void on_drain() noexcept;
+    /// The peer has completed a drain, whoever began it.
+    void on_drained() noexcept;
+    /// Messages that go back unseen do not count towards the total.
+    void on_returned(std::uint64_t count) noexcept
+    {
+        total_ += std::min(count, UINT64_MAX - total_);
+    }
+    /// The credit of the `count` unseen messages is granted again with the next attach.
+    void on_lost(std::uint64_t count) noexcept
+    {
+        on_returned(count);
+        granted_ += count;
+    }
     /// The application manages credit from now on.
     void turn_off() noexcept;
     bool is_on() const noexcept { return state_ != state::off; }
 
     /// After how many messages that the application takes the next update() is due.
-    std::size_t update_after() const noexcept { return controller_.window() / 8 + 1; }
+    std::size_t update_after() const noexcept { return policy_.controller().window() / 8 + 1; }
     struct supply {
         std::size_t messages = 0;  ///< that the application has not taken
         std::size_t bytes = 0;
-        bool call_waits = false;
+        std::size_t calls = 0;  ///< that wait
         bool has_handler = false;
     };
     /// @param link null while no credit may be granted
-    void update(engine::receiver* link, supply ready);
+    /// @returns what remains to be done; the credit is set already
+    prefetch_policy::actions update(engine::receiver* link, supply ready);
+    /// When update() is due without traffic.
+    std::optional<std::chrono::milliseconds> time_to_review() const noexcept;
+    prefetch_policy const& policy() const noexcept { return policy_; }
 
 private:
     using clock = std::chrono::steady_clock;
     enum class state : std::uint8_t { on, drained, off };
 
-    engine::prefetch_controller controller_;
+    prefetch_policy policy_;
     std::uint64_t total_;
     std::uint64_t granted_ = 0;  // in all; at most total_
     engine::prefetch_observation seen_;
@@ -64,6 +89,9 @@ private:
     state state_ = state::on;
     bool changed_ = false;
     std::atomic<bool> missed_{true};  // One message is requested at the start.
+    std::atomic<bool> keeps_{false};
+    std::atomic<bool> more_workers_{false};  // since update()
+    std::atomic<std::uint32_t> free_workers_{0};
     std::atomic<std::uint32_t> window_{0};
     std::atomic<std::int64_t> round_trip_us_{0};
     std::atomic<std::int64_t> credit_wait_us_{0};

@@ -77,6 +77,7 @@ public:
     ~call_list() { assert(waiting_.empty()); }
 
     bool empty() const noexcept { return waiting_.empty(); }
+    std::size_t size() const noexcept { return waiting_.size(); }
     Call& front() noexcept { return waiting_.front().held; }
     position last() noexcept { return &waiting_.back(); }
     Call& at(position p) noexcept { return p->held; }

@@ -44,7 +44,7 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
         return;
     d->outcome = outcome_kind::released;
     d->failed = !d->settled && std::uncaught_exceptions() > 0;
-    d->backs_off = d->failed || (!d->settled && d->for_handler);
+    d->dropped = !d->settled;
     d->link->core().push_outcome(last);
 }
 

@@ -29,6 +29,9 @@ struct stream_remainder {
 
 class delivery_core {
 public:
+    /// When the release of a delivery that was dropped without an outcome is delayed.
+    enum class backoff : std::uint8_t { if_repeated, always, never };
+
     /// On the strand. It takes the body unless the link is streamed.
     delivery_core(std::shared_ptr<receiver_core> const& of, engine::incoming_delivery& d);
     delivery_core(delivery_core const&) = delete;
@@ -78,9 +81,9 @@ public:
 
     // Written by the thread that has claimed it, before it is queued.
     outcome_kind outcome = outcome_kind::none;
-    bool backs_off = false;    ///< an exception destroyed its last handle, or a handler dropped it
-    bool failed = false;       ///< it was an exception
-    bool for_handler = false;  ///< set before the first handle is made
+    bool dropped = false;  ///< its last handle was destroyed while it was unsettled
+    bool failed = false;   ///< an exception did that
+    backoff on_drop = backoff::if_repeated;  ///< set before the application has a handle
     bytes outcome_state;
     std::shared_ptr<transaction_posts> transaction;
 
@@ -89,8 +92,9 @@ public:
     std::uint64_t key = 0;                 ///< in the ledger
     std::optional<std::int64_t> position;  ///< in a log
     std::unique_ptr<stream_remainder> remainder;
-    bool counted = false;  ///< its outcome
-    bool awaited = false;  ///< by a settle() call
+    bool counted = false;   ///< its outcome
+    bool excluded = false;  ///< from the credit window
+    bool awaited = false;   ///< by a settle() call
 
 private:
     void return_body();

@@ -173,7 +173,7 @@ void receiver_core::on_attached()
                      : 0;
     grant(plan_.on_attached(resumed, inbox_.filled().count));
     if (adaptive_)
-        adaptive_->on_attached();
+        start_adapting();
     if (!draining_.empty())
         write_drain();
     core().schedule_flush(shared_from_this());
@@ -236,16 +236,80 @@ void receiver_core::apply(std::uint64_t what)
         engine()->add_credit(1);
 }
 
+void receiver_core::exclude_from_window(client::delivery const& d)
+{
+    if (adaptive_)
+        return;
+    core().post([held = delivery_ref{&delivery_core::of(d)}](connection_core&) {
+        held->excluded = true;
+        if (held->incoming)
+            held->incoming->link().exclude_from_window(*held->incoming);
+    });
+}
+
+void receiver_core::keep_prefetch(bool keeps)
+{
+    if (adaptive_ && adaptive_->keep_messages(keeps))
+        request_refill();
+}
+
+void receiver_core::set_free_workers(std::uint32_t count)
+{
+    if (adaptive_ && adaptive_->set_free_workers(count))
+        request_refill();
+}
+
+void receiver_core::start_adapting()
+{
+    auto const peer = core().is_server() ? peer_profile{} : core().profile();
+    adaptive_->on_attached(peer.completes_drains,
+                           releasing_for(options_, source_of(engine()->remote_attach()), peer));
+}
+
 [[gnu::noinline]] void receiver_core::adapt_credit()
 {
     auto const flowing = plan_.state() == credit_state::flowing && phase() == detail::phase::open
                          && engine() && !engine()->over()
                          && (!gate_->is_closed() || !receiving_.empty());
     auto const ready = inbox_.filled();
-    adaptive_->update(flowing ? engine() : nullptr, {.messages = ready.count + backlog_.size(),
-                                                     .bytes = ready.bytes,
-                                                     .call_waits = !receiving_.empty(),
-                                                     .has_handler = inbox_.has_handler()});
+    auto const due =
+        adaptive_->update(flowing ? engine() : nullptr, {.messages = ready.count + backlog_.size(),
+                                                         .bytes = ready.bytes,
+                                                         .calls = receiving_.size(),
+                                                         .has_handler = inbox_.has_handler()});
+    if (due.drain && draining_.add({}, timeout(), core().now()) && plan_.on_drain())
+        write_drain();
+    if (due.release)
+        release_surplus();
+    if (flowing && !prefetch_review_.armed())
+        if (auto const time = adaptive_->time_to_review())
+            core().arm(prefetch_review_, *time);
+}
+
+/// The application may take the oldest messages meanwhile.
+void receiver_core::release_surplus()
+{
+    fill_inbox(true);
+    std::vector<delivery_ref> queued;
+    inbox_.extract_if([&](delivery_core& d) {
+        queued.emplace_back(&d);
+        return false;
+    });
+    std::vector<bool> releasable;
+    for (auto const& d : queued)
+        releasable.push_back(d->incoming && !d->incoming->settled()
+                             && is_releasable(d->body, core().profile()));
+    std::vector<std::uint64_t> keys;
+    for (auto const i : adaptive_->policy().surplus(releasable)) keys.push_back(queued[i]->key);
+    auto surplus = inbox_.extract_if(
+        [&](delivery_core const& d) { return std::ranges::binary_search(keys, d.key); });
+    while (!surplus.empty()) {
+        auto const d = surplus.pop();
+        d->outcome = outcome_kind::released;
+        unsettled_.settle(d);
+        adaptive_->on_returned(1);
+    }
+    request_refill();
 }
 
 /// Any thread: the application is ready for a message, and the inbox is empty.
@@ -341,6 +405,8 @@ void receiver_core::on_event(engine::event const& e)
     case kind::drained:
         fill_inbox(true);  // The caller of drain() finds what came before it.
         publish();
+        if (adaptive_)
+            adaptive_->on_drained();
         return complete_drains(nullptr);
     default: return;
     }
@@ -633,7 +699,7 @@ owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> 
             return continue_later();
         if (taken_back_.load(std::memory_order_relaxed) && !next->delivery->settled) [[unlikely]]
             continue;
-        next->delivery->for_handler = true;
+        next->delivery->on_drop = delivery_core::backoff::always;
         try {
             (*handler)(hand_out(std::move(*next)));
         } catch (...) {
@@ -730,6 +796,8 @@ void receiver_core::on_lost()
     });
     for (; !untaken.empty(); ++returned) unsettled_.forget(untaken.pop());
     plan_.on_lost(remaining, static_cast<std::uint32_t>(returned));
+    if (adaptive_)
+        adaptive_->on_lost(returned);
     unsettled_.on_lost();
     link_state_.set({});
 }
@@ -810,6 +878,7 @@ void receiver_core::on_released()
     if (core().is_server())
         inbox_.count_in(core().server().detached_bytes());
     backlog_.clear();
+    core().disarm(prefetch_review_);
     unsettled_.forget_all();
 }
 

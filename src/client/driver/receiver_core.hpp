@@ -36,10 +36,20 @@ public:
     void start_drain(reply_ptr<> r);
     /// @param what flags and a value, as flow_request encodes them
     void request_credit(std::uint64_t what);
+    /// From now on `d` does not count against a fixed prefetch.
+    void exclude_from_window(client::delivery const& d);
+    /// While true, adaptive prefetch releases no surplus.
+    void keep_prefetch(bool keeps);
+    /// For how many messages a pending receive stands.
+    void set_free_workers(std::uint32_t count);
 
     std::uint32_t credit() const noexcept { return credit_.load(std::memory_order_relaxed); }
     std::uint64_t possible_gaps() const noexcept { return source_.possible_gaps(); }
     receiver_counters counters() const noexcept;
+    bool browses() const noexcept
+    {
+        return options_.source.distribution_mode == "copy" || !options_.position_annotation.empty();
+    }
     bool streamed() const noexcept { return options_.streamed; }
     std::string refers_to() const override
     {
@@ -124,6 +134,8 @@ private:
     void grant(credit_order order);
     void refund_credit();
     void adapt_credit();
+    void start_adapting();
+    void release_surplus();
     void on_miss();
     void begin_drain(drain_call c);
     void write_drain();
@@ -178,6 +190,7 @@ private:
                                     std::bind_front(&receiver_core::give_up_drain, this)};
     static constexpr milliseconds drain_silence_max{500};
     timer drain_silence_{[this] { on_drain_silence(); }};
+    timer prefetch_review_{[this] { on_traffic(); }};
 };
 
 }  // namespace sluice::client::detail

@@ -149,12 +149,27 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
 void unsettled_deliveries::on_outcome(delivery_ref const& d)
 {
     link_.on_traffic();
+    auto const is_delayed = d->dropped && backs_off(*d);
     if (d->incoming && !d->has_handles())
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
-    if (d->backs_off) [[unlikely]]
+    if (is_delayed) [[unlikely]]
         hold_failed(d);
     else if (!try_settle_plainly(*d))
         settle(d);
+}
+
+[[gnu::noinline]] bool unsettled_deliveries::backs_off(delivery_core const& dropped)
+{
+    if (dropped.failed || dropped.on_drop == delivery_core::backoff::always)
+        return true;
+    if (dropped.on_drop == delivery_core::backoff::never || link_.browses())
+        return false;
+    if (!dropped_)
+        dropped_ = std::make_unique<dropped_messages>();
+    return dropped_->is_repeated({.encoded_message = dropped.body,
+                                  .number = dropped.key,
+                                  .next_number = ledger_.end_key(),
+                                  .now = link_.core().now()});
 }
 
 [[gnu::noinline]] void unsettled_deliveries::hold_failed(delivery_ref const& d)
@@ -163,9 +178,11 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
     failed_.push_back(d);
     if (link_.abandoned() || link_.ended() || link_.handlers()->is_closed())
         return flush_failed();
+    auto const* const who =
+        d->on_drop == delivery_core::backoff::always ? "the handler of the " : "a caller of the ";
     if (!d->failed)
         link_.core().container().log()->write(log_level::warning, "unsettled deliveries",
-                                              "the handler of the " + link_.refers_to()
+                                              who + link_.refers_to()
                                                   + " dropped a delivery without settling it, so "
                                                     "it is released and comes again; call "
                                                     "accept(), reject(), modify() or release()");
@@ -424,6 +441,8 @@ void unsettled_deliveries::on_resumed(engine::incoming_delivery& incoming)
     d->incoming = &incoming;
     incoming.context = to_context(d->key);
     incoming.link().consume(incoming, incoming.body().size());
+    if (d->excluded)
+        incoming.link().exclude_from_window(incoming);
     apply(d, delivery_event::resumed);
     if (!has_outcome(ledger_.status(d->key)))
         return;

@@ -4,6 +4,7 @@
 #include "client/driver/call.hpp"
 #include "client/driver/delivery_core.hpp"
 #include "client/state/delivery_ledger.hpp"
+#include "client/state/returned_messages.hpp"
 #include "client/state/unsettled_reader.hpp"
 #include "io/backoff.hpp"
 
@@ -55,6 +56,7 @@ private:
     };
 
     bool try_settle_plainly(delivery_core& d);
+    bool backs_off(delivery_core const& dropped);
     void hold_failed(delivery_ref const& d);
     void join(std::shared_ptr<transaction_posts> const& transaction);
     void apply(delivery_ref const& d, delivery_event event);
@@ -73,6 +75,7 @@ private:
 
     // Failed deliveries are held back, so that a poison message does not spin.
     std::vector<delivery_ref> failed_;
+    std::unique_ptr<dropped_messages> dropped_;  // null until the first drop
     timer failure_backoff_{[this] { flush_failed(); }};
     io::backoff failure_delays_;
     clock_time flushed_at_{0};

@@ -313,6 +313,8 @@ std::string fault_in(receiver_options const& o)
         found.say("adaptive_prefetch", "cannot be combined with streamed");
     if (o.prefetch_total != 0 && !o.adaptive_prefetch)
         found.say("prefetch_total", "needs adaptive_prefetch");
+    if (o.release_surplus > surplus_release::never && !o.adaptive_prefetch)
+        found.say("release_surplus", "needs adaptive_prefetch");
     found.least("prefetch_max", o.prefetch_max, 1u);
     if (o.streamed)
         found.least("stream_buffer_max", o.stream_buffer_max, std::size_t{1});

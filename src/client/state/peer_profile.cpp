@@ -29,6 +29,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
         peer.product == "qpid" || peer.product.starts_with("Apache Qpid Broker-J");
     auto const classic = peer.product == "ActiveMQ";          // seen with 6.1 and 6.3
     auto const artemis = peer.product.ends_with("-artemis");  // seen with 2.40, 2.57
+    auto const node = peer.product == "sluice";
     auto const* const failed = peer.properties.find("amqp:connection-establishment-failed");
 
     peer_profile p;
@@ -39,10 +40,13 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.needs_temporary_queue_capability = rabbitmq4;
     p.annotates_stream_offsets = rabbitmq;
     p.mishandles_aborted = rabbitmq || classic;
+    p.completes_drains = node || rabbitmq4 || broker_j || artemis || classic;
     p.answers_drain_early = classic || artemis;
     p.mishandles_lowered_credit = classic || artemis;
     p.needs_session_flow_to_resume = broker_j;
     p.fails_on_mixed_settlement = broker_j;
+    p.requeues_released = node || rabbitmq || broker_j || artemis;
+    p.keeps_order_of_released = node || rabbitmq || broker_j || artemis;
     p.refuses_modified = rabbitmq3;
     p.counts_returned_messages = rabbitmq;
     p.omits_modified_from_outcomes = rabbitmq4;

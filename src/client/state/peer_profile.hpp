@@ -33,6 +33,8 @@ struct peer_profile {
 
     /// It delivers the part of an aborted message, or answers no later one on the link.
     bool mishandles_aborted = false;
+    /// It is known to complete a drain, so the client may start one of its own accord.
+    bool completes_drains = false;
     /// It answers a drain before it has written its deliveries, and then stops writing them.
     bool answers_drain_early = false;
     /// If credit is lowered while deliveries are on their way, it sends all that it has queued, or
@@ -46,6 +48,11 @@ struct peer_profile {
 
     // ---- outcomes
 
+    /// It is known to offer a released message to all receivers of its queue. A router or a server
+    /// may instead take `released` as the final outcome.
+    bool requeues_released = false;
+    /// Released messages come again in their order, ahead of those that were never delivered.
+    bool keeps_order_of_released = false;
     /// It ends the session for the outcome `modified`.
     bool refuses_modified = false;
     /// It takes `modified` whatever outcomes its source lists.

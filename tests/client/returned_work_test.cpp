@@ -1,0 +1,189 @@
+// Credit and messages that a receiver gives back. The rules are in
+// proptests/client/work_sharing.cpp.
+#include "client/driver/receiver_core.hpp"
+#include "client/state/returned_messages.hpp"
+#include "support/delay_relay.hpp"
+#include "support/node_rig.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+namespace sluice::test::returned_work_test {
+namespace {
+
+using namespace std::chrono_literals;
+using client::surplus_release;
+using client::detail::dropped_messages;
+using client::detail::peer_profile;
+
+client::receiver_options adaptive(surplus_release release = surplus_release::automatic)
+{
+    client::receiver_options o;
+    o.adaptive_prefetch = true;
+    o.release_surplus = release;
+    return o;
+}
+
+struct ReturnedWork : testing::Test, node_rig {
+    static constexpr int total = 2'000;
+
+    void load(std::optional<std::string> const& group = {}) const
+    {
+        client::send_pipeline const to{session.open_sender("q")};
+        for (int i = 0; i < total; ++i) {
+            message m{std::to_string(i)};
+            m.properties.group_id = group;
+            to.push(m);
+        }
+        to.flush().or_throw();
+    }
+    void take_next(client::receiver const& from)
+    {
+        auto const d = from.receive(20s);
+        EXPECT_EQ(d.message().body_text(), std::to_string(taken++));
+        d.accept();
+    }
+    /// Takes messages until the prefetch has grown, and then none until it has shrunk.
+    client::receiver after_a_quick_phase(client::receiver_options const& options)
+    {
+        auto from = distant.open_receiver("q", options);
+        while (from.counters().prefetch < 50) take_next(from);
+        eventually([&] { return from.counters().prefetch < 50 && from.credit() <= 2; });
+        return from;
+    }
+
+    delay_relay relay{broker.listen("127.0.0.1", 0).value(), 40ms};
+    client::connection distant =
+        container->connect("amqp://127.0.0.1:" + std::to_string(relay.port()), strict());
+    int taken = 0;
+};
+
+TEST_F(ReturnedWork, IdleCreditIsWithdrawnAndTheNextMessageStillComes)
+{
+    load();
+    auto const from = distant.open_receiver("q", adaptive());
+    while (taken < total) take_next(from);
+    eventually([&] { return from.credit() <= 2; });
+    fill("q", 1);
+    EXPECT_TRUE(from.receive(20s));
+}
+
+TEST_F(ReturnedWork, TheSurplusGoesBackInOrderAndDoesNotCountTowardsTheTotal)
+{
+    load();
+    auto options = adaptive(surplus_release::in_order);
+    options.prefetch_total = total - 100;
+    auto const from = after_a_quick_phase(options);
+    eventually([&] { return from.counters().released > 0; });
+    while (taken < total - 100) take_next(from);
+    EXPECT_EQ(get(in_background([&] { from.receive(200ms); })).code, error::timed_out);
+}
+
+TEST_F(ReturnedWork, APlainReceiverKeepsItsSurplus)
+{
+    load();
+    auto const from = after_a_quick_phase(adaptive());
+    while (taken < total) take_next(from);
+    EXPECT_EQ(from.counters().released, 0u);
+}
+
+TEST_F(ReturnedWork, GroupedMessagesAreKept)
+{
+    load("group");
+    auto const from = after_a_quick_phase(adaptive(surplus_release::any_order));
+    while (taken < total) take_next(from);
+    EXPECT_EQ(from.counters().released, 0u);
+}
+
+TEST_F(ReturnedWork, AConsumerThatIsStuckInAJobLeavesTheRestToOthers)
+{
+    load();
+    std::atomic<int> calls{0};
+    std::promise<void> done;
+    auto const stuck = distant.consume("q", [&](client::delivery const&) {
+        if (++calls == total / 2)
+            done.get_future().wait();
+    });
+    eventually([&] { return calls == total / 2; });
+    auto const other = connection.consume("q", [](client::delivery const&) {});
+    eventually([&] { return length("q") <= 3; });
+    EXPECT_GT(stuck.counters().released, 0u);
+    done.set_value();
+    stuck.stop();
+}
+
+TEST_F(ReturnedWork, ReleasingTheSurplusNeedsAdaptivePrefetch)
+{
+    client::receiver_options fixed;
+    fixed.release_surplus = surplus_release::any_order;
+    EXPECT_THAT(get(in_background([&] { session.open_receiver("q", fixed); })).what,
+                testing::HasSubstr("release_surplus"));
+}
+
+TEST_F(ReturnedWork, AnExcludedDeliveryFreesItsPlaceInTheWindowOnce)
+{
+    fill("q", 5);
+    client::receiver_options one;
+    one.credit_window = 1;
+    auto const from = session.open_receiver("q", one);
+    auto const first = from.receive(20s);
+    client::detail::delivery_core::of(first).link->exclude_from_window(first);
+    auto const second = from.receive(20s);
+    first.accept();
+    eventually([&] { return length("q") == 4; });
+    from.drain();
+    EXPECT_EQ(from.counters().messages, 2u);
+}
+
+TEST_F(ReturnedWork, ALoopThatDropsAMessageGetsABackoffAndAWarning)
+{
+    fill("q", 1);
+    auto const from = session.open_receiver("q");
+    auto const began = std::chrono::steady_clock::now();
+    for (int i = 0; i < 7; ++i) std::ignore = from.receive(20s);
+    EXPECT_GE(std::chrono::steady_clock::now() - began, 150ms);
+    EXPECT_THAT(log.wait_for("without settling"), testing::HasSubstr("'q'"));
+}
+
+TEST(ReturnedWorkRules, OnlyAMessageThatCameBackCountsAsDroppedAgain)
+{
+    dropped_messages dropped;
+    message m{"same"};
+    EXPECT_FALSE(dropped.is_repeated({encoded(m), 0, 2}));
+    EXPECT_FALSE(dropped.is_repeated({encoded(m), 1, 2}));  // It had arrived already.
+    m.header.delivery_count = 1;
+    EXPECT_TRUE(dropped.is_repeated({encoded(m), 2, 3}));
+    m.properties.message_id = "another";
+    EXPECT_FALSE(dropped.is_repeated({encoded(m), 3, 4}));
+    EXPECT_FALSE(dropped.is_repeated({encoded(m), 4, 5, dropped_messages::memory}));
+}
+
+TEST(ReturnedWorkRules, OnlyFirstDeliveriesAreReleased)
+{
+    peer_profile const counting{.counts_returned_messages = true};
+    message m{"x"};
+    EXPECT_TRUE(is_releasable(encoded(m), peer_profile{}));
+    EXPECT_FALSE(is_releasable(encoded(m), counting));
+    m.header.first_acquirer = true;
+    EXPECT_TRUE(is_releasable(encoded(m), counting));
+    auto event = m;
+    event.message_annotations[symbol{"x-stream-offset"}] = 0;
+    EXPECT_FALSE(is_releasable(encoded(event), counting));
+    m.header.delivery_count = 1;
+    EXPECT_FALSE(is_releasable(encoded(m), peer_profile{}));
+}
+
+TEST(ReturnedWorkRules, OnlyAQueueOfAKnownBrokerTakesMessagesBack)
+{
+    using enum client::detail::prefetch_policy::releasing;
+    peer_profile const known{.requeues_released = true};
+    auto const options = adaptive(surplus_release::any_order);
+    EXPECT_EQ(releasing_for(options, {}, known), any_order);
+    EXPECT_EQ(releasing_for(options, {}, peer_profile{}), never);
+    EXPECT_EQ(releasing_for(options, {.distribution_mode = "copy"}, known), never);
+    EXPECT_EQ(releasing_for(options, {.capabilities = {"topic"}}, known), never);
+    EXPECT_EQ(releasing_for(adaptive(surplus_release::in_order), {}, known), never);
+}
+
+}  // namespace
+}  // namespace sluice::test::returned_work_test
