@@ -24,7 +24,8 @@ bool is_unicode_control(char32_t c) noexcept
     auto const separator = c == 0x2028 || c == 0x2029;
     auto const bidirectional = c == 0x061c || c == 0x200e || c == 0x200f
                                || (c >= 0x202a && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
-    return c1 || separator || bidirectional;
+    auto const not_in_xml = c == 0xfffe || c == 0xffff;
+    return c1 || separator || bidirectional || not_in_xml;
 }
 
 /// Appends the first character of `text`. @returns the number of bytes that it has in `text`.
