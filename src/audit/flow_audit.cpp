@@ -6,11 +6,24 @@
 namespace sluice::audit::detail {
 namespace {
 
+char const* wrap_text(std::int64_t sum)
+{
+    return sum > std::int64_t{0xffff'ffff} ? ", wrapped at 2^32" : "";
+}
+
 std::string counted(std::uint32_t initial, std::int64_t n, std::string_view what)
 {
-    auto const wrapped = initial + n > std::int64_t{0xffff'ffff};
     return "initial " + text(initial) + " + " + text(n) + " " + std::string{what}
-           + (wrapped ? ", wrapped at 2^32" : "");
+           + wrap_text(initial + n);
+}
+
+std::string counted(link const& l, std::string_view deliveries)
+{
+    if (l.drained == 0)
+        return counted(l.initial, l.count, deliveries);
+    return "initial " + text(l.initial) + " + " + text(l.count - l.drained) + " "
+           + std::string{deliveries} + " + " + text(l.drained) + " drained credits"
+           + wrap_text(l.initial + l.count);
 }
 
 std::string offset_text(std::int64_t ahead)
@@ -109,7 +122,7 @@ void connection_audit::check_incoming_id(direction d, session& s, flow const& f)
             if (number < said.last && !said.wavered)
                 report_.report(rule::next_incoming_id_back,
                                "at least " + text(theirs.id(said.last)), text(id),
-                               "as stated before");
+                               said.stated ? "as stated before" : "as in the other side's begin");
             said.last = number;
             said.stated = true;
         }
@@ -141,6 +154,7 @@ void connection_audit::on_sender_flow(direction d, link& l, flow const& f)
     // Credit may have all of 32 bits, which a serial number does not tell from a step back.
     auto const given_back = l.count + (f.delivery_count->value() - expected);
     if (wrong != 0 && may_drain && given_back <= std::max(l.credit.highest(), l.drained_max)) {
+        l.drained += given_back - l.count;
         l.count = stated = given_back;  // the credit was used up without messages
         wrong = 0;
     }
@@ -149,7 +163,7 @@ void connection_audit::on_sender_flow(direction d, link& l, flow const& f)
     l.receiver_count.sender_states(wrong);
     if (wrong != 0)
         report_.report(rule::delivery_count, text(expected), text(f.delivery_count->value()),
-                       counted(l.initial, l.count, "deliveries"));
+                       counted(l, "deliveries"));
     if (f.link_credit)
         l.credit.acknowledged(stated + *f.link_credit, *f.link_credit == 0);
     if (f.link_credit.value_or(1) == 0)
@@ -178,13 +192,14 @@ std::int64_t connection_audit::receiver_count(link& l, flow const& f)
     auto const number = l.count + serial_distance(sent, stated);
     if (number > l.count + said.lead) {
         report_.report(rule::delivery_count_ahead, "at most " + text(sent), text(stated),
-                       counted(l.initial, l.count, "deliveries sent"));
+                       counted(l, "deliveries sent"));
         return number;
     }
     if (number < said.last && !said.wavered)
         report_.report(rule::delivery_count_back,
                        "at least " + text(l.initial + static_cast<std::uint32_t>(said.last)),
-                       text(stated), "as stated before");
+                       text(stated),
+                       said.stated ? "as stated before" : "the sender's initial-delivery-count");
     said.last = number;
     said.stated = true;
     return number;

@@ -87,6 +87,7 @@ struct link {
     link_end receiver;
     std::uint32_t initial = 0;  ///< delivery-count; known once the sender has attached
     std::int64_t count = 0;     ///< deliveries begun, and credit drained
+    std::int64_t drained = 0;   ///< the part of `count` that is drained credit
     std::int64_t drain_limit = 0;
     std::uint64_t message_size_max = 0;  ///< 0: none
     grants credit;

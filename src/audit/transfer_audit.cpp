@@ -61,7 +61,6 @@ void check_credit(reporter& report, session& s, link& l)
     auto const number = l.count++;
     if (l.draining.open && l.count >= l.drain_limit)
         l.draining.open = false;
-    l.credit.arrived(s.sent[index(opposite(l.direction))].receiver_id.last);
     if (number < l.credit.highest()) [[likely]]
         return;
     if (l.overrun || s.learned || !s.begun[index(opposite(l.direction))])
@@ -218,10 +217,13 @@ void connection_audit::on_transfer(direction d, session& s, transfer const& t,
                        "delivery " + text(t.delivery_id->value()));
         l.current.open = false;
     }
-    if (l.current.open)
+    if (l.current.open) {
         check_continuation(report_, l, t);
-    else
+    } else {
+        if (!options_.credit_reduction_needs_flow)
+            l.credit.arrived(s.sent[index(opposite(d))].receiver_id.last);
         begin_delivery(report_, s, l, t);
+    }
     l.current.progress_at = report_.now;
     if (l.to_coordinator) [[unlikely]]
         outcomes_.on_control_message(d, payload_);

@@ -39,6 +39,9 @@ struct options {
     /// A partial delivery that has made no progress for this long when its receiver detaches, ends
     /// or closes is suspicious.
     std::chrono::microseconds delivery_stall = std::chrono::seconds{3};
+    /// Reduced credit binds a sender only after its own link flow has confirmed it [2.6.10]. By
+    /// default it also does once the sender's session has provably received the reduction.
+    bool credit_reduction_needs_flow = false;
 };
 
 /// How the connection ended.
