@@ -1,28 +1,20 @@
 #!/usr/bin/env python3
 """Tests `sluice probe` on loopback: command.py SLUICE PROBE_CLIENT"""
-import contextlib
 import html
 import json
 import os
-import pathlib
 import re
 import shutil
 import socket
 import struct
 import subprocess
 import sys
-import tempfile
 import unittest
-from collections.abc import Iterator
-from typing import Any
 from xml.etree import ElementTree
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'support'))
-from frame_relay import Edit, relay
+from probe_harness import CLOSE, DISPOSITION, FLOW, QUICK, SLUICE, TRANSFER, Edit, WithNode, error, fields_of, framed, probe, records, relay, server
 
-SLUICE = PROBE_CLIENT = ''
-FLOW, TRANSFER, DISPOSITION = b'\x00\x53\x13', b'\x00\x53\x14', b'\x00\x53\x15'
-CLOSE, ERROR = b'\x00\x53\x18', b'\x00\x53\x1d'
+PROBE_CLIENT = sys.argv[2]
 MARKUP = '</p><img src=x><script>1</script>'
 # The report forbids scripts, so a parent page inspects it.
 INSPECTOR = """<iframe src=report.html width=1000 height=400></iframe><pre></pre><script>
@@ -37,31 +29,11 @@ onload = () => {
 </script>"""
 
 
-def probe(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([SLUICE, 'probe', *arguments], capture_output=True, text=True, timeout=250, check=False)
-
-
-def records(output: str, kind: str) -> list[dict[str, Any]]:
-    return [record for record in map(json.loads, output.splitlines()) if record['type'] == kind]
-
-
-@contextlib.contextmanager
-def server(*command: str) -> Iterator[tuple[int, subprocess.Popen[str]]]:
-    """A node or a listening probe, and its port."""
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        try:
-            assert process.stdout
-            port = next(found for line in process.stdout if (found := re.search(r'127\.0\.0\.1:(\d+)', line)))
-            yield int(port[1]), process
-        finally:
-            process.kill()
-
-
 def stale_flow(frame: bytes) -> bytes:
     """Lowers a flow's next-outgoing-id, its third field, by one."""
     if frame[8:11] != FLOW:
         return frame
-    fields = flow_fields(frame)
+    fields = fields_of(frame)
     fields[2] = b'\x70' + struct.pack('>I', max(int.from_bytes(fields[2][1:], 'big') - 1, 0))
     return framed(frame, FLOW, *fields)
 
@@ -70,36 +42,19 @@ def damage_body(frame: bytes) -> bytes:
     return frame[:-1] + bytes([frame[-1] ^ 1]) if frame[8:11] == TRANSFER and len(frame) > 1000 else frame
 
 
-def framed(like: bytes, descriptor: bytes, *fields: bytes) -> bytes:
-    body = b''.join(fields)
-    rest = like[4:8] + descriptor + bytes([0xc0, len(body) + 1, len(fields)]) + body
-    return struct.pack('>I', 4 + len(rest)) + rest
-
-
-def flow_fields(frame: bytes) -> list[bytes]:
-    """All fields up to echo, encoded."""
-    widths = {0x52: 1, 0x70: 4}
-    fields, at = [], 14 if frame[11] == 0xc0 else 20
-    while at < len(frame):
-        fields.append(frame[at:at + 1 + widths.get(frame[at], 0)])
-        at += len(fields[-1])
-    return fields + [b'\x40'] * (10 - len(fields))
-
-
 def always_echo(frame: bytes) -> bytes:
-    return framed(frame, FLOW, *flow_fields(frame)[:9], b'\x41') if frame[8:11] == FLOW else frame
+    return framed(frame, FLOW, *fields_of(frame)[:9], b'\x41') if frame[8:11] == FLOW else frame
 
 
 def never_shut(frame: bytes) -> bytes:
     if frame[8:11] != FLOW:
         return frame
-    next_incoming_id, window, *rest = flow_fields(frame)
+    next_incoming_id, window, *rest = fields_of(frame)
     return framed(frame, FLOW, next_incoming_id, b'\x52\x64' if window == b'\x43' else window, *rest)
 
 
 def blaming_close(like: bytes) -> bytes:
-    description = bytes([0xa1, len(MARKUP)]) + MARKUP.encode()
-    return framed(like, CLOSE, framed(like, ERROR, b'\xa3\x1damqp:session:window-violation', description)[8:])
+    return framed(like, CLOSE, error('amqp:session:window-violation', MARKUP))
 
 
 def blaming_instead_of(performative: bytes) -> Edit:
@@ -110,12 +65,7 @@ def drop_dispositions(frame: bytes) -> bytes:
     return b'' if frame[8:11] == DISPOSITION else frame
 
 
-class Probe(unittest.TestCase):
-    def setUp(self) -> None:
-        self.port, _ = self.enterContext(server(SLUICE, 'node', '--listen', '127.0.0.1:0'))
-        self.url = f'amqp://127.0.0.1:{self.port}'
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-
+class Probe(WithNode):
     def test_the_node_is_not_accused(self) -> None:
         done = probe(self.url, '--sequences', '30', '--timeout', '10', '--json')
         self.assertEqual((done.returncode, records(done.stdout, 'failure')), (0, []), done.stderr)
@@ -153,11 +103,11 @@ class Probe(unittest.TestCase):
 
     def test_a_stall_counts_only_if_a_replay_confirms_it(self) -> None:
         with relay(self.port, downstream=drop_dispositions) as url:
-            done = probe(url, '--replay', 'send:1', '--json')
+            done = probe(url, '--replay', 'send:1', '--json', *QUICK)
         self.assertEqual([failure['check'] for failure in records(done.stdout, 'failure')], ['no-outcome'])
         first = [drop_dispositions]
         with relay(self.port, downstream=lambda f: first.pop()(f) if first and f[8:11] == DISPOSITION else f) as url:
-            done = probe(url, '--replay', 'send:1', '--json')
+            done = probe(url, '--replay', 'send:1', '--json', *QUICK)
         self.assertEqual(records(done.stdout, 'result')[0]['result'], 'inconclusive')
 
     def failures(self, url: str, *arguments: str) -> list[str]:
@@ -192,6 +142,10 @@ class Probe(unittest.TestCase):
                                     ([], 'give the URL'),
                                     ([self.url, '--replay', 'sned:1'], 'sned'),
                                     ([self.url, '--case', '99'], "no case '99'"),
+                                    ([self.url, '--skip', '99'], "no case '99'"),
+                                    ([self.url, '--expect', '2.10'], 'TEST:CHECK'),
+                                    ([self.url, '--expect-file', str(self.folder)], 'cannot read'),
+                                    ([self.url, '--long-timeout', '10ms'], 'shorter than --timeout'),
                                     ([self.url, '--ignore', 'nothing'], "no check 'nothing'")):
                 done = probe(*arguments)
                 self.assertEqual(done.returncode, 2, arguments)
@@ -221,7 +175,7 @@ class Probe(unittest.TestCase):
     def test_the_listener_reports_a_client_that_refuses_legal_frames(self) -> None:
         status, output = self.listen_to_a_client(blaming_instead_of(CLOSE))
         self.assertEqual(status, 1, output)
-        self.assertIn('legal-frames-refused [2.8.15] SHOULD broken', output)
+        self.assertIn('legal-frames-refused failed', output)
 
     def test_generated_client_sequences_are_not_accused(self) -> None:
         count = os.environ.get('SLUICE_RUNS', '50')
@@ -232,5 +186,4 @@ class Probe(unittest.TestCase):
 
 
 if __name__ == '__main__':
-    SLUICE, PROBE_CLIENT = sys.argv[1:]
     unittest.main(argv=sys.argv[:1])

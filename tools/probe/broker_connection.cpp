@@ -1,5 +1,7 @@
 #include "tools/probe/broker_connection.hpp"
 
+#include "tools/probe/stop_signals.hpp"
+
 #include <sluice/net/sasl_scram.hpp>
 #include <sluice/net/transport.hpp>
 
@@ -27,8 +29,9 @@ broker_connection::broker_connection(broker_target const& target, std::string co
         throw cannot_probe{"the container id and host name do not fit an open frame of 512 bytes"};
     run_until([this] { return opened_ || !failure_.empty(); }, patience);
     if (!opened_ || !failure_.empty())
-        throw cannot_probe{fmt::format("cannot open a connection to {}: {}", target.url.to_string(),
-                                       failure_.empty() ? "the broker did not answer" : failure_)};
+        throw broker_unreachable{
+            fmt::format("cannot open a connection to {}: {}", target.url.to_string(),
+                        failure_.empty() ? "the broker did not answer" : failure_)};
 }
 
 void broker_connection::connect()
@@ -37,9 +40,11 @@ void broker_connection::connect()
     auto const attempt =
         net::connect_transport(io_.get_executor(), target_.url, {.timeout = patience}, target_.tls,
                                [&](net::connect_result r) { result = std::move(r); });
-    while (!result) io_.run_one();
+    while (!result && !stop_signals::overdue()) io_.run_one_for(milliseconds{10});
+    if (!result)
+        throw cannot_probe{"interrupted"};
     if (result->code)
-        throw cannot_probe{result->text};
+        throw broker_unreachable{result->text};
     stream_ = std::move(result->stream);
 }
 
@@ -120,7 +125,7 @@ bool broker_connection::run_until(std::function<bool()> const& done, millisecond
         exchange();
         if (done())
             return true;
-        if (wire_->finished() || now - started > 10 * patience + silence)
+        if (wire_->finished() || stop_signals::overdue() || now - started > 10 * patience + silence)
             return false;
         if (wire_->seen().frames != frames) {
             progress = probe_clock::now();

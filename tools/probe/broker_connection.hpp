@@ -31,12 +31,20 @@ public:
     using std::runtime_error::runtime_error;
 };
 
+/// The broker does not take a new connection.
+class broker_unreachable : public cannot_probe {
+public:
+    using cannot_probe::cannot_probe;
+
+    bool after_script = false;  ///< it was noticed while cleaning up after a script
+};
+
 class broker_connection {
 public:
     /// The time allowed for connecting, and for answers that are not under test.
     static constexpr milliseconds patience{20'000};
 
-    /// @throws cannot_probe if the broker is unreachable or refuses the login
+    /// @throws broker_unreachable, also if the broker refuses the login
     broker_connection(broker_target const& target, std::string const& default_id,
                       std::uint32_t frame_size, audited_wire::handler on_event);
 
@@ -44,7 +52,8 @@ public:
     engine::connection& engine() noexcept { return wire_->engine(); }
 
     /// Exchanges frames until `done`. @returns false after `silence` without a frame, or if the
-    /// connection has ended. A peer that keeps sending gets ten times `patience`.
+    /// connection has ended, or if the user insists on stopping. A peer that keeps sending gets ten
+    /// times `patience`.
     bool run_until(std::function<bool()> const& done, milliseconds silence);
     /// After transfers, delays the next few replies, so that a broker that ignores a small window
     /// overruns it before the window is renewed.

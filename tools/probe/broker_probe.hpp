@@ -9,7 +9,8 @@
 namespace sluice::tools::probe {
 
 struct broker_probe {
-    std::vector<std::string> cases{};  ///< numbers or groups; empty: all
+    std::vector<std::string> cases{};    ///< numbers or groups; empty: all
+    std::vector<std::string> skipped{};  ///< as for selects()
     bool runs_cases = true;
     std::optional<script> replay{};
     std::uint64_t seed = 1;
@@ -18,11 +19,7 @@ struct broker_probe {
     std::chrono::seconds usual_length{60};
 };
 
-/// Whether `number` is one of the selected cases, or in one of the selected groups.
-bool is_selected(std::string_view number, std::vector<std::string> const& selection);
-
 /// @throws cannot_probe
-void test_broker(broker_probe const& test, campaign& judge, report& results, line_output& out,
-                 std::function<bool()> const& interrupted);
+void test_broker(broker_probe const& test, campaign& judge, report& results, line_output& out);
 
 }  // namespace sluice::tools::probe

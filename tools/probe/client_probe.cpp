@@ -1,6 +1,7 @@
 #include "tools/probe/client_probe.hpp"
 
 #include "tools/probe/demanding_broker.hpp"
+#include "tools/probe/stop_signals.hpp"
 
 #include <sluice/net/tcp_listener.hpp>
 
@@ -42,8 +43,8 @@ public:
     {
         for (auto& stream : std::exchange(accepted_, {})) {
             auto const seed = test_.seed + started_++;
-            clients_.push_back(
-                {seed, std::make_unique<demanding_broker>(io_, std::move(stream), store_, seed)});
+            clients_.push_back({seed, std::make_unique<demanding_broker>(
+                                          io_, std::move(stream), store_, seed, test_.zero_ids)});
         }
         if (clients_.size() < client_probe::open_connections_max)
             listener_->resume();
@@ -62,6 +63,16 @@ public:
     }
     void conclude_all()
     {
+        listener_->close();
+        for (auto c = clients_.begin(); c != clients_.end();) {
+            c->broker->turn();
+            c = !c->broker->wire().finished() && c->broker->offer_credit() ? std::next(c)
+                                                                           : conclude(c);
+        }
+        serve_for(0.5);
+        for (auto& c : clients_) c.broker->close();
+        serve_for(2);
+        for (auto& c : clients_) c.broker->judge_silence();
         while (!clients_.empty()) conclude(clients_.begin());
     }
 
@@ -69,26 +80,40 @@ private:
     struct client {
         std::uint64_t seed = 0;
         std::unique_ptr<demanding_broker> broker;
+        probe_clock::time_point started = probe_clock::now();
+
+        std::string id() const { return fmt::format("seed {}", seed); }
     };
 
-    void show_failures(client& c)
+    void serve_for(double seconds)
+    {
+        auto const is_open = [](client& c) { return !c.broker->wire().finished(); };
+        for (auto const from = probe_clock::now();
+             seconds_since(from) < seconds && std::ranges::any_of(clients_, is_open);) {
+            io_.run_one_for(milliseconds{10});
+            for (auto& c : clients_) c.broker->turn();
+        }
+    }
+
+    /// @returns the connection's outcome so far
+    outcome show_failures(client const& c)
     {
         auto judged = c.broker->judged();
+        drop_ignored(judged, test_.ignored);
+        results_.expected().mark(c.id(), judged);
         for (auto& f : judged.faults) {
-            if (results_.has_failure(f.check) || test_.ignored.contains(f.check))
-                continue;
             f.seed = c.seed;
-            results_.add_failure(std::move(f));
+            f.settings = c.broker->settings();
+            if (!f.expected && !results_.has_failure(f.check))
+                results_.add_failure(f);
         }
+        return judged;
     }
 
     std::list<client>::iterator conclude(std::list<client>::iterator c)
     {
         auto& wire = c->broker->wire();
-        show_failures(*c);
-        auto result = c->broker->judged();
-        std::erase_if(result.faults,
-                      [this](fault const& f) { return test_.ignored.contains(f.check); });
+        auto result = show_failures(*c);
         auto const& engine = wire.engine();
         if (result.otherwise == verdict::pass && c->broker->messages() == 0) {
             result.otherwise = verdict::inconclusive;
@@ -98,10 +123,12 @@ private:
         }
         auto const product = wire.peer_product();
         results_.add(
-            {.id = fmt::format("seed {}", c->seed),
+            {.id = c->id(),
              .title = fmt::format("{}, {} messages", product.empty() ? "a client" : product,
                                   c->broker->messages()),
-             .outcome = std::move(result)});
+             .outcome = std::move(result),
+             .seconds = seconds_since(c->started),
+             .settings = c->broker->settings()});
         ++ended_;
         return clients_.erase(c);
     }
@@ -121,8 +148,7 @@ private:
 
 }  // namespace
 
-void test_clients(client_probe const& test, report& results, line_output& out,
-                  std::function<bool()> const& interrupted)
+void test_clients(client_probe const& test, report& results, line_output& out)
 {
     client_judge judge{test, results};
     results.set_peer("clients of " + judge.address());
@@ -130,7 +156,7 @@ void test_clients(client_probe const& test, report& results, line_output& out,
     auto const started = probe_clock::now();
     auto const is_over = [&] {
         std::chrono::duration<double> const elapsed = probe_clock::now() - started;
-        return interrupted() || (test.seconds > 0 && elapsed.count() >= test.seconds)
+        return stop_signals::requested() || (test.seconds > 0 && elapsed.count() >= test.seconds)
                || (test.connections > 0 && judge.ended() >= test.connections);
     };
     while (!is_over()) judge.turn();

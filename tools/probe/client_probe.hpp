@@ -5,9 +5,6 @@
 #include "tools/probe/report.hpp"
 
 #include <cstdint>
-#include <functional>
-#include <set>
-#include <string>
 
 namespace sluice::tools::probe {
 
@@ -18,11 +15,11 @@ struct client_probe {
     std::uint64_t seed = 1;         ///< of the first connection; each later one adds 1
     std::uint64_t connections = 0;  ///< stop when so many have ended; 0: no limit
     double seconds = 0;             ///< 0: no limit
-    std::set<std::string> ignored{};
+    bool zero_ids = false;
+    check_names ignored{};
 };
 
 /// @throws std::runtime_error if it cannot listen
-void test_clients(client_probe const& test, report& results, line_output& out,
-                  std::function<bool()> const& interrupted);
+void test_clients(client_probe const& test, report& results, line_output& out);
 
 }  // namespace sluice::tools::probe

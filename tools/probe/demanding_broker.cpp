@@ -8,6 +8,14 @@
 namespace sluice::tools::probe {
 namespace {
 
+/// Under tight terms a client has a backlog, which the thread that reads the flows writes out. Its
+/// threads race only when it has credit and window to spare. So a connection alternates between
+/// both, after these numbers of messages from the client.
+constexpr std::uint64_t tight_messages = 150;
+constexpr std::uint64_t generous_messages = 5000;
+constexpr std::uint32_t generous_credit = 1000;
+constexpr std::uint32_t generous_window = 65'536;
+
 template <class Terminus>
 std::optional<Terminus> terminus_of(raw_value raw)
 {
@@ -31,8 +39,10 @@ std::pair<std::string, bool> node_of(engine::link const& l)
 
 demanding_broker::demanding_broker(boost::asio::io_context& io,
                                    std::unique_ptr<net::byte_stream> stream, queue_store& store,
-                                   std::uint64_t seed)
+                                   std::uint64_t seed, bool zero_ids)
     : dice_{seed},
+      starts_generous_{seed % 2 == 0},
+      zero_ids_{zero_ids || seed % 4 == 2},
       store_{store},
       wire_{io, std::move(stream), some_options(), [this](engine::event const& e) { on_event(e); }}
 {
@@ -47,12 +57,32 @@ demanding_broker::~demanding_broker()
 engine::connection_options demanding_broker::some_options()
 {
     auto const frame = dice_.pick({512, 1024, 1024, 4096, 65'536});
+    settings_["frame"] = frame;
     return {.container_id = "sluice-probe",
             .listener = true,
             .sasl = engine::sasl_mode::accepted,
             .max_frame_size = frame,
             .outgoing_frame_max = frame,
             .channel_max = 63};
+}
+
+bool demanding_broker::generous() const noexcept
+{
+    auto const position = received_ + (starts_generous_ ? tight_messages : 0);
+    return position % (tight_messages + generous_messages) >= tight_messages;
+}
+
+std::uint32_t demanding_broker::first_id()
+{
+    auto const drawn = dice_.first_id();  // always, so that the seed's other choices stay
+    return zero_ids_ ? 0 : drawn;
+}
+
+std::string demanding_broker::settings() const
+{
+    std::string out;
+    for (auto const& [name, number] : settings_) out += fmt::format("{}={} ", name, number);
+    return out + (generous() ? "credit=generous" : "credit=tight");
 }
 
 bool demanding_broker::turn()
@@ -69,7 +99,12 @@ bool demanding_broker::turn()
     }
     wire_.write();
     wire_.arm();
-    return wire_.seen().frames != frames;
+    if (wire_.seen().frames == frames)
+        return false;
+    if (messages_ > 1)
+        longest_pause_seconds_ = std::max(longest_pause_seconds_, seconds_since(last_frame_));
+    last_frame_ = probe_clock::now();
+    return true;
 }
 
 void demanding_broker::on_event(engine::event const& e)
@@ -81,11 +116,7 @@ void demanding_broker::on_event(engine::event const& e)
     } else if (e.kind == connection_requested) {
         connection.open();
     } else if (e.kind == session_requested) {
-        auto const first = dice_.first_id();
-        e.session->begin({.next_outgoing_id = transfer_id{first},
-                          .next_delivery_id = delivery_number{first},
-                          .incoming_window = dice_.pick({1, 2, 3, 8, 64, 2048}),
-                          .handle_max = 63});
+        on_begin(*e.session);
     } else if (e.kind == link_requested) {
         on_attach(*e.link);
     } else if (e.kind == delivery) {
@@ -93,40 +124,88 @@ void demanding_broker::on_event(engine::event const& e)
     } else if (e.outgoing != nullptr && e.final) {
         on_outcome(e);
     } else if (e.kind == link_detached) {
+        if (routes_.contains(e.link))
+            on_ended("link", e.link->error(), e.code == error::link_detached_by_peer);
         forget(*e.link);
         e.session->forget(*e.link);
     } else if (e.kind == session_ended) {
-        if (e.session->ended_by_peer())
-            on_ended("session", e.session->error());
+        if (e.session->ended_by_peer() || connection.opened())
+            on_ended("session", e.session->error(), e.session->ended_by_peer());
         e.session->for_each_link([this](engine::link& l) { forget(l); });
         connection.forget(*e.session);
-    } else if (e.kind == connection_closed && connection.closed_by_peer()) {
-        on_ended("connection", connection.error());
+    } else if (e.kind == connection_closed) {
+        on_ended("connection", connection.error(), connection.closed_by_peer());
     }
 }
 
-/// Only conditions about frames: an application may give any other as its own reason.
-void demanding_broker::on_ended(std::string_view what, amqp_error const& why)
+void demanding_broker::on_begin(engine::session& s)
 {
-    using namespace sluice::condition;
-    constexpr std::array<std::string_view, 5> blaming{
-        framing_error, invalid_field, window_violation, unattached_handle, handle_in_use};
-    if (refusal_ || std::ranges::count(blaming, why.condition) == 0)
+    auto const first = settings_["id"] = first_id();
+    auto const small = dice_.pick({1, 2, 3, 8, 64, 2048});
+    auto const window = settings_["window"] = generous() ? generous_window : small;
+    s.begin({.next_outgoing_id = transfer_id{first},
+             .next_delivery_id = delivery_number{first},
+             .incoming_window = window,
+             .handle_max = 63});
+}
+
+/// A later ending may follow from the first, so a loss counts only if it comes first.
+void demanding_broker::on_ended(std::string_view what, amqp_error const& why, bool by_peer)
+{
+    auto const began = settings_.contains("window");
+    if (closing_ || !began || !ending_.faults.empty()
+        || (ending_.otherwise != verdict::pass && !by_peer))
         return;
-    refusal_ = fault{
-        .check = std::string{checks::refused.name},
-        .section = std::string{checks::refused.section},
-        .verdict = checks::refused.verdict,
-        .text = fmt::format("the client ended the {} with {}", what, peer_error_text(why.view())),
-        .diagram = wire_.diagram()};
+    auto judged = judge_ending(what, why, by_peer);
+    for (auto& f : judged.faults) f.diagram = wire_.diagram();
+    if (judged.worst() > ending_.worst())
+        ending_ = std::move(judged);
 }
 
 outcome demanding_broker::judged() const
 {
-    auto out = wire_.audited();
-    if (refusal_ && out.otherwise == verdict::pass)
-        out.faults.push_back(*refusal_);
+    auto const& audited = wire_.audited();
+    if (audited.otherwise != verdict::pass)
+        return audited;
+    auto out = ending_;
+    if (!audited.faults.empty())  // they say more exactly what was illegal
+        std::erase_if(out.faults, [](fault const& f) { return f.check == checks::illegal.name; });
+    out.faults.insert(out.faults.begin(), audited.faults.begin(), audited.faults.end());
     return out;
+}
+
+bool demanding_broker::offer_credit()
+{
+    auto const seconds = seconds_since(last_frame_);
+    if (messages_ == 0 || seconds < std::max(1.0, 2 * longest_pause_seconds_))
+        return false;
+    auto& silence =
+        silence_.emplace(client_silence{.seconds = seconds, .diagram = wire_.diagram()});
+    for (auto* const l : order_) {
+        if (l->role() == role::sender) {
+            silence.unsettled += routes_.at(l).unsettled.size();
+            continue;
+        }
+        auto& from = *static_cast<engine::receiver*>(l);
+        silence.mid_delivery = silence.mid_delivery || from.is_mid_delivery();
+        if (from.credit() > 0)
+            from.add_credit(generous_credit);
+    }
+    return true;
+}
+
+void demanding_broker::close()
+{
+    closing_ = true;
+    wire_.engine().close({}, true);
+}
+
+void demanding_broker::judge_silence()
+{
+    if (!silence_ || ending_.worst() != verdict::pass)
+        return;
+    silence_->answered_close = wire_.finished();
+    ending_ = probe::judge_silence(*silence_);
 }
 
 void demanding_broker::on_attach(engine::link& l)
@@ -150,10 +229,11 @@ void demanding_broker::on_attach(engine::link& l)
         .target = {theirs.target.encoded.begin(), theirs.target.encoded.end()},
         .snd_settle_mode = theirs.snd_settle_mode,
         .max_message_size = message_size_max,
-        .initial_delivery_count = sequence_number{dice_.first_id()},
+        .initial_delivery_count = sequence_number{first_id()},
         .manual_drain = true};
     if (l.role() == role::sender) {
         answer.source = encoded(source{.address = {name}, .dynamic = dynamic});
+        settings_["count"] = answer.initial_delivery_count.value();
         answer.rcv_settle_mode = theirs.rcv_settle_mode;
     } else {
         answer.target = encoded(target{.address = {name}, .dynamic = dynamic});
@@ -171,20 +251,25 @@ void demanding_broker::on_attach(engine::link& l)
 void demanding_broker::on_message(engine::receiver& from, engine::incoming_delivery& d)
 {
     ++messages_;
+    ++received_;
+    if (silence_)
+        silence_->resumed = true;
     auto& r = routes_.at(&from);
-    if (auto const queue = store_.queues.find(r.address); queue != store_.queues.end()) {
+    if (store_.bytes_held >= queue_store::overflow_bytes_max) {
+        from.settle(d, {encoded(rejected{})});
+    } else if (auto const queue = store_.queues.find(r.address); queue != store_.queues.end()) {
         queue->second.emplace_back(d.body().begin(), d.body().end());
         store_.bytes_held += d.body().size() + queue_store::bytes_per_message;
         from.settle(d);
     } else {
         from.settle(d, {encoded(released{})});  // its temporary queue is gone
     }
-    auto const choice = dice_.below(32);
+    auto const choice = dice_.below(generous() ? 128 : 32);
     if (choice < 6) {
         from.request_flow(true);
     } else if (choice < 10) {
         from.session().request_flow(true);
-    } else if (choice < 12 && from.credit() > 0) {
+    } else if (choice < 12 && from.credit() > 0 && !generous()) {
         from.drain();
         r.paused_until = probe_clock::now() + milliseconds{10};
     }
@@ -196,8 +281,15 @@ void demanding_broker::grant(engine::receiver& from, route& r)
     if (probe_clock::now() < r.paused_until)
         return;
     from.stop_drain();
-    if (from.credit() == 0 && store_.bytes_held < queue_store::bytes_max)
+    if (store_.bytes_held >= queue_store::bytes_max) {
+        if (from.credit() > 20 && store_.bytes_held >= 2 * queue_store::bytes_max)
+            from.set_credit(0);
+    } else if (generous() && from.credit() <= generous_credit / 2) {
+        from.reserve(generous_window, 0);
+        from.set_credit(generous_credit);
+    } else if (from.credit() == 0) {
         from.set_credit(dice_.pick({1, 1, 2, 3, 5, 20}));
+    }
 }
 
 void demanding_broker::deliver(engine::sender& to, route& r)

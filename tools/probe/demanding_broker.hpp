@@ -1,6 +1,7 @@
 // One client's connection to `sluice probe --listen`: a legal broker that keeps changing its terms.
 #pragma once
 
+#include "tools/probe/client_verdict.hpp"
 #include "tools/probe/script.hpp"
 #include "tools/probe/wire.hpp"
 
@@ -16,6 +17,8 @@ namespace sluice::tools::probe {
 struct queue_store {
     /// Beyond this, senders get no credit.
     static constexpr std::size_t bytes_max = 64U << 20;
+    /// Beyond this, messages that were sent on earlier credit are rejected.
+    static constexpr std::size_t overflow_bytes_max = 8 * bytes_max;
     static constexpr std::size_t bytes_per_message = 128;
     static constexpr std::size_t queues_max = 10'000;
 
@@ -29,7 +32,7 @@ public:
     static constexpr std::uint64_t message_size_max = 16U << 20;
 
     demanding_broker(boost::asio::io_context& io, std::unique_ptr<net::byte_stream> stream,
-                     queue_store& store, std::uint64_t seed);
+                     queue_store& store, std::uint64_t seed, bool zero_ids);
     ~demanding_broker();
     demanding_broker(demanding_broker const&) = delete;
     demanding_broker& operator=(demanding_broker const&) = delete;
@@ -37,8 +40,17 @@ public:
     /// Exchanges frames without blocking. @returns whether any were exchanged
     bool turn();
     audited_wire& wire() noexcept { return wire_; }
-    /// What the auditor found, and whether the client refused legal frames.
+    /// What the auditor found, and how the client's links, sessions and connection ended.
     outcome judged() const;
+    /// "frame=512 window=3 id=4294967295 count=0 credit=tight"
+    std::string settings() const;
+
+    /// Three steps tell an idle client from one that hangs, when the probe stops. The first grants
+    /// more credit. @returns false, and does nothing, unless the client is silent
+    bool offer_credit();
+    void close();
+    void judge_silence();
+
     std::uint64_t messages() const noexcept { return messages_; }
 
 private:
@@ -54,7 +66,10 @@ private:
     void on_attach(engine::link& l);
     void on_message(engine::receiver& from, engine::incoming_delivery& d);
     void on_outcome(engine::event const& e);
-    void on_ended(std::string_view what, amqp_error const& why);
+    void on_begin(engine::session& s);
+    void on_ended(std::string_view what, amqp_error const& why, bool by_peer);
+    bool generous() const noexcept;
+    std::uint32_t first_id();
     void forget(engine::link& l);
     void deliver(engine::sender& to, route& r);
     void grant(engine::receiver& from, route& r);
@@ -62,13 +77,21 @@ private:
     void release(bytes const& message) noexcept;
 
     dice dice_;
+    bool starts_generous_;
+    bool zero_ids_;
+    std::map<std::string_view, std::uint32_t> settings_;  // of the latest session and sender
     queue_store& store_;
     std::map<engine::link*, route> routes_;
     std::vector<engine::link*> order_;  // of attaching, so that a seed decides the same each time
     std::map<engine::outgoing_delivery const*, std::uint64_t> numbers_;
     std::uint64_t next_number_ = 0;
     std::uint64_t messages_ = 0;
-    std::optional<fault> refusal_;
+    std::uint64_t received_ = 0;
+    probe_clock::time_point last_frame_ = probe_clock::now();
+    double longest_pause_seconds_ = 0;
+    std::optional<client_silence> silence_;
+    bool closing_ = false;
+    outcome ending_;
     audited_wire wire_;
 };
 

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <random>
 
 namespace sluice::tools::probe {
 namespace {
@@ -30,6 +31,23 @@ std::uint64_t take_number(std::string_view& text)
 }
 
 }  // namespace
+
+std::string random_token()
+{
+    std::random_device entropy;
+    return fmt::format("probe-{:08x}{:08x}", entropy(), entropy());
+}
+
+bool is_probe_message(bytes_view encoded)
+{
+    message content;
+    if (decode(encoded, content))
+        return false;
+    std::string_view const id = content.properties.message_id.text().value_or("");
+    constexpr std::string_view prefix = "probe-";
+    return id.starts_with(prefix) && id.ends_with('.')
+           && id.find_first_not_of("0123456789abcdef", prefix.size()) == prefix.size() + 16;
+}
 
 engine::pull_result sent_message::pull(std::span<std::byte> into) noexcept
 {
@@ -90,16 +108,24 @@ bool ledger::all_resolved() const
     return std::ranges::all_of(messages_, &sent_message::resolved);
 }
 
-std::uint32_t ledger::queued() const
+std::uint32_t ledger::outstanding() const
 {
-    return static_cast<std::uint32_t>(
-        std::ranges::count(messages_, stage::queued, &sent_message::is));
+    return static_cast<std::uint32_t>(std::ranges::count_if(
+        messages_, [](auto const& m) { return m.is == stage::sending || m.is == stage::queued; }));
+}
+
+std::uint32_t ledger::left_behind(bool settlements_arrived) const
+{
+    return static_cast<std::uint32_t>(std::ranges::count_if(messages_, [&](auto const& m) {
+        return m.is == stage::queued || (m.is == stage::sending && m.written)
+               || (m.is == stage::arrived && !settlements_arrived);
+    }));
 }
 
 bool ledger::only_presettled_queued() const
 {
     return std::ranges::all_of(messages_,
-                               [](auto const& m) { return m.is != stage::queued || m.presettled; });
+                               [](auto const& m) { return m.is > stage::queued || m.presettled; });
 }
 
 bool ledger::any_abandoned() const

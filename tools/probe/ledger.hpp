@@ -1,7 +1,7 @@
 // The messages of one script: their content, and the oracle for what comes back.
 #pragma once
 
-#include "tools/probe/result.hpp"
+#include "tools/probe/checks.hpp"
 
 #include <sluice/engine/body_source.hpp>
 
@@ -13,7 +13,7 @@ namespace sluice::tools::probe {
 
 /// As a body source it yields all its bytes, and then waits until `finished` is set.
 struct sent_message final : engine::body_source {
-    enum class stage : std::uint8_t { sending, queued, arrived, abandoned };
+    enum class stage : std::uint8_t { sending, queued, arrived, abandoned, refused };
 
     engine::pull_result pull(std::span<std::byte> into) noexcept override;
 
@@ -27,7 +27,13 @@ struct sent_message final : engine::body_source {
     bool resolved = false;  ///< it has an outcome, or needs none
     bool presettled = false;
     bool released = false;
+    bool written = false;  ///< its last frame has been encoded
 };
+
+/// A new value for ledger's `token`.
+std::string random_token();
+/// Whether a message has the id that some run of the probe would give it.
+bool is_probe_message(bytes_view encoded);
 
 class ledger {
 public:
@@ -48,8 +54,11 @@ public:
     arrival check(bytes_view encoded);
 
     bool all_resolved() const;
-    /// Messages that the broker holds.
-    std::uint32_t queued() const;
+    /// Messages that have yet to come back.
+    std::uint32_t outstanding() const;
+    /// Messages that the broker may hold.
+    /// @param settlements_arrived whether it has provably read the probe's dispositions
+    std::uint32_t left_behind(bool settlements_arrived) const;
     bool only_presettled_queued() const;
     bool any_abandoned() const;
 

@@ -1,16 +1,17 @@
 // `sluice probe`: its options.
 #include "tools/command.hpp"
-#include "tools/common/interrupt.hpp"
 #include "tools/common/peer_options.hpp"
 #include "tools/common/safe_text.hpp"
 #include "tools/probe/broker_probe.hpp"
+#include "tools/probe/broker_runner.hpp"
 #include "tools/probe/cases.hpp"
 #include "tools/probe/client_probe.hpp"
-
-#include <sluice/audit/rule.hpp>
+#include "tools/probe/queue_facts.hpp"
+#include "tools/probe/stop_signals.hpp"
 
 #include <fmt/format.h>
 
+#include <cctype>
 #include <cerrno>
 #include <fstream>
 #include <memory>
@@ -24,6 +25,10 @@ struct probe_arguments {
     peer_options peer;
     std::vector<std::string> cases;
     std::vector<std::string> ignored;
+    std::vector<std::string> skipped;
+    std::vector<std::string> expected;
+    std::vector<std::string> expected_files;
+    std::optional<double> long_timeout;
     std::optional<std::uint64_t> sequences;
     std::optional<std::string> replay;
     std::optional<std::string> listen;
@@ -34,6 +39,7 @@ struct probe_arguments {
     double timeout = 1;
     double seconds = 0;
     bool no_cases = false;
+    bool zero_ids = false;
     bool list = false;
     bool json = false;
 };
@@ -51,13 +57,44 @@ void write_report_file(std::optional<std::string> const& file, std::string const
                                              std::generic_category().message(errno))};
 }
 
-std::set<std::string> ignored_checks(probe_arguments const& a)
+check_names ignored_checks(probe_arguments const& a)
 {
-    for (auto const& name : a.ignored)
-        if (std::ranges::count(own_checks, name, &own_check::name) == 0
-            && std::ranges::count(audit::rules(), name, &audit::rule_info::name) == 0)
+    check_names out;
+    for (auto const& name : a.ignored) {
+        if (reported_name(name).empty())
             throw std::invalid_argument{fmt::format("--ignore: there is no check '{}'", name)};
-    return {a.ignored.begin(), a.ignored.end()};
+        out.emplace(reported_name(name));
+    }
+    return out;
+}
+
+expectations expectations_of(probe_arguments const& a)
+{
+    expectations out;
+    for (auto const& entry : a.expected) out.add(entry, "--expect");
+    for (auto const& file : a.expected_files) {
+        std::ifstream in{file, std::ios::binary};
+        std::string content(expectations::file_bytes_max + 1, '\0');
+        in.read(content.data(), static_cast<std::streamsize>(content.size()));
+        if (!in.eof())
+            throw std::invalid_argument{fmt::format("cannot read '{}': {}", file,
+                                                    in ? "it is larger than 1 MiB"
+                                                       : std::generic_category().message(errno))};
+        content.resize(static_cast<std::size_t>(in.gcount()));
+        out.add_file(content, file);
+    }
+    return out;
+}
+
+run_limits limits_of(probe_arguments const& a)
+{
+    auto const rounded = [](double seconds) {
+        return std::chrono::ceil<milliseconds>(std::chrono::duration<double>{seconds});
+    };
+    if (a.long_timeout.value_or(a.timeout) < a.timeout)
+        throw std::invalid_argument{"--long-timeout must not be shorter than --timeout"};
+    return {.timeout = rounded(a.timeout),
+            .long_timeout = rounded(a.long_timeout.value_or(std::max(10.0, 2 * a.timeout)))};
 }
 
 broker_target target_of(peer_options const& peer)
@@ -93,14 +130,52 @@ std::string shell_quoted(std::string_view word)
     return out + "'";
 }
 
-/// Without credentials and TLS options.
-std::string replay_prefix(broker_target const& target)
+std::string url_with_options(net::url const& url)
 {
-    auto out = "sluice probe " + shell_quoted(target.url.to_string());
-    if (!target.address.empty())
-        out += " -a " + shell_quoted(target.address);
-    for (auto const& capability : target.capabilities)
-        out += " --capability " + shell_quoted(capability);
+    auto out = url.to_string();
+    auto separator = '?';
+    for (auto const& [name, value] : url.options) {
+        out += fmt::format("{}{}=", std::exchange(separator, '&'), name);
+        for (char const c : value) {
+            auto const byte = static_cast<unsigned char>(c);
+            auto const plain = std::isalnum(byte) != 0 || c == '.' || c == '-' || c == '_';
+            out += plain ? std::string{c} : fmt::format("%{:02X}", byte);
+        }
+    }
+    return out;
+}
+
+/// The command with every option that affects a test, except for passwords.
+std::string replay_prefix(probe_arguments const& a, broker_target const& target)
+{
+    std::string out = "sluice probe ";
+    out += a.listen ? "--listen " + shell_quoted(*a.listen)
+                    : shell_quoted(url_with_options(target.url));
+    auto const add = [&](std::string_view option, std::string const& value) {
+        if (!value.empty())
+            out += fmt::format(" {} {}", option, shell_quoted(value));
+    };
+    auto const& peer = a.peer;
+    add("-a", target.address);
+    for (auto const& capability : peer.capabilities) add("--capability", capability);
+    add("--vhost", peer.vhost);
+    // In a URL, a user name without a password may be a token.
+    add("--user", target.credentials && !target.credentials->password.empty()
+                      ? target.credentials->user
+                      : peer.user);
+    add("--sasl", peer.sasl);
+    for (auto const& mechanism : peer.mechanisms) add("--sasl-mechanism", mechanism);
+    add("--tls-ca", peer.tls.ca_file);
+    add("--tls-cert", peer.tls.cert_file);
+    add("--tls-key", peer.tls.key_file);
+    add("--tls-server-name", peer.tls.server_name);
+    add("--container-id", peer.container_id);
+    for (auto const& check : a.ignored) add("--ignore", check);
+    out += peer.tls_insecure ? " --tls-insecure" : "";
+    out += peer.allow_plain_unencrypted ? " --allow-plain-unencrypted" : "";
+    out += a.zero_ids ? " --zero-ids" : "";
+    out += a.timeout != 1 ? fmt::format(" --timeout {}", a.timeout) : "";
+    out += a.long_timeout ? fmt::format(" --long-timeout {}", *a.long_timeout) : "";
     return terminal_text(out);
 }
 
@@ -108,11 +183,18 @@ broker_probe test_of(probe_arguments const& a)
 {
     for (auto const& wanted : a.cases)
         if (std::ranges::none_of(numbered_cases(),
-                                 [&](auto const& c) { return is_selected(c.number, {wanted}); }))
+                                 [&](auto const& c) { return selects(wanted, c.number); }))
             throw std::invalid_argument{
                 fmt::format("--case: there is no case '{}'; --list shows them", wanted)};
-    broker_probe test{
-        .cases = a.cases, .runs_cases = !a.no_cases, .seed = a.seed, .sequences = a.sequences};
+    for (auto const& unwanted : a.skipped)
+        if (!is_test_pattern(unwanted))
+            throw std::invalid_argument{
+                fmt::format("--skip: there is no case '{}'; --list shows them", unwanted)};
+    broker_probe test{.cases = a.cases,
+                      .skipped = a.skipped,
+                      .runs_cases = !a.no_cases,
+                      .seed = a.seed,
+                      .sequences = a.sequences};
     if (!a.cases.empty() && !a.sequences)
         test.sequences = 0;
     if (a.replay)
@@ -121,19 +203,19 @@ broker_probe test_of(probe_arguments const& a)
 }
 
 /// Runs `body`, and writes the reports even if it ends early.
-int with_report(
-    probe_arguments const& a, std::string replay,
-    std::function<void(report&, line_output&, std::function<bool()> const&)> const& body)
+int with_report(probe_arguments const& a, std::string replay,
+                std::function<void(report&, line_output&)> const& body)
 {
     write_report_file(a.junit, {}, std::ios::app);
     write_report_file(a.html, {}, std::ios::app);
-    interrupt const signal;
+    stop_signals::install();
     terminal out{stdout, stderr, terminal::when_full::wait};
-    report results{out, a.json, std::move(replay)};
+    report results{out, a.json, std::move(replay), expectations_of(a)};
     std::string error;
     try {
-        body(results, out, [&] { return signal.requested(); });
-        if (results.status() == 0 && results.count(verdict::pass) == 0)
+        body(results, out);
+        if (results.status() == 0
+            && results.count(verdict::pass) + results.count(verdict::expected) == 0)
             error = "nothing was tested conclusively";
     } catch (std::runtime_error const& e) {
         error = safe_text(e.what());
@@ -152,19 +234,24 @@ int probe_broker(probe_arguments const& a)
     auto const target = target_of(a.peer);
     auto const test = test_of(a);
     auto const ignored = ignored_checks(a);
-    auto const timeout = std::chrono::ceil<milliseconds>(std::chrono::duration<double>{a.timeout});
-    return with_report(a, replay_prefix(target),
-                       [&](report& results, line_output& out, auto const& interrupted) {
-                           results.set_peer(target.url.to_string());
-                           broker_runner broker{target};
-                           if (!broker.product().empty())
-                               results.set_peer(broker.product() + " at " + target.url.to_string());
-                           campaign judge{[&](script const& plan, milliseconds limit) {
-                                              return broker.run(plan, limit);
-                                          },
-                                          timeout, ignored, interrupted};
-                           test_broker(test, judge, results, out, interrupted);
-                       });
+    auto const limits = limits_of(a);
+    return with_report(a, replay_prefix(a, target), [&](report& results, line_output& out) {
+        results.set_peer(target.url.to_string());
+        broker_runner broker{target, limits.long_timeout};
+        try {
+            broker.admit(
+                [&](std::string const& product) { return look_up_queue(a.peer, product, out); });
+            if (!broker.product().empty())
+                results.set_peer(broker.product() + " at " + target.url.to_string());
+            campaign judge{std::bind_front(&broker_runner::run, &broker), limits, ignored};
+            test_broker(test, judge, results, out);
+        } catch (std::runtime_error const& e) {
+            auto const left = broker.leftovers_text();
+            throw cannot_probe{fmt::format("{}{}{}",
+                                           stop_signals::overdue() ? "interrupted" : e.what(),
+                                           left.empty() ? "" : ". ", left)};
+        }
+    });
 }
 
 int probe_clients(probe_arguments const& a, std::string const& listen)
@@ -177,11 +264,11 @@ int probe_clients(probe_arguments const& a, std::string const& listen)
                             .seed = a.seed,
                             .connections = a.connections,
                             .seconds = a.seconds,
+                            .zero_ids = a.zero_ids,
                             .ignored = ignored_checks(a)};
-    return with_report(a, "sluice probe --listen " + terminal_text(shell_quoted(listen)),
-                       [&](report& results, line_output& out, auto const& interrupted) {
-                           test_clients(test, results, out, interrupted);
-                       });
+    return with_report(a, replay_prefix(a, {}), [&](report& results, line_output& out) {
+        test_clients(test, results, out);
+    });
 }
 
 int run_probe(probe_arguments const& a)
@@ -218,12 +305,23 @@ void add_broker_options(CLI::App& app, probe_arguments& a)
         app.add_option("--sequences", a.sequences,
                        "generated sequences to run (default: 20 to 200, until a minute is over)")
             ->group(group);
+    auto* const skip =
+        app.add_option(
+               "--skip", a.skipped,
+               "do not run this case, group or sequence, such as 3.12, 3 or seed-7; repeatable")
+            ->type_name("TEST")
+            ->allow_extra_args(false)
+            ->group(group);
     app.add_option("--replay", a.replay, "run only this script")
         ->type_name("SCRIPT")
-        ->excludes(cases, none, sequences)
+        ->excludes(cases, none, sequences, skip)
         ->group(group);
     app.add_option("--timeout", a.timeout,
                    "silence that counts as a stall; a replay waits twice as long (default: 1)")
+        ->check(CLI::Range(0.01, 3600.0))
+        ->group(group);
+    app.add_option("--long-timeout", a.long_timeout,
+                   "silence before the first stall of each kind is reported (default: 10)")
         ->check(CLI::Range(0.01, 3600.0))
         ->group(group);
 }
@@ -238,7 +336,8 @@ void add_probe(CLI::App& program, action& chosen)
     auto a = std::make_shared<probe::probe_arguments>();
     auto& app = *program.add_subcommand(
         "probe", "Test the flow control of an AMQP 1.0 broker or client\n"
-                 "Sends only legal frames, and never consumes a message that it did not send.\n"
+                 "Sends only legal frames, and refuses a queue that somebody else uses. On some\n"
+                 "brokers, that check costs the first message one delivery attempt.\n"
                  "Exit status: 0 nothing is broken; 1 something is; 2 the test could not run.");
     probe::add_broker_options(app, *a);
     auto const for_brokers = app.get_options(
@@ -257,10 +356,23 @@ void add_probe(CLI::App& program, action& chosen)
         ->check(above_zero())
         ->needs(listen)
         ->group(group);
-    app.add_option("--seed", a->seed, "of the first sequence or connection (default: 1)")
+    app.add_flag("--zero-ids", a->zero_ids,
+                 "start all ids and delivery-counts at 0, never near 2^31 or 2^32")
+        ->needs(listen)
+        ->group(group);
+    app.add_option("--seed", a->seed,
+                   "random seed of the first sequence or connection (default: 1)")
         ->excludes("--replay");
     app.add_option("--ignore", a->ignored, "do not report this check; repeatable")
         ->type_name("CHECK")
+        ->allow_extra_args(false);
+    app.add_option("--expect", a->expected,
+                   "a known failure, such as 2.10:session-window; it is an error if the test "
+                   "passes; repeatable")
+        ->type_name("TEST:CHECK")
+        ->allow_extra_args(false);
+    app.add_option("--expect-file", a->expected_files, "read known failures, one on each line")
+        ->type_name("FILE")
         ->allow_extra_args(false);
     app.add_flag("--json", a->json, "print one JSON object per result and failure");
     app.add_option("--junit", a->junit, "write a JUnit XML report")->type_name("FILE");

@@ -19,8 +19,8 @@ std::string checks_of(outcome const& o, std::string_view quote = {})
 
 markup verdict_tag(verdict v)
 {
-    constexpr std::array<std::string_view, 5> classes{"good", "idle", "window", "suspicious",
-                                                      "violation"};
+    constexpr std::array<std::string_view, verdict_names.size()> classes{
+        "good", "idle", "idle", "window", "idle", "failed", "suspicious", "violation"};
     return markup{}.add("<span class='tag {}'>{}</span>", classes[static_cast<std::size_t>(v)],
                         name(v));
 }
@@ -37,13 +37,23 @@ markup escaped_lines(std::string_view text)
     return out;
 }
 
+std::string fixed_text(std::string_view entry)
+{
+    return fmt::format("the expected failure {} is fixed; remove it from the list", entry);
+}
+
 markup result_row(test_result const& r)
 {
     markup row;
     row.add(
         "<tr><td style='white-space:nowrap'>{}<td style='white-space:nowrap'>{}<td>{}<td>{}<td>",
         r.id, r.section, r.title, verdict_tag(r.outcome.worst()));
-    for (auto const& f : r.outcome.faults) row.add("<a href='#{}'>{}</a><br>", f.check, f.check);
+    for (auto const& f : r.outcome.faults) {
+        if (f.expected)
+            row.add("{}: {}<br>", f.check, f.text);
+        else
+            row.add("<a href='#{}'>{}</a>: {}<br>", f.check, f.check, f.text);
+    }
     return row.add("{}\n", r.outcome.faults.empty() ? r.outcome.note : "");
 }
 
@@ -53,8 +63,12 @@ void report::add(test_result result)
 {
     auto const& o = result.outcome;
     ++counts_[static_cast<std::size_t>(o.worst())];
+    expected_.record(result.id, o);
     auto const listed = result.listed_if_passed || o.worst() != verdict::pass;
-    auto const remark = o.faults.empty() ? o.note : checks_of(o);
+    auto remark = o.faults.empty() ? o.note : checks_of(o);
+    if (!result.settings.empty() && o.worst() != verdict::pass)
+        remark += fmt::format("{} ({})", o.faults.empty() || o.note.empty() ? "" : "; " + o.note,
+                              result.settings);
     if (json_)
         out_.result(json_object{}
                         .add("type", "result")
@@ -64,6 +78,9 @@ void report::add(test_result result)
                         .add("result", name(o.worst()))
                         .add_json("checks", "[" + checks_of(o, "\"") + "]")
                         .add("note", o.note)
+                        .add("seconds", result.seconds)
+                        .add("settings", result.settings)
+                        .add_json("faults", faults_json(o))
                         .text());
     else if (listed)
         write_lines(
@@ -74,7 +91,6 @@ void report::add(test_result result)
                         19));
     if (!listed || rows_.size() == rows_max)
         return;
-    for (auto& f : result.outcome.faults) f.diagram.clear();
     rows_.push_back(std::move(result));
 }
 
@@ -89,11 +105,32 @@ std::string report::replay_command(fault const& f) const
                             : fmt::format("{} --replay '{}'", replay_, f.script);
 }
 
+std::string report::faults_json(outcome const& o) const
+{
+    std::string out;
+    for (auto const& f : o.faults) {
+        out += out.empty() ? "" : ",";
+        out += json_object{}
+                   .add("check", f.check)
+                   .add("result", name(f.verdict))
+                   .add("text", f.text)
+                   .add("rule", f.rule)
+                   .add("script", f.script)
+                   .add("replay", replay_command(f))
+                   .add("expected", f.expected)
+                   .text();
+    }
+    return fmt::format("[{}]", out);
+}
+
 std::string report::failure_text(fault const& f) const
 {
+    auto const section = f.section.empty() ? "" : fmt::format(" [{}]", f.section);
     return fmt::format(
-        "{}\n\n{}\n   {}\n",
-        fit_columns(fmt::format("{} [{}] {}: {}", f.check, f.section, name(f.verdict), f.text)),
+        "{}\n{}\n{}\n{}\n   {}\n",
+        fit_columns(fmt::format("{}{} {}: {}", f.check, section, name(f.verdict), f.text)),
+        fit_columns(fmt::format("Rule: {}.", f.rule)),
+        f.settings.empty() ? "" : fit_columns("Settings: " + f.settings) + "\n",
         diagram_text(f.diagram), replay_command(f));
 }
 
@@ -106,6 +143,8 @@ void report::add_failure(fault example)
                         .add("section", example.section)
                         .add("result", name(example.verdict))
                         .add("text", example.text)
+                        .add("rule", example.rule)
+                        .add("settings", example.settings)
                         .add("script", example.script)
                         .add("replay", replay_command(example))
                         .add("diagram", diagram_text(example.diagram))
@@ -124,10 +163,22 @@ std::string report::counts() const
     return out.empty() ? "no results" : out;
 }
 
-int report::status() const { return !error_.empty() ? 2 : failures_.empty() ? 0 : 1; }
+/// An incomplete run may have missed the test that fails.
+std::vector<std::string> report::fixed() const
+{
+    return error_.empty() ? expected_.fixed() : std::vector<std::string>{};
+}
+
+int report::status() const
+{
+    return !error_.empty() ? 2 : failures_.empty() && fixed().empty() ? 0 : 1;
+}
 
 void report::print_summary()
 {
+    for (auto const& entry : fixed())
+        out_.result(json_ ? json_object{}.add("type", "fixed").add("entry", entry).text()
+                          : fixed_text(entry));
     if (json_)
         return out_.result(json_object{}
                                .add("type", "summary")
@@ -137,6 +188,10 @@ void report::print_summary()
                                .add("should_broken", count(verdict::should_broken))
                                .add("unsupported", count(verdict::unsupported))
                                .add("inconclusive", count(verdict::inconclusive))
+                               .add("failed", count(verdict::failed))
+                               .add("expected", count(verdict::expected))
+                               .add("skipped", count(verdict::skipped))
+                               .add("fixed", std::uint64_t{fixed().size()})
                                .add("error", error_)
                                .text());
     write_lines(out_, &line_output::result,
@@ -148,31 +203,41 @@ std::string report::junit() const
     markup cases;
     std::size_t failed = 0;
     std::size_t skipped = 0;
+    double seconds = 0;
+    auto const begin_case = [&](std::string const& title, double time) {
+        cases.add(R"(<testcase classname="probe" name="{}" time="{:.3f}">)", title, time);
+        seconds += time;
+    };
     for (auto const& r : rows_) {
-        cases.add("<testcase classname=\"probe\" name=\"{} {}\">", r.id, r.title);
-        if (!r.outcome.faults.empty()) {
+        auto const& o = r.outcome;
+        begin_case(r.settings.empty() ? r.id + " " + r.title : r.id, r.seconds);
+        if (o.worst() >= verdict::failed) {
             ++failed;
-            cases.add("<failure type=\"{}\" message=\"{}\">", name(r.outcome.worst()),
-                      checks_of(r.outcome));
-            for (auto const& f : failures_)
-                if (r.outcome.find(f.check) != nullptr)
-                    cases.add("{}", escaped_lines(failure_text(f)));
+            cases.add("<failure type=\"{}\" message=\"{}\">", name(o.worst()), checks_of(o));
+            for (auto const& f : o.faults) cases.add("{}", escaped_lines(failure_text(f)));
             cases.add("</failure>");
-        } else if (r.outcome.otherwise != verdict::pass) {
+        } else if (o.worst() != verdict::pass) {
             ++skipped;
-            cases.add("<skipped message=\"{}: {}\"/>", name(r.outcome.otherwise), r.outcome.note);
+            cases.add("<skipped message=\"{}: {}\"/>", name(o.worst()),
+                      o.faults.empty() ? o.note : checks_of(o));
         }
         cases.add("</testcase>\n");
     }
+    for (auto const& entry : fixed()) {
+        ++failed;
+        begin_case("expected " + entry, 0);
+        cases.add("<failure type=\"fixed\" message=\"{}\"/></testcase>\n", fixed_text(entry));
+    }
     std::size_t const errors = error_.empty() ? 0 : 1;
-    if (errors != 0)
-        cases.add("<testcase classname=\"probe\" name=\"run\"><error message=\"{}\"/></testcase>\n",
-                  error_);
+    if (errors != 0) {
+        begin_case("run", 0);
+        cases.add("<error message=\"{}\"/></testcase>\n", error_);
+    }
     return markup{}
-        .add("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuite name=\"sluice probe: {}\" "
-             "tests=\"{}\" "
-             "failures=\"{}\" skipped=\"{}\" errors=\"{}\">\n{}</testsuite>\n",
-             peer_, rows_.size() + errors, failed, skipped, errors, cases)
+        .add("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuite name=\"sluice probe\" "
+             "hostname=\"{}\" tests=\"{}\" failures=\"{}\" skipped=\"{}\" errors=\"{}\" "
+             "time=\"{:.3f}\">\n{}</testsuite>\n",
+             peer_, rows_.size() + fixed().size() + errors, failed, skipped, errors, seconds, cases)
         .html();
 }
 
@@ -186,13 +251,15 @@ std::string report::html() const
     body.add("</header><p class=note>{}</p>", peer_);
     if (!error_.empty())
         body.add("<div class=card><span class='tag failed'>Incomplete</span> {}</div>", error_);
+    for (auto const& entry : fixed()) body.add("<div class=card>{}</div>", fixed_text(entry));
     if (!failures_.empty())
         body.add("<h2>Failures</h2>");
     for (auto const& f : failures_)
-        body.add("<section class=card id='{}'><h3>{} {} <small>section "
-                 "{}</small></h3><p>{}</p><p><code>{}</code></p>{}</section>\n",
-                 f.check, verdict_tag(f.verdict), f.check, f.section, f.text, replay_command(f),
-                 diagram_markup(f.diagram));
+        body.add("<section class=card id='{}'><h3>{} {} <small>{}</small></h3><p>{}</p>"
+                 "<p>Rule: {}.</p><p class=note>{}</p><p><code>{}</code></p>{}</section>\n",
+                 f.check, verdict_tag(f.verdict), f.check,
+                 f.section.empty() ? "" : "section " + f.section, f.text, f.rule, f.settings,
+                 replay_command(f), diagram_markup(f.diagram));
     body.add("<h2>Results</h2><div class='card wide'><table "
              "class=grid><tr><th>Test<th>Section<th>Title<th>Result<th>Details\n");
     for (auto const& r : rows_) body.add("{}", result_row(r));

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -12,62 +13,68 @@
 
 namespace sluice::tools::probe {
 
-/// From best to worst.
-enum class verdict : std::uint8_t { pass, unsupported, inconclusive, should_broken, must_broken };
+using probe_clock = std::chrono::steady_clock;
+using std::chrono::milliseconds;
 
-inline constexpr std::array<std::string_view, 5> verdict_names{
-    "pass", "unsupported", "inconclusive", "SHOULD broken", "MUST broken"};
+inline double seconds_since(probe_clock::time_point start)
+{
+    return std::chrono::duration<double>{probe_clock::now() - start}.count();
+}
+
+/// From best to worst. `failed` is for faults for which the standard has no MUST or SHOULD.
+enum class verdict : std::uint8_t {
+    pass,
+    skipped,
+    unsupported,
+    inconclusive,
+    expected,
+    failed,
+    should_broken,
+    must_broken
+};
+
+inline constexpr std::array<std::string_view, 8> verdict_names{
+    "pass",   "skipped",       "unsupported", "inconclusive", "expected failure",
+    "failed", "SHOULD broken", "MUST broken"};
 inline std::string_view name(verdict v) { return verdict_names[static_cast<std::size_t>(v)]; }
 
+/// What a fault rests on. All but `frames` must repeat before a broker is blamed.
+enum class evidence : std::uint8_t {
+    frames,
+    behaviour,
+    silence,  ///< something did not come
+    ending,   ///< a link, session or connection ended
+};
+
 struct fault {
-    std::string check{};  ///< an auditor rule, or one of own_checks
-    std::string section{};
+    std::string check{};    ///< an auditor rule, or one of own_checks
+    std::string section{};  ///< of the MUST or SHOULD
     probe::verdict verdict = verdict::must_broken;
+    std::string_view rule{};  ///< one sentence, in static storage
     std::string text{};
     sequence_diagram diagram{};
-    bool needs_replay = false;  ///< the frames alone do not prove it
-    std::string script{};       ///< the smallest known script that shows it
-    std::uint64_t seed = 0;     ///< without a script: of the client's connection
+    probe::evidence evidence = evidence::frames;
+    std::string script{};    ///< the smallest known script that shows it
+    std::uint64_t seed = 0;  ///< without a script: of the client's connection
+    std::string settings{};  ///< of that connection
+    bool expected = false;
+
+    bool needs_replay() const noexcept { return evidence != evidence::frames; }
 };
-
-/// A check that the auditor cannot make, because it needs the messages or a clock.
-struct own_check {
-    std::string_view name;
-    std::string_view section;
-    probe::verdict verdict;
-    bool needs_replay;
-};
-
-namespace checks {
-inline constexpr own_check content{"content", "3.2", verdict::must_broken, false};
-inline constexpr own_check aborted{"aborted-delivered", "2.6.14", verdict::must_broken, false};
-inline constexpr own_check drain{"drain-unanswered", "2.6.7", verdict::must_broken, true};
-inline constexpr own_check echo{"echo-unanswered", "2.7.4", verdict::should_broken, true};
-inline constexpr own_check echo_loop{"echo-repeated", "2.7.4", verdict::should_broken, true};
-inline constexpr own_check order{"order", "2.6", verdict::should_broken, true};
-inline constexpr own_check duplicate{"duplicate", "2.6.12", verdict::should_broken, true};
-inline constexpr own_check partial{"delivery-stalled", "2.6.14", verdict::should_broken, true};
-inline constexpr own_check missing{"no-delivery", "2.6.7", verdict::should_broken, true};
-inline constexpr own_check outcome{"no-outcome", "2.6.12", verdict::should_broken, true};
-inline constexpr own_check settlement{"no-settlement", "2.8.3", verdict::should_broken, true};
-inline constexpr own_check refused{"legal-frames-refused", "2.8.15", verdict::should_broken, true};
-}  // namespace checks
-
-inline constexpr std::array own_checks{checks::content,    checks::aborted, checks::drain,
-                                       checks::echo,       checks::order,   checks::duplicate,
-                                       checks::partial,    checks::missing, checks::outcome,
-                                       checks::settlement, checks::refused, checks::echo_loop};
 
 /// Of one script, or of one client connection.
 struct outcome {
     std::vector<fault> faults{};
     probe::verdict otherwise = verdict::pass;  ///< if there is no fault
     std::string note{};                        ///< why it is unsupported or inconclusive
+    bool needs_consumer = false;  ///< an outcome came only after the probe had received the message
+    milliseconds slowest_answer{};  ///< the longest silence beyond the timeout that an answer ended
 
     probe::verdict worst() const
     {
         auto out = otherwise;
-        for (auto const& f : faults) out = std::max(out, f.verdict);
+        for (auto const& f : faults)
+            out = std::max(out, f.expected ? verdict::expected : f.verdict);
         return out;
     }
     fault const* find(std::string_view check) const

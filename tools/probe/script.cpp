@@ -124,8 +124,10 @@ std::string script::text() const
 script parse_script(std::string_view text)
 {
     script out;
+    if (text.starts_with("\xEF\xBB\xBF"))  // the byte order mark of a file
+        text.remove_prefix(3);
     while (!text.empty()) {
-        auto const word = text.substr(0, text.find(' '));
+        auto const word = text.substr(0, text.find_first_of(" \t\n\v\f\r"));
         text.remove_prefix(std::min(text.size(), word.size() + 1));
         if (!word.empty())
             add_word(out, word);

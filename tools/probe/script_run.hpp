@@ -1,97 +1,50 @@
-// Runs one script against a broker, on a connection of its own.
+// Runs the steps of one script, and decides when the broker has stalled.
 #pragma once
 
-#include "tools/probe/broker_connection.hpp"
-#include "tools/probe/ledger.hpp"
-#include "tools/probe/script.hpp"
-
-#include <array>
-#include <utility>
-#include <vector>
+#include "tools/probe/campaign.hpp"
+#include "tools/probe/conversation.hpp"
 
 namespace sluice::tools::probe {
 
 class script_run {
 public:
-    /// @param timeout the silence after which an expected frame counts as missing
-    /// @throws cannot_probe
-    script_run(broker_target const& target, script const& plan, ledger messages,
-               milliseconds timeout);
+    script_run(conversation& broker, script const& plan, run_limits const& limits)
+        : broker_{broker}, plan_{plan}, limits_{limits}
+    {
+    }
 
-    /// Runs the steps, then receives every message that is left. @throws cannot_probe
+    /// Runs the steps, receives every message that is left, and closes the connection.
     outcome execute();
-    /// Removes this process's leftovers from the address.
-    /// @throws cannot_probe if the address is refused or holds another message
-    void purge();
-
-    std::string product() { return connection_.wire().peer_product(); }
 
 private:
-    /// Unwinds the script. `result_` has the reason.
-    struct stopped {};
-    using predicate = std::function<bool()>;
-
-    // steps
-    void set_up();
-    engine::session& begin_session();
-    engine::sender& attach_sender(engine::session& on, bool leaves_in_mid_delivery = false);
-    void attach_receiver(engine::session& on);
-    engine::link_options link_options(std::string_view role);
     void perform(step s);
-    sent_message& send(std::size_t link, std::uint32_t size, bool settled = false);
     std::pair<sent_message*, engine::outgoing_delivery*> send_part(engine::sender& on,
                                                                    std::uint32_t size);
     void stream(std::uint32_t size, bool split);
     void abandon(verb how, std::uint32_t size);
-    void set_credit(std::uint32_t credit);
     void sync();
     void receive();
     void drain(std::uint32_t credit);
-    void settle_held(bool release);
     void echo(bool on_link);
     bool answer_has_echo(bool on_link);
     void echo_two_links();
     void shut_window();
     void open_window();
     void conclude();
-    void close();
 
-    // waiting
-    bool wait(predicate const& done, milliseconds silence);
-    void require(predicate const& done, std::string_view what);
-    bool expect(predicate const& done);
-    bool mid_delivery() const;
-    void accuse(own_check const& check, std::string text);
-    void excuse(verdict why, std::string note);
-    [[noreturn]] void stall(own_check const& check, std::string text);
+    void await_room(predicate const& written);
+    bool consume_until(predicate const& done);
+    bool arrives(own_check const& check, predicate const& done);
+    [[noreturn]] void stall(own_check const& check, std::string const& text);
 
-    // events
-    void on_event(engine::event const& e);
-    void on_outcome(engine::event const& e);
-    void on_delivery(engine::incoming_delivery& d);
-    void on_ended(std::string_view what, amqp_error const& why, bool by_peer);
-
-    broker_target const& target_;
+    conversation& broker_;
     script const& plan_;
-    ledger ledger_;
-    milliseconds timeout_;
-    outcome result_;
+    run_limits const& limits_;
     sequence_diagram before_stall_;
-    std::string address_;
-    std::vector<std::pair<engine::incoming_delivery*, sent_message*>> held_;
-    std::array<engine::sender*, 2> senders_{};
-    engine::receiver* receiver_ = nullptr;
-    engine::session* session_ = nullptr;
-    engine::link* leaving_link_ = nullptr;
-    engine::session* leaving_session_ = nullptr;
-    unsigned links_ = 0;
-    bool ready_ = false;  // the links are attached
-    bool shut_ = false;   // the incoming window
-    bool purging_ = false;
-    bool closing_ = false;
-    bool stopped_ = false;
-    bool foreign_ = false;
-    broker_connection connection_;
+    probe_clock::time_point silent_since_;
+    milliseconds slowest_answer_{};
+    bool shut_ = false;  // the incoming window
+    bool needs_queue_ = false;
 };
 
 }  // namespace sluice::tools::probe

@@ -84,6 +84,7 @@ void audited_wire::on_frame(audit::observed_frame const& frame)
     collect_findings();  // those of the previous frame, while it is the latest in the history
     traced_frame const traced{frame};
     history_.add(traced);
+    setup_.add(traced);
     if (traced.name != "heartbeat")
         ++seen_.frames;
     if (frame.direction != peer_)
@@ -103,18 +104,15 @@ void audited_wire::collect_findings()
         if (f.severity != audit::severity::violation || !is_in_scope(f.rule)
             || audited_.otherwise != verdict::pass)
             continue;
-        if (f.rule == audit::rule::link_credit && f.direction == peer_ && allows_excess_)
-            continue;
         if (f.direction != peer_) {
             audited_.otherwise = verdict::inconclusive;
             audited_.note = "the probe's own frame broke a rule: " + f.text();
-        } else if (audited_.find(f.rule_name()) == nullptr) {
-            auto const detail = f.detail.empty() ? "" : " (" + f.detail + ")";
-            audited_.faults.push_back(
-                {.check = std::string{f.rule_name()},
-                 .section = std::string{f.section()},
-                 .text = fmt::format("expected {}{}, actual {}", f.expected, detail, f.actual),
-                 .diagram = history_.diagram(&f)});
+        } else if (auto found = fault_of(f); audited_.find(found.check) == nullptr) {
+            found.diagram = setup_.with_grounds(history_.diagram(&f), f);
+            if (found.check == checks::receiver_count.name)
+                found.text += fmt::format("; the sender attached with initial-delivery-count {}",
+                                          setup_.initial_delivery_count(f));
+            audited_.faults.push_back(std::move(found));
         }
     }
 }

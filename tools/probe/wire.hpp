@@ -1,7 +1,8 @@
 // An engine on a byte stream, with the auditor on both directions. Driven by one thread.
 #pragma once
 
-#include "tools/probe/result.hpp"
+#include "tools/probe/checks.hpp"
+#include "tools/probe/setup_frames.hpp"
 
 #include <sluice/audit/checker.hpp>
 #include <sluice/engine/connection.hpp>
@@ -15,9 +16,6 @@
 #include <optional>
 
 namespace sluice::tools::probe {
-
-using probe_clock = std::chrono::steady_clock;
-using std::chrono::milliseconds;
 
 class audited_wire {
 public:
@@ -50,9 +48,6 @@ public:
         std::uint64_t peer_link_flows = 0;
         std::uint64_t peer_echoes = 0;
     };
-    /// A peer may have received a reduction of credit that its link has not applied yet, so later
-    /// deliveries are not held against it. [2.6.10]
-    void allow_excess_deliveries() noexcept { allows_excess_ = true; }
     /// Later flows state this incoming window instead of the engine's, which is never reduced and
     /// never above 2^31 - 1.
     void override_window(std::optional<std::uint32_t> window) noexcept { window_ = window; }
@@ -60,6 +55,8 @@ public:
     /// The peer's product and version, as its open states them.
     std::string peer_product() const;
     sequence_diagram diagram() const { return history_.diagram(); }
+    /// As diagram(), with the attach frames that state a settle mode.
+    sequence_diagram settlement_diagram() const { return setup_.with_settle_modes(diagram()); }
     /// The peer's first violation of each rule. If the probe itself broke a rule, the outcome is
     /// inconclusive and the peer's later frames are not held against it.
     outcome const& audited() const noexcept { return audited_; }
@@ -79,7 +76,8 @@ private:
     engine::connection engine_;
     handler on_event_;
     audit::direction peer_;
-    audit::checker checker_;
+    audit::checker checker_{audit::options{.credit_reduction_needs_flow = true}};
+    setup_frames setup_;
     frame_history history_{64};
     probe_clock::time_point started_ = probe_clock::now();
     bytes buffer_;
@@ -87,7 +85,6 @@ private:
     tally seen_;
     outcome audited_;
     std::optional<std::uint32_t> window_;
-    bool allows_excess_ = false;
     bool closed_ = false;
     bool lost_ = false;
 };

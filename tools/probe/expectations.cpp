@@ -1,0 +1,117 @@
+#include "tools/probe/expectations.hpp"
+
+#include "tools/common/text_decoder.hpp"
+#include "tools/probe/cases.hpp"
+
+#include <sluice/codec/printable.hpp>
+
+#include <fmt/format.h>
+
+#include <stdexcept>
+
+namespace sluice::tools::probe {
+namespace {
+
+constexpr std::string_view seed_prefix = "seed-";
+
+std::string_view without_blanks(std::string_view text)
+{
+    text.remove_prefix(std::min(text.size(), text.find_first_not_of(" \t")));
+    return text.substr(0, text.find_last_not_of(" \t") + 1);
+}
+
+}  // namespace
+
+bool selects(std::string_view pattern, std::string_view id)
+{
+    if (id.starts_with("seed "))
+        return pattern == "seeds"
+               || (pattern.starts_with(seed_prefix)
+                   && pattern.substr(seed_prefix.size()) == id.substr(seed_prefix.size()));
+    return pattern == id || pattern == id.substr(0, id.find('.'));
+}
+
+bool is_test_pattern(std::string_view pattern)
+{
+    if (pattern.starts_with(seed_prefix)) {
+        auto const digits = pattern.substr(seed_prefix.size());
+        return digits == "0"
+               || (digits.find_first_of("123456789") == 0
+                   && digits.find_first_not_of("0123456789") == std::string_view::npos);
+    }
+    return pattern == "seeds" || pattern == "replay"
+           || std::ranges::any_of(numbered_cases(),
+                                  [&](auto const& c) { return selects(pattern, c.number); });
+}
+
+void expectations::add(std::string_view text, std::string_view origin)
+{
+    auto const refuse = [&](std::string_view why, std::string_view part) {
+        throw std::invalid_argument{fmt::format("{}: {} '{}'", origin, why, printable(part, 80))};
+    };
+    auto const intermittent = text.ends_with('?');
+    text.remove_suffix(intermittent ? 1 : 0);
+    auto const colon = text.find(':');
+    if (colon == std::string_view::npos)
+        refuse("write TEST:CHECK, such as 2.10:session-window, not", text);
+    auto const test = without_blanks(text.substr(0, colon));
+    auto const check = without_blanks(text.substr(colon + 1));
+    if (!is_test_pattern(test))
+        refuse("there is no test", test);
+    if (reported_name(check).empty())
+        refuse("there is no check", check);
+    entries_.push_back({std::string{test}, std::string{reported_name(check)}, intermittent});
+}
+
+void expectations::add_file(std::string_view content, std::string_view file)
+{
+    std::string decoded;
+    try {
+        text_decoder decoder;
+        decoder.decode(content, decoded);
+        decoder.decode({}, decoded);
+    } catch (std::runtime_error const& e) {
+        throw std::invalid_argument{fmt::format("{}: {}", file, e.what())};
+    }
+    std::string_view rest = decoded;
+    for (int number = 1; !rest.empty(); ++number) {
+        if (rest.starts_with("\xEF\xBB\xBF"))
+            rest.remove_prefix(3);
+        auto const line = rest.substr(0, rest.find_first_of("\r\n"));
+        rest.remove_prefix(line.size());
+        rest.remove_prefix(rest.starts_with("\r\n") ? 2 : rest.empty() ? 0 : 1);
+        if (auto const text = without_blanks(line.substr(0, line.find('#'))); !text.empty())
+            add(text, fmt::format("{}, line {}", file, number));
+    }
+}
+
+void expectations::mark(std::string_view id, outcome& result) const
+{
+    for (auto& f : result.faults)
+        f.expected = std::ranges::any_of(
+            entries_, [&](entry const& e) { return e.check == f.check && selects(e.test, id); });
+}
+
+void expectations::record(std::string_view id, outcome const& result)
+{
+    for (auto& e : entries_) {
+        if (!selects(e.test, id))
+            continue;
+        // A test without a conclusion may be the one of a group that fails.
+        e.still_needed = e.still_needed || result.find(e.check) != nullptr
+                         || result.worst() == verdict::inconclusive
+                         || result.worst() == verdict::skipped;
+        e.passed = e.passed || result.worst() == verdict::pass;
+    }
+}
+
+std::vector<std::string> expectations::fixed() const
+{
+    std::vector<std::string> out;
+    for (auto const& e : entries_)
+        if (e.passed && !e.still_needed)
+            out.push_back(e.test + ":" + e.check);
+    return out;
+}
+
+}  // namespace sluice::tools::probe
