@@ -4,6 +4,13 @@ if(TARGET sluice_command)
     set(probe_tests python3 -B ${PROJECT_SOURCE_DIR}/interop/probe/command.py
         $<TARGET_FILE:sluice_command> {program:probe_client})
     sluice_add_interop_test(probe.command TIMEOUT 300 COMMAND ${probe_tests})
+    foreach(suite IN ITEMS verdicts named_address scripted_clients)
+        sluice_add_interop_test(probe.${suite} TIMEOUT 300
+            COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/probe/${suite}.py $<TARGET_FILE:sluice_command>)
+    endforeach()
+    sluice_add_interop_test(probe.named_address.rabbitmq4 BROKER rabbitmq4 TIMEOUT 300
+        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/probe/named_address.py $<TARGET_FILE:sluice_command>
+            "amqp://guest:guest@127.0.0.1:{port}")
     sluice_add_interop_test(soak.probe_clients SOAK TIMEOUT 3600 COMMAND ${probe_tests})
     set_tests_properties(interop.soak.probe_clients PROPERTIES ENVIRONMENT SLUICE_RUNS=10000)
     sluice_add_interop_test(soak.probe SOAK BROKER sluice TIMEOUT 3600
