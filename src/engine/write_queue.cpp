@@ -158,20 +158,29 @@ template <class Sink>
         round_ = flows_.size();
         owes_transfer_ = false;
     }
+    // Any link's flow also satisfies the session's request. The request stays queued behind that
+    // flow, which may find no room. [rule W2]
+    if (!flows_.front() && round_ > 1 && !separates_session_flows_)
+        std::swap(flows_[0], flows_[1]);
     auto* const slot = flows_.front();
     write_result written;
-    // Any link's flow also satisfies the session's request. [rule W2]
     if (slot || (session_slot_.flow_pending && (round_ == 1 || separates_session_flows_))) {
-        auto* const own = slot && separates_session_flows_ ? nullptr : &session_slot_;
-        written = sink.write_flow(slot, next_outgoing_id_, own && own->echo_pending, out);
+        auto const for_session = !slot || !separates_session_flows_;
+        auto const echo = for_session && session_slot_.echo_pending;
+        written = sink.write_flow(slot, next_outgoing_id_, echo, out);
         if (written.status != write_status::wrote)
             return written;
-        for (auto* const request : {slot, own})
-            if (request)
-                request->flow_pending = request->echo_pending = false;
+        if (slot)
+            slot->flow_pending = slot->echo_pending = false;
+        // A sender that waited for this flow may have asked for a window meanwhile. [rule W6]
+        if (for_session && echo == session_slot_.echo_pending)
+            session_slot_.flow_pending = session_slot_.echo_pending = false;
     }
-    flows_.pop_front();
-    --round_;
+    do {
+        flows_.pop_front();
+    } while (--round_ > 0 && !flows_.front() && !session_slot_.flow_pending);
+    if (round_ == 0 && !ready_.empty() && remote_window_ > 0)
+        owes_transfer_ = true;  // even if the next flow is requested before there is room for it
     return written;
 }
 

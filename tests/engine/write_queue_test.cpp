@@ -31,6 +31,9 @@ protected:
     write_result write_flow(write_slot* slot, transfer_id id, bool echo,
                             std::span<std::byte> /*out*/) override
     {
+        if (!flow_fits)
+            return {.status = write_status::no_room};
+        std::exchange(during_next_flow, [] {})();
         text += (echo ? "echo(" : "flow(") + (slot ? static_cast<named_slot*>(slot)->name : "")
                 + std::to_string(id.value()) + ") ";
         return {.status = write_status::wrote};
@@ -71,6 +74,8 @@ protected:
     named_slot a{{}, "a"};
     named_slot b{{}, "b"};
     std::function<void()> during_transfer = [] {};
+    std::function<void()> during_next_flow = [] {};
+    bool flow_fits = true;
     std::array<std::byte, 8> room{};
     std::string text;
 };
@@ -111,6 +116,35 @@ TEST_F(WriteQueue, WritesATransferBetweenTwoRoundsOfFlows)
     ASSERT_TRUE(write_one());
     queue.add_flow(&a, false);
     EXPECT_EQ(written(), "flow(a4294967295) flow(b4294967295) a flow(a0) ");
+}
+
+TEST_F(WriteQueue, WritesATransferAlthoughAFlowIsRequestedBeforeEachWrite)
+{
+    open_window(10);
+    send(a, 2);
+    for (int i = 0; i < 4; ++i) {
+        queue.add_flow(&b, false);
+        ASSERT_TRUE(write_one());
+    }
+    EXPECT_EQ(text, "flow(b4294967295) a flow(b0) a ");
+}
+
+TEST_F(WriteQueue, AsksForAWindowForASenderThatWaitedForItsFlow)
+{
+    during_next_flow = [&] { send(a, 1); };
+    queue.add_flow(&a, false);
+    EXPECT_EQ(written(), "flow(a4294967295) echo(4294967295) ");
+}
+
+TEST_F(WriteQueue, KeepsTheSessionFlowUntilALinkFlowHasReplacedIt)
+{
+    queue.add_flow(nullptr, false);
+    queue.add_flow(&a, false);
+    flow_fits = false;
+    ASSERT_FALSE(write_one());
+    queue.separate_session_flows();
+    flow_fits = true;
+    EXPECT_EQ(written(), "flow(a4294967295) flow(4294967295) ");
 }
 
 TEST_F(WriteQueue, HoldsAFlowUntilItIsReleased)
