@@ -586,10 +586,9 @@ void connection_core::begin_close(amqp_error why, bool overtake)
         explain(prefix + " while opening", closed);
     else if (!why.empty())
         explain(prefix + " by this side", closed);
-    for (auto const& s : std::vector{sessions_}) s->before_close(!overtake);
     advance(life_event::close_requested);
     steps_.stop();
-    for (auto const& session : sessions_) session->before_end();
+    for (auto const& s : std::vector{sessions_}) s->end_links(!overtake);
     std::ignore = engine().close(std::move(why), overtake);
 }
 

@@ -19,6 +19,14 @@ bool has_attached_link(connection_core const& connection)
     });
 }
 
+bool is_orderly_end_by_peer(failure_ptr const& why)
+{
+    return why && why->error.empty()
+           && (why->code == error::link_detached_by_peer
+               || why->code == error::session_ended_by_peer
+               || why->code == error::connection_closed_by_peer);
+}
+
 std::shared_ptr<bytes const> without_unsettled(attach theirs)
 {
     theirs.unsettled = {};
@@ -31,14 +39,16 @@ std::shared_ptr<bytes const> without_unsettled(attach theirs)
 
 link_core::link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                      std::shared_ptr<connection_core> connection_user, link_options const& options,
-                     terminus const& target, char const* kind)
+                     terminus const& target, link_kind kind)
     : tally_{&session->counted()},
       session_{std::move(session)},
       session_user_{std::move(user)},
       connection_user_{std::move(connection_user)},
-      name_{options.name.empty() ? session_->connection()->container().unique_name(kind)
+      name_{options.name.empty() ? session_->connection()->container().unique_name(
+                kind.side == role::sender ? "sender" : "receiver")
                                  : options.name},
       timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout},
+      kind_{kind},
       attach_first_{options.attach_first},
       for_management_{target.address == management_address}
 {
@@ -73,7 +83,7 @@ void link_core::start_close(amqp_error why, reply_ptr<> r)
 {
     submit_close(std::move(r), [this, why = std::move(why)](call<> c) {
         if (closing_.add(std::move(c), timeout_, core().now()))
-            begin_close(why, !why.empty());
+            end_for(why.empty() ? end_cause::close : end_cause::close_with_error, nullptr, why);
     });
 }
 
@@ -81,10 +91,8 @@ void link_core::start_stop(milliseconds timeout, reply_ptr<> r)
 {
     submit_close(std::move(r), [this, timeout](call<> c) {
         abandoned_ = true;
-        if (!closing_.add(std::move(c), timeout, core().now()))
-            return;
-        on_stopping();
-        on_abandoned();
+        if (closing_.add(std::move(c), timeout, core().now()))
+            end_for(end_cause::stop);
     });
 }
 
@@ -94,12 +102,22 @@ void link_core::abandon(std::shared_ptr<link_core> self)
         self,
         [](connection_core&, std::shared_ptr<link_core> const& link) {
             link->abandoned_ = true;
-            link->on_abandoned();
+            link->end_for(end_cause::last_handle);
         },
-        [](std::shared_ptr<link_core> const& link) { link->on_orphaned(); });
+        [](std::shared_ptr<link_core> const& link) { link->end_orphaned(); });
     if (!queued)
         core().release_later(std::move(self));
 }
+
+void link_core::end_unattached() noexcept
+{
+    set_ended(connection()->failure());
+    detaches_.close(failure());
+    end_orphaned();
+}
+
+/// This may run off the strand, so the plan gets no facts.
+void link_core::end_orphaned() { wind_down(plan_end(end_cause::orphaned, {}, {}), visible_end()); }
 
 std::shared_ptr<notice_channel<detach_notice>> link_core::detaches()
 {
@@ -174,8 +192,10 @@ link_facts link_core::facts() const
     auto known = shared(facts_);
     if (known)
         return known;
-    return std::make_shared<observed_link const>(observed_link{
-        .name = name(), .address = address(), .role = side(), .connection = connection().get()});
+    return std::make_shared<observed_link const>(observed_link{.name = name(),
+                                                               .address = address(),
+                                                               .role = kind_.side,
+                                                               .connection = connection().get()});
 }
 
 void link_core::tell_attached()
@@ -266,45 +286,47 @@ void link_core::adopt(engine::link& l)
         fail(make_failure(failed, "no " + refers_to()));
 }
 
-void link_core::begin_close(amqp_error why, bool overtake)
+void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
 {
-    auto const closed = !(abandoned() && outlives_link());
-    if (!ended() && (away() || (!engine_link_ && core().recovers()))) {
-        if (!engine_link_)
-            return on_ended(closed_locally());  // no event of the engine's will say so
-        std::ignore = engine_link_->detach(closed, std::move(why), true);
-        return fail(closed_locally());
+    using frame = end_plan::frame;
+    auto const plan = plan_end(cause,
+                               {.phase = phase(),
+                                .is_receiver = kind_.side == role::receiver,
+                                .has_engine_link = engine_link_ != nullptr,
+                                .is_detached = engine_link_ && engine_link_->over(),
+                                .reason_is_late = reason_is_late(),
+                                .is_abandoned = abandoned(),
+                                .is_durable = kind_.is_durable,
+                                .is_reserving = engine_link_ && is_reserving(),
+                                .is_server = core().is_server(),
+                                .reconnects = core().recovers()},
+                               core().profile());
+    wind_down(plan, why);
+    if (plan.detach == frame::closing || plan.detach == frame::non_closing)
+        std::ignore =
+            engine_link_->detach(plan.detach == frame::closing, std::move(error), plan.overtakes);
+    switch (plan.link) {
+    case end_plan::result::unchanged: return;
+    case end_plan::result::awaits_peer: return advance(life_event::close_requested);
+    case end_plan::result::fails: return fail(why ? why : closed_locally());
+    case end_plan::result::ends:
+        return on_ended(why ? why : reason_is_late() ? held_back_ : closed_locally());
     }
-    if (ended() || !engine_link_)
-        return;
-    if (reason_is_late())
-        return on_ended(held_back_);
-    before_close(!overtake);
-    advance(life_event::close_requested);
-    std::ignore = engine_link_->detach(closed, std::move(why), overtake);
 }
 
 /// The detach goes out; its answer is nobody's business, so the session need not wait for it
 /// either.
 void link_core::close_abandoned()
 {
-    begin_close({}, false);
+    end_for(end_cause::close);
     session_user_.reset();
     connection_user_.reset();
 }
 
-/// The peer's state of the link is not known: it is detached at once, and what the peer may still
-/// say is dropped.
 void link_core::give_up(std::error_code why, std::string what)
 {
-    if (ended())
-        return;
-    if (!engine_link_)  // no event will end it
-        return on_ended(make_failure(why, std::move(what)));
-    // A closing detach would delete a durable subscription with its messages.
-    auto const closed = (why == sluice::error::closed_locally && !abandoned()) || !outlives_link();
-    std::ignore = engine_link_->detach(closed, {}, true);
-    fail(make_failure(why, std::move(what)));
+    end_for(why == error::closed_locally ? end_cause::close_given_up : end_cause::attach_given_up,
+            make_failure(why, std::move(what)));
 }
 
 void link_core::fail(failure_ptr why)
@@ -317,7 +339,7 @@ void link_core::fail(failure_ptr why)
         core().reports().on_end(why);
     tell_detached({.why = why, .comes_back = false});
     detaches_.close(why);
-    on_detached(why);
+    end_for(is_orderly_end_by_peer(why) ? end_cause::peer_finished : end_cause::over, why);
     settle_calls(why);
     tell_dependent();
 }
@@ -332,7 +354,7 @@ void link_core::on_ended(failure_ptr why)
     auto* const gone = std::exchange(engine_link_, nullptr);
     if (gone)
         gone->context = nullptr;
-    on_released();
+    end_for(end_cause::released);
     if (gone)
         release_engine_link(*gone);
     session_->remove(*this);
@@ -492,7 +514,7 @@ void link_core::lose(loss what)
     if (what == loss::connection)
         recovery_.on_lost();
     if (engine_link_ || what != loss::link)  // away already: what waits may not outlive both
-        on_lost();
+        end_for(end_cause::loss);
     if (engine_link_) {
         auto* const gone = std::exchange(engine_link_, nullptr);
         gone->context = nullptr;
@@ -501,7 +523,7 @@ void link_core::lose(loss what)
     }
     advance(life_event::lost);
     if (abandoned())
-        on_abandoned();
+        end_for(end_cause::last_handle);
 }
 
 /// Leaves half of the channels to the application's sessions. @returns null to wait for one
@@ -519,7 +541,7 @@ engine::session* link_core::session_for_reattach()
 
 bool link_core::waits_for_steps() const noexcept
 {
-    auto const released = side() == role::receiver && core().steps().receivers_released()
+    auto const released = kind_.side == role::receiver && core().steps().receivers_released()
                           && comes_back() && !recovery_.was_early();
     return is_ahead_of_steps() && !released;
 }

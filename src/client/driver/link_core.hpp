@@ -4,12 +4,20 @@
 
 #include "client/driver/session_core.hpp"
 #include "client/driver/termini.hpp"
+#include "client/state/link_end.hpp"
 #include "client/state/link_recovery.hpp"
 
 namespace sluice::client::detail {
 
 /// What has gone from under a link.
 enum class loss : std::uint8_t { link, session, connection };
+
+/// What a link's options fix for its whole life.
+struct link_kind {
+    sluice::role side;
+    bool may_come_back;       ///< false for a transaction coordinator's link
+    bool is_durable = false;  ///< a subscription that only close() ends
+};
 
 class link_core : public endpoint, public std::enable_shared_from_this<link_core> {
 public:
@@ -95,39 +103,31 @@ public:
     void set_dependent(std::weak_ptr<link_core> sender) noexcept { dependent_ = std::move(sender); }
     /// The link that this one depends on is back, or has ended.
     virtual void on_dependency_changed() {}
-    /// This side is about to end the link's session or close its connection.
-    virtual void before_session_end() {}
+    /// Carries out what plan_end() says for `cause`.
+    /// @param why for the calls that fail; null: closed by this side
+    /// @param error for the detach
+    void end_for(end_cause cause, failure_ptr why = nullptr, amqp_error error = {});
     /// Whether it has been attached more than once.
     bool reattached() const noexcept { return recovery_.attaches() > 1; }
     /// A link that the peer attached is this one's from here on.
     void adopt(engine::link& l);
     /// Its connection has ended before the strand saw it. Any thread.
-    virtual void end_unattached() noexcept
-    {
-        set_ended(connection()->failure());
-        detaches_.close(failure());
-    }
+    void end_unattached() noexcept;
     virtual void publish() noexcept = 0;
     virtual receiver_core* as_receiver() noexcept { return nullptr; }
     tally& counted() noexcept { return tally_; }
     /// After the events at hand: see command_loop::schedule_flush().
     virtual void on_events_done() {}
-    /// This side is about to close the link, its session or its connection.
-    /// @param orderly queued frames are still written
-    virtual void before_close(bool /*orderly*/) {}
-    /// After before_close(), if it is the session or connection that closes in an orderly way.
-    virtual void before_session_ends() {}
     /// Takes back the sends of a transaction that is rolled back, as far as they have not begun.
     virtual void withdraw(transaction_posts const&) {}
 
 protected:
     link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
               std::shared_ptr<connection_core> connection_user, link_options const& options,
-              terminus const& target, char const* kind);
+              terminus const& target, link_kind kind);
 
     /// @param c from connection_core::make_opening_call()
     void start_attach(call<> c);
-    void begin_close(amqp_error why, bool overtake);
     /// Nobody holds the link and nothing waits on it.
     void close_abandoned();
     void give_up(std::error_code why, std::string what);
@@ -166,7 +166,8 @@ protected:
     }
     /// Octets that an attach's unsettled map may have.
     std::size_t unsettled_room() const;
-    virtual sluice::role side() const noexcept = 0;
+    bool may_come_back() const noexcept { return kind_.may_come_back; }
+    bool outlives_link() const noexcept { return kind_.is_durable; }
 
     // What the two ends do differently.
     virtual result<engine::link*> attach(engine::session& on) = 0;
@@ -178,19 +179,12 @@ protected:
     virtual void on_attached() {}
     /// The peer has refused a message with `why`, and the link will be attached again.
     virtual void on_message_refused(failure_ptr const& /*why*/) {}
-    virtual void on_stopping() {}
     /// What the peer's attach lacks and the link is no good without, as a sentence; empty: nothing.
     virtual std::string left_out(engine::link const&) const { return {}; }
-    virtual bool may_come_back() const { return true; }
-    /// What it is attached to stays without it: only close() ends that, not the last handle's end.
-    virtual bool outlives_link() const { return false; }
-    /// Takes what it needs from the engine's link, which goes, or has gone before its connection.
-    virtual void on_lost() {}
-    virtual void on_detached(failure_ptr const& why) = 0;  // fails what waits
-    virtual void on_abandoned() = 0;                       // closes as soon as it may
-    /// Any thread: the last handle went when its connection had ended, or ended before it was told.
-    virtual void on_orphaned() {}
-    virtual void on_released() {}  // the engine's link goes now
+    /// See end_facts::is_reserving.
+    virtual bool is_reserving() const { return false; }
+    /// Carries out the parts of `plan` that concern messages and calls, and a detach when idle.
+    virtual void wind_down(end_plan const& plan, failure_ptr const& why) = 0;
 
     engine::link* engine_link_ = nullptr;
     tally tally_;
@@ -201,6 +195,7 @@ private:
     void submit_close(reply_ptr<> r, std::function<void(call<>)> start);
     void give_up_attach(call<> c, std::error_code why);
     void give_up_close(call<> c, std::error_code why);
+    void end_orphaned();
     void on_detach(std::error_code code);
     bool recover_from_detach(std::error_code code);
     failed_attempt attempt_that_failed(failure_ptr why) const;
@@ -234,6 +229,7 @@ private:
     /// sends both.
     timer late_{[this] { on_ended(held_back_); }};
     std::atomic<bool> abandoned_{false};
+    link_kind const kind_;
     bool const attach_first_;
     bool const for_management_;
     std::uint64_t attach_number_ = 0;

@@ -13,8 +13,15 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
                              std::shared_ptr<session_core> user,
                              std::shared_ptr<connection_core> connection_user,
                              receiver_options options)
-    : link_core{std::move(session), std::move(user), std::move(connection_user), options,
-                options.target,     "receiver"},
+    : link_core{std::move(session),
+                std::move(user),
+                std::move(connection_user),
+                options,
+                options.target,
+                link_kind{.side = role::receiver,
+                          .may_come_back = options.encoded_target.empty(),
+                          .is_durable = options.source.durable != terminus_durability::none
+                                        && options.source.expiry_policy == "never"}},
       options_{std::move(options)}
 {
     if (options_.max_message_size == 0 && !options_.streamed)
@@ -94,12 +101,6 @@ void receiver_core::warn_of_generated_names() const
         warn("the container-id is generated; set a fixed container_options::id");
     if (options_.name.empty())
         warn("its name is generated; set subscription::name");
-}
-
-bool receiver_core::outlives_link() const
-{
-    return options_.source.durable != terminus_durability::none
-           && options_.source.expiry_policy == "never";
 }
 
 bool receiver_core::needs_private_session() const
@@ -718,23 +719,29 @@ void receiver_core::abandon(std::shared_ptr<link_core> self)
     link_core::abandon(std::move(self));
 }
 
-void receiver_core::before_close(bool orderly)
+void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
 {
-    unsettled_.on_link_ending();
-    // A listener's peer would take `released` for the final outcome, and not send it again.
-    if (orderly && phase() == detail::phase::open && engine() && !engine()->over()
-        && !core().is_server())
-        release_unseen();
-}
-
-/// Messages that are still in flight cannot be released.
-void receiver_core::before_session_ends()
-{
-    if (!core().profile().fails_prefetch_without_detach || phase() != detail::phase::open
-        || !engine())
-        return;
-    advance(life_event::close_requested);
-    std::ignore = engine()->detach(!outlives_link());
+    switch (plan.unseen) {
+    case end_plan::messages::keep: break;
+    case end_plan::messages::release: release_unseen(); break;
+    case end_plan::messages::release_and_drop: release_and_drop_unseen(); break;
+    case end_plan::messages::skip_handler: drop_stale_for_handler(); break;
+    case end_plan::messages::drop: drop_inbox(); break;
+    }
+    switch (plan.pending) {
+    case end_plan::work::continues:
+    case end_plan::work::unsubscribed: break;
+    case end_plan::work::suspended: suspend_deliveries(); break;
+    case end_plan::work::stopped:
+        set_failure(closed_locally());
+        close_inbox(failure());
+        break;
+    case end_plan::work::closing: unsettled_.on_link_ending(); break;
+    case end_plan::work::failed: fail_calls(why); break;
+    case end_plan::work::freed: free_deliveries(); break;
+    }
+    if (plan.detach == end_plan::frame::when_idle)
+        close_if_done();
 }
 
 /// A broker counts an unsettled message as a failed delivery, although the application never saw
@@ -782,7 +789,7 @@ void receiver_core::close_if_done()
 }
 
 /// The peer sends the untaken deliveries again, unless it sent them settled.
-void receiver_core::on_lost()
+void receiver_core::suspend_deliveries()
 {
     auto returned =
         std::erase_if(backlog_, [](auto const* d) { return !d->complete() || !d->settled(); });
@@ -817,14 +824,8 @@ handover_list<delivery_ref> receiver_core::drop_inbox()
     return untaken;
 }
 
-void receiver_core::on_detached(failure_ptr const& why)
+void receiver_core::fail_calls(failure_ptr const& why)
 {
-    auto const is_orderly =
-        why && why->error.empty()
-        && (why->code == error::link_detached_by_peer || why->code == error::session_ended_by_peer
-            || why->code == error::connection_closed_by_peer);
-    if (!is_orderly)
-        drop_stale_for_handler();
     if (engine() && !abandoned())
         fill_inbox(true);  // What came before the end can still be received.
     unsettled_.on_link_ending();
@@ -836,25 +837,17 @@ void receiver_core::on_detached(failure_ptr const& why)
 
 /// A peer that honours `keep_links` would reserve the unsettled messages for a link that never
 /// resumes. Closing it returns them at once.
-void receiver_core::before_session_end()
+bool receiver_core::is_reserving() const
 {
     auto const& asked = options_.source;
     auto const may_hold = phase() == detail::phase::open
                               ? engine()->held() > 0 || engine()->may_receive()
-                              : phase() == detail::phase::recovering && engine();
-    if (may_hold && asked.durable == terminus_durability::none
-        && kept(asked).timeout != asked.timeout && remote().source.timeout != 0)
-        begin_close({}, false);
+                              : phase() == detail::phase::recovering;
+    return may_hold && asked.durable == terminus_durability::none
+           && kept(asked).timeout != asked.timeout && remote().source.timeout != 0;
 }
 
-void receiver_core::on_stopping()
-{
-    set_failure(closed_locally());
-    close_inbox(failure());
-}
-
-/// Nobody can receive any more. The link closes once the deliveries in use are settled.
-void receiver_core::on_abandoned()
+void receiver_core::release_and_drop_unseen()
 {
     unsettled_.flush_failed();
     auto untaken = drop_inbox();
@@ -870,10 +863,9 @@ void receiver_core::on_abandoned()
         d->outcome = outcome_kind::released;
         unsettled_.settle(d);
     }
-    close_if_done();
 }
 
-void receiver_core::on_released()
+void receiver_core::free_deliveries()
 {
     if (core().is_server())
         inbox_.count_in(core().server().detached_bytes());

@@ -75,9 +75,6 @@ public:
     bool awaits_delivery() const;
     void publish() noexcept override;
     void on_events_done() override;
-    void before_session_end() override;
-    void before_close(bool orderly) override;
-    void before_session_ends() override;
 
 private:
     struct receive_call : call<client::delivery> {
@@ -110,24 +107,17 @@ private:
         return std::static_pointer_cast<receiver_core>(shared_from_this());
     }
 
-    sluice::role side() const noexcept override { return role::receiver; }
     result<engine::link*> attach(engine::session& on) override;
     engine::link_options to_engine() override;
     std::string remote_address(engine::link const& l) const override;
     std::string left_out(engine::link const& l) const override;
-    bool may_come_back() const override { return options_.encoded_target.empty(); }
-    bool outlives_link() const override;
     failure_ptr prepare_reattach() override { return source_.prepare_reattach(); }
     bool needs_private_session() const override;
     void warn_of_generated_names() const;
     void on_attached() override;
     void on_event(engine::event const& e) override;
-    void on_lost() override;
-    void on_detached(failure_ptr const& why) override;
-    void on_stopping() override;
-    void on_abandoned() override;
-    void on_released() override;
-    void on_orphaned() override { drop_inbox(); }
+    bool is_reserving() const override;
+    void wind_down(end_plan const& plan, failure_ptr const& why) override;
 
     std::shared_ptr<void> keep_credit_in_order();
     void apply(std::uint64_t what) override;
@@ -159,6 +149,10 @@ private:
     void serve();
     void dispatch();
     void release_unseen();
+    void release_and_drop_unseen();
+    void suspend_deliveries();
+    void fail_calls(failure_ptr const& why);
+    void free_deliveries();
     void drop_stale_for_handler();
     void close_if_done();
     void close_inbox(failure_ptr const& why);

@@ -73,8 +73,12 @@ bool needs_extras(send_options const& o) noexcept
 
 sender_core::sender_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                          std::shared_ptr<connection_core> connection_user, sender_options options)
-    : link_core{std::move(session), std::move(user), std::move(connection_user), options,
-                options.target,     "sender"},
+    : link_core{std::move(session),
+                std::move(user),
+                std::move(connection_user),
+                options,
+                options.target,
+                link_kind{.side = role::sender, .may_come_back = options.encoded_target.empty()}},
       options_{std::move(options)},
       room_waiters_{core().deadlines(), retraction::possible,
                     [this](call<> c, std::error_code why) {
@@ -264,12 +268,6 @@ std::shared_ptr<notice_channel<send_result>> sender_core::results()
 {
     constexpr std::size_t kept = 32;
     return subscribe(results_, visible_end(), completions(), kept);
-}
-
-void sender_core::end_unattached() noexcept
-{
-    link_core::end_unattached();
-    results_.close(failure());
 }
 
 // ---- attaching
@@ -664,7 +662,7 @@ void sender_core::discard_aborted()
     });
     if (awaits_outcome || away() || engine()->over() || closes())
         return;
-    on_lost();
+    suspend_sends();
     renew();
 }
 
@@ -836,7 +834,7 @@ bool sender_core::needs_private_session() const
     return suspects_end_ != 0 && refused_with_session_ && core().profile().ends_session_to_refuse;
 }
 
-void sender_core::on_lost()
+void sender_core::suspend_sends()
 {
     sends_.for_each([&](send& s) {
         auto const id = s.id;
@@ -951,16 +949,31 @@ void sender_core::on_events_done()
             suspend();
     }
     if (abandoned())
-        on_abandoned();
+        close_if_done();
 }
 
-void sender_core::on_abandoned()
+void sender_core::wind_down(end_plan const& plan, failure_ptr const& why)
+{
+    switch (plan.pending) {
+    case end_plan::work::continues:
+    case end_plan::work::stopped:
+    case end_plan::work::closing: break;
+    case end_plan::work::suspended: suspend_sends(); break;
+    case end_plan::work::failed: fail_sends(why); break;
+    case end_plan::work::freed: free_sends(); break;
+    case end_plan::work::unsubscribed: results_.close(why); break;
+    }
+    if (plan.detach == end_plan::frame::when_idle)
+        close_if_done();
+}
+
+void sender_core::close_if_done()
 {
     if (outstanding() == 0)
         close_abandoned();
 }
 
-void sender_core::on_detached(failure_ptr const& why)
+void sender_core::fail_sends(failure_ptr const& why)
 {
     auto const cause = why ? why : make_failure(error::link_not_attached, refers_to());
     auto const unknown = as_unknown(cause);
@@ -970,7 +983,7 @@ void sender_core::on_detached(failure_ptr const& why)
     results_.close(why);
 }
 
-void sender_core::on_released()
+void sender_core::free_sends()
 {
     sends_.for_each([&](send& s) { sends_.apply(s, send_event::released); });
     core().disarm(due_);

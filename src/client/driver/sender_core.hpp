@@ -43,7 +43,6 @@ public:
     {
         return "sender to " + quoted_address(options_.target);
     }
-    void end_unattached() noexcept override;
 
     // ---- strand
 
@@ -62,19 +61,14 @@ private:
     using send = send_ledger<send_call>::entry;
 
     engine::sender* engine() const noexcept { return static_cast<engine::sender*>(engine_link_); }
-    sluice::role side() const noexcept override { return role::sender; }
     result<engine::link*> attach(engine::session& on) override;
     engine::link_options to_engine() override;
     std::string remote_address(engine::link const& l) const override;
-    bool may_come_back() const override { return options_.encoded_target.empty(); }
     void on_event(engine::event const& e) override;
     void on_attached() override;
     bool needs_private_session() const override;
     void on_message_refused(failure_ptr const& why) override;
-    void on_lost() override;
-    void on_detached(failure_ptr const& why) override;
-    void on_abandoned() override;
-    void on_released() override;
+    void wind_down(end_plan const& plan, failure_ptr const& why) override;
     void on_cancel(key id, bool only_without_effect) override;
 
     void start(send_call&& call);
@@ -123,6 +117,11 @@ private:
     bool has_sent_presettled() const noexcept;
     /// Whether a send with a key below `before` has no result yet.
     bool has_pending(key before, bool with_engine);
+
+    void suspend_sends();
+    void fail_sends(failure_ptr const& why);
+    void free_sends();
+    void close_if_done();
 
     sender_options options_;
     outstanding_gauge messages_;

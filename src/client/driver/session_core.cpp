@@ -300,24 +300,15 @@ void session_core::begin_end(amqp_error why, bool overtake)
                                      "session ended by this side"));
     if (ended() || !engine_)
         return;
-    before_close(!overtake);
-    before_end();
+    end_links(!overtake);
     advance(life_event::close_requested);
     std::ignore = engine_->end(std::move(why), overtake);
 }
 
-void session_core::before_end()
+void session_core::end_links(bool orderly)
 {
-    for (auto const& link : std::vector{links_}) link->before_session_end();
-}
-
-void session_core::before_close(bool orderly)
-{
-    for (auto const& l : std::vector{links_}) {
-        l->before_close(orderly);
-        if (orderly)
-            l->before_session_ends();
-    }
+    for (auto const& l : std::vector{links_})
+        l->end_for(orderly ? end_cause::session_end : end_cause::session_abort);
 }
 
 /// The peer's state of the session is not known: it is ended at once, and what the peer may still

@@ -68,13 +68,12 @@ public:
     /// Numbers the attaches of its links.
     std::uint64_t count_attach() noexcept { return ++attaches_; }
     /// This side is about to end the session or close its connection.
-    void before_end();
+    /// @param orderly queued frames are still written
+    void end_links(bool orderly);
     engine::session_options to_engine() const;
     /// The engine's session is gone, or never was.
     void on_ended(failure_ptr why);
     void begin_end(amqp_error why, bool overtake);
-    /// See link_core::before_close().
-    void before_close(bool orderly);
     std::vector<std::shared_ptr<link_core>> const& links() const noexcept { return links_; }
     /// The peer asks for more than its inbox holds: it alone is ended.
     void overflow(amqp_error why);

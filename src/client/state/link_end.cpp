@@ -1,0 +1,91 @@
+// The plan for each cause of a link's end.
+#include "client/state/link_end.hpp"
+
+namespace sluice::client::detail {
+namespace {
+
+end_plan::frame detach_frame(end_facts const& link, bool close_was_called) noexcept
+{
+    auto const may_delete = close_was_called && !link.is_abandoned;
+    return link.is_durable && !may_delete ? end_plan::frame::non_closing : end_plan::frame::closing;
+}
+
+/// A listener's peer would take `released` for the final outcome, and not send the message again.
+end_plan plan_last_frames(end_facts const& link, bool orderly) noexcept
+{
+    auto const releases = orderly && link.phase == phase::open && link.has_engine_link
+                          && !link.is_detached && !link.is_server;
+    return {.unseen = releases ? end_plan::messages::release : end_plan::messages::keep,
+            .pending = end_plan::work::closing};
+}
+
+/// The peer's state of the link is unknown, so nobody waits for its answer.
+end_plan plan_withdrawal(end_facts const& link, bool close_was_called) noexcept
+{
+    if (link.phase == phase::ended)
+        return {};
+    if (!link.has_engine_link)
+        return {.link = end_plan::result::ends};
+    return {.detach = detach_frame(link, close_was_called),
+            .overtakes = true,
+            .link = end_plan::result::fails};
+}
+
+end_plan plan_close(end_facts const& link, bool orderly) noexcept
+{
+    if (link.phase == phase::postponed || link.phase == phase::recovering
+        || (!link.has_engine_link && link.reconnects))
+        return plan_withdrawal(link, true);
+    if (link.phase == phase::ended || !link.has_engine_link)
+        return {};
+    if (link.reason_is_late)
+        return {.link = end_plan::result::ends};
+    auto plan = plan_last_frames(link, orderly);
+    plan.detach = detach_frame(link, true);
+    plan.overtakes = !orderly;
+    plan.link = end_plan::result::awaits_peer;
+    return plan;
+}
+
+/// The end of a session needs no detach, unless the peer would mistreat the unsettled messages.
+end_plan plan_session_end(end_facts const& link, bool orderly, peer_profile const& peer) noexcept
+{
+    auto plan = plan_last_frames(link, orderly);
+    if (!link.is_receiver || !link.has_engine_link)
+        return plan;
+    if (orderly && peer.fails_prefetch_without_detach && link.phase == phase::open) {
+        plan.detach = detach_frame(link, false);
+        plan.link = end_plan::result::awaits_peer;
+        return plan;
+    }
+    return link.is_reserving && !link.is_durable ? plan_close(link, true) : plan;
+}
+
+}  // namespace
+
+end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept
+{
+    using messages = end_plan::messages;
+    using work = end_plan::work;
+    switch (cause) {
+    case end_cause::loss: return {.pending = work::suspended};
+    case end_cause::stop:
+    case end_cause::last_handle:
+        return {.unseen = messages::release_and_drop,
+                .pending = cause == end_cause::stop ? work::stopped : work::continues,
+                .detach = end_plan::frame::when_idle};
+    case end_cause::close: return plan_close(link, true);
+    case end_cause::close_with_error: return plan_close(link, false);
+    case end_cause::session_end: return plan_session_end(link, true, peer);
+    case end_cause::session_abort: return plan_session_end(link, false, peer);
+    case end_cause::attach_given_up: return plan_withdrawal(link, false);
+    case end_cause::close_given_up: return plan_withdrawal(link, true);
+    case end_cause::peer_finished: return {.pending = work::failed};
+    case end_cause::over: return {.unseen = messages::skip_handler, .pending = work::failed};
+    case end_cause::released: return {.pending = work::freed};
+    case end_cause::orphaned: return {.unseen = messages::drop, .pending = work::unsubscribed};
+    }
+    std::abort();
+}
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,82 @@
+// Plans the end of a link: what happens to its messages and calls, and which detach is sent.
+#pragma once
+
+#include "client/state/lifecycle.hpp"
+#include "client/state/peer_profile.hpp"
+
+namespace sluice::client::detail {
+
+/// In the order in which a link can meet them. Every link that the strand has seen meets
+/// `peer_finished` or `over` once, and then `released`.
+enum class end_cause : std::uint8_t {
+    loss,              ///< the engine's link goes, and another will replace it
+    stop,              ///< receiver::stop()
+    last_handle,       ///< the application has dropped the link
+    close,             ///< close(), or a stopped or dropped link has become idle
+    close_with_error,  ///< the detach overtakes queued frames
+    session_end,       ///< this side ends the session or closes the connection
+    session_abort,     ///< the same with an error, which overtakes queued frames
+    attach_given_up,   ///< the attach timed out, was cancelled, or got an unusable answer
+    close_given_up,    ///< the close timed out or was cancelled
+    peer_finished,     ///< the peer has detached, ended or closed without an error
+    over,              ///< the link has ended for any other reason
+    released,          ///< the engine's link goes for good
+    orphaned,          ///< the connection ended before the strand learnt of an open or a drop
+};
+
+struct end_facts {
+    detail::phase phase = detail::phase::ended;
+    bool is_receiver = false;
+    bool has_engine_link = false;
+    bool is_detached = false;     ///< the engine's link is over
+    bool reason_is_late = false;  ///< the peer has detached, and may yet say why
+    bool is_abandoned = false;    ///< stopped, or without a handle
+    bool is_durable = false;      ///< a subscription, which a closing detach deletes
+    bool is_reserving = false;    ///< the peer would keep unsettled messages for it (`keep_links`)
+    bool is_server = false;
+    bool reconnects = false;
+};
+
+/// The link carries out the members in their order.
+struct end_plan {
+    /// Messages that have arrived, and that the application has not taken.
+    enum class messages : std::uint8_t {
+        keep,
+        release,           ///< they stay in the inbox, stale
+        release_and_drop,  ///< nobody can receive them any more
+        skip_handler,      ///< the peer redelivers them, so a handler would work twice
+        drop,
+    };
+    /// Pending calls, and deliveries in use.
+    enum class work : std::uint8_t {
+        continues,
+        suspended,     ///< until the next attach
+        stopped,       ///< receives fail; deliveries can still be settled
+        closing,       ///< a later commit may not cover its settlements
+        failed,        ///< every call completes
+        freed,         ///< nothing refers to the engine's link any more
+        unsubscribed,  ///< only notifications are left to close; on any thread
+    };
+    enum class frame : std::uint8_t { none, when_idle, closing, non_closing };
+    enum class result : std::uint8_t {
+        unchanged,
+        awaits_peer,
+        fails,  ///< over for the application, while the engine's link waits for the peer
+        ends,
+    };
+
+    messages unseen = messages::keep;
+    work pending = work::continues;
+    frame detach = frame::none;
+    bool overtakes = false;  ///< the detach does not wait for queued transfers
+    result link = result::unchanged;
+};
+
+/// Promises:
+///  1. Only an explicit close deletes a durable subscription.
+///  2. A detach or a release is planned only for an engine's link that exists.
+///  3. A client's orderly close releases unseen messages, so they count as no failed delivery.
+///  4. Unseen messages are dropped only if no handle can receive them.
+end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept;
+
+}  // namespace sluice::client::detail
