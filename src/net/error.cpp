@@ -29,7 +29,15 @@ void throw_error(std::error_code code, std::string const& text)
         throw boost::system::system_error{error_code{code}};
     if (text.find("; ") != text.npos)  // as in "host 'x' does not resolve; check its name"
         throw told{code, text};
-    throw boost::system::system_error{error_code{code}, text};
+    if (code.category() != make_error_code(error::link_refused).category())
+        throw boost::system::system_error{error_code{code}, text};
+    // Of "the peer refused the link; check ...", a text that says what the peer did needs the
+    // advice.
+    auto const message = code.message();
+    auto const advice = message.find("; ");
+    auto const repeats = message.starts_with("the peer ") && text.find(" by the peer") != text.npos;
+    throw told{
+        code, text + (repeats && advice != message.npos ? message.substr(advice) : ": " + message)};
 }
 
 }  // namespace sluice::net
