@@ -72,7 +72,7 @@ std::error_code link::attach(link_options options)
         static_cast<sender*>(this)->delivery_count_ = options_.initial_delivery_count;
     if (!session_->bind_local(*this))
         return make_error_code(error::handle_max_exceeded);
-    if (session_->control_.attach_frame(*this).size() > session_->connection_.frame_size_max()) {
+    if (!session_->connection_.admit_attach(session_->control_.attach_frame(*this).size())) {
         session_->release_local(*this);
         return make_error_code(error::too_large);
     }

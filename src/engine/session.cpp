@@ -111,7 +111,7 @@ result<Link*> session::attach_link(link_options options)
     std::unique_ptr<Link> made{new Link{*this, std::move(options)}};
     if (!bind_local(*made))
         return unexpected{error::handle_max_exceeded};
-    if (control_.attach_frame(*made).size() > connection_.frame_size_max()) {
+    if (!connection_.admit_attach(control_.attach_frame(*made).size())) {
         release_local(*made);
         return unexpected{error::too_large};
     }

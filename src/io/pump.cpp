@@ -135,7 +135,7 @@ std::size_t pump::send(clock_time now, net::error_code& ec)
     if (output_left_.empty()) {
         write_first_ = false;
         output_size_ =
-            std::max<std::size_t>(settings_.output_buffer_size, engine_.outgoing_frame_max());
+            std::max<std::size_t>(settings_.output_buffer_size, engine_.write_size_min());
         output_ = io_.borrow(output_size_);
         std::span const room{output_.get(), output_size_};
         if (plain_ && !traces_ && !settings_.observed) {

@@ -66,7 +66,7 @@ public:
 
     // ---- outputs
 
-    /// Fills `out` with whole frames, as many as fit. @pre out.size() >= outgoing_frame_max
+    /// Fills `out` with whole frames, as many as fit. @pre out.size() >= write_size_min()
     /// @returns octets written; 0 if there is nothing to send.
     std::size_t write(std::span<std::byte> out, time_point now);
     /// For a gather write: as write(), but large parts of payloads are listed in `gaps`, and their
@@ -147,6 +147,21 @@ public:
     std::size_t spare_bytes() const noexcept;
     /// Octets of a frame that we may send.
     std::uint32_t outgoing_frame_max() const noexcept { return outgoing_frame_max_; }
+    /// Lets an attach, which cannot be split, exceed connection_options::outgoing_frame_max: up to
+    /// `size` bytes and the peer's limit. @pre has_remote_open()
+    void allow_attach_size(std::uint32_t size) noexcept
+    {
+        attach_size_max_ = std::min(size, remote_.max_frame_size);
+    }
+    std::uint32_t attach_size_max() const noexcept
+    {
+        return std::max(frame_size_max(), attach_size_max_);
+    }
+    /// The room that write() needs. Only allow_attach_size() lets it exceed outgoing_frame_max().
+    std::uint32_t write_size_min() const noexcept
+    {
+        return std::max(outgoing_frame_max_, largest_attach_);
+    }
 
     template <class F>
     void for_each_session(F f)
@@ -241,6 +256,14 @@ private:
     {
         return has_remote_open() ? outgoing_frame_max_ : options_.outgoing_frame_max;
     }
+    bool admit_attach(std::size_t size) noexcept
+    {
+        if (size > attach_size_max())
+            return false;
+        if (size > frame_size_max())
+            largest_attach_ = std::max(largest_attach_, static_cast<std::uint32_t>(size));
+        return true;
+    }
     void end_output(sluice::error code, std::string text,
                     std::string_view condition = condition::resource_limit_exceeded);
     std::size_t write_preamble(std::span<std::byte> out);
@@ -291,6 +314,8 @@ private:
     sluice::open remote_;
     bytes remote_bytes_;
     std::uint32_t outgoing_frame_max_ = 512;
+    std::uint32_t attach_size_max_ = 0;
+    std::uint32_t largest_attach_ = 0;
     std::uint16_t channel_max_ = 0;
 
     detail::sasl_exchange sasl_;
