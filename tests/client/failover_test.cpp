@@ -127,10 +127,10 @@ TEST(Failover, APolicyRetriesWhatTheDefaultWouldNot)
 {
     auto options = recovering();
     options.reconnect->policy = [](failed_attempt const& a) -> std::optional<milliseconds> {
-        return a.why->error.condition == "amqp:not-allowed" ? milliseconds{1} : a.next_delay;
+        return a.why->error.condition == "amqp:not-found" ? milliseconds{1} : a.next_delay;
     };
     client_rig rig{from_zero(), options};
-    rig.peer.send(close{.error = error_view{.condition = "amqp:not-allowed"}});
+    rig.peer.send(close{.error = error_view{.condition = "amqp:not-found"}});
     rig.peer.read_to_end();
     rig.peer.shut();
     rig.peer.open_connection();

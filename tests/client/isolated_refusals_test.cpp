@@ -1,4 +1,5 @@
 // A refusal fails only the call that caused it, and an end that nobody asked for is logged.
+#include "support/eventually.hpp"
 #include "support/recorded_log.hpp"
 #include "support/recovery_rig.hpp"
 
@@ -407,6 +408,79 @@ TEST(Remedy, APlainAddressThatRabbitMqDeniesNamesTheOtherForm)
     rig.detach_with({.condition = "amqp:invalid-field",
                      .description = "Attach refused: {amqp_address_v1_not_permitted,{utf8,q}}"});
     EXPECT_THAT(get(opening).what, HasSubstr("/queues/NAME"));
+}
+
+TEST(Remedy, ARefusedLinkIsReportedOnceWithAdviceAndCode)
+{
+    logged_rig rig;
+    auto opening = in_background([&] { return rig.session.open_sender("q"); });
+    rig.peer.send(attach{.name = rig.peer.skip_to<attach>()->name, .role = role::receiver});
+    rig.detach_with({.condition = "amqp:not-found"});
+    EXPECT_EQ(get(opening).what,
+              "sender to 'q' refused by the peer: amqp:not-found; check the address, your "
+              "permissions and the error condition [sluice:36]");
+}
+
+TEST(LongAttach, MayUseThePeersWholeFrameSize)
+{
+    client_rig rig{from_zero(), strict(), {.container_id = "peer", .max_frame_size = 400'000}};
+    auto const open_with = [&](std::size_t size) {
+        client::sender_options options;
+        options.name.assign(size, 'n');
+        return in_background([&, options] { return rig.session.open_sender("q", options); });
+    };
+    EXPECT_THAT(get(open_with(400'000)).what, HasSubstr("peer's max-frame-size of 400000 bytes"));
+    auto opening = open_with(390'000);
+    EXPECT_EQ(rig.peer.expect<attach>()->name.size(), 390'000u);
+    rig.peer.shut();
+}
+
+TEST(LongAttach, WhoseAnswerIsTooLargeFailsAloneAndNamesTheOption)
+{
+    auto options = recovering();
+    options.max_frame_size = 1'024;
+    options.audit = client::audit_mode::off;
+    logged_rig rig{options};
+    auto const other = rig.sender();
+    auto opening = in_background([&] { return rig.session.open_sender(std::string(2'000, 'q')); });
+    rig.answer(rig.peer.skip_to<attach>());
+    EXPECT_THAT(get(opening).what, HasSubstr("raise connection_options::max_frame_size"));
+    rig.peer.shut();
+    rig.peer.open_connection();
+    rig.peer.begin_session();
+    EXPECT_EQ(rig.peer.expect<attach>()->name, other.name());
+}
+
+TEST(UnseenFailure, SendsThatACloseFailsAreLoggedWithAddressAndNumber)
+{
+    logged_rig rig;
+    auto const sender = rig.sender();
+    for (int i = 0; i < 10; ++i) {
+        sender.async_send("taken", boost::asio::detached);
+        rig.accept_message("taken");
+    }
+    ASSERT_TRUE(eventually([&] { return sender.outstanding() == 0; }));
+    for (int i = 0; i < 5; ++i) sender.async_send("without credit", boost::asio::detached);
+    auto seen = sender.async_send("seen", use_future);
+    auto closing = rig.connection.async_close(use_future);
+    rig.peer.skip_to<close>();
+    rig.peer.send(close{});
+    get(closing);
+    EXPECT_THAT(rig.log.wait_for("unseen"), HasSubstr("sender to 'out': 5 sends failed"));
+    sender.async_send("too late", boost::asio::detached);
+    EXPECT_NE(rig.log.wait_for("1 send failed"), "");
+}
+
+TEST(UnseenFailure, RejectedAndInvalidMessagesAreLoggedWhileTheLinkLives)
+{
+    logged_rig rig;
+    auto const sender = rig.sender();
+    sender.async_send("x", boost::asio::detached);
+    rig.expect_message("x");
+    rig.peer.settle(0, 0, encoded(delivery_state{rejected{.error = denied}}));
+    EXPECT_THAT(rig.log.wait_for("unseen"), HasSubstr("denied"));
+    sender.async_send("\xff", boost::asio::detached);
+    EXPECT_THAT(rig.log.wait_for("UTF-8"), HasSubstr("1 send failed"));
 }
 
 TEST(StreamProbe, DoesNotHoldAnOpenWhileTheBrokerTakesNoRequests)

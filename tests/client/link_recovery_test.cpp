@@ -44,9 +44,9 @@ struct machine {
         link.on_lost();
         link.on_attach(facts);
     }
-    recovery_action detach(std::string_view condition, bool closed = true)
+    recovery_action detach(std::string_view condition)
     {
-        return link.on_detached(failure_with(condition), closed, now);
+        return link.on_detached(failure_with(condition), now);
     }
     recovery_action timer(bool others_work = false)
     {
@@ -99,9 +99,9 @@ TEST(LinkRecovery, EveryStateMeetsEveryEvent)
     constexpr auto retry = "backing_off retry";
     std::vector<std::array<char const*, 9>> const rows{
         {"attaching", "-", "-", "-", "-", retry, "-", "waiting", "waiting"},
-        {"-", "-", "-", "-", "-", "-", "waiting attach", "waiting", "waiting"},
-        {"-", "attached", "-", "attaching", "-", "-", "attaching reconnect", "waiting", "waiting"},
-        {"-", "-", "suspending", "attached", retry, "-", "-", "waiting", "waiting"},
+        {"-", "-", "-", "-", "-", "-", "waiting attach", "backing_off", "waiting"},
+        {"-", "attached", "-", retry, "-", "-", "attaching reconnect", "waiting", "waiting"},
+        {"-", "-", "suspending", retry, retry, "-", "-", "waiting", "waiting"},
         {"-", "-", "suspending", retry, "-", "-", "-", "waiting", "waiting"},
         {"-", "-", "renewing", "waiting attach", "-", "-", "renewing withdraw", "waiting",
          "waiting"}};
@@ -123,7 +123,7 @@ TEST(LinkRecovery, ARefusedFirstAttachIsFinal)
     peer_profile const peer;
     link_recovery link{&options, peer, answer_timeout};
     link.on_attach({});
-    auto const next = link.on_detached(failure_with(condition::detach_forced), true, {});
+    auto const next = link.on_detached(failure_with(condition::detach_forced), {});
     EXPECT_EQ(next.what, kind::none);
     EXPECT_FALSE(next.report);
 }
@@ -193,12 +193,29 @@ TEST(LinkRecovery, ARefusedUnsettledMapIsLeftOutOnce)
     EXPECT_EQ(m.detach(condition::not_implemented).what, kind::none);
 }
 
-TEST(LinkRecovery, IllegalStateIsTransientOnlyIfTheProfileSaysSo)
+TEST(LinkRecovery, OnlyTheAnswerToAnAttachRefusesASetting)
 {
     machine m;
-    EXPECT_EQ(m.detach(condition::illegal_state).what, kind::none);
-    m.peer.illegal_state_is_transient = true;
-    EXPECT_EQ(m.detach(condition::illegal_state).what, kind::retry);
+    EXPECT_EQ(m.detach(condition::invalid_field).what, kind::retry);
+    m.timer();
+    m.link.on_attach({});
+    EXPECT_EQ(m.detach(condition::invalid_field).what, kind::none);
+}
+
+TEST(LinkRecovery, RefusalsLeadToOtherHostsAndCountAcrossThem)
+{
+    machine m;
+    m.options.max_attempts = refusals_per_host;
+    for (unsigned i = 1; i < refusals_per_host; ++i) {
+        m.detach(condition::precondition_failed);
+        EXPECT_EQ(m.timer().what, kind::attach);
+        m.link.on_attach({});
+    }
+    m.detach(condition::precondition_failed);
+    EXPECT_EQ(m.timer().what, kind::attach_elsewhere);
+    m.link.on_lost(true);
+    m.link.on_attach({});
+    EXPECT_EQ(m.detach(condition::precondition_failed).what, kind::give_up);
 }
 
 TEST(LinkRecovery, OnlyTheFirstAttachOnANewConnectionIsHurried)

@@ -119,7 +119,7 @@ TEST(OddPeers, AnOpenThatNoPeerHasToTakeIsRefusedHere)
 
 TEST(OddPeers, WhatDoesNotFitAFrameIsRefusedHereAndTheRestGoesOn)
 {
-    client_rig rig;
+    client_rig rig{{}, strict(), {.container_id = "peer", .max_frame_size = 65'536}};
     client::session_options session;
     session.properties = large_properties();
     auto const begun = get(in_background([&] { return rig.connection.begin(session); }));

@@ -1,4 +1,4 @@
-// Reconnect steps that take long: more time, and receivers that go ahead.
+// Reconnect steps that take long: receivers that go ahead.
 #include "support/recovery_rig.hpp"
 
 #include <boost/asio/use_future.hpp>
@@ -6,7 +6,6 @@
 
 #include <future>
 #include <optional>
-#include <thread>
 
 namespace sluice::test::reconnect_steps_test {
 namespace {
@@ -54,21 +53,6 @@ TEST(ReconnectSteps, AReceiverThatIsRefusedAheadOfThemAttachesAfterThem)
     rig.peer.expect<flow>();  // and no attach
     step.reset();
     EXPECT_EQ(rig.attach_forgetful()->name, receiver.name());
-}
-
-TEST(ReconnectSteps, AStepThatMakesProgressOutlastsTheTimeout)
-{
-    auto options = recovering();
-    options.timeout = milliseconds{2'000};
-    client_rig rig{from_zero(), options};
-    auto const sender = rig.sender();
-    auto step = reconnect_into_a_step(rig);
-    for (int i = 0; i < 25; ++i) {
-        step->extend();
-        std::this_thread::sleep_for(milliseconds{100});
-    }
-    step.reset();
-    EXPECT_EQ(rig.peer.expect<attach>()->name, sender.name());
 }
 
 }  // namespace

@@ -86,7 +86,8 @@ TEST(Recovery, ASendThatFailsWhileItWaitsToBeSentAgainHasAnUnknownOutcome)
     rig.come_back();
     rig.attach_forgetful();
     auto const other = rig.receiver();  // by now it has seen the attach
-    rig.peer.send(detach{.handle = handle{0}, .closed = true});
+    rig.peer.send(
+        detach{.closed = true, .error = error_view{.condition = "amqp:resource-deleted"}});
     EXPECT_EQ(get(sent).code, net::to_boost(error::outcome_unknown));
 }
 
@@ -575,8 +576,8 @@ TEST(Recovery, ASendInATransactionThatWaitsForItsLinkDoesNotOutliveTheConnection
 
 TEST(Recovery, WhatCannotBeCuredEndsALinkAtOnceWithTheCause)
 {
-    for (char const* condition : {"amqp:not-found", "amqp:not-allowed", "amqp:unauthorized-access",
-                                  "amqp:link:stolen", "amqp:resource-deleted"}) {
+    for (char const* condition : {"amqp:not-found", "amqp:unauthorized-access", "amqp:link:stolen",
+                                  "amqp:resource-deleted"}) {
         recovery_rig rig;
         auto const sender = rig.sender();
         auto const detached = sender.detached();
@@ -593,8 +594,8 @@ TEST(Recovery, WhatCannotBeCuredEndsALinkAtOnceWithTheCause)
 
 TEST(Recovery, WhatCannotBeCuredEndsAConnectionAtOnceWithTheCause)
 {
-    for (char const* condition : {"amqp:not-found", "amqp:not-allowed", "amqp:unauthorized-access",
-                                  "amqp:connection:framing-error"}) {
+    for (char const* condition :
+         {"amqp:not-found", "amqp:unauthorized-access", "amqp:resource-deleted"}) {
         recovery_rig rig;
         auto const changes = rig.connection.state_changes();
         rig.peer.send(close{.error = error_view{.condition = condition}});

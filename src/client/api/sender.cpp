@@ -77,6 +77,8 @@ bool changes_messages(sender_options const& options) noexcept
         m.refusal = make_text_data(m.octets, options.message_format);
     if (!m.refusal)
         return true;
+    if (r->is_detached())
+        link.note_unseen_failure(m.refusal->text);
     if (options.posts && (r->is_detached() || r->is_future()))  // The caller may never look.
         options.posts->doom(m.refusal);
     else if (options.posts)

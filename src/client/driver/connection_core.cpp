@@ -1,6 +1,7 @@
 // A connection from its first attempt to its end.
 #include "client/driver/connection_core.hpp"
 
+#include "client/driver/blame.hpp"
 #include "client/driver/link_core.hpp"
 
 #include <sluice/net/tls.hpp>
@@ -201,6 +202,10 @@ void connection_core::note_remote_open()
 {
     set_shared(remote_open_, std::make_shared<bytes const>(encoded(engine().remote_open())));
     profile_ = profile_of(remote());
+    // A selector cannot be split over frames. An answer that is too large would end the connection.
+    engine().allow_attach_size(profile_.overruns_frame_size
+                                   ? options_.max_frame_size
+                                   : engine().remote_open().max_frame_size);
 }
 
 void connection_core::on_opened()
@@ -476,13 +481,22 @@ failure_ptr connection_core::why_closing() const
     return closing() && ending_.code ? make_failure(ending_.code, ending_.text) : nullptr;
 }
 
-std::string connection_core::why_too_large(std::error_code code)
+std::string connection_core::why_too_large(std::error_code code, bool is_attach)
 {
     if (code != error::too_large || !pump_)
         return {};
-    return ": the frame exceeds the peer's max-frame-size of "
-           + std::to_string(engine().outgoing_frame_max())
-           + " bytes; shorten its name, termini, capabilities or properties";
+    auto const theirs = engine().remote_open().max_frame_size;
+    auto const limit = is_attach ? engine().attach_size_max() : engine().outgoing_frame_max();
+    auto const size = std::to_string(limit) + " bytes; ";
+    std::string const shorten = "shorten its name, termini, selector, capabilities or properties";
+    if (limit < theirs)
+        return ": the frame exceeds this side's limit of " + size + "raise connection_options::"
+               + (is_attach ? "max_frame_size" : "outgoing_frame_max") + " (the peer accepts "
+               + std::to_string(theirs) + " bytes), or " + shorten;
+    return ": the frame exceeds the peer's max-frame-size of " + size + shorten
+           + (theirs == options_.max_frame_size
+                  ? ", or raise connection_options::max_frame_size, which the peer may have adopted"
+                  : "");
 }
 
 // ---- recovery
@@ -511,13 +525,65 @@ bool connection_core::is_curable(std::error_code code)
     auto const why = describe_end(code);
     if (why->code == error::operation_aborted || why->code == error::closed_locally)
         return false;
+    if (!dialer_->decision())
+        decide_recovery(why);
+    return dialer_->decision()->next_delay.has_value();
+}
+
+void connection_core::decide_recovery(failure_ptr const& why)
+{
     auto const login_ended = phase() == detail::phase::open
                              && why->code == error::connection_closed_by_peer
                              && why->error.condition == condition::unauthorized_access;
-    if (!dialer_->decision())
-        reports_.on_failure(
-            dialer_->decide(why, login_ended && login_.has_new_credentials(), now()));
-    return dialer_->decision()->next_delay.has_value();
+    std::vector<std::shared_ptr<link_core>> links;
+    auto any_begun = false;
+    for (auto const& s : sessions_) {
+        if (s->awaits_begin())
+            continue;
+        any_begun = true;
+        links.insert(links.end(), s->links().begin(), s->links().end());
+    }
+    dialer::circumstances const known{
+        .credentials_spent = login_ended && login_.has_new_credentials(),
+        .begins_unanswered = !any_begun && std::ranges::any_of(sessions_, &endpoint::away),
+        .call_blamed = blame_a_call(links, why)};
+    if (known.call_blamed && note_blamed_call())
+        dialer_->forgive();
+    reports_.on_failure(dialer_->decide(why, known, now()));
+}
+
+bool connection_core::note_blamed_call() noexcept
+{
+    auto const accepted = reports_.counted().sent().accepted;
+    return std::exchange(accepted_at_blame_, accepted) != accepted;
+}
+
+bool connection_core::has_attached_link() const
+{
+    return std::ranges::any_of(sessions_, [](auto const& session) {
+        return std::ranges::any_of(session->links(), [](auto const& link) {
+            return link->phase() == detail::phase::open;
+        });
+    });
+}
+
+bool connection_core::try_other_host(failure_ptr const& why)
+{
+    if (!dialer_ || dialer_->decision() || phase() != detail::phase::open
+        || engine().state() != engine::connection_state::opened)
+        return false;
+    auto const leaving =
+        make_failure(make_error_code(error::connection_lost),
+                     "leaving " + where() + " for another host: " + why->text, why->error);
+    if (!dialer_->decide_to_move(leaving, has_attached_link(), now()))
+        return false;
+    reports_.on_failure(*dialer_->decision());
+    explain(leaving->text, leaving->code);
+    pump_->write(now());  // settlements, which the close would overtake
+    std::ignore = engine().close({}, true);
+    pump_->write(now());
+    lose(leaving->code, {});
+    return true;
 }
 
 void connection_core::on_closed(std::error_code code)

@@ -9,6 +9,7 @@
 #include "client/driver/reconnect_steps.hpp"
 #include "client/driver/server_role.hpp"
 #include "client/state/peer_profile.hpp"
+#include "client/state/send_recovery.hpp"
 #include "client/threads/endpoint.hpp"
 #include "client/threads/library_reply.hpp"
 #include "io/pump.hpp"
@@ -21,6 +22,7 @@ namespace sluice::client::detail {
 class connection_core final : public command_loop,
                               public endpoint,
                               public pump::owner,
+                              public contained_connection,
                               private connection_handle {
 public:
     connection_core(std::shared_ptr<container_core> const& container, std::vector<net::url> urls,
@@ -91,11 +93,8 @@ public:
         handlers().close_alone();
         start_close({}, nullptr);
     }
-    /// The container is being destroyed.
-    /// @param grace the time for a graceful close, if deliveries were settled
-    void start_abort(milliseconds grace = {}) noexcept;
-    /// After start_abort(), when the user's context shuts down and runs nothing more.
-    void end_with_context();
+    void start_abort(milliseconds grace = {}) noexcept override;
+    void end_with_context() override;
 
     // ---- strand
 
@@ -132,12 +131,22 @@ public:
     void close_for(amqp_error why);
     /// Whether the end that the engine reports with `code` is followed by another attempt.
     bool is_curable(std::error_code code);
+    /// Reconnects to the next host, because this one keeps refusing a link or session with `why`.
+    /// @returns false if the connection stays
+    bool try_other_host(failure_ptr const& why);
+    bool is_moving() const noexcept { return dialer_ && dialer_->is_moving(); }
+    bool has_attached_link() const;
+    trial_turn& trials() noexcept { return trials_; }
+    /// A call has failed for making the peer close, end or detach.
+    /// @returns false if the peer has taken no message since the last such call, so that the
+    /// backoff has to keep growing
+    bool note_blamed_call() noexcept;
     /// Why the connection ends; the same from the first call on.
     failure_ptr why_closed(std::error_code code);
     /// The cause, if it is closing for a reason other than the application's wish.
     failure_ptr why_closing() const;
     /// Advice for error::too_large of a begin or attach; empty for other codes.
-    std::string why_too_large(std::error_code code);
+    std::string why_too_large(std::error_code code, bool is_attach = false);
 
 private:
     enum class abort_need : std::uint8_t { nothing, grace, started };
@@ -194,6 +203,7 @@ private:
     void release_links();
     void on_closed(std::error_code code);
     void start_recovery();
+    void decide_recovery(failure_ptr const& why);
 
     failure_ptr describe_end(std::error_code code) const;
     void complete(call<> c, failure_ptr const& why);
@@ -225,6 +235,8 @@ private:
     std::vector<std::shared_ptr<session_core>> sessions_;
     peer_profile profile_;
     ending ending_;
+    trial_turn trials_;
+    std::optional<std::uint64_t> accepted_at_blame_;
     abort_need abort_ = abort_need::nothing;
     std::uint32_t asked_while_blocked_ = 0;
     call_list<> connecting_{deadlines(), retraction::possible,

@@ -1,8 +1,8 @@
 // I/O threads, the handler pool, and the end of both.
 #include "client/driver/container_core.hpp"
 
-#include "client/driver/connection_core.hpp"
 #include "client/threads/handler_wait.hpp"
+#include "io/pump.hpp"
 #include "net/platform/platform.hpp"
 #include "net/random_hex.hpp"
 
@@ -133,7 +133,7 @@ bool container_core::add_to(std::vector<std::weak_ptr<T>>& list, std::shared_ptr
     return true;
 }
 
-bool container_core::add(std::shared_ptr<connection_core> const& connection)
+bool container_core::add(std::shared_ptr<contained_connection> const& connection)
 {
     return add_to(connections_, connection);
 }

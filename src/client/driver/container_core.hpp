@@ -22,7 +22,18 @@
 
 namespace sluice::client::detail {
 
-class connection_core;
+/// What a container does with its connections.
+class contained_connection {
+public:
+    /// The container is being destroyed.
+    /// @param grace the time for a graceful close, if deliveries were settled
+    virtual void start_abort(milliseconds grace) noexcept = 0;
+    /// After start_abort(), when the user's context shuts down and runs nothing more.
+    virtual void end_with_context() = 0;
+
+protected:
+    ~contained_connection() = default;
+};
 
 class container_core : public std::enable_shared_from_this<container_core> {
 public:
@@ -59,7 +70,7 @@ public:
 
     std::shared_ptr<io_thread> next_io_thread() noexcept;
     /// @returns false if the container is going.
-    bool add(std::shared_ptr<connection_core> const& connection);
+    bool add(std::shared_ptr<contained_connection> const& connection);
     bool add(std::shared_ptr<io::acceptor> const& listener);
     /// Calls `hook`, if it still exists, before the I/O threads stop.
     bool add(std::shared_ptr<std::function<void()>> const& hook);
@@ -94,7 +105,7 @@ private:
 
     std::mutex mutex_;
     bool stopping_ = false;
-    std::vector<std::weak_ptr<connection_core>> connections_;
+    std::vector<std::weak_ptr<contained_connection>> connections_;
     std::vector<std::weak_ptr<io::acceptor>> listeners_;
     std::vector<std::weak_ptr<std::function<void()>>> stop_hooks_;
 };

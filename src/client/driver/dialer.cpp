@@ -46,8 +46,7 @@ void dialer::on_established(remote_open const& peer, clock_time now)
 {
     established_at_ = now;
     has_connected_ = true;
-    refusals_ = 0;
-    refusal_ = nullptr;
+    is_moving_ = false;
     if (options_.reconnect && options_.reconnect->use_failover_list)
         hosts_.learn(peer.properties);
 }
@@ -61,8 +60,8 @@ try {
     return false;
 }
 
-/// Moves to the host of the next attempt. A host that worked is tried first.
-retry_schedule::proposal dialer::propose(failure_ptr const& why, bool credentials_spent)
+/// Moves to the host of the next attempt. A host that worked is tried first, unless it fell silent.
+retry_schedule::proposal dialer::propose(failure_ptr const& why, circumstances known)
 {
     using enum retry_schedule::proposal;
     auto const& o = *options_.reconnect;
@@ -71,12 +70,20 @@ retry_schedule::proposal dialer::propose(failure_ptr const& why, bool credential
         return at_once;
     }
     auto const is_first = schedule_.failures() == 0;
-    if (!established_at_ || !is_first || redirection_of(why->error))
+    if (established_at_
+        && (why->code == error::idle_timeout_expired || why->code == error::timed_out))
+        hosts_.leave();
+    else if (!established_at_ || !is_first || redirection_of(why->error))
         hosts_.advance();
     // The peer may not have noticed yet that our previous connection is gone.
-    auto const passes =
-        (credentials_spent && is_first) || (has_connected_ && is_container_id_in_use(*why));
-    auto const scope = passes ? fault_scope::moment : scope_of(*why, established_at_.has_value());
+    auto const is_own_id = has_connected_ && is_container_id_in_use(why->error);
+    auto const passes = is_own_id || known.call_blamed || (known.credentials_spent && is_first);
+    auto const was_working = established_at_ && !known.begins_unanswered;
+    auto const scope = passes ? fault_scope::moment : scope_of(*why, was_working);
+    if (was_working) {
+        refusals_ = 0;
+        refusal_ = nullptr;
+    }
     refusals_ = scope == fault_scope::moment ? 0 : refusals_ + 1;
     if (scope != fault_scope::moment && !refusal_)
         refusal_ = why;
@@ -90,17 +97,35 @@ retry_schedule::proposal dialer::propose(failure_ptr const& why, bool credential
     return o.retry_first_connect || schedule_.failures() + 1 < hosts_.size() ? back_off : give_up;
 }
 
-failed_attempt const& dialer::decide(failure_ptr const& why, bool credentials_spent, clock_time now)
+failed_attempt const& dialer::decide(failure_ptr const& why, circumstances known, clock_time now)
 {
     if (established_at_ && now - *established_at_ >= stable_after) {
         schedule_.reset();
         redirects_ = 0;
     }
     decision_ = {.url = url().to_string(), .why = why};
-    auto const proposed = propose(why, credentials_spent);
+    auto const proposed = propose(why, known);
     wanted_retry_ = proposed != retry_schedule::proposal::give_up;
     schedule_.decide(*options_.reconnect, *decision_, proposed, now, hosts_.size());
     return *decision_;
+}
+
+/// The link or session counts its own failures, so a move uses up no attempt of the connection.
+bool dialer::decide_to_move(failure_ptr const& why, bool others_work, clock_time now)
+{
+    auto next = hosts_;
+    if (!next.leave() || (others_work && !pacing_.try_move(hosts_.size(), now)))
+        return false;
+    failed_attempt attempt{.url = url().to_string(), .why = why};
+    retry_schedule{}.decide(*options_.reconnect, attempt, retry_schedule::proposal::at_once, now);
+    if (!attempt.next_delay)
+        return false;
+    hosts_ = std::move(next);
+    decision_ = std::move(attempt);
+    schedule_.reset();
+    refusals_ = 0;
+    is_moving_ = true;
+    return true;
 }
 
 milliseconds dialer::retry()

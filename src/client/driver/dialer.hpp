@@ -11,6 +11,14 @@ namespace sluice::client::detail {
 /// The client side of a connection until it has a stream, and again after each loss. Strand only.
 class dialer {
 public:
+    /// What the connection knows about a failure.
+    struct circumstances {
+        bool credentials_spent =
+            false;  ///< the peer ended the login, and there are new credentials
+        bool begins_unanswered = false;  ///< the peer has answered nothing but the open
+        bool call_blamed = false;        ///< one call caused it, and has failed
+    };
+
     dialer(connection_options const& options, std::vector<net::url> urls)
         : options_{options}, hosts_{std::move(urls)}
     {
@@ -32,8 +40,15 @@ public:
     /// The connection is open and its reconnect steps are done.
     void on_established(remote_open const& peer, clock_time now);
     /// Decides what follows the failure of this attempt. @pre !decision()
-    /// @param credentials_spent the peer ended the login, and there are new credentials
-    failed_attempt const& decide(failure_ptr const& why, bool credentials_spent, clock_time now);
+    failed_attempt const& decide(failure_ptr const& why, circumstances known, clock_time now);
+    /// Decides whether to leave a host that keeps refusing a link or session. @pre !decision()
+    /// @param others_work links would lose a connection that works for them
+    /// @returns true if there is a decision() now
+    bool decide_to_move(failure_ptr const& why, bool others_work, clock_time now);
+    /// From a decision to move until the next connection is established.
+    bool is_moving() const noexcept { return is_moving_; }
+    /// The failures so far were due to a call, which has now failed.
+    void forgive() noexcept { schedule_.reset(); }
     std::optional<failed_attempt> const& decision() const noexcept { return decision_; }
     /// Ends this attempt. @returns the backoff @pre decision() has a delay
     milliseconds retry();
@@ -41,12 +56,13 @@ public:
     failure_ptr final_failure(failure_ptr last) const;
 
 private:
-    retry_schedule::proposal propose(failure_ptr const& why, bool credentials_spent);
+    retry_schedule::proposal propose(failure_ptr const& why, circumstances known);
     bool follow_redirect(amqp_error const& why);
 
     connection_options const& options_;
     host_list hosts_;
     retry_schedule schedule_;
+    move_pacing pacing_;
     std::shared_ptr<net::tcp_connect> connecting_;
     clock_time started_{0};
     milliseconds timeout_{0};
@@ -56,6 +72,7 @@ private:
     std::size_t refusals_ = 0;                  // consecutive failures that were not transient
     unsigned redirects_ = 0;
     bool has_connected_ = false;
+    bool is_moving_ = false;
     bool followed_timeout_ = false;
     bool wanted_retry_ = false;  // the default policy did, apart from its limits
 };

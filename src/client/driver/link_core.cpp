@@ -1,6 +1,7 @@
 // Links: attach, detach, and why a link ended.
 #include "client/driver/link_core.hpp"
 
+#include "client/driver/blame.hpp"
 #include "client/driver/management_link.hpp"
 #include "client/threads/subscription.hpp"
 
@@ -10,14 +11,6 @@ namespace sluice::client::detail {
 namespace {
 
 constexpr std::chrono::milliseconds late_reason_max{100};
-
-bool has_attached_link(connection_core const& connection)
-{
-    return std::ranges::any_of(connection.sessions(), [](auto const& session) {
-        return std::ranges::any_of(session->links(),
-                                   [](auto const& link) { return link->phase() == phase::open; });
-    });
-}
 
 bool is_orderly_end_by_peer(failure_ptr const& why)
 {
@@ -155,8 +148,8 @@ void link_core::begin_attach(call<> c)
         return on_ended(closed_locally());
     auto made = attach(*session_->engine());
     if (!made)
-        return on_ended(
-            make_failure(made.error(), "no " + refers_to() + core().why_too_large(made.error())));
+        return on_ended(make_failure(made.error(), "no " + refers_to()
+                                                       + core().why_too_large(made.error(), true)));
     use(**made, {});
     session_->add(shared_from_this());
 }
@@ -172,8 +165,12 @@ milliseconds link_core::use(engine::link& l, link_recovery::attach_facts facts)
 
 void link_core::give_up_attach(call<> c, std::error_code why)
 {
-    give_up(why, why == error::timed_out ? "no answer to the attach of the " + refers_to()
-                                         : "the attach of the " + refers_to() + " was cancelled");
+    if (why == error::timed_out && recovery_.last_refusal())
+        end_for(end_cause::attach_given_up, recovery_.last_refusal());
+    else
+        give_up(why, why == error::timed_out
+                         ? "no answer to the attach of the " + refers_to()
+                         : "the attach of the " + refers_to() + " was cancelled");
     complete(std::move(c), failure());
 }
 
@@ -252,9 +249,12 @@ void link_core::on_detach(std::error_code code)
 {
     if (ended())  // given up before: nobody waits any more
         return on_ended(failure());
-    if (recover_from_detach(code))
-        return;
     auto error = engine_link_->error();
+    auto const reason_may_follow = error.empty() && engine_link_->closed_by_peer()
+                                   && code != sluice::error::session_ended_by_peer
+                                   && recovery_.state() <= recovery_state::attached;
+    if (!reason_may_follow && recover_from_detach(code))
+        return;
     if (phase() == detail::phase::closing && error.empty())
         return on_ended(closed_locally());
     auto text = code == sluice::error::link_refused || !attaching_.empty()
@@ -273,6 +273,14 @@ void link_core::on_detach(std::error_code code)
     if (!nameless)
         return on_ended(held_back_);
     core().arm(late_, late_reason_max);
+}
+
+void link_core::on_no_late_reason()
+{
+    auto const why = held_back_;
+    if (ended() || !why->error.empty() || !engine_link_->closed_by_peer()
+        || !recover_from_detach(why->code))
+        on_ended(why);
 }
 
 void link_core::adopt(engine::link& l)
@@ -381,13 +389,16 @@ bool link_core::recover_from_detach(std::error_code code)
         return false;
     auto why = make_failure(code ? code : make_error_code(error::link_detached_by_peer),
                             refers_to() + " detached by the peer", engine_link_->error());
-    auto const of_message = is_message_refused(code);
+    auto const is_named = is_message_refused(code);
+    auto const of_message =
+        is_named
+        || (core().recovers() && recovery_.state() == recovery_state::attached
+            && blame_a_call(std::array{shared_from_this()}, why) && core().note_blamed_call());
     auto const action = of_message
                             ? recovery_.on_message_refused(attempt_that_failed(why), core().now())
-                            : recovery_.on_detached(attempt_that_failed(why),
-                                                    engine_link_->closed_by_peer(), core().now());
-    if (of_message && action.what == kind::retry)
-        on_message_refused(why);
+                            : recovery_.on_detached(attempt_that_failed(why), core().now());
+    if (is_named && action.what == kind::retry)
+        on_objection({.ends_session = code == error::session_ended_by_peer}, why);
     if (renewing && action.what == kind::attach)
         why = make_failure(error::delivery_aborted,
                            refers_to() + " detached to discard an aborted message");
@@ -401,7 +412,8 @@ bool link_core::is_message_refused(std::error_code code)
 {
     auto const with_session = code == error::session_ended_by_peer;
     if (recovery_.state() != recovery_state::attached
-        || (!with_session && code != error::link_detached_by_peer) || !has_undecided_messages())
+        || (!with_session && code != error::link_detached_by_peer)
+        || messages_in_flight() == in_flight::nothing)
         return false;
     auto const& why = engine_link_->error();
     if (why.condition == condition::not_found)  // Otherwise it is the link's own node that is gone.
@@ -416,6 +428,35 @@ std::optional<std::uint64_t> link_core::unanswered_attach() const noexcept
     return engine_link_ && recovery_.state() == recovery_state::attaching
                ? std::optional{attach_number_}
                : std::nullopt;
+}
+
+link_evidence link_core::evidence(std::error_code code)
+{
+    return {.unanswered_attach = unanswered_attach(),
+            .has_undecided_messages = messages_in_flight() != in_flight::nothing,
+            .message_is_refused = is_message_refused(code),
+            .was_suspect = is_suspect(),
+            .has_private_session = is_on_private_session()};
+}
+
+bool link_core::blame_open(objection const& what, failure_ptr const& why)
+{
+    if (ended() || !recovery_.on_objection(what.strikes_max))
+        return false;
+    fail(why);
+    return true;
+}
+
+bool link_core::blame_long_attach(failure_ptr const& why)
+{
+    if (ended() || !unanswered_attach())
+        return false;
+    auto const& sent = engine_link_->options();
+    auto const repeated = sent.name.size() + sent.source.size() + sent.target.size();
+    if (repeated < core().options().max_frame_size / 2)
+        return false;
+    fail(why);
+    return true;
 }
 
 failed_attempt link_core::attempt_that_failed(failure_ptr why) const
@@ -435,6 +476,8 @@ void link_core::carry_out(recovery_action const& action, failure_ptr const& why)
     switch (action.what) {
     case kind::none: return;
     case kind::attach: return attach_if_waiting();
+    case kind::attach_elsewhere:
+        return core().try_other_host(recovery_.last_refusal()) ? void() : attach_if_waiting();
     case kind::retry:
     case kind::wait: return core().arm(again_, action.delay);
     case kind::reconnect: return core().lose(why->code, why->text);
@@ -502,7 +545,8 @@ void link_core::on_session_lost(failure_ptr const& why, bool suspect)
 void link_core::lose(loss what)
 {
     core().disarm(late_);
-    core().disarm(again_);
+    if (what != loss::session || recovery_.state() != recovery_state::backing_off)
+        core().disarm(again_);
     held_back_ = nullptr;
     if (ended())
         return on_ended(failure());
@@ -512,7 +556,7 @@ void link_core::lose(loss what)
         return on_ended(make_failure(make_error_code(sluice::error::connection_lost),
                                      refers_to() + " ended with its connection"));
     if (what == loss::connection)
-        recovery_.on_lost();
+        recovery_.on_lost(core().is_moving());
     if (engine_link_ || what != loss::link)  // away already: what waits may not outlive both
         end_for(end_cause::loss);
     if (engine_link_) {
@@ -561,8 +605,8 @@ void link_core::attach_if_waiting()
             std::ignore = on->end();
         if (made.error() == sluice::error::session_not_open)
             return;  // it has ended, and the event that says so comes next
-        auto const why =
-            make_failure(made.error(), "no " + refers_to() + core().why_too_large(made.error()));
+        auto const why = make_failure(made.error(), "no " + refers_to()
+                                                        + core().why_too_large(made.error(), true));
         // A name is in use until the previous detach is written.
         if (on && made.error() != sluice::error::link_name_in_use)
             return on_ended(why);
@@ -581,7 +625,7 @@ void link_core::on_timer()
         return recovery_.has_private_session() ? on_ended(failure()) : void();
     auto const why =
         make_failure(error::timed_out, "no answer when the " + refers_to() + " was attached again");
-    auto const others_work = engine_link_ && has_attached_link(core());
+    auto const others_work = engine_link_ && core().has_attached_link();
     carry_out(recovery_.on_timer(attempt_that_failed(why), others_work, core().now()), why);
 }
 

@@ -12,6 +12,9 @@ namespace sluice::client::detail {
 /// What has gone from under a link.
 enum class loss : std::uint8_t { link, session, connection };
 
+/// The messages of a link that the peer may be objecting to.
+enum class in_flight : std::uint8_t { nothing, messages, suspects };
+
 /// What a link's options fix for its whole life.
 struct link_kind {
     sluice::role side;
@@ -87,11 +90,13 @@ public:
     }
     /// The position of its unanswered attach among those of its session.
     std::optional<std::uint64_t> unanswered_attach() const noexcept;
-    /// Whether the peer may be objecting to a message that it got on this attachment.
-    virtual bool has_undecided_messages() { return false; }
-    /// Whether the end of the engine's link with `code` is the refusal of a message.
-    bool is_message_refused(std::error_code code);
-    bool is_suspect() const noexcept { return recovery_.is_suspect(core().now()); }
+    virtual in_flight messages_in_flight() { return in_flight::nothing; }
+    /// @param code with which its session has ended
+    link_evidence evidence(std::error_code code);
+    /// These three serve blame_a_call(). @returns true if a send or the open has failed with `why`
+    virtual bool on_objection(objection const&, failure_ptr const& /*why*/) { return false; }
+    bool blame_open(objection const& what, failure_ptr const& why);
+    bool blame_long_attach(failure_ptr const& why);
     /// RabbitMQ refuses a management request by ending the session. The request is presettled, so
     /// only the end of its links can report that.
     bool is_for_management() const noexcept { return for_management_; }
@@ -177,8 +182,6 @@ protected:
     virtual failure_ptr prepare_reattach() { return nullptr; }
     virtual bool needs_private_session() const { return false; }
     virtual void on_attached() {}
-    /// The peer has refused a message with `why`, and the link will be attached again.
-    virtual void on_message_refused(failure_ptr const& /*why*/) {}
     /// What the peer's attach lacks and the link is no good without, as a sentence; empty: nothing.
     virtual std::string left_out(engine::link const&) const { return {}; }
     /// See end_facts::is_reserving.
@@ -197,6 +200,9 @@ private:
     void give_up_close(call<> c, std::error_code why);
     void end_orphaned();
     void on_detach(std::error_code code);
+    void on_no_late_reason();
+    bool is_message_refused(std::error_code code);
+    bool is_suspect() const noexcept { return recovery_.is_suspect(core().now()); }
     bool recover_from_detach(std::error_code code);
     failed_attempt attempt_that_failed(failure_ptr why) const;
     void carry_out(recovery_action const& action, failure_ptr const& why);
@@ -227,7 +233,7 @@ private:
     failure_ptr unfit_;
     /// A detach without an error may be the first half of an end or close with one: Broker-J 10.1
     /// sends both.
-    timer late_{[this] { on_ended(held_back_); }};
+    timer late_{[this] { on_no_late_reason(); }};
     std::atomic<bool> abandoned_{false};
     link_kind const kind_;
     bool const attach_first_;

@@ -15,6 +15,8 @@ namespace sluice::client::detail {
 namespace {
 
 constexpr milliseconds progress_period{1'000};
+constexpr milliseconds turn_period{20};
+constexpr milliseconds unseen_period{1'000};
 
 /// The payload goes back with the reply: see reply_base::spent and completion_queue::defer().
 void return_payload(send_call& call) noexcept { call.reply->spent.swap(call.payload); }
@@ -33,6 +35,16 @@ bool keeps_link(attach const& theirs)
     target t;
     return !is_null(theirs.target) && !decode(in, t)
            && (t.timeout > 0 || t.expiry_policy == symbol{"never"});
+}
+
+send_recovery::peer_knows knowledge_in(std::optional<raw_value> const& state)
+{
+    if (!state)
+        return send_recovery::peer_knows::nothing;
+    auto const kind = engine::kind_of(*state);
+    auto const is_outcome = kind == outcome_kind::accepted || kind == outcome_kind::rejected
+                            || kind == outcome_kind::released || kind == outcome_kind::modified;
+    return is_outcome ? send_recovery::peer_knows::outcome : send_recovery::peer_knows::delivery;
 }
 
 /// @returns as transaction_posts::end()
@@ -231,12 +243,27 @@ void sender_core::refuse_as_full(send_call& call, bool too_many)
         code = o.code();
         why = make_failure(code, refers_to() + ": " + o.to_string(), o.error());
     }
+    if ((code || o.code()) && call.reply && call.reply->is_detached() && !results_.wanted())
+        note_unseen_failure(why ? why->text : code ? code.message() : o.to_string());
     auto unseen = call.posts() ? end_post(call, code, why, o) : nullptr;
     if (auto* const stream = call.stream())
         stream->on_done(code, std::move(why), std::move(o), std::move(unseen));
     else
         complete(std::move(call.reply), code, unseen ? std::move(unseen) : std::move(why),
                  std::move(o));
+}
+
+/// Failures come in bursts, so the line waits for a second or for the end of the link.
+void sender_core::note_unseen_failure(std::string_view cause)
+{
+    if (!unseen_.add(cause))
+        return;
+    if (unseen_.is_closed())
+        return report_unseen();
+    core().post([this, kept = shared_from_this()](connection_core& on) {
+        if (!ended())
+            on.arm(unseen_due_, unseen_period);
+    });
 }
 
 bool sender_core::has_room() const noexcept
@@ -339,7 +366,7 @@ failure_ptr sender_core::why_refused(send_call const& call) const
 /// Sends are held until the link is back, or until it is known why it has ended.
 inline bool sender_core::is_paused() const
 {
-    return away() || engine()->over() || resuming_only_ || discarding_ || suspects_end_ != 0
+    return away() || engine()->over() || !recovery_.is_flowing()
            || (!options_.replies.expired() && waits_for_replies());
 }
 
@@ -491,12 +518,11 @@ bool sender_core::sample_progress(bool extends)
 
 void sender_core::on_tick()
 {
-    auto const resuming = resuming_only_ && !ended() && !away();
+    auto const resuming = recovery_.state() == send_mode::resuming && !ended() && !away();
     if (sample_progress(true) || resuming)
         core().arm(tick_, progress_period);
-    // Without credit, the settlements of concluded sends would hold the link for ever.
-    if (resuming && engine()->credit() == 0 && !has_pending(sends_.end_key(), true))
-        suspend();
+    if (resuming)
+        continue_recovery(true);
 }
 
 void sender_core::on_body_finished(key id)
@@ -576,8 +602,7 @@ void sender_core::finish(send& s, failure_ptr why, outcome o)
     auto const code = why ? why->code : std::error_code{};
     report(s.call, code, std::move(why), std::move(o));
     sends_.apply(s, send_event::completed);
-    if (discarding_ || suspects_end_ != 0 || (abandoned() && outstanding() == 0)
-        || !room_waiters_.empty())
+    if (!recovery_.is_flowing() || (abandoned() && outstanding() == 0) || !room_waiters_.empty())
         core().schedule_flush(shared_from_this());
 }
 
@@ -592,7 +617,7 @@ void sender_core::release(send& s)
     sends_.apply(s, send_event::released);
     if (waited && sends_.without_credit() == 0)
         blocked_.stop(core().now());
-    if (resuming_only_)
+    if (!recovery_.is_flowing())
         core().schedule_flush(shared_from_this());
 }
 
@@ -608,7 +633,7 @@ void sender_core::release(send& s)
     auto const accepted = kind == outcome_kind::accepted;
     if (!e.final || (!accepted && kind != outcome_kind::none) || s.state != send_state::queued
         || s.waits_for_credit || s.possible_duplicate || s.call.extras || !s.call.reply
-        || results_.wanted() || abandoned() || resuming_only_ || discarding_)
+        || results_.wanted() || abandoned() || !recovery_.is_flowing())
         return false;
     count_outcome(s.call, accepted ? tally::sent_accepted : tally::sent_presettled,
                   s.call.counted_bytes);
@@ -632,7 +657,7 @@ void sender_core::release(send& s)
         return try_complete_plainly(e, *s) ? void() : on_outcome(e, *s);
     if (s && e.kind == kind::aborted)
         on_aborted(e, *s);
-    else if (!s && resuming_only_)  // The settlement of a concluded send has been written.
+    else if (!s && !recovery_.is_flowing())  // The settlement of a concluded send is written.
         core().schedule_flush(shared_from_this());
 }
 
@@ -647,23 +672,11 @@ void sender_core::on_aborted(engine::event const& e, send& s)
     finish(s, std::make_shared<client::failure const>(std::move(why)));
     if (e.final)
         release(s);
-    discarding_ = engine()->needs_detach();
-    if (discarding_ || sends_.without_credit() > 0)  // Its credit passes to another send.
+    if (engine()->needs_detach())
+        recovery_.on_aborted();
+    if (!recovery_.is_flowing()
+        || sends_.without_credit() > 0)  // Its credit passes to another send.
         core().schedule_flush(shared_from_this());
-}
-
-/// Renews the link once no earlier send waits for its outcome, which a detach would lose. Later
-/// sends are held meanwhile.
-void sender_core::discard_aborted()
-{
-    auto awaits_outcome = false;
-    sends_.for_each([&](send const& s) {
-        awaits_outcome = awaits_outcome || (s.is_pending() && s.call.is_written());
-    });
-    if (awaits_outcome || away() || engine()->over() || closes())
-        return;
-    suspend_sends();
-    renew();
 }
 
 void sender_core::on_outcome(engine::event const& e, send& s)
@@ -769,73 +782,71 @@ failure_ptr sender_core::why_not_replayable(send const& s) const
         return make_failure(code, refers_to() + ": " + text);
     };
     auto const& call = s.call;
-    if (call.is_transactional() && session()->away())
+    switch (obstacle_to_replay({.is_transactional = call.is_transactional(),
+                                .is_streamed = call.stream() != nullptr,
+                                .has_begun = call.has_begun(),
+                                .is_written = call.is_written(),
+                                .with_session = session()->away()})) {
+    case replay_obstacle::none: break;
+    case replay_obstacle::transaction_lost:
         return because(error::transaction_rolled_back, lost_with_transaction());
-    if (call.is_transactional() && call.is_written())  // A link alone does not end a transaction.
+    case replay_obstacle::transactional_outcome_lost:
         return because(error::outcome_unknown,
                        "the link was lost before the outcome of a message of a transaction came; "
                        "roll the transaction back if it matters");
-    if (call.stream() && call.is_written())
+    case replay_obstacle::streamed_outcome_lost:
         return because(error::outcome_unknown,
                        "the link was lost before the outcome of a streamed message came");
-    if (call.stream() && call.delivery && call.delivery->sent_bytes() > 0)
+    case replay_obstacle::stream_interrupted:
         return because(core().away() ? error::connection_lost : error::link_detached_by_peer,
                        std::string{core().away() ? "the connection" : "the link"}
                            + " was lost in the middle of a streamed message, which cannot be "
                              "replayed; send it again");
+    }
     return nullptr;
 }
 
-bool sender_core::has_sent_presettled() const noexcept
+undecided_sends sender_core::undecided()
 {
-    return tally_.sent().presettled != presettled_before_;
-}
-
-bool sender_core::has_undecided_messages()
-{
-    auto any = engine() && has_sent_presettled();
-    sends_.for_each([&](send const& s) { any = any || s.call.has_begun(); });
-    return any;
-}
-
-bool sender_core::has_pending(key before, bool with_engine)
-{
-    auto any = false;
+    undecided_sends found{.has_presettled =
+                              engine() && tally_.sent().presettled != presettled_before_};
     sends_.for_each([&](send const& s) {
-        any = any || (s.id < before && s.is_pending() && (s.call.delivery || !with_engine));
-    });
-    return any;
-}
-
-/// The peer does not say which message it refused. If there are several candidates, they are sent
-/// again one at a time, until it refuses one of them again.
-void sender_core::on_message_refused(failure_ptr const& why)
-{
-    refused_with_session_ = why->code == error::session_ended_by_peer;
-    std::vector<key> candidates;
-    sends_.for_each([&](send& s) {
         if (!s.call.has_begun())
             return;
-        candidates.push_back(s.id);
-        s.call.make_extras();  // so that its result takes the path through finish()
+        if (found.count++ == 0)
+            found.first = s.id;
+        found.last = s.id;
     });
-    if (candidates.size() == 1 && !has_sent_presettled()) {
-        auto& refused = *sends_.find(candidates.front());
-        suspects_end_ = 0;
-        finish(refused, refused.call.is_written() ? as_unknown(why) : why);
-    } else if (!candidates.empty()) {
-        suspects_end_ = std::max(suspects_end_, candidates.back() + 1);
-    }
+    return found;
+}
+
+in_flight sender_core::messages_in_flight()
+{
+    auto const sends = undecided();
+    if (sends.count > 0 && recovery_.is_suspect(sends.first))
+        return in_flight::suspects;
+    return sends.count > 0 || sends.has_presettled ? in_flight::messages : in_flight::nothing;
+}
+
+bool sender_core::on_objection(objection const& what, failure_ptr const& why)
+{
+    auto const sends = undecided();
+    if (!recovery_.on_objection(what, sends))
+        return false;
+    auto& refused = *sends_.find(sends.first);
+    finish(refused, refused.call.is_written() ? as_unknown(why) : why);
+    return true;
 }
 
 /// The second refusal must not cost the other links their session again.
 bool sender_core::needs_private_session() const
 {
-    return suspects_end_ != 0 && refused_with_session_ && core().profile().ends_session_to_refuse;
+    return recovery_.endangers_session() && core().profile().ends_session_to_refuse;
 }
 
 void sender_core::suspend_sends()
 {
+    core().trials().give_back(this);
     sends_.for_each([&](send& s) {
         auto const id = s.id;
         if (auto why = s.is_pending() ? why_not_replayable(s) : nullptr)
@@ -871,66 +882,93 @@ void sender_core::on_attached()
 {
     auto const& a = engine()->remote_attach();
     presettled_before_ = tally_.sent().presettled;
-    auto const was_kept = std::exchange(peer_keeps_, keeps_link(a)) && tells_unsettled();
-    discarding_ = false;
-    resuming_only_ = tells_unsettled() && a.incomplete_unsettled;
     unsettled_reader const theirs{a.unsettled, a.incomplete_unsettled};
-    // In mode second the peer keeps a delivery until we settle it, so it never had what it leaves
-    // out. It must have promised to keep the link: Broker-J 10.1 forgets and sends an empty map.
-    resend(theirs, was_kept && theirs.complete() && !engine()->options().incomplete_unsettled
-                       && engine()->rcv_settle_mode() == receiver_settle_mode::second);
-    if (resuming_only_ || abandoned())
+    recovery_.on_attached(
+        {.sent_map = tells_unsettled(),
+         .maps_are_complete = theirs.complete() && !engine()->options().incomplete_unsettled,
+         .peer_map_is_incomplete = a.incomplete_unsettled,
+         .peer_keeps_link = keeps_link(a),
+         .settles_second = engine()->rcv_settle_mode() == receiver_settle_mode::second});
+    resend(theirs);
+    if (!recovery_.is_flowing() || abandoned())
         core().schedule_flush(shared_from_this());
-    if (resuming_only_)
+    if (recovery_.state() == send_mode::resuming)
         core().arm(tick_, progress_period);
 }
 
 void sender_core::on_dependency_changed()
 {
     if (!ended() && engine() && !is_paused())
-        resend(unsettled_reader{{}, false}, false);
-    else if (suspects_end_ != 0)
+        resend(unsettled_reader{{}, false});
+    else if (!recovery_.is_flowing())
         core().schedule_flush(shared_from_this());
 }
 
-/// Hands over what is held or in doubt, in its original order.
-void sender_core::resend(unsettled_reader const& theirs, bool map_is_proof)
+void sender_core::continue_recovery(bool has_waited)
 {
-    if (suspects_end_ != 0 && !has_pending(suspects_end_, false))
-        suspects_end_ = 0;
-    auto resumes_only = resuming_only_ || waits_for_replies();
+    if (phase() != detail::phase::open || engine()->over() || closes())
+        return;
+    // Without credit, the settlements of concluded sends would hold the link for ever.
+    send_recovery::progress now{.settlements_wait = engine()->unsettled() + engine()->queued() > 0
+                                                    && !(has_waited && engine()->credit() == 0)};
+    sends_.for_each([&](send const& s) {
+        if (!s.is_pending())
+            return;
+        now.oldest = std::min(now.oldest, s.id);
+        now.engine_has_send = now.engine_has_send || s.call.delivery;
+        now.awaits_outcome = now.awaits_outcome || s.call.is_written();
+    });
+    switch (recovery_.on_progress(now)) {
+    case send_recovery::action::none: return;
+    case send_recovery::action::resend: return resend(unsettled_reader{{}, false});
+    case send_recovery::action::renew: suspend_sends(); return renew();
+    case send_recovery::action::suspend: return suspend();
+    }
+}
+
+/// Hands over what is held or in doubt, in its original order.
+void sender_core::resend(unsettled_reader const& theirs)
+{
+    using step = send_recovery::resend_step;
+    auto may_start = !waits_for_replies();
+    if (!recovery_.needs_turn()) {
+        core().trials().give_back(this);
+    } else if (!core().trials().take(this, core().now())) {
+        may_start = false;
+        core().arm(turn_, turn_period);
+    }
     sends_.for_each([&](send& s) {
         if (s.call.delivery || s.call.discharges() == discharge::held_commit)
             return;
         auto const known = s.was_whole() ? theirs.find(s.call.tag()) : std::nullopt;
-        if (known ? conclude(s, *known) : resumes_only)
+        auto const next = recovery_.plan_resend(s.was_whole(), knowledge_in(known));
+        if (next == step::hold)
             return;
-        if (s.was_whole() && !known) {
-            s.possible_duplicate = s.possible_duplicate || !map_is_proof;
+        if (next == step::conclude)
+            return conclude(s, known.value_or(raw_value{}));
+        if (s.was_whole() && next != step::resume) {
+            s.possible_duplicate = s.possible_duplicate || next == step::send_duplicate;
             if (s.call.generated_tag)
                 s.call.extras->tag.clear();  // It is a new delivery.
             sends_.apply(s, send_event::forgotten);
         }
-        resumes_only = resumes_only || suspects_end_ != 0;
+        if (!may_start && next != step::resume)
+            return;
+        may_start = may_start && recovery_.is_flowing();
         hand_over(s);
     });
 }
 
-/// Takes the outcome in the peer's map and settles it. @returns false if `state` is no outcome
-bool sender_core::conclude(send& s, raw_value state)
+/// Takes the outcome in the peer's map and settles it.
+void sender_core::conclude(send& s, raw_value state)
 {
-    auto const kind = engine::kind_of(state);
-    if (kind != outcome_kind::accepted && kind != outcome_kind::rejected
-        && kind != outcome_kind::released && kind != outcome_kind::modified)
-        return false;
     engine::send_options told{
         .settled = true, .notify_sent = true, .resume = true, .tag = s.call.tag(), .state = state};
     if (!engine()->send(engine::payload{{}, {}}, told)) {
         told.state = {};  // It does not fit, and the peer knows it.
         std::ignore = engine()->send(engine::payload{{}, {}}, told);
     }
-    finish(s, nullptr, outcome::from(kind, true, state));
-    return true;
+    finish(s, nullptr, outcome::from(engine::kind_of(state), true, state));
 }
 
 // ---- the end
@@ -940,13 +978,8 @@ void sender_core::on_events_done()
     serve_room_waiters();  // publish() does it too, but only while there is a transport
     if (engine() && !ended()) {
         on_credit();
-        if (discarding_)
-            discard_aborted();
-        else if (suspects_end_ != 0 && !away() && !engine()->over() && !closing()
-                 && !has_pending(sends_.end_key(), true))
-            resend(unsettled_reader{{}, false}, false);
-        if (resuming_only_ && !away() && engine()->unsettled() + engine()->queued() == 0)
-            suspend();
+        if (!recovery_.is_flowing())
+            continue_recovery();
     }
     if (abandoned())
         close_if_done();
@@ -961,7 +994,7 @@ void sender_core::wind_down(end_plan const& plan, failure_ptr const& why)
     case end_plan::work::suspended: suspend_sends(); break;
     case end_plan::work::failed: fail_sends(why); break;
     case end_plan::work::freed: free_sends(); break;
-    case end_plan::work::unsubscribed: results_.close(why); break;
+    case end_plan::work::unsubscribed: close_reports(why); break;
     }
     if (plan.detach == end_plan::frame::when_idle)
         close_if_done();
@@ -980,11 +1013,21 @@ void sender_core::fail_sends(failure_ptr const& why)
     sends_.for_each([&](send& s) { finish(s, s.call.is_written() ? unknown : cause); });
     core().disarm(due_);
     serve_room_waiters();
+    close_reports(why);
+}
+
+void sender_core::close_reports(failure_ptr const& why)
+{
     results_.close(why);
+    unseen_.close();
+    report_unseen();
 }
 
 void sender_core::free_sends()
 {
+    core().trials().give_back(this);
+    core().disarm(turn_);
+    core().disarm(unseen_due_);
     sends_.for_each([&](send& s) { sends_.apply(s, send_event::released); });
     core().disarm(due_);
     core().disarm(tick_);

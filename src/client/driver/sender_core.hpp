@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/driver/link_core.hpp"
+#include "client/driver/unseen_failures.hpp"
 #include "client/state/send_ledger.hpp"
 #include "client/state/unsettled_reader.hpp"
 #include "client/threads/outstanding_gauge.hpp"
@@ -32,6 +33,8 @@ public:
     void start_wait_for_room(milliseconds timeout, reply_ptr<> r);
     /// The connection has ended before the send reached the strand.
     void refuse(send_call call) noexcept;
+    /// Logs the failure of a send whose result nobody receives.
+    [[gnu::cold]] void note_unseen_failure(std::string_view cause);
 
     std::uint32_t credit() const noexcept { return credit_.load(std::memory_order_relaxed); }
     sender_counters counters() const noexcept;
@@ -55,7 +58,8 @@ public:
     void withdraw(transaction_posts const& rolled_back) override;
     void on_events_done() override;
     void on_dependency_changed() override;
-    bool has_undecided_messages() override;
+    in_flight messages_in_flight() override;
+    bool on_objection(objection const& what, failure_ptr const& why) override;
 
 private:
     using send = send_ledger<send_call>::entry;
@@ -67,7 +71,6 @@ private:
     void on_event(engine::event const& e) override;
     void on_attached() override;
     bool needs_private_session() const override;
-    void on_message_refused(failure_ptr const& why) override;
     void wind_down(end_plan const& plan, failure_ptr const& why) override;
     void on_cancel(key id, bool only_without_effect) override;
 
@@ -98,7 +101,6 @@ private:
     bool try_complete_plainly(engine::event const& e, send& s);
     [[gnu::noinline]] void on_outcome(engine::event const& e, send& s);
     [[gnu::noinline]] void on_aborted(engine::event const& e, send& s);
-    void discard_aborted();
     void count_outcome(send_call const& call, tally::what kind, std::uint64_t size) noexcept;
     /// Gives the caller its result. On any thread if it is an error.
     void report(send_call& call, std::error_code code, failure_ptr why, outcome o);
@@ -112,14 +114,18 @@ private:
 
     failure_ptr why_not_replayable(send const& s) const;
     bytes unsettled_map(bool& incomplete);
-    void resend(unsettled_reader const& theirs, bool map_is_proof);
-    bool conclude(send& s, raw_value state);
-    bool has_sent_presettled() const noexcept;
-    /// Whether a send with a key below `before` has no result yet.
-    bool has_pending(key before, bool with_engine);
+    undecided_sends undecided();
+    /// Tells `recovery_` how far the sends are, and carries out its answer.
+    /// @param has_waited the peer has had time to grant credit
+    void continue_recovery(bool has_waited = false);
+    /// @param theirs the peer's unsettled map
+    void resend(unsettled_reader const& theirs);
+    void conclude(send& s, raw_value state);
+    void report_unseen() { unseen_.report(*core().container().log(), refers_to()); }
 
     void suspend_sends();
     void fail_sends(failure_ptr const& why);
+    void close_reports(failure_ptr const& why);
     void free_sends();
     void close_if_done();
 
@@ -129,6 +135,7 @@ private:
     std::atomic<std::uint32_t> credit_{0};
     stopwatch blocked_;  // runs while sends wait for credit
     notice_board<send_result> results_;
+    unseen_failures unseen_;
 
     // strand
     send_ledger<send_call> sends_;
@@ -136,14 +143,11 @@ private:
     timer tick_{[this] { on_tick(); }};  // samples progress
     bool const default_timeout_ = options_.timeout.count() == 0 && session()->has_default_timeout();
     call_list<> room_waiters_;
-    /// If not 0, the peer refused one of the sends below this key, so they go one at a time.
-    key suspects_end_ = 0;
-    bool refused_with_session_ = false;
+    send_recovery recovery_;
+    timer turn_{[this] { continue_recovery(); }};  // runs while another sender has the trial_turn
+    timer unseen_due_{[this] { report_unseen(); }};
     std::uint64_t presettled_before_ = 0;  // the count at the latest attach
     std::uint32_t next_tag_ = 0;           // unique over the life of a link that may come back
-    bool resuming_only_ = false;           // the peer's unsettled map is incomplete [2.7.3]
-    bool discarding_ = false;  // the peer has part of an aborted message until the link detaches
-    bool peer_keeps_ = false;  // its last attach promised to keep the link across a loss
 };
 
 }  // namespace sluice::client::detail

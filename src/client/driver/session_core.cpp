@@ -1,6 +1,7 @@
 // Sessions: begin, end, and what ends with them.
 #include "client/driver/session_core.hpp"
 
+#include "client/driver/blame.hpp"
 #include "client/driver/link_core.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_core.hpp"
@@ -145,8 +146,14 @@ void session_core::begin(call<> c)
     if (!made)
         return on_ended(make_failure(made.error(), "no session on the connection to " + on.where()
                                                        + on.why_too_large(made.error())));
-    engine_ = *made;
-    engine_->context = this;
+    use(**made);
+}
+
+void session_core::use(engine::session& s)
+{
+    engine_ = &s;
+    s.context = this;
+    recovery_.on_begin();
 }
 
 void session_core::give_up_end(call<> c, std::error_code why)
@@ -235,8 +242,7 @@ void session_core::handle(engine::event const& e)
         if (ended())
             return;
         connection_->disarm(again_);
-        unanswered_ = 0;
-        begun_at_ = connection_->now();
+        recovery_.on_begun(connection_->now());
         advance(life_event::opened);
         if (auto c = beginning_.pop())
             complete(std::move(*c), nullptr);
@@ -286,8 +292,7 @@ failure_ptr session_core::why_ended(std::error_code code) const
 
 void session_core::adopt(engine::session& s)
 {
-    engine_ = &s;
-    s.context = this;
+    use(s);
     connection_->add(shared_from_this());
     if (s.begin(to_engine()) == sluice::error::too_large)
         std::ignore = s.end({.condition = std::string{condition::frame_size_too_small}});
@@ -396,6 +401,7 @@ void session_core::lose()
     if (phase() == detail::phase::closing)
         return on_ended(make_failure(make_error_code(sluice::error::closed_locally),
                                      "session ended by this side"));
+    recovery_.on_lost();
     release_engine();
     for (auto const& l : std::vector{links_}) l->lose(loss::connection);
 }
@@ -415,71 +421,36 @@ engine::session* session_core::release_engine()
     return std::exchange(engine_, nullptr);
 }
 
-/// The links whose frames the peer may have refused. It handles attaches in order, so only the
-/// oldest unanswered one counts; that link comes first.
-std::vector<link_core*> session_core::suspects() const
-{
-    std::vector<link_core*> found;
-    link_core* attaching = nullptr;
-    for (auto const& l : links_) {
-        auto const number = l->unanswered_attach();
-        if (l->is_on_private_session())
-            continue;
-        if (number && (!attaching || number < attaching->unanswered_attach()))
-            attaching = l.get();
-        if (!number && l->has_undecided_messages())
-            found.push_back(l.get());
-    }
-    if (attaching)
-        found.insert(found.begin(), attaching);
-    return found;
-}
-
-/// A link is blamed if it is the only suspect, or is one for the second time in a row.
-link_core* session_core::culprit_among(std::vector<link_core*> const& suspected,
-                                       std::error_code code) const
-{
-    auto const is_about_session = engine_->error().condition.starts_with("amqp:session:");
-    for (auto* const l : suspected)
-        if ((suspected.size() == 1 || l->is_suspect())
-            && (l->unanswered_attach() ? !is_about_session : l->is_message_refused(code)))
-            return l;
-    return nullptr;
-}
-
-/// Some brokers refuse an attach or a message by ending the session. That must fail only the call
-/// that caused it. @returns false if the session ends
+/// @returns false if the session ends as it would without recovery
 bool session_core::restore_after_end(std::error_code code)
 {
     auto& on = *connection_;
-    auto const& error = engine_->error();
-    if (code != sluice::error::session_ended_by_peer || error.empty()
-        || phase() != detail::phase::open || !on.recovers() || on.is_server() || on.closing()
-        || serves_management_only())
+    if (!code || is_by_connection(code) || phase() != detail::phase::open || !on.recovers()
+        || on.is_server() || on.closing() || serves_management_only())
         return false;
-    auto const suspected = suspects();
-    auto* const culprit = culprit_among(suspected, code);
-    auto const why = why_ended(code);
-    if (culprit || on.now() - begun_at_ >= stable_after)
-        schedule_.reset();
-    // Without a link, it is the session itself that is refused.
-    auto const is_final = links_.empty() && is_refusal(error);
-    failed_attempt attempt{.url = on.where(), .why = why, .is_session = true};
-    schedule_.decide(*on.reconnect(), attempt,
-                     is_final ? retry_schedule::proposal::give_up
-                              : retry_schedule::proposal::back_off,
-                     on.now());
+    auto const why = last_end_ = why_ended(code);
+    auto const links = links_;
+    if (!is_refusal(why->error)) {  // The verdicts below attribute a refusal.
+        auto sharing = links;
+        std::erase_if(sharing, std::mem_fn(&link_core::is_on_private_session));
+        if (blame_a_call(sharing, why) && on.note_blamed_call())
+            recovery_.forgive();
+    }
+    std::vector<link_evidence> evidence;
+    for (auto const& l : links) evidence.push_back(l->evidence(code));
+    auto const [attempt, verdicts] = recovery_.on_ended(
+        *on.reconnect(), {.url = on.where(), .why = why, .is_session = true}, evidence, on.now());
     on.reports().on_failure(attempt);
     if (!attempt.next_delay) {
-        on_ended(after_retries(why, schedule_.failures(), "begin it again"));
+        on_ended(after_retries(why, recovery_.failures(), "begin it again"));
         return true;
     }
     auto* const gone = release_engine();
-    for (auto const& l : std::vector{links_})
-        if (l.get() == culprit)
-            l->on_blamed(code);
-        else if (!l->is_on_private_session())
-            l->on_session_lost(why, std::ranges::count(suspected, l.get()) > 0);
+    for (std::size_t i = 0; i < links.size(); ++i)
+        if (verdicts[i] == link_verdict::blamed)
+            links[i]->on_blamed(code);
+        else if (verdicts[i] != link_verdict::unaffected)
+            links[i]->on_session_lost(why, verdicts[i] == link_verdict::suspect);
     on.engine().forget(*gone);
     on.arm(again_, *attempt.next_delay);
     return true;
@@ -500,8 +471,7 @@ void session_core::begin_again()
     if (!made)
         return on_ended(make_failure(made.error(), "cannot restore the session after reconnecting"
                                                        + connection_->why_too_large(made.error())));
-    engine_ = *made;
-    engine_->context = this;
+    use(**made);
     if (beginning_.empty())
         connection_->arm(again_, timeout_);
 }
@@ -513,14 +483,18 @@ void session_core::attach_waiting_links()
 
 void session_core::on_timer()
 {
-    if (!engine_) {
-        begin_again();
-        return attach_waiting_links();
+    using action = session_recovery::timer_action;
+    auto const silence = make_error_code(sluice::error::timed_out);
+    switch (recovery_.on_timer()) {
+    case action::begin_elsewhere:
+        if (connection_->try_other_host(last_end_))
+            return;
+        [[fallthrough]];
+    case action::begin: begin_again(); return attach_waiting_links();
+    case action::reconnect:
+        return connection_->lose(silence, "no answer when a session was begun again");
+    case action::give_up: return give_up(silence, "begin");
     }
-    auto const code = make_error_code(sluice::error::timed_out);
-    if (++unanswered_ < unanswered_max)
-        return connection_->lose(code, "no answer when a session was begun again");
-    give_up(code, "begin");
 }
 
 }  // namespace sluice::client::detail

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/driver/connection_core.hpp"
+#include "client/state/session_recovery.hpp"
 
 namespace sluice::client::detail {
 
@@ -65,6 +66,7 @@ public:
     void attach_waiting_links();
     /// Whether it waits to be begun again.
     bool is_backing_off() const noexcept { return away() && !engine_; }
+    bool awaits_begin() const noexcept { return recovery_.state() == session_stage::beginning; }
     /// Numbers the attaches of its links.
     std::uint64_t count_attach() noexcept { return ++attaches_; }
     /// This side is about to end the session or close its connection.
@@ -99,8 +101,7 @@ private:
     void fail(failure_ptr const& why);
     void complete(call<> c, failure_ptr const& why);
     bool restore_after_end(std::error_code code);
-    std::vector<link_core*> suspects() const;
-    link_core* culprit_among(std::vector<link_core*> const& suspected, std::error_code code) const;
+    void use(engine::session& s);
     bool serves_management_only() const;
     engine::session* release_engine();
     void on_timer();
@@ -136,9 +137,8 @@ private:
     std::uint64_t counted_before_[counter_count]{};  // by engines that are gone
     timer again_{[this] { on_timer(); }};      // the backoff, then the wait for the peer's begin
     timer stall_{[this] { report_stall(); }};  // runs while the incoming window is closed
-    unsigned unanswered_ = 0;                  // begins in a row, each on a connection of its own
-    retry_schedule schedule_;                  // of ends by the peer
-    clock_time begun_at_{0};
+    session_recovery recovery_;
+    failure_ptr last_end_;  // that was retried
     std::uint64_t attaches_ = 0;
 };
 

@@ -1,6 +1,8 @@
 // Failover order, redirects and advertised hosts.
 #include "client/state/host_list.hpp"
 
+#include "io/backoff.hpp"
+
 #include <algorithm>
 #include <cctype>
 
@@ -39,6 +41,17 @@ void host_list::advance() noexcept
 {
     detour_.reset();
     index_ = (index_ + 1) % hosts_.size();
+}
+
+bool host_list::leave()
+{
+    auto const left = find(current().url);
+    for (std::size_t i = 0; i < hosts_.size(); ++i) {
+        advance();
+        if (find(current().url) != left)
+            return true;
+    }
+    return false;
 }
 
 /// The current host's scheme and path, at another name and port.
@@ -107,6 +120,18 @@ void host_list::learn(value_map const& properties)
             added->hostname = std::move(name);
         hosts_.push_back(std::move(*added));
     }
+}
+
+bool move_pacing::try_move(std::size_t hosts, clock_time now)
+{
+    if (now - moved_at_ >= 2 * stay_max)  // The last search has ended.
+        moves_ = 0;
+    auto const round = (moves_ + 1) / hosts;
+    if (round > 0 && now - moved_at_ < backoff{.first = stay_min, .max = stay_max}.delay(round - 1))
+        return false;
+    ++moves_;
+    moved_at_ = now;
+    return true;
 }
 
 }  // namespace sluice::client::detail

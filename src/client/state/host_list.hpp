@@ -1,6 +1,8 @@
 // The hosts that a connection may use, and which of them is next.
 #pragma once
 
+#include "client/state/io_names.hpp"
+
 #include <sluice/client/error.hpp>
 #include <sluice/codec/value.hpp>
 #include <sluice/net/url.hpp>
@@ -27,6 +29,8 @@ public:
     host const& current() const noexcept { return detour_ ? *detour_ : hosts_[index_]; }
     std::size_t size() const noexcept { return hosts_.size(); }
     void advance() noexcept;
+    /// Advances to a host with another name or port. @returns false if there is none
+    bool leave();
     /// Makes `to` the current host if it is in the list or `allowed` agrees.
     bool redirect(redirection const& to, std::function<bool(redirection const&)> const& allowed);
     /// Replaces the advertised hosts with the `failover-server-list` in an open's properties.
@@ -40,6 +44,21 @@ private:
     std::size_t listed_;
     std::size_t index_ = 0;
     std::optional<host> detour_;  // the current host, if it is not in the list
+};
+
+/// Limits how often links that work lose their connection for one that is refused. Every other host
+/// is tried at once. After that the stay on a host doubles with each round.
+class move_pacing {
+public:
+    static constexpr clock_time stay_min{5'000};
+    static constexpr clock_time stay_max{300'000};
+
+    /// Counts a move if it is allowed.
+    bool try_move(std::size_t hosts, clock_time now);
+
+private:
+    std::size_t moves_ = 0;
+    clock_time moved_at_{0};
 };
 
 }  // namespace sluice::client::detail

@@ -62,7 +62,7 @@ bool link_recovery::on_interrupt(recovery_state how)
     return true;
 }
 
-recovery_action link_recovery::on_detached(failed_attempt failure, bool closed, clock_time now)
+recovery_action link_recovery::on_detached(failed_attempt failure, clock_time now)
 {
     using enum recovery_action::kind;
     assert(accepts(event::detached));
@@ -71,13 +71,14 @@ recovery_action link_recovery::on_detached(failed_attempt failure, bool closed, 
         without_map_ = true;
         return release({.what = attach});
     }
-    if (!options_ || attaches_ == 0)
+    if (!options_ || (attaches_ == 0 && !is_unavailable_on_host(why)))
         return {};
     if (state_ == recovery_state::suspending && why.empty())
         return release({.what = retry, .delay = options_->initial_delay});
     if (latest_.early)
         return release({.what = attach});
-    auto const transient = is_transient(why, closed);
+    auto const transient = is_transient(*failure.why);
+    last_refusal_ = failure.why;
     return release(back_off(std::move(failure), transient, now));
 }
 
@@ -104,8 +105,13 @@ recovery_action link_recovery::on_timer(failed_attempt silence, bool others_work
 {
     using enum recovery_action::kind;
     assert(accepts(event::timer));
-    if (state_ == recovery_state::backing_off)
-        return release({.what = attach});
+    if (state_ == recovery_state::backing_off) {
+        // Another instance holds its lock on every host.
+        auto const moves = last_refusal_ && unanswered_ == 0 && failures() >= refusals_per_host
+                           && last_refusal_->error.condition != condition::resource_locked;
+        state_ = recovery_state::waiting;
+        return {.what = moves ? attach_elsewhere : attach};
+    }
     ++unanswered_;
     if (!options_)
         return {.what = withdraw};
@@ -120,8 +126,11 @@ recovery_action link_recovery::on_timer(failed_attempt silence, bool others_work
     return next;
 }
 
+/// A backoff goes on. Otherwise two links that each end the session would wake each other.
 void link_recovery::on_session_lost(bool suspect)
 {
+    if (state_ == recovery_state::backing_off)
+        return;
     if (state_ >= recovery_state::attached)
         schedule_.reset();
     state_ = recovery_state::waiting;
@@ -130,23 +139,25 @@ void link_recovery::on_session_lost(bool suspect)
     latest_.early = false;
 }
 
-void link_recovery::on_lost()
+void link_recovery::on_lost(bool moved)
 {
+    if (state_ == recovery_state::backing_off)
+        state_ = recovery_state::waiting;
     on_session_lost(false);
     with_connection_ = true;
-    schedule_.reset();
+    if (!moved)
+        schedule_.reset();
 }
 
-bool link_recovery::is_transient(amqp_error const& why, bool closed)
+bool link_recovery::is_transient(failure const& why)
 {
     // Broker-J 10.1 does not resume a link that it still knows: it refuses unsettled maps.
     if (state_ == recovery_state::attaching && sends_unsettled_map()
-        && why.condition == condition::not_implemented) {
+        && why.error.condition == condition::not_implemented) {
         without_map_ = true;
         return true;
     }
-    return is_transient_detach(why, closed)
-           || (peer_.illegal_state_is_transient && why.condition == condition::illegal_state);
+    return !is_final(why, state_ != recovery_state::attaching);
 }
 
 /// Counts a failure and asks the retry policy.

@@ -18,13 +18,14 @@ enum class recovery_state : std::uint8_t {
 /// What the link has to do after an event.
 struct recovery_action {
     enum class kind : std::uint8_t {
-        none,       ///< recovery does not apply
-        attach,     ///< release the engine's link, if any, and attach
-        retry,      ///< release the engine's link, and set the timer
-        wait,       ///< keep the engine's link, and set the timer
-        reconnect,  ///< drop the connection
-        give_up,    ///< the retries are used up
-        withdraw,   ///< detach and fail, although the peer has not answered
+        none,              ///< recovery does not apply
+        attach,            ///< release the engine's link, if any, and attach
+        retry,             ///< release the engine's link, and set the timer
+        wait,              ///< keep the engine's link, and set the timer
+        reconnect,         ///< drop the connection
+        give_up,           ///< the retries are used up
+        withdraw,          ///< detach and fail, although the peer has not answered
+        attach_elsewhere,  ///< on another host if the connection agrees, or else here
     };
 
     kind what = kind::none;
@@ -77,6 +78,8 @@ public:
     bool was_unanswered() const noexcept { return unanswered_ > 0; }
     /// Whether the link may have caused the last end of its session, and has not been stable since.
     bool is_suspect(clock_time now) const noexcept { return suspect_ && !is_stable(now); }
+    /// The last detach that was retried, or null.
+    failure_ptr const& last_refusal() const noexcept { return last_refusal_; }
     unsigned failures() const noexcept { return schedule_.failures(); }
 
     /// The engine has taken an attach. @returns how long to wait for the answer
@@ -86,7 +89,7 @@ public:
     /// @returns false if the link is being detached already
     bool on_interrupt(recovery_state how);
     /// The peer has detached or refused a link that is still wanted.
-    recovery_action on_detached(failed_attempt failure, bool closed, clock_time now);
+    recovery_action on_detached(failed_attempt failure, clock_time now);
     /// The peer has detached a sender, or ended its session, because of a message.
     recovery_action on_message_refused(failed_attempt failure, clock_time now);
     /// The engine cannot take an attach for now.
@@ -97,14 +100,20 @@ public:
     /// The peer has ended the session, which will be restored.
     void on_session_lost(bool suspect);
     /// The connection is lost, and the engine's link with it.
-    void on_lost();
+    /// @param moved this side has left the host over refusals, which therefore still count
+    void on_lost(bool moved = false);
+    /// The peer has objected to something. @returns true if the link's open is to fail for it
+    bool on_objection(unsigned strikes_max) noexcept
+    {
+        return attaches_ == 0 && state_ == recovery_state::attaching && ++strikes_ >= strikes_max;
+    }
 
 private:
     bool is_stable(clock_time now) const noexcept
     {
         return attached_at_ && now - *attached_at_ >= stable_after;
     }
-    bool is_transient(amqp_error const& why, bool closed);
+    bool is_transient(failure const& why);
     recovery_action back_off(failed_attempt failure, bool transient, clock_time now);
     recovery_action release(recovery_action action);
 
@@ -116,6 +125,8 @@ private:
     retry_schedule schedule_;
     std::optional<clock_time> attached_at_;
     std::uint64_t attaches_ = 0;
+    failure_ptr last_refusal_;
+    unsigned strikes_ = 0;          // objections while the first attach was unanswered
     unsigned unanswered_ = 0;       // attaches in a row
     bool without_map_ = false;      // until the next answer
     bool with_connection_ = false;  // the connection was lost since the last answer

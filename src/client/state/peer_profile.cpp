@@ -1,6 +1,8 @@
 // The only place in the library that recognises a broker by name.
 #include "client/state/peer_profile.hpp"
 
+#include "client/state/failure_rules.hpp"
+
 #include <algorithm>
 
 namespace sluice::client::detail {
@@ -35,6 +37,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     peer_profile p;
     p.announces_close = failed && *failed == value{true};
     p.has_management_node = rabbitmq4;
+    p.overruns_frame_size = classic;
     p.offers_shared_subscriptions = peer.offers("SHARED-SUBS");
     p.consumes_when_browsing = rabbitmq;
     p.needs_temporary_queue_capability = rabbitmq4;
@@ -53,15 +56,23 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.refuses_unsettled_maps = rabbitmq4;
     p.ends_session_to_refuse = rabbitmq;
     p.attach_can_stall_session = rabbitmq4;
-    p.illegal_state_is_transient = rabbitmq4;
     p.fails_prefetch_without_detach = classic;
     p.drops_transactional_outcomes_on_detach = classic;
     p.silence_needs_new_connection = broker_j;
     return p;
 }
 
+/// RabbitMQ reads a stream only from a local replica. The condition differs between versions.
+bool is_unavailable_on_host(amqp_error const& why) noexcept
+{
+    return why.description.find("running replica") != std::string::npos;
+}
+
 std::string_view remedy_for(amqp_error const& why) noexcept
 {
+    if (is_container_id_in_use(why))
+        return "the peer allows one connection for each container id; give this one its own "
+               "connection_options::container_id";
     if (why.description.find("amqp_address_v1_not_permitted") == std::string::npos)
         return {};
     return "this RabbitMQ takes no plain addresses, which is the default from 4.3; declare the "

@@ -18,6 +18,8 @@ struct peer_profile {
     bool announces_close = false;
     /// It answers HTTP-like requests on a link pair to `/management`, and has native streams.
     bool has_management_node = false;
+    /// It repeats an attach in its answer even if that exceeds this side's max-frame-size.
+    bool overruns_frame_size = false;
 
     // ---- sources
 
@@ -73,8 +75,6 @@ struct peer_profile {
     bool ends_session_to_refuse = false;
     /// It serves nothing else on a session while an attach waits for a queue whose node is down.
     bool attach_can_stall_session = false;
-    /// It detaches with `amqp:illegal-state` while a queue is unavailable.
-    bool illegal_state_is_transient = false;
     /// It never answers an attach that crosses the end of the link's previous connection.
     bool silence_needs_new_connection = false;
 
@@ -87,6 +87,9 @@ struct peer_profile {
 };
 
 peer_profile profile_of(remote_open const& peer) noexcept;
+
+/// Whether an attach was refused only because this host of a cluster cannot serve the node now.
+bool is_unavailable_on_host(amqp_error const& why) noexcept;
 
 /// What to do about a broker's error that does not say so itself; empty if nothing is known.
 std::string_view remedy_for(amqp_error const& why) noexcept;

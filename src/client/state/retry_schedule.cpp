@@ -1,81 +1,13 @@
-// The default retry policy: which failures are transient, and exponential backoff with jitter.
+// Exponential backoff with jitter, its limits, and the user's policy.
 #include "client/state/retry_schedule.hpp"
 
 #include "io/backoff.hpp"
 
-#include <sluice/codec/reader.hpp>
 #include <sluice/net/never.hpp>
 
 #include <algorithm>
-#include <array>
 
 namespace sluice::client::detail {
-namespace {
-
-bool is_transient_condition(amqp_error const& why) noexcept
-{
-    return why.condition == condition::internal_error
-           || why.condition == "com.microsoft:server-busy"
-           || why.condition == "com.microsoft:operation-cancelled"
-           || why.condition == "com.microsoft:timeout";
-}
-
-bool is_orderly_or_overloaded(amqp_error const& why) noexcept
-{
-    return why.empty() || why.condition == condition::connection_forced
-           || why.condition == condition::resource_limit_exceeded;
-}
-
-}  // namespace
-
-fault_scope scope_of(failure const& why, bool opened) noexcept
-{
-    auto const is_any_of = [&](std::initializer_list<error> codes) {
-        return std::ranges::any_of(codes, [&](error e) { return why.code == e; });
-    };
-    if (why.code == error::connection_closed_by_peer) {
-        if (is_transient_condition(why.error) || is_orderly_or_overloaded(why.error))
-            return fault_scope::moment;
-        return opened && !redirection_of(why.error) ? fault_scope::all : fault_scope::host;
-    }
-    if (why.code == error::sasl_system_error)
-        return why.error.description.find("sys-perm") == std::string::npos ? fault_scope::moment
-                                                                           : fault_scope::host;
-    if (is_any_of({error::connection_lost, error::idle_timeout_expired, error::handshake_timeout,
-                   error::connect_failed, error::resolve_failed, error::timed_out,
-                   error::sasl_temporary_error, error::tls_setup_failed,
-                   error::tls_handshake_failed, error::tls_refused, error::websocket_failed,
-                   error::precondition_failed}))
-        return fault_scope::moment;
-    // Every host gets the same credentials, and repeating wrong ones may lock the account.
-    return opened || why.code == error::sasl_auth_failed ? fault_scope::all : fault_scope::host;
-}
-
-/// The extension for sole connections names the field in `info`, as ActiveMQ Classic 6.1 does.
-bool is_container_id_in_use(failure const& why)
-{
-    auto const field = as_text(map_reader{raw_value{why.error.info}}.find("invalid-field"));
-    return why.code == error::connection_closed_by_peer
-           && why.error.condition == condition::invalid_field
-           && (field == "container-id"
-               || why.error.description.find("already connected") != std::string::npos);
-}
-
-bool is_refusal(amqp_error const& why) noexcept
-{
-    constexpr std::array<std::string_view, 8> refusals{
-        condition::unauthorized_access, condition::not_found,
-        condition::not_allowed,         condition::not_implemented,
-        condition::decode_error,        condition::invalid_field,
-        condition::precondition_failed, condition::message_size_exceeded};
-    return std::ranges::count(refusals, why.condition) > 0;
-}
-
-bool is_transient_detach(amqp_error const& why, bool closed) noexcept
-{
-    return why.condition == condition::detach_forced || why.condition == condition::resource_locked
-           || is_transient_condition(why) || (!closed && is_orderly_or_overloaded(why));
-}
 
 milliseconds retry_schedule::backoff(reconnect_options const& options, std::size_t hosts) const
 {

@@ -1,6 +1,7 @@
 // Whether and when a lost connection or link is tried again.
 #pragma once
 
+#include "client/state/failure_rules.hpp"
 #include "client/state/io_names.hpp"
 
 #include <sluice/client/reconnect.hpp>
@@ -11,22 +12,9 @@ namespace sluice::client::detail {
 inline constexpr clock_time stable_after{1'000};
 /// A begin or attach is given up after this many connections in a row have left it unanswered.
 inline constexpr unsigned unanswered_max = 3;
+/// A link or session asks for another host after this many failures in a row.
+inline constexpr unsigned refusals_per_host = 3;
 
-/// How far a connection's failure reaches.
-enum class fault_scope : std::uint8_t {
-    moment,  ///< the same host may work later
-    host,    ///< only another host can work
-    all,     ///< no host can work
-};
-
-/// @param opened the connection was open when it failed
-fault_scope scope_of(failure const& why, bool opened) noexcept;
-/// Whether the peer refused an open because another connection has the same container id.
-bool is_container_id_in_use(failure const& why);
-/// Whether `why` objects to one request or message, so that others may still succeed.
-bool is_refusal(amqp_error const& why) noexcept;
-/// Whether a link that the peer detached or refused with `why` may work later.
-bool is_transient_detach(amqp_error const& why, bool closed) noexcept;
 /// `last`, with the number of attempts in its text if there were any before it.
 /// @param purpose completes "attempts to ..."
 failure_ptr after_retries(failure_ptr last, unsigned failures, char const* purpose);

@@ -71,6 +71,8 @@ failure_ptr make_failure(std::error_code code, std::string what, amqp_error erro
             what += to_text(*to);
         if (auto const remedy = remedy_for(error); !remedy.empty())
             what.append("; ").append(remedy);
+        if (code == sluice::error::frame_too_large)
+            what += "; raise connection_options::max_frame_size, which a long selector needs too";
     }
     return std::make_shared<client::failure const>(client::failure{
         .code = code, .error = std::move(error), .text = printable(what, text_max)});
