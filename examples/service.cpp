@@ -9,17 +9,24 @@
 
 #include <atomic>
 #include <iostream>
+#include <optional>
 
 namespace asio = boost::asio;
 namespace client = sluice::client;
 using namespace std::chrono_literals;
 
-/// The service's own work.
-sluice::message process(sluice::message order)
+/// The service's own work. It returns nothing for an order that can never be processed.
+std::optional<sluice::message> process(client::delivery const& order)
 {
-    if (order.body_text() == "poison")
-        throw std::runtime_error{"cannot process this order"};
-    return order;
+    sluice::message content;
+    try {
+        content = order.message();
+    } catch (boost::system::system_error const&) {  // It is malformed.
+        return std::nullopt;
+    }
+    if (content.body_text() == "poison")
+        return std::nullopt;
+    return content;
 }
 
 int main(int argc, char** argv)
@@ -34,13 +41,16 @@ try {
                                               {.reconnect = client::reconnect_options{}});
     auto const results = connection.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"));
 
-    // Returning accepts the order. An exception retries it, and the fifth rejects it.
+    // Returning accepts the order. An exception retries it, for as long as an outage lasts.
     auto const handle = [&](client::delivery const& order) {
-        results.send(process(order.message()), {.total_timeout = 20s}).or_throw();
+        auto const result = process(order);
+        if (!result)
+            return order.reject({.condition = "app:invalid-order", .description = "invalid order"});
+        results.send(*result, {.total_timeout = 20s}).or_throw();
         ++processed;
     };
     auto const orders = connection.consume(client::queue_address(argc > 2 ? argv[2] : "in"), handle,
-                                           {.concurrency = 8, .attempts_max = 5});
+                                           {.concurrency = 8});
 
     // Run until a signal comes or the consumer ends, for example because its queue was deleted.
     auto const quit = [&](client::error_code, auto const&) { main_thread.stop(); };

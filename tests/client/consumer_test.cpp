@@ -39,11 +39,14 @@ struct Consumer : testing::Test, node_rig {
     {
         eventually([&] { return length(address) == 0; });
     }
-    static asio::awaitable<void> nap(overlap& calls, std::chrono::milliseconds time)
+    static asio::awaitable<void> run_until(overlap& calls, std::atomic<bool> const& may_end)
     {
         calls.enter();
-        asio::steady_timer timer{co_await asio::this_coro::executor, time};
-        co_await timer.async_wait(asio::use_awaitable);
+        asio::steady_timer timer{co_await asio::this_coro::executor};
+        while (!may_end) {
+            timer.expires_after(1ms);
+            co_await timer.async_wait(asio::use_awaitable);
+        }
         calls.leave();
     }
 };
@@ -91,8 +94,11 @@ TEST_F(Consumer, RunsSoManyCoroutinesAtOnce)
 {
     fill("q", 12);
     overlap calls;
+    std::atomic<bool> may_end{false};
     auto const consuming = connection.consume(
-        "q", [&](delivery const&) { return nap(calls, 500ms); }, {.concurrency = 4});
+        "q", [&](delivery const&) { return run_until(calls, may_end); }, {.concurrency = 4});
+    eventually([&] { return calls.running == 4; });
+    may_end = true;
     await_empty();
     consuming.stop();
     EXPECT_EQ(calls.most, 4);
@@ -132,30 +138,45 @@ TEST_F(Consumer, LetsOtherMessagesPassAPoisonMessage)
     EXPECT_GE(session.open_receiver("q").receive(10s).message().header.delivery_count, 2u);
 }
 
-TEST(ConsumerOnTheWire, RejectsWithTheReasonAfterTheLastAttempt)
-{
+struct ConsumerOnTheWire : testing::Test {
+    /// Opens a consumer, and sends it one message.
+    void deliver(bytes const& body, std::function<void(delivery const&)> handler,
+                 client::consumer_options const& options)
+    {
+        auto opened =
+            rig.connection.async_consume("q", std::move(handler), options, asio::use_future);
+        auto const channel = rig.peer.skip_to<begin>().from.header.channel;
+        rig.peer.send(
+            begin{.remote_channel = channel, .incoming_window = 10, .outgoing_window = 10},
+            channel);
+        auto link = rig.peer.skip_to<attach>();
+        link.value.role = role::sender;
+        link.value.initial_delivery_count = sequence_number{0};
+        rig.peer.send(link.value, channel);
+        consuming = get(opened);
+        if (options.skip_expired)
+            consuming.pause();
+        rig.peer.skip_to<flow>();
+        auto const tag = octets("t");
+        rig.peer.send(transfer{.delivery_id = delivery_number{0},
+                               .delivery_tag = bytes_view{tag},
+                               .message_format = 0},
+                      channel, body);
+    }
+
     std::atomic<int> calls{0};
     client_rig rig;
+    client::consumer consuming;
+};
+
+TEST_F(ConsumerOnTheWire, RejectsWithTheReasonAfterTheLastAttempt)
+{
     auto const failing = [&](delivery const&) {
         ++calls;
         throw std::runtime_error{"no such customer"};
     };
-    auto opened = rig.connection.async_consume(
-        "q", failing, {.backoff_max = 1ms, .attempts_max = 3}, asio::use_future);
-    auto const channel = rig.peer.skip_to<begin>().from.header.channel;
-    rig.peer.send(begin{.remote_channel = channel, .incoming_window = 10, .outgoing_window = 10},
-                  channel);
-    auto link = rig.peer.skip_to<attach>();
-    link.value.role = role::sender;
-    link.value.initial_delivery_count = sequence_number{0};
-    rig.peer.send(link.value, channel);
-    auto const consuming = get(opened);
-    rig.peer.skip_to<flow>();
-    auto const tag = octets("t");
-    rig.peer.send(transfer{.delivery_id = delivery_number{0},
-                           .delivery_tag = bytes_view{tag},
-                           .message_format = 0},
-                  channel, data_message("x"));
+    deliver(data_message("x"), failing,
+            {.backoff_max = 1ms, .attempts_max = 3, .adaptive_prefetch = false});
     auto const settled = rig.peer.skip_to<disposition>();
     EXPECT_EQ(engine::kind_of(settled->state), engine::outcome_kind::rejected);
     EXPECT_THAT(text_of(settled->state.encoded),
@@ -163,25 +184,21 @@ TEST(ConsumerOnTheWire, RejectsWithTheReasonAfterTheLastAttempt)
     EXPECT_EQ(calls, 3);
 }
 
-TEST_F(Consumer, SkipsAMessageThatExpiredWhileItWasPrefetched)
+TEST_F(ConsumerOnTheWire, DoesNotMakeServiceBusDeferAMessageThatExpiredWhilePrefetched)
 {
-    std::string handled;
-    std::latch expired{1};
-    auto const slow = [&](delivery const& d) {
-        expired.wait();
-        handled += text(d);
-    };
-    auto const consuming =
-        connection.consume("q", slow, {.skip_expired = true, .adaptive_prefetch = false});
-    auto const to = session.open_sender("q");
     message brief{"b"};
-    brief.header.ttl = 1'000;
-    for (auto const& m : {message{"a"}, brief, message{"c"}}) to.send(m).or_throw();
-    sleep_for(1'100ms);
-    expired.count_down();
-    eventually([&] { return consuming.counters().accepted == 2; });
-    consuming.stop();
-    EXPECT_EQ(handled, "ac");
+    brief.header.ttl = 1;
+    brief.message_annotations["x-opt-locked-until"] = timestamp{1};
+    deliver(encoded(brief), [&](delivery const&) { ++calls; },
+            {.skip_expired = true, .adaptive_prefetch = false});
+    node_rig::eventually([&] { return consuming.counters().messages == 1; });
+    sleep_for(5ms);  // Any longer time has the same result.
+    consuming.resume();
+    auto const settled = rig.peer.skip_to<disposition>();
+    delivery_state state;
+    ASSERT_FALSE(decode(settled->state, state));
+    EXPECT_FALSE(std::get<modified>(state).undeliverable_here.value_or(false));
+    EXPECT_EQ(calls, 0);
 }
 
 TEST_F(Consumer, IsWaitedForByItsStopAndByTheCloseOfItsConnection)
@@ -191,19 +208,25 @@ TEST_F(Consumer, IsWaitedForByItsStopAndByTheCloseOfItsConnection)
         auto const address = "q" + std::to_string(variant);
         fill(address, 20);
         overlap calls;
+        std::atomic<bool> may_end{false};
         auto const function = [&](delivery const&) {
             calls.enter();
-            sleep_for(700ms);
+            may_end.wait(false);
             calls.leave();
         };
-        auto const coroutine = [&](delivery const&) { return nap(calls, 700ms); };
+        auto const coroutine = [&](delivery const&) { return run_until(calls, may_end); };
         auto const own = container->connect(url);
         auto const consuming = variant < 2 ? own.consume(address, function, {.concurrency = 2})
                                            : own.consume(address, coroutine, {.concurrency = 2});
         eventually([&] { return calls.running == 2; });
-        variant % 2 == 0 ? consuming.stop() : own.close();
-        EXPECT_EQ(calls.running, 0);
-        EXPECT_EQ(length(address), 20u - static_cast<unsigned>(calls.done));
+        auto closed = variant % 2 == 0 ? consuming.async_stop(60s, asio::use_future)
+                                       : own.async_close(asio::use_future);
+        EXPECT_EQ(closed.wait_for(50ms), std::future_status::timeout);
+        may_end = true;
+        may_end.notify_all();
+        closed.get();
+        EXPECT_EQ(calls.done, 2);
+        EXPECT_EQ(length(address), 18u);
         EXPECT_NO_THROW(consuming.wait());
     }
 }

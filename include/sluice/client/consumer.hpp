@@ -6,26 +6,49 @@
 
 #include <boost/asio/awaitable.hpp>
 
+#include <chrono>
 #include <functional>
+#include <optional>
+#include <string>
 #include <type_traits>
 #include <variant>
 
 namespace sluice::client {
 
 struct consumer_options {
-    /// The most handlers that run at once. With 1, messages are handled in order.
+    /// The most handlers that run at once. With 1, messages are handled in order until one is set
+    /// aside.
     std::size_t concurrency = 1;
-    /// How long a handler that throws is tried again before the message is returned to the broker.
+    /// How long a handler that throws is tried again before the message is set aside.
     milliseconds retry_for{30'000};
     /// The pause between those tries starts at 50 ms and doubles up to this.
     milliseconds backoff_max{5'000};
     /// Rejects a message after so many failed tries, its earlier deliveries included. 0: no limit.
+    /// Tries during an outage count too, so a limit can reject good messages.
     std::uint32_t attempts_max = 0;
     /// Gives a message that has expired back to the broker, without calling the handler.
     bool skip_expired = false;
     /// false: `receiver.credit_window` is the prefetch.
     bool adaptive_prefetch = true;
     receiver_options receiver{};
+    /// Runs the messages of one `group_id` one at a time and in order, also across retries.
+    bool ordered_groups = false;
+};
+
+/// The counters of a consumer's receiver, such as `accepted` and `rejected`, and its current state.
+struct consumer_counters : receiver_counters {
+    std::uint64_t failed_tries = 0;  ///< how often the handler has thrown, in total
+    std::size_t running = 0;         ///< handlers
+    std::size_t retrying = 0;        ///< failed messages that are not set aside
+    std::size_t set_aside = 0;
+    std::size_t waiting_for_group = 0;  ///< see consumer_options::ordered_groups
+    std::size_t held_bytes = 0;         ///< of the messages in the three counts above
+    bool paused = false;
+    bool stalled = false;  ///< failed messages keep it from taking new ones
+    /// The id of the oldest failed message that it holds, as in the log; empty if there is none.
+    std::string oldest_failed{};
+    /// When a handler last returned without having rejected or returned its message.
+    std::optional<std::chrono::system_clock::time_point> last_success{};
 };
 
 namespace detail {
@@ -72,6 +95,13 @@ public:
     }
     void stop(milliseconds timeout = default_timeout) const;
 
+    /// Starts no handler or retry until resume(), and does not wait for those that have started.
+    /// The consumer keeps its messages, so a pause costs no delivery attempt. A handler may call
+    /// it.
+    void pause() const;
+    /// Ends a pause. It has no effect on a consumer that is not paused or has ended.
+    void resume() const;
+
     /// One notification with the cause, once it has ended and its last handler has returned.
     notifications<failure_ptr> ended() const;
     /// Blocks until then.
@@ -80,7 +110,7 @@ public:
     void wait() const;
     /// Why it ended; null before.
     failure_ptr error() const;
-    receiver_counters counters() const noexcept;
+    consumer_counters counters() const noexcept;
     /// Where coroutine handlers run.
     executor const& get_executor() const noexcept;
 

@@ -1,5 +1,5 @@
 // A consumer from its opening to its end.
-#include "client/api/consumer_worker.hpp"
+#include "client/api/consumer_core.hpp"
 #include "client/api/gated_close.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
@@ -9,8 +9,6 @@ namespace detail {
 namespace {
 
 constexpr std::size_t concurrency_max = 10'000;
-/// Beyond it, a message that has failed is returned without a delay.
-constexpr std::size_t set_aside_max = 1'000;
 
 std::string fault_in_consumer(consumer_handler const& handler, consumer_options const& o,
                               unsigned threads_max)
@@ -51,10 +49,9 @@ void consumer_core::open(connection const& on, consumer_handler handler, consume
         if (code) {
             core->completions()->let_go(std::make_shared<consumer_handler>(std::move(handler)));
         } else {
-            auto made = std::make_shared<consumer_core>(std::move(from), std::move(handler),
-                                                        std::move(options));
-            for (auto i = made->options_.concurrency; i > 0; --i)
-                std::make_shared<worker>(made)->resume();
+            auto made =
+                std::make_shared<consumer_core>(std::move(from), std::move(handler), options);
+            made->start();
             out = consumer{make_user_pointer(std::move(made))};
         }
         core->answer(*core->completions(), std::move(r), code, std::move(why), std::move(out));
@@ -68,61 +65,25 @@ void consumer_core::open(connection const& on, consumer_handler handler, consume
     on.start_begin({}, continue_with<session>(std::move(begun), cancelling));
 }
 
-consumer_core::consumer_core(receiver from, consumer_handler handler, consumer_options options)
-    : from_{std::move(from)},
-      handler_{std::move(handler)},
-      options_{std::move(options)},
-      modifies_{profile_of(link().core().remote()).supports_modified(link().remote().source)},
-      workers_{options_.concurrency}
+consumer_core::consumer_core(receiver from, consumer_handler handler,
+                             consumer_options const& options)
+    : from_{std::move(from)}, workers_{link(), std::move(handler), options}
 {
 }
 
-void consumer_core::pause(milliseconds time, std::function<void()> then)
+/// The workers' weak pointer keeps the deleter, so the deleter has to let go of this object.
+void consumer_core::start()
 {
-    auto const cancelling = std::make_shared<step_canceller>();
-    std::unique_lock lock{mutex_};
-    auto const place = pauses_.insert(pauses_.end(), cancelling);
-    lock.unlock();
-    if (link().handlers()->is_closed())
-        cancelling->cancel();
-    auto over = [self = shared_from_this(), place, then = std::move(then)](std::error_code,
-                                                                           failure_ptr const&) {
-        std::unique_lock erasing{self->mutex_};
-        self->pauses_.erase(place);
-        erasing.unlock();
-        then();
-    };
-    link().core().start_sleep(time, continue_with<>(std::move(over), cancelling));
-}
-
-void consumer_core::end_pauses()
-{
-    std::unique_lock lock{mutex_};
-    auto const all = pauses_;
-    lock.unlock();
-    for (auto const& each : all) each->cancel();
-}
-
-/// Most brokers would put it back at the head of the queue.
-void consumer_core::set_aside(delivery const& d)
-{
-    std::unique_lock lock{mutex_};
-    auto const has_room = pauses_.size() < options_.concurrency + set_aside_max;
-    lock.unlock();
-    pause(has_room ? std::max(options_.retry_for, options_.backoff_max) : milliseconds{0},
-          [this, d] { give_back(d, {.delivery_failed = true}); });
-}
-
-void consumer_core::give_back(delivery const& d, modification how) const
-{
-    std::ignore = modifies_ ? d.try_modify(std::move(how)) : d.try_release();
+    workers_.start({this, [self = shared_from_this()](void*) mutable {
+                        std::exchange(self, nullptr)->on_workers_gone();
+                    }});
 }
 
 void consumer_core::start_stop(milliseconds timeout, reply_ptr<> r)
 {
     auto end = [self = shared_from_this(), timeout,
-                by_handler = worker::runs_here(*this)](reply_ptr<> done) {
-        self->end_pauses();
+                by_handler = workers_.runs_here()](reply_ptr<> done) {
+        self->workers_.stop();
         auto& from = self->link();
         if (!by_handler)
             return from.start_stop(timeout, std::move(done));
@@ -143,16 +104,13 @@ void consumer_core::start_stop(milliseconds timeout, reply_ptr<> r)
 void consumer_core::abandon(std::shared_ptr<consumer_core>)
 {
     link().handlers()->close();
-    end_pauses();
+    workers_.stop();
     link().start_stop(default_timeout, nullptr);
 }
 
-void consumer_core::on_worker_gone()
+void consumer_core::on_workers_gone()
 {
-    if (--workers_ > 0)
-        return;
-    end_pauses();
-    link().completions()->let_go(std::make_shared<consumer_handler>(std::move(handler_)));
+    workers_.on_ended();
     auto why = link().failure();
     if (!why)  // Its session or connection is closing.
         why = make_failure(error::closed_locally, link().refers_to() + " closed by this side");
@@ -198,7 +156,9 @@ void consumer::wait() const
         net::throw_error(why->code, why->text);
 }
 failure_ptr consumer::error() const { return core_->link().failure(); }
-receiver_counters consumer::counters() const noexcept { return core_->link().counters(); }
+consumer_counters consumer::counters() const noexcept { return core_->workers().counters(); }
+void consumer::pause() const { core_->workers().set_paused(true); }
+void consumer::resume() const { core_->workers().set_paused(false); }
 executor const& consumer::get_executor() const noexcept
 {
     return core_->link().completions()->get_executor();

@@ -1,12 +1,8 @@
-// What a consumer's workers share: the link, the handler, and the messages that wait for a retry.
+// Owns a consumer's link and workers, and reports its end.
 #pragma once
 
-#include "client/driver/receiver_core.hpp"
+#include "client/api/consumer_workers.hpp"
 
-#include <sluice/client/consumer.hpp>
-
-#include <atomic>
-#include <list>
 #include <mutex>
 
 namespace sluice::client::detail {
@@ -16,36 +12,24 @@ class consumer_core : public std::enable_shared_from_this<consumer_core> {
 public:
     static void open(connection const& on, consumer_handler handler, consumer_options options,
                      reply_ptr<consumer> r);
-    consumer_core(receiver from, consumer_handler handler, consumer_options options);
+    consumer_core(receiver from, consumer_handler handler, consumer_options const& options);
 
     receiver_core& link() const noexcept { return *from_.core_; }
+    consumer_workers& workers() noexcept { return workers_; }
     void start_stop(milliseconds timeout, reply_ptr<> r);
     /// The last handle is gone.
     void abandon(std::shared_ptr<consumer_core> self);
     std::shared_ptr<notice_channel<failure_ptr>> ends();
 
 private:
-    class worker;
-    using pause_list = std::list<std::shared_ptr<step_canceller>>;
-
-    /// Calls `then` on any thread after `time`, or earlier if the consumer stops.
-    void pause(milliseconds time, std::function<void()> then);
-    void end_pauses();
-    /// Returns a message that has failed, after the others have had time to pass it.
-    void set_aside(delivery const& d);
-    void give_back(delivery const& d, modification how) const;
-    void on_worker_gone();
+    void start();
+    void on_workers_gone();
 
     receiver const from_;
-    consumer_handler handler_;
-    consumer_options const options_;
-    bool const modifies_;                  // The peer supports the outcome `modified`.
-    std::atomic<bool> succeeding_{false};  // The latest handler to finish did not throw.
-    std::atomic<std::size_t> workers_;
+    consumer_workers workers_;
     notice_board<failure_ptr> ends_;
 
-    std::mutex mutex_;  // guards the members below
-    pause_list pauses_;
+    std::mutex mutex_;  // guards the member below
     failure_ptr ended_;
 };
 

@@ -41,6 +41,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.offers_shared_subscriptions = peer.offers("SHARED-SUBS");
     p.consumes_when_browsing = rabbitmq;
     p.needs_temporary_queue_capability = rabbitmq4;
+    p.sets_first_acquirer = rabbitmq4;
     p.annotates_stream_offsets = rabbitmq;
     p.mishandles_aborted = rabbitmq || classic;
     p.completes_drains = node || rabbitmq4 || broker_j || artemis || classic;

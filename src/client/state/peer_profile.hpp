@@ -30,6 +30,8 @@ struct peer_profile {
     bool needs_temporary_queue_capability = false;
     /// A message from a stream has the annotation `x-stream-offset`.
     bool annotates_stream_offsets = false;
+    /// The header of a message from a queue has `first-acquirer` exactly at its first delivery.
+    bool sets_first_acquirer = false;
 
     // ---- transfers and credit
 

@@ -55,6 +55,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         }
         tasks.push_back(std::move(t));
         ++waiting;
+        note_load();
         auto const sleeps = idle >= waiting;
         grow();
         lock.unlock();  // first: who is woken wants it
@@ -71,6 +72,12 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
             add_thread();
         else if (threads < threads_max)
             watch_from_now_on();
+    }
+
+    void note_load() noexcept
+    {
+        exhausted.store(busy + waiting > threads_max && threads >= threads_max,
+                        std::memory_order_relaxed);
     }
 
     bool is_over() const noexcept { return now >= stage::last_thread; }
@@ -131,6 +138,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         --waiting;
         ++taken;
         ++busy;
+        note_load();
         lock.unlock();
         {
             // The task may hold the last executor, and a strand needs its pool longer than that.
@@ -243,7 +251,8 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     unsigned threads = 0;
     unsigned idle = 0;
     unsigned busy = 0;
-    unsigned pushed_from_outside = 0;  // since it began to stop
+    unsigned pushed_from_outside = 0;    // since it began to stop
+    std::atomic<bool> exhausted{false};  // read without the lock
     bool watching = false;
     bool watcher_sleeps = false;  // until there are more tasks than threads
     stage now = stage::running;
@@ -291,6 +300,11 @@ void handler_pool::stop()
 }
 
 bool handler_pool::runs_here() const noexcept { return worker_of == state_.get(); }
+
+bool handler_pool::is_exhausted_here() noexcept
+{
+    return worker_of && worker_of->exhausted.load(std::memory_order_relaxed);
+}
 
 unsigned handler_pool::threads() const
 {

@@ -76,6 +76,8 @@ public:
     void retry();
 
     unsigned threads() const;
+    /// Whether the caller runs in a pool where tasks wait because all `threads_max` are busy.
+    static bool is_exhausted_here() noexcept;
 
 private:
     handler_pool(unsigned threads_max, exception_sink sink);

@@ -30,14 +30,15 @@ logger::logger(log_function sink, log_level threshold)
 {
 }
 
-void logger::write(log_level level, std::string_view topic, std::string_view text) noexcept
+void logger::write(log_level level, std::string_view topic, std::string_view text,
+                   rate how) noexcept
 {
     if (level < threshold_ || level == log_level::off)
         return;
     try {
         {
             std::lock_guard const lock{mutex_};
-            if (closed_ || !admit(level, topic))
+            if (closed_ || !admit(level, topic, how))
                 return;
             pending_.push_back({level, printable(text, log_line_max)});
             if (draining_)
@@ -48,7 +49,7 @@ void logger::write(log_level level, std::string_view topic, std::string_view tex
     }
 }
 
-bool logger::admit(log_level level, std::string_view topic)
+bool logger::admit(log_level level, std::string_view topic, rate how)
 {
     auto found = topics_.find(topic);
     if (found == topics_.end())
@@ -60,7 +61,7 @@ bool logger::admit(log_level level, std::string_view topic)
         report_suppressed(found->first, of);
         of = {.renewal = now + period};
     }
-    if (has_room && of.used < burst_max) {
+    if (has_room && (of.used < burst_max || how == rate::unlimited)) {
         ++of.used;
         return true;
     }

@@ -19,13 +19,16 @@ class logger : public std::enable_shared_from_this<logger> {
 public:
     static constexpr unsigned burst_max = 10;  ///< lines per topic and period
     static constexpr std::chrono::seconds period{10};
+    /// An unlimited line is suppressed only while the queue is full.
+    enum class rate : std::uint8_t { limited, unlimited };
 
     logger(log_function sink, log_level threshold);
 
     /// Sets where write() calls the sink. @pre no other thread uses the logger yet
     void run_on(boost::asio::any_io_executor where) { executor_ = std::move(where); }
     /// Queues a line. Never waits for the sink, so I/O threads may call it.
-    void write(log_level level, std::string_view topic, std::string_view text) noexcept;
+    void write(log_level level, std::string_view topic, std::string_view text,
+               rate how = rate::limited) noexcept;
     /// Writes the queued lines and the counts of suppressed ones, then releases the sink.
     void close() noexcept;
 
@@ -42,7 +45,7 @@ private:
         log_level level = log_level::debug;  // of the last suppressed line
     };
 
-    bool admit(log_level level, std::string_view topic);
+    bool admit(log_level level, std::string_view topic, rate how);
     void report_suppressed(std::string const& topic, allowance& of);
     void drain() noexcept;
 

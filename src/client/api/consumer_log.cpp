@@ -1,0 +1,122 @@
+// The wording and the rate of a consumer's log lines.
+#include "client/api/consumer_log.hpp"
+
+#include <sluice/codec/printable.hpp>
+
+namespace sluice::client::detail {
+namespace {
+
+constexpr clock_time rejection_summary_delay{1'000};
+/// Leaves room for the rest of a log line.
+constexpr std::size_t consumer_text_max = 1'200;
+
+}  // namespace
+
+std::string consumer_log::about(std::string const& label) const
+{
+    return link_ + ", message " + label + ": ";
+}
+
+void consumer_log::on_failure(std::string const& label, std::string const& cause,
+                              consumer_policy::ruling ruling, consumer_policy::custody where)
+{
+    using enum consumer_policy::verdict;
+    using custody = consumer_policy::custody;
+    auto const write = [&](char const* topic, char const* consequence) {
+        to_->write(log_level::warning, ruling.is_repeat ? "consumer retries" : topic,
+                   about(label) + "the handler " + printable(cause, consumer_text_max) + "; "
+                       + consequence);
+    };
+    switch (ruling.what) {
+    case retry: return write("consumer retries", "it is tried again");
+    case set_aside: return write("set-aside messages", "it is set aside and tried again later");
+    case return_later:
+        return write("poison messages", "others succeed, so the message goes back to the broker");
+    case stall:
+        return write("stalled consumers",
+                     where == custody::only_here
+                         ? "the source does not redeliver, so the consumer is stalled until it "
+                           "succeeds; attempts_max would skip it"
+                         : "its group is stalled until it succeeds; attempts_max would reject it");
+    case gone:
+        return write("consumer retries", where == custody::consumed
+                                             ? "it had settled the message"
+                                             : "the broker has the message again, and it is "
+                                               "tried after a backoff if it comes back");
+    case reject: return;
+    }
+}
+
+void consumer_log::on_rejection(std::string const& label, std::string const& cause, clock_time now)
+{
+    if (now >= rejections_renewal_) {
+        rejections_renewal_ = now + logger::period;
+        rejection_lines_ = 0;
+    }
+    if (rejection_lines_ < logger::burst_max) {
+        ++rejection_lines_;
+        return to_->write(log_level::warning, "rejected messages",
+                          about(label) + printable(cause, consumer_text_max)
+                              + "; the message is rejected",
+                          logger::rate::unlimited);
+    }
+    if (summarised_++ == 0)
+        summary_due_ = now + rejection_summary_delay;
+    summary_ += (summary_.empty() ? "" : ", ") + label;
+    if (summary_.size() >= consumer_text_max)
+        write_summary();
+}
+
+void consumer_log::write_summary()
+{
+    if (auto const count = std::exchange(summarised_, 0))
+        to_->write(log_level::warning, "rejected messages",
+                   link_ + ": " + std::to_string(count)
+                       + " more rejected: " + std::exchange(summary_, {}),
+                   logger::rate::unlimited);
+}
+
+std::optional<clock_time> consumer_log::deadline() const noexcept
+{
+    return summarised_ > 0 ? std::optional{summary_due_} : std::nullopt;
+}
+
+void consumer_log::on_dropped(std::string const& label)
+{
+    to_->write(log_level::warning, "dropped messages",
+               about(label) + "the consumer has ended, so the presettled message is dropped");
+}
+
+void consumer_log::review(consumer_policy const& policy,
+                          std::function<std::string(consumer_policy::slot)> const& label_of,
+                          clock_time now)
+{
+    if (summarised_ > 0 && now >= summary_due_)
+        write_summary();
+    if (policy.groups_overlapped() && !std::exchange(reported_overlap_, true))
+        to_->write(log_level::warning, "message groups",
+                   link_
+                       + ": messages of one group run at the same time and may finish out of "
+                         "order; set consumer_options::ordered_groups");
+    if (!policy.is_full() || now < next_full_report_)
+        return;
+    auto const oldest = policy.count().oldest_failed;  // Without one, it is only backpressure.
+    next_full_report_ = now + (oldest ? clock_time{logger::period} : clock_time{100});
+    if (oldest)
+        to_->write(log_level::warning, "stalled consumers",
+                   link_ + ": the consumer is stalled at its limit, with "
+                       + std::to_string(policy.held().size()) + " held messages of "
+                       + std::to_string(policy.held_bytes())
+                       + " bytes; the oldest that fails is message " + label_of(*oldest));
+}
+
+void consumer_log::on_thread_shortage()
+{
+    if (!std::exchange(reported_shortage_, true))
+        to_->write(log_level::warning, "handler threads",
+                   link_
+                       + ": all handler threads are busy, so consumers take turns; raise "
+                         "container_options::handler_threads_max");
+}
+
+}  // namespace sluice::client::detail

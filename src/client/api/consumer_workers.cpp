@@ -1,0 +1,441 @@
+// The way of a message through a consumer.
+#include "client/api/consumer_workers.hpp"
+
+#include "client/driver/user_values.hpp"
+#include "io/memory_limit.hpp"
+
+#include <boost/asio/co_spawn.hpp>
+
+namespace sluice::client::detail {
+namespace {
+
+constinit thread_local consumer_workers const* consuming = nullptr;
+
+/// Without a pending receive, nothing reports the end of the link.
+constexpr milliseconds link_check_interval{200};
+
+consumer_rules rules_of(consumer_options const& o)
+{
+    return {.concurrency = o.concurrency,
+            .retry_for = o.retry_for,
+            .backoff_max = o.backoff_max,
+            .attempts_max = o.attempts_max,
+            .ordered_groups = o.ordered_groups,
+            .held_bytes_max = std::min(o.receiver.prefetch_bytes_max, process_memory_limit() / 8)};
+}
+
+}  // namespace
+
+consumer_workers::consumer_workers(receiver_core& link, consumer_handler handler,
+                                   consumer_options const& options)
+    : link_{link},
+      handler_{std::move(handler)},
+      is_coroutine_{std::holds_alternative<consumer_coroutine>(handler_)},
+      concurrency_{options.concurrency},
+      skips_expired_{options.skip_expired},
+      source_{link, options.receiver},
+      policy_{rules_of(options)},
+      log_{link.core().container().log(), link.refers_to()}
+{
+}
+
+void consumer_workers::start(lease const& alive)
+{
+    lease_ = alive;
+    guard lock{mutex_};
+    wake(lock, alive);
+}
+
+void consumer_workers::set_paused(bool paused)
+{
+    auto const alive = lease_.lock();
+    guard lock{mutex_};
+    policy_.set_paused(paused);
+    if (!alive)
+        return;
+    update_prefetch();
+    wake(lock, alive);
+}
+
+bool consumer_workers::runs_here() const noexcept
+{
+    return consuming == this || link_.handlers()->runs_a_coroutine_here();
+}
+
+consumer_counters consumer_workers::counters() const noexcept
+{
+    consumer_counters out{link_.counters()};
+    guard const lock{mutex_};
+    auto const held = policy_.count();
+    out.failed_tries = failed_tries_;
+    out.running = policy_.running();
+    out.retrying = held.retrying;
+    out.set_aside = held.set_aside;
+    out.waiting_for_group = held.waiting;
+    out.held_bytes = policy_.held_bytes();
+    out.paused = policy_.is_paused();
+    out.stalled = policy_.is_stalled() && held.oldest_failed;
+    out.last_success = last_success_;
+    try {
+        if (held.oldest_failed)
+            out.oldest_failed = messages_[*held.oldest_failed].label;
+    } catch (std::bad_alloc const&) {  // The numbers are still of use.
+    }
+    return out;
+}
+
+// ---- workers
+
+/// Functions run side by side, so they go to the executor under the session's strand. Each consumer
+/// has at most one task queued there, so consumers get scarce threads in turn.
+void consumer_workers::wake(guard& lock, lease const& alive)
+{
+    if (stopped_ || std::exchange(worker_queued_, true))
+        return;
+    lock.unlock();
+    auto const& queue = *link_.completions();
+    auto worker = [this, alive] { work(alive); };
+    if (is_coroutine_)
+        queue.post(std::move(worker));
+    else
+        boost::asio::post(queue.get_executor().get_inner_executor(), std::move(worker));
+    lock.lock();
+}
+
+/// It keeps a thread of the container's pool while the pool can grow.
+void consumer_workers::work(lease const& alive)
+{
+    using action = consumer_policy::action;
+    constexpr int batch_max = 64;
+    auto const shares_thread = is_coroutine_ || link_.core().container().handler_threads_max() == 0;
+    gate::entry const running{*link_.handlers()};
+    connection_core::handling_scope const together{link_.core()};
+    guard lock{mutex_};
+    worker_queued_ = false;
+    auto const began = read_clock();
+    auto now = began;
+    for (int steps = 0; !stopped_ && !link_.handlers()->is_closed();) {
+        auto const step = next_step(now);
+        update_prefetch();
+        log_.review(
+            policy_, [this](slot message) { return messages_[message].label; }, now);
+        if (step.what == action::wait || step.what == action::take)
+            return rest(lock, alive, step.what == action::take, now);
+        if (step.what == action::run)
+            run(lock, alive, step.message);
+        else if (step.what == action::give_back)
+            give_back(lock, step.message);
+        else
+            reject(lock, step.message, "attempt " + std::to_string(step.attempts) + " failed");
+        now = read_clock();
+        auto const yields = shares_thread ? ++steps == batch_max || now > began + milliseconds{1}
+                                          : handler_pool::is_exhausted_here();
+        if (yields && !shares_thread)
+            log_.on_thread_shortage();
+        if (yields && !stopped_ && !link_.handlers()->is_closed())
+            return wake(lock, alive);
+    }
+    stop(lock);
+}
+
+/// @returns `take` only if there is no message
+consumer_policy::step consumer_workers::next_step(clock_time now)
+{
+    using action = consumer_policy::action;
+    while (true) {
+        drop_lost(now);
+        auto const step = policy_.next(now);
+        if (step.what != action::take || receiving_)
+            return step;
+        auto d = received_ ? std::exchange(received_, {}) : link_.try_receive();
+        if (!d)
+            return step;
+        if (is_taken_back(d))
+            continue;
+        if (auto const first = admit(std::move(d), now); first.what != action::wait)
+            return first;
+    }
+}
+
+consumer_policy::step consumer_workers::admit(delivery d, clock_time now)
+{
+    consumer_policy::arrival facts{.size = d.body().size()};
+    if (policy_.needs_group() || policy_.needs_identity()) {
+        auto const sections = sections_of(d);
+        facts.group = sections.properties.group_id;
+        if (policy_.needs_identity() && !link_.streamed())
+            facts.identity = source_.identify(d, sections);
+    }
+    auto const step = policy_.on_arrival(facts, now);
+    if (step.message >= messages_.size())
+        messages_.resize(step.message + 1);
+    auto& taken = messages_[step.message];
+    taken.handle = std::move(d);
+    taken.is_outside_window = false;
+    if (step.what != consumer_policy::action::run)
+        taken.label = message_label(taken.handle);
+    if (step.what == consumer_policy::action::wait)
+        let_others_pass(step.message);
+    return step;
+}
+
+/// Deliveries become stale in the order of their arrival.
+void consumer_workers::drop_lost(clock_time now)
+{
+    for (auto at = policy_.held().begin(); at != policy_.held().end();) {
+        auto const message = (at++)->second;
+        auto& d = messages_[message].handle;
+        if (!d || policy_.is_running(message))
+            continue;
+        if (!is_taken_back(d))
+            return;
+        policy_.on_lost(message, now);
+        d = {};
+    }
+}
+
+void consumer_workers::let_others_pass(slot message)
+{
+    auto& held = messages_[message];
+    if (!policy_.blocks_others(message) && !std::exchange(held.is_outside_window, true))
+        link_.exclude_from_window(held.handle);
+}
+
+/// A release can count towards a delivery limit, so a pause or an outage must not cause one.
+void consumer_workers::update_prefetch()
+{
+    auto const keeps = policy_.is_paused() || policy_.is_stalled() || policy_.is_probing();
+    if (std::exchange(keeps_prefetch_, keeps) != keeps)
+        link_.keep_prefetch(keeps);
+    auto const free = concurrency_ - policy_.running();
+    link_.set_free_workers(keeps ? 1 : static_cast<std::uint32_t>(free));
+}
+
+// ---- waiting and stopping
+
+void consumer_workers::rest(guard& lock, lease const& alive, bool wants_message, clock_time now)
+{
+    auto const has_ended = link_.ended() || link_.core().ended();
+    if (source_ended_ || (has_ended && !wants_message)) {
+        if (policy_.running() == 0)
+            stop(lock);
+        return;
+    }
+    constexpr auto never = clock_time::max();
+    auto due = std::min(policy_.deadline(now).value_or(never), log_.deadline().value_or(never));
+    if (!wants_message && policy_.running() == 0)
+        due = std::min(due, now + link_check_interval);
+    if (wants_message && !receiving_)
+        await_message(lock, alive);
+    if (due != never && !has_ended && !stopped_ && (!timer_ || due < timer_due_))
+        await_time(lock, alive, due, now);
+}
+
+void consumer_workers::await_message(guard& lock, lease const& alive)
+{
+    auto received = [this, alive](std::error_code code, failure_ptr const&, delivery d) {
+        guard inner{mutex_};
+        receiving_ = false;
+        source_ended_ = static_cast<bool>(code);
+        if (!stopped_)
+            received_ = std::move(d);
+        if (code && link_.handlers()->is_closed())  // The handlers' executor may have stopped.
+            stop(inner);
+        wake(inner, alive);
+    };
+    receiving_ = true;
+    lock.unlock();
+    link_.start_receive(no_timeout, continue_with<delivery>(std::move(received)));
+    lock.lock();
+}
+
+void consumer_workers::await_time(guard& lock, lease const& alive, clock_time due, clock_time now)
+{
+    auto const own = std::make_shared<step_canceller>();
+    auto const replaced = std::exchange(timer_, own);
+    timer_due_ = due;
+    auto over = [this, alive, own](std::error_code, failure_ptr const&) {
+        guard inner{mutex_};
+        if (timer_ != own)
+            return;
+        timer_.reset();
+        wake(inner, alive);
+    };
+    lock.unlock();
+    if (replaced)
+        replaced->cancel();
+    link_.core().start_sleep(due - now, continue_with<>(std::move(over), own));
+    lock.lock();
+}
+
+void consumer_workers::stop()
+{
+    guard lock{mutex_};
+    stop(lock);
+}
+
+void consumer_workers::stop(guard& lock)
+{
+    stopped_ = true;
+    std::vector<std::pair<delivery, bool>> returned;  // and whether it has failed
+    for (auto at = policy_.held().begin(); at != policy_.held().end();) {
+        auto const message = (at++)->second;
+        if (policy_.is_running(message))
+            continue;
+        if (auto d = std::exchange(messages_[message].handle, {}); d && d.settled())
+            log_.on_dropped(messages_[message].label);
+        else if (d)
+            returned.emplace_back(std::move(d), policy_.has_failed(message));
+        policy_.on_lost(message, {});
+    }
+    if (received_)
+        returned.emplace_back(std::exchange(received_, {}), false);
+    log_.write_summary();
+    auto const timer = std::exchange(timer_, nullptr);
+    lock.unlock();
+    for (auto const& [d, has_failed] : returned)
+        if (has_failed)
+            source_.give_back(d);
+        else
+            std::ignore = d.try_release();
+    if (timer)
+        timer->cancel();
+    lock.lock();
+}
+
+void consumer_workers::on_ended()
+{
+    guard lock{mutex_};
+    stop(lock);
+    for (auto& each : messages_) each.handle = {};  // of coroutines that were destroyed
+    lock.unlock();
+    link_.completions()->let_go(std::make_shared<consumer_handler>(std::move(handler_)));
+}
+
+// ---- one message
+
+void consumer_workers::run(guard& lock, lease const& alive, slot message)
+{
+    auto const d = messages_[message].handle;
+    if (is_taken_back(d)) {
+        messages_[message].handle = {};
+        return policy_.on_lost(message, read_clock());
+    }
+    if (skips_expired_ && has_expired(d))
+        return skip_expired(lock, message);
+    if (is_coroutine_) {
+        lock.unlock();
+        auto held = gate::hold(link_.handlers(), link_.completions()->get_executor());
+        boost::asio::co_spawn(
+            held.executor, [this, d] { return std::get<consumer_coroutine>(handler_)(d); },
+            [this, alive, message, d, running = held.running](std::exception_ptr const& thrown) {
+                guard inner{mutex_, std::defer_lock};
+                on_result(inner, message, d, thrown);
+                stopped_ || link_.handlers()->is_closed() ? stop(inner) : wake(inner, alive);
+            });
+        return lock.lock();
+    }
+    if (policy_.running() < concurrency_)
+        wake(lock, alive);
+    lock.unlock();
+    std::exception_ptr thrown;
+    auto const* const before = std::exchange(consuming, this);
+    try {
+        std::get<consumer_function>(handler_)(d);
+    } catch (...) {
+        thrown = std::current_exception();
+    }
+    consuming = before;
+    on_result(lock, message, d, thrown);
+    if (thrown) {  // Its destructor is the application's code.
+        lock.unlock();
+        thrown = nullptr;
+        lock.lock();
+    }
+}
+
+void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
+                                 std::exception_ptr const& thrown)
+{
+    if (thrown)
+        try {
+            std::rethrow_exception(thrown);
+        } catch (...) {
+            return on_failure(lock, message, d, what_was_thrown());
+        }
+    auto const given = outcome_given(d);
+    std::ignore = d.try_accept();  // unless the handler has settled it
+    lock.lock();
+    auto const now = read_clock();
+    messages_[message].handle = {};
+    if (given == outcome_kind::rejected)
+        log_.on_rejection(message_label(d), rejection_by_handler(d), now);
+    if (given == outcome_kind::rejected || given == outcome_kind::released
+        || given == outcome_kind::modified)
+        return policy_.on_declined(message, now);
+    last_success_ = std::chrono::system_clock::now();
+    policy_.on_success(message, now);
+}
+
+void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
+                                  std::string const& cause)
+{
+    using verdict = consumer_policy::verdict;
+    auto const sections = sections_of(d);
+    auto const identity = source_.identify(d, sections);
+    auto const where = source_.custody_of(d, sections);
+    auto const label = message_label(d);
+    lock.lock();
+    auto const now = read_clock();
+    ++failed_tries_;
+    messages_[message].label = label;
+    auto const ruling = policy_.on_failure(message, identity, where, now);
+    log_.on_failure(label, cause, ruling, where);
+    if (where == consumer_policy::custody::consumed && outcome_given(d) == outcome_kind::rejected)
+        log_.on_rejection(label, rejection_by_handler(d), now);
+    if (ruling.what == verdict::reject)
+        reject(lock, message,
+               "attempt " + std::to_string(ruling.attempts) + ": the handler " + cause);
+    else if (ruling.what == verdict::gone)
+        messages_[message].handle = {};
+    else
+        let_others_pass(message);
+}
+
+void consumer_workers::skip_expired(guard& lock, slot message)
+{
+    auto const d = messages_[message].handle;
+    lock.unlock();
+    auto const refused = source_.try_refuse(d, false);
+    lock.lock();
+    if (refused)
+        policy_.on_declined(message, read_clock());
+    else if (!policy_.on_expired(message, source_.identify(d, sections_of(d)), read_clock()))
+        return let_others_pass(message);
+    messages_[message].handle = {};
+    lock.unlock();
+    if (!refused)
+        source_.give_back(d);
+    lock.lock();
+}
+
+void consumer_workers::give_back(guard& lock, slot message)
+{
+    auto const d = std::exchange(messages_[message].handle, {});
+    lock.unlock();
+    if (!skips_expired_ || !has_expired(d) || !source_.try_refuse(d, true))
+        source_.give_back(d);
+    lock.lock();
+}
+
+void consumer_workers::reject(guard& lock, slot message, std::string const& cause)
+{
+    auto const d = std::exchange(messages_[message].handle, {});
+    log_.on_rejection(messages_[message].label, cause, read_clock());
+    lock.unlock();
+    std::ignore =
+        d.try_reject({.condition = condition::internal_error, .description = as_utf8(cause)});
+    lock.lock();
+}
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,91 @@
+// Carries out the steps of a consumer's policy on the handler threads.
+#pragma once
+
+#include "client/api/consumer_log.hpp"
+#include "client/api/consumer_source.hpp"
+#include "client/threads/library_reply.hpp"
+
+#include <sluice/client/consumer.hpp>
+
+#include <exception>
+#include <mutex>
+
+namespace sluice::client::detail {
+
+/// A worker is a task that takes steps until there is none. Before it runs a function, it queues
+/// one more worker if that could run another. The last one leaves a receive or a timer pending.
+/// Thread-safe. Handlers, settlements and calls that may complete at once run outside the mutex.
+class consumer_workers {
+public:
+    /// Held by every task and pending call. It keeps this object alive, and the consumer has ended
+    /// when the last copy is gone.
+    using lease = std::shared_ptr<void>;
+
+    consumer_workers(receiver_core& link, consumer_handler handler,
+                     consumer_options const& options);
+
+    void start(lease const& alive);
+    void set_paused(bool paused);
+    /// Starts no more handlers, and returns the messages that are not running.
+    void stop();
+    /// @pre the lease has expired
+    void on_ended();
+    consumer_counters counters() const noexcept;
+    /// Whether the caller is one of its handlers.
+    bool runs_here() const noexcept;
+
+private:
+    using guard = std::unique_lock<std::mutex>;
+    using slot = consumer_policy::slot;
+    struct taken_message {
+        delivery handle{};
+        std::string label{};  ///< once it has failed
+        bool is_outside_window = false;
+    };
+
+    // A function with a guard is called and returns with the lock held, but may release it.
+    void wake(guard& lock, lease const& alive);
+    void work(lease const& alive);
+    consumer_policy::step next_step(clock_time now);
+    consumer_policy::step admit(delivery d, clock_time now);
+    void drop_lost(clock_time now);
+    void let_others_pass(slot message);
+    void update_prefetch();
+    void rest(guard& lock, lease const& alive, bool wants_message, clock_time now);
+    void await_message(guard& lock, lease const& alive);
+    void await_time(guard& lock, lease const& alive, clock_time due, clock_time now);
+    void stop(guard& lock);
+
+    void run(guard& lock, lease const& alive, slot message);
+    void skip_expired(guard& lock, slot message);
+    void give_back(guard& lock, slot message);
+    void reject(guard& lock, slot message, std::string const& cause);
+    /// These two take the lock.
+    void on_result(guard& lock, slot message, delivery const& d, std::exception_ptr const& thrown);
+    void on_failure(guard& lock, slot message, delivery const& d, std::string const& cause);
+
+    receiver_core& link_;
+    consumer_handler handler_;
+    bool const is_coroutine_;
+    std::size_t const concurrency_;
+    bool const skips_expired_;
+    consumer_source const source_;
+    std::weak_ptr<void> lease_;
+
+    mutable std::mutex mutex_;  // guards the members below
+    consumer_policy policy_;
+    consumer_log log_;
+    std::vector<taken_message> messages_;  // by slot
+    delivery received_;                    // comes before the messages of the inbox
+    std::shared_ptr<step_canceller> timer_;
+    clock_time timer_due_{};
+    bool worker_queued_ = false;
+    bool receiving_ = false;
+    bool source_ended_ = false;
+    bool stopped_ = false;
+    bool keeps_prefetch_ = false;
+    std::uint64_t failed_tries_ = 0;
+    std::optional<std::chrono::system_clock::time_point> last_success_;
+};
+
+}  // namespace sluice::client::detail

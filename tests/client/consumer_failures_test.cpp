@@ -1,0 +1,271 @@
+// A consumer among poison messages, outages, groups and other consumers.
+#include "client/state/failure_memory.hpp"
+#include "support/node_rig.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <latch>
+
+namespace sluice::test::consumer_failures_test {
+namespace {
+
+using namespace std::chrono_literals;
+using client::delivery;
+using testing::HasSubstr;
+
+int number(delivery const& d) { return std::stoi(d.message().body_text().value()); }
+
+void fail_if(bool condition)
+{
+    if (condition)
+        throw std::runtime_error{"not possible"};
+}
+
+struct ConsumerFailures : testing::Test, node_rig {
+    ConsumerFailures() : node_rig{{.handler_threads_max = 6}} {}
+
+    /// Four in a row have the same of three groups.
+    void fill_orders(int count, std::size_t padding = 0) const
+    {
+        auto const to = session.open_sender("q");
+        for (int i = 0; i < count; ++i) {
+            message m{std::to_string(i) + std::string(padding, ' ')};
+            m.properties.message_id = "order-" + std::to_string(i) + ".";
+            m.properties.group_id = std::to_string(i / 4 % 3);
+            to.send(m).or_throw();
+        }
+    }
+    void limit_deliveries(std::uint32_t most)
+    {
+        std::ignore = broker.declare("q", {.dead_letter = "dead", .deliveries_max = most});
+    }
+    client::consumer consume_unless_down(client::consumer_options const& options)
+    {
+        return connection.consume(
+            "q", [this](delivery const&) { fail_if(down); }, options);
+    }
+    void finish(client::consumer const& consuming) const
+    {
+        eventually([&] { return length("q") == 0; });
+        consuming.stop();
+    }
+
+    std::atomic<bool> down{true};
+};
+
+TEST_F(ConsumerFailures, GoodMessagesPassManyBadOnesWithAnyPrefetch)
+{
+    limit_deliveries(3);
+    for (auto const adaptive : {true, false}) {
+        fill("q", 212);
+        client::consumer_options options{
+            .retry_for = 30ms, .backoff_max = 5ms, .adaptive_prefetch = adaptive};
+        options.receiver.credit_window = 1;
+        auto const consuming = connection.consume(
+            "q", [](delivery const& d) { fail_if(number(d) < 12); }, options);
+        finish(consuming);
+        EXPECT_EQ(consuming.counters().accepted, 200u);
+    }
+    EXPECT_EQ(length("dead"), 24u);
+}
+
+TEST_F(ConsumerFailures, AnOutageStallsItAtItsLimitAndCostsNoDelivery)
+{
+    limit_deliveries(1);
+    fill_orders(1'100);
+    auto const handle = [&](delivery const&) -> asio::awaitable<void> {
+        fail_if(down);
+        co_return;
+    };
+    auto const consuming = connection.consume("q", handle, {.retry_for = 0ms, .backoff_max = 1ms});
+    for (std::size_t held = 64; held <= 1'024; held += 64)
+        eventually([&] { return consuming.counters().set_aside >= held; });
+    EXPECT_THAT(log.wait_for("stalled"), HasSubstr("order-0."));
+    auto const state = consuming.counters();
+    EXPECT_TRUE(state.stalled);
+    EXPECT_EQ(state.set_aside, 1'024u);
+    EXPECT_EQ(state.oldest_failed, "order-0.");
+    EXPECT_FALSE(state.last_success);
+    down = false;
+    finish(consuming);
+    EXPECT_EQ(consuming.counters().accepted, 1'100u);
+    EXPECT_TRUE(consuming.counters().last_success);
+}
+
+TEST_F(ConsumerFailures, FailedMessagesCountAgainstALimitInBytes)
+{
+    fill_orders(40, 10'000);
+    client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms};
+    options.receiver.prefetch_bytes_max = 80'000;
+    auto const consuming = consume_unless_down(options);
+    eventually(
+        [&] { return consuming.counters().stalled && consuming.counters().failed_tries > 100; });
+    EXPECT_EQ(consuming.counters().set_aside, 8u);
+    EXPECT_LE(consuming.counters().unsettled, 17u);
+    consuming.stop();
+}
+
+TEST_F(ConsumerFailures, ARejectionByTheHandlerIsNoSignThatAnOutageIsOver)
+{
+    limit_deliveries(1);
+    fill_orders(40);
+    auto const handle = [&](delivery const& d) {
+        number(d) > 0 ? d.reject({.condition = "app:invalid", .description = "no such item"})
+                      : fail_if(down);
+    };
+    auto const consuming = connection.consume("q", handle, {.retry_for = 0ms, .backoff_max = 1ms});
+    eventually([&] { return length("dead") >= 39 && consuming.counters().failed_tries > 50; });
+    down = false;
+    finish(consuming);
+    EXPECT_EQ(consuming.counters().accepted, 1u);
+    EXPECT_THAT(log.wait_for("order-1."), HasSubstr("no such item; the message is rejected"));
+}
+
+TEST_F(ConsumerFailures, ARollbackIsFollowedByABackoff)
+{
+    limit_deliveries(10);
+    fill("q", 20);
+    int tries = 0;
+    auto const handle = [&](delivery const& d) {
+        auto const transaction = session.begin_transaction();
+        transaction.accept(d);
+        fail_if(++tries <= 45);
+        transaction.commit();
+    };
+    finish(connection.consume("q", handle, {.retry_for = 30ms, .backoff_max = 5ms}));
+    EXPECT_EQ(length("dead"), 0u);
+}
+
+TEST_F(ConsumerFailures, AFailedMessageIsNotPassedIfItsSourceDoesNotRedeliver)
+{
+    fill_orders(5);
+    client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms};
+    options.receiver.source.distribution_mode = "copy";
+    std::string handled;
+    int tries = 0;
+    auto const handle = [&](delivery const& d) {
+        fail_if(number(d) == 1 && ++tries < 30);
+        handled += std::to_string(number(d));
+    };
+    auto const consuming = connection.consume("q", handle, options);
+    EXPECT_THAT(log.wait_for("does not redeliver"), HasSubstr("order-1."));
+    eventually([&] { return consuming.counters().accepted == 5; });
+    consuming.stop();
+    EXPECT_EQ(handled, "01234");
+}
+
+TEST_F(ConsumerFailures, EveryRejectionIsLoggedWithItsIdAfterExactlyItsAttempts)
+{
+    fill_orders(30);
+    auto const consuming = consume_unless_down(
+        {.concurrency = 4, .retry_for = 4ms, .backoff_max = 1ms, .attempts_max = 10});
+    finish(consuming);
+    EXPECT_EQ(consuming.counters().failed_tries, 300u);
+    container.reset();  // writes the rest of the log
+    for (int i = 0; i < 30; ++i)
+        EXPECT_THAT(log.lines(),
+                    testing::Contains(testing::AllOf(
+                        HasSubstr("rejected"), HasSubstr("order-" + std::to_string(i) + "."))));
+}
+
+TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
+{
+    fill_orders(24);
+    std::array<std::vector<int>, 3> handled;
+    auto const handle = [&](delivery const& d) {
+        fail_if(number(d) == 1 && down);
+        handled.at(static_cast<std::size_t>(number(d) / 4 % 3)).push_back(number(d));
+    };
+    auto const consuming = connection.consume(
+        "q", handle,
+        {.concurrency = 4, .retry_for = 0ms, .backoff_max = 2ms, .ordered_groups = true});
+    eventually([&] { return consuming.counters().accepted == 17; });
+    EXPECT_THAT(log.wait_for("group is stalled"), HasSubstr("order-1."));
+    EXPECT_EQ(consuming.counters().waiting_for_group, 6u);
+    down = false;
+    finish(consuming);
+    for (auto const& group : handled)
+        EXPECT_TRUE(group.size() == 8 && std::ranges::is_sorted(group));
+}
+
+TEST_F(ConsumerFailures, WarnsOnceThatMessagesOfAGroupOverlap)
+{
+    fill_orders(24);
+    std::latch both{2};
+    auto const handle = [&](delivery const& d) {
+        if (number(d) < 2)
+            both.arrive_and_wait();
+    };
+    finish(connection.consume("q", handle, {.concurrency = 4}));
+    container.reset();
+    EXPECT_THAT(log.lines(), testing::Contains(HasSubstr("ordered_groups")).Times(1));
+}
+
+TEST_F(ConsumerFailures, APauseKeepsItsMessagesAndStartsNoTry)
+{
+    limit_deliveries(1);
+    fill("q", 10);
+    auto const consuming = consume_unless_down({.retry_for = 0ms, .backoff_max = 1ms});
+    eventually([&] { return consuming.counters().set_aside > 2; });
+    consuming.pause();
+    eventually([&] { return consuming.counters().running == 0; });
+    down = false;
+    std::this_thread::sleep_for(50ms);
+    EXPECT_TRUE(consuming.counters().paused);
+    EXPECT_EQ(length("q"), 10u);
+    consuming.resume();
+    finish(consuming);
+    EXPECT_EQ(consuming.counters().accepted, 10u);
+}
+
+TEST_F(ConsumerFailures, APausedConsumerEndsWithItsLink)
+{
+    fill("q", 3);
+    auto const consuming = consume_unless_down({});
+    eventually([&] { return consuming.counters().retrying == 1; });
+    consuming.pause();
+    std::ignore = broker.remove("q");
+    EXPECT_EQ(consuming.ended().next(20s).value()->code, error::link_detached_by_peer);
+}
+
+TEST_F(ConsumerFailures, BusyConsumersLeaveAThreadToAnother)
+{
+    std::atomic<int> running{0};
+    auto const endless = [&, to = session.open_sender("q")](delivery const&) {
+        ++running;
+        std::this_thread::sleep_for(100ms);
+        to.send("0").or_throw();
+        --running;
+    };
+    fill("q", 400);
+    client::consumer_options const options{.concurrency = 5, .adaptive_prefetch = false};
+    std::array const busy{connection.consume("q", endless, options),
+                          connection.consume("q", endless, options)};
+    eventually([&] { return running == 6; });
+    fill("other", 1);
+    auto const third = connection.consume("other", [](delivery const&) {});
+    eventually([&] { return third.counters().accepted == 1; });
+    EXPECT_THAT(log.wait_for("take turns"), HasSubstr("handler_threads_max"));
+    for (auto const& each : busy) each.stop();
+}
+
+TEST(ConsumerMemory, GivesAttemptsOnlyToTheMessageThatMadeThem)
+{
+    using client::detail::message_identity;
+    auto const attempts = [](message_identity const& arrived) {
+        client::detail::failure_memory memory{1};
+        memory.remember({.fingerprint = 6}, {.attempts = 5});
+        memory.remember({.fingerprint = 7, .delivery_count = 1}, {.attempts = 5});
+        return memory.recall(arrived).value_or(client::detail::failure_history{}).attempts;
+    };
+    EXPECT_EQ(attempts({.fingerprint = 7, .has_id = true, .delivery_count = 1}), 5u);
+    EXPECT_EQ(attempts({.fingerprint = 7, .delivery_count = 2}), 5u);
+    EXPECT_EQ(attempts({.fingerprint = 7, .delivery_count = 1}), 0u);
+    EXPECT_EQ(attempts({.fingerprint = 7, .has_id = true}), 0u);
+    EXPECT_EQ(attempts({.fingerprint = 7, .delivery_count = 2, .redelivered = false}), 0u);
+    EXPECT_EQ(attempts({.fingerprint = 6, .has_id = true}), 0u);
+}
+
+}  // namespace
+}  // namespace sluice::test::consumer_failures_test
