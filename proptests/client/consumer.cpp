@@ -1,0 +1,239 @@
+// The promises of a consumer, for generated options, brokers, messages and faults.
+#include "client/consumer_world.hpp"
+
+#include <gtest/gtest.h>
+#include <rapidcheck/gtest.h>
+
+#include <random>
+
+namespace sluice::test::consumer_world {
+namespace {
+
+std::size_t below(std::size_t end)
+{
+    return *rc::gen::resize(100, rc::gen::inRange<std::size_t>(0, end));
+}
+bool one_in(std::size_t cases) { return below(cases) == cases - 1; }
+template <class T>
+T any_of(std::initializer_list<T> values)
+{
+    return values.begin()[below(values.size())];
+}
+clock_time any_time(clock_time most)
+{
+    return clock_time{below(static_cast<std::size_t>(most.count()) + 1)};
+}
+clock_time cycle_of(scenario const& s) { return s.rules.retry_for + s.rules.backoff_max + 100ms; }
+
+/// Phases that differ in their job times and their share of bad messages.
+void add_jobs(scenario& s, std::size_t bad_max)
+{
+    std::minstd_rand random{static_cast<std::uint32_t>(1 + below(1'000'000))};
+    auto const groups = any_of({1u, 3u, 10u});
+    for (auto phases = 1 + below(4); phases > 0; --phases) {
+        auto const percent_bad = any_of({0u, 0u, 10u, 50u, 100u});
+        auto const time_max = any_of({1u, 10u, 100u});
+        for (auto count = 1 + below(20); count > 0; --count) {
+            auto const is_bad = bad_max > 0 && random() % 100 < percent_bad;
+            bad_max -= is_bad ? 1 : 0;
+            s.jobs.push_back({.is_bad = is_bad,
+                              .group = random() % groups,
+                              .content = s.jobs.size(),
+                              .size = 1 + random() % 1'000,
+                              .takes = clock_time{random() % time_max}});
+        }
+    }
+}
+
+void add_outages(scenario& s, std::size_t count)
+{
+    for (auto from = any_time(any_of({0ms, 300ms})); count > 0; --count) {
+        s.outages.push_back({from, from + any_time(cycle_of(s) * any_of({1, 15}))});
+        from = s.outages.back().to + any_time(any_of({20ms, cycle_of(s)}));
+    }
+}
+
+/// A queue without jobs or outages.
+scenario any_setting()
+{
+    scenario s{.rules = {.concurrency = any_of({1u, 1u, 2u, 8u, 100u}),
+                         .retry_for = any_of({300ms, 0ms, 1'000ms}),
+                         .backoff_max = any_of({50ms, 20ms, 500ms}),
+                         .held_max = any_of({1'024u, 4u, 20u})},
+               .consumers = any_of({1u, 1u, 2u, 3u}),
+               .fixed_window = any_of({0u, 0u, 1u, 100u}),
+               .round_trip = any_of({1ms, 10ms, 60ms}),
+               .returns_to_tail = one_in(2),
+               .shows_count = one_in(2),
+               .has_ids = one_in(2)};
+    if (one_in(4)) {
+        s.rules.retry_for = consumer_rules{}.retry_for;
+        s.rules.backoff_max = consumer_rules{}.backoff_max;
+    }
+    for (auto count = any_of({0, 0, 1, 2}); count > 0; --count)
+        s.reconnects.push_back(any_time(any_of({300ms, 5 * cycle_of(s)})));
+    if (auto const from = any_time(cycle_of(s)); one_in(4))
+        s.pauses.push_back({from, from + any_time(5 * cycle_of(s))});
+    if (one_in(2))  // Each reconnect costs a delivery, whatever the consumer does.
+        s.delivery_limit = static_cast<std::uint32_t>(s.reconnects.size()) + any_of({1u, 3u, 10u});
+    return s;
+}
+
+std::size_t count_good(scenario const& s, observations const& seen,
+                       bool (*matches)(job_record const&))
+{
+    std::size_t count = 0;
+    for (std::size_t n = 0; n < s.jobs.size(); ++n)
+        count += !s.jobs[n].is_bad && matches(seen.jobs[n]) ? 1 : 0;
+    return count;
+}
+bool is_undone(job_record const& r) { return !r.done; }
+bool is_pending(job_record const& r) { return !r.has_left(); }
+bool was_given_back(job_record const& r) { return r.given_back > 0; }
+
+/// Runs until no good job is left, or with `attempts_max` none at all.
+observations play(scenario const& s)
+{
+    auto const patience =
+        s.rolls_back
+            ? 30min
+            : 10s + cycle_of(s) * (10 + 3 * std::ranges::count(s.jobs, true, &job::is_bad));
+    auto seen = world{s}.run(patience, [&](observations const& now) {
+        return s.rules.attempts_max == 0 ? count_good(s, now, is_pending) == 0
+                                         : std::ranges::none_of(now.jobs, is_pending);
+    });
+    RC_ASSERT(seen.running_most <= s.rules.concurrency);
+    RC_ASSERT(seen.steps_in_pause == 0u);
+    RC_ASSERT(seen.takes_without_backoff == 0u);
+    RC_CLASSIFY(seen.was_full, "full");
+    RC_CLASSIFY(std::ranges::any_of(seen.jobs, was_given_back), "returned");
+    return seen;
+}
+
+RC_GTEST_PROP(ConsumerPromise, AnOutageCostsNoGoodMessage, ())
+{
+    auto s = any_setting();
+    add_jobs(s, below(4));
+    add_outages(s, 1 + below(2));
+    auto const seen = play(s);
+    RC_ASSERT(count_good(s, seen, was_given_back) == 0u);
+    RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+}
+
+RC_GTEST_PROP(ConsumerPromise, ItTakesTwoFurtherOutagesToMakeOneMessageLookLikePoison, ())
+{
+    auto s = any_setting();
+    add_jobs(s, 0);
+    add_outages(s, 3 + below(4));
+    RC_ASSERT(count_good(s, play(s), was_given_back) <= s.consumers * ((s.outages.size() - 1) / 2));
+}
+
+RC_GTEST_PROP(ConsumerPromise, RollbacksInAnOutageStayWithinTheDeliveryLimit, ())
+{
+    auto s = any_setting();
+    s.rolls_back = true;
+    s.shows_count |= s.consumers > 1;
+    s.delivery_limit = 10 + static_cast<std::uint32_t>(s.reconnects.size());
+    s.delivery_limit += static_cast<std::uint32_t>(s.consumers - 1);  // for the first try of each
+    add_jobs(s, 0);
+    add_outages(s, 1);
+    RC_ASSERT(count_good(s, play(s), is_undone) == 0u);
+}
+
+RC_GTEST_PROP(ConsumerPromise, AFailedMessageOfAStreamIsNeverPassed, ())
+{
+    auto s = any_setting();
+    s.is_stream = true;
+    s.consumers = 1;
+    s.delivery_limit = 0;
+    add_jobs(s, below(2));
+    add_outages(s, below(4));
+    auto const seen = play(s);
+    RC_ASSERT(seen.passed_in_stream == 0u);
+    RC_ASSERT(std::ranges::none_of(seen.jobs, was_given_back));
+    for (std::size_t n = 0; n < s.jobs.size() && !s.jobs[n].is_bad; ++n)
+        RC_ASSERT(seen.jobs[n].done);
+}
+
+RC_GTEST_PROP(ConsumerPromise, BadMessagesDoNotStopGoodOnes, ())
+{
+    auto s = any_setting();
+    add_jobs(s, s.rules.held_max - 1);
+    add_outages(s, below(2));
+    auto const seen = play(s);
+    RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+    constexpr auto job_time_max = 100ms;
+    for (auto const& each : seen.jobs)
+        if (each.blocked && s.consumers == 1 && s.pauses.empty())
+            RC_ASSERT(each.blocked->to - each.blocked->from <= s.rules.retry_for + job_time_max);
+}
+
+RC_GTEST_PROP(ConsumerPromise, AMessageIsRejectedAfterExactlyItsOwnAttempts, ())
+{
+    auto s = any_setting();
+    s.rules.attempts_max = any_of({1u, 3u, 10u, 15u});
+    s.consumers = 1;
+    s.delivery_limit = 0;
+    s.reconnects.clear();
+    s.rolls_back = s.has_ids && one_in(3);
+    add_jobs(s, 30);
+    if (one_in(2))
+        for (auto& j : s.jobs) j.content = 0;
+    auto const seen = world{s}.run(24h, [](observations const&) { return false; });
+    for (std::size_t n = 0; n < s.jobs.size(); ++n) {
+        RC_ASSERT(seen.jobs[n].rejected == s.jobs[n].is_bad);
+        RC_ASSERT(seen.jobs[n].tries == (s.jobs[n].is_bad ? s.rules.attempts_max : 1));
+    }
+}
+
+RC_GTEST_PROP(ConsumerPromise, AGroupRunsOneAtATimeAndInOrder, ())
+{
+    auto s = any_setting();
+    s.rules.ordered_groups = true;
+    s.rules.attempts_max = any_of({0u, 0u, 3u});
+    s.consumers = 1;  // A broker gives a group to one consumer.
+    s.rolls_back = s.rules.held_max > 100 && one_in(3);
+    s.delivery_limit = 0;
+    auto const bad_max = s.rolls_back ? 0 : below(3);
+    add_jobs(s, bad_max);
+    add_outages(s, below(3));
+    auto const seen = play(s);
+    RC_ASSERT(seen.passed_in_group == 0u);
+    if (bad_max == 0 || s.rules.attempts_max != 0)
+        RC_ASSERT(count_good(s, seen, is_pending) == 0u);
+}
+
+RC_GTEST_PROP(ConsumerPromise, HeldMessagesAreBoundedInNumberAndBytes, ())
+{
+    auto s = any_setting();
+    s.rules.held_bytes_max = any_of({1u, 3'000u, 10'000u});
+    s.rules.ordered_groups = one_in(2);
+    add_jobs(s, below(12));
+    add_outages(s, below(3));
+    auto const seen = play(s);
+    constexpr std::size_t size_max = 1'000;
+    RC_ASSERT(seen.taken_most < s.rules.held_max + s.rules.concurrency);
+    RC_ASSERT(seen.taken_bytes_most
+              <= std::max(s.rules.held_bytes_max, size_max) + s.rules.concurrency * size_max);
+    RC_ASSERT(count_good(s, seen, was_given_back) == 0u);
+}
+
+TEST(ConsumerDefaults, LetGoodMessagesPassAThousandBadOnes)
+{
+    scenario s;
+    for (std::size_t n = 0; n < 1'200; ++n) s.jobs.push_back({.is_bad = n < 1'000, .content = n});
+    auto const seen =
+        world{s}.run(90min, [](observations const& now) { return now.jobs.back().done; });
+    EXPECT_EQ(count_good(s, seen, is_undone), 0u);
+}
+
+TEST(ConsumerDefaults, LetTheBrokerDeadLetterMorePoisonThanCanBeHeld)
+{
+    scenario s{.rules = {.concurrency = 8, .held_max = 64}, .has_ids = true, .delivery_limit = 3};
+    for (std::size_t n = 0; n < 3'000; ++n) s.jobs.push_back({.is_bad = n % 10 == 0});
+    auto const seen = world{s}.run(10min, [](observations const&) { return false; });
+    EXPECT_EQ(count_good(s, seen, is_undone), 0u);
+}
+
+}  // namespace
+}  // namespace sluice::test::consumer_world
