@@ -294,6 +294,33 @@ void application::drain(std::uint32_t added_credit)
     });
 }
 
+void application::consume(std::size_t concurrency, std::uint32_t failures)
+{
+    await_sends();
+    await_recovery();
+    forget_held();
+    std::exchange(from_, bystander_from_).stop(patience());  // wait_until() needs an open link.
+    auto const tries = std::make_shared<std::atomic<std::uint32_t>>(0);
+    auto const handle = [this, tries, failures](client::delivery const& d) {
+        require(++*tries > failures, "an outage");
+        boost::asio::post(completions_, [this, m = d.message()] {
+            if (auto const n = ledger_.on_arrival(m))
+                ledger_.on_consumed(*n);
+        });
+    };
+    client::consumer_options options{.concurrency = concurrency,
+                                     .retry_for = 2ms,
+                                     .backoff_max = 1ms,
+                                     .adaptive_prefetch = settings_.credit_window == 0};
+    options.receiver.credit_window = std::max(settings_.credit_window, 1u);
+    auto const consuming = connection_.consume(queues_.main, handle, options);
+    wait_until("the consumer", [&] { return ledger_.owed().empty(); });
+    require(consuming.counters().modified == 0, "an outage cost a delivery");
+    consuming.stop(patience());
+    completions_.poll();
+    open_receiver();
+}
+
 void application::forget_held()
 {
     for (auto const& held : std::exchange(held_, {})) ledger_.on_returned(held.number);
@@ -344,9 +371,20 @@ void application::use_deleted_queue()
 
 void application::cut(bool half_open)
 {
+    lose_connection(
+        [&] { half_open ? proxy_.value().reset_clients(100ms) : proxy_.value().reset_all(); });
+}
+
+void application::restart_broker()
+{
+    lose_connection([&] { peer_.restart(); });
+}
+
+void application::lose_connection(std::function<void()> const& cause)
+{
     auto const before = connection_.reconnects();
     ledger_.on_loss();
-    half_open ? proxy_.value().reset_clients(100ms) : proxy_.value().reset_all();
+    cause();
     wait_until("the reconnect", [&] { return connection_.reconnects() > before; });
     recovering_ = true;
     // The node resumes its links, and a held delivery stays valid there until it is released.

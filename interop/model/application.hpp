@@ -30,6 +30,7 @@ struct settings {
     std::size_t buffered_bytes_max = 8u << 20;
     std::uint32_t credit_window = 100;
     bool reconnect = false;
+    bool durable = false;  ///< of the messages
 };
 
 struct queues {
@@ -64,11 +65,16 @@ public:
     void settle(settlement how);
     void change_credit(credit_change how, std::uint32_t amount);
     void drain(std::uint32_t added_credit);
+    /// Replaces the receiver with a consumer until all that is due has been handled.
+    /// @param failures how many of the first tries throw. @pre no stream is open
+    void consume(std::size_t concurrency, std::uint32_t failures);
 
     void open_refused(bool receiver);
     void use_deleted_queue();
     /// @param half_open the broker learns of it only later. @pre `reconnect`
     void cut(bool half_open);
+    /// @pre `reconnect` and `durable`
+    void restart_broker();
     /// These three need all streams to have ended.
     void reopen_sender();
     void reopen_receiver(bool graceful);
@@ -94,6 +100,7 @@ private:
     void wait_until(std::string const& what, std::function<bool()> const& holds);
     bool may_reconnect_again();
     void await_recovery();
+    void lose_connection(std::function<void()> const& cause);
     void start_send(message_ledger::number n, message const& m, send_mode mode);
     void on_send_result(message_ledger::number n, send_mode mode, std::error_code code,
                         client::outcome const& outcome);
@@ -107,7 +114,7 @@ private:
     broker const& peer_;
     queues const queues_;
     settings const settings_;
-    message_ledger ledger_{unique_name()};
+    message_ledger ledger_{unique_name(), settings_.durable};
     boost::asio::io_context completions_;
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_{
         completions_.get_executor()};

@@ -43,7 +43,8 @@ public:
     explicit broker(rabbitmq::queue_type type = rabbitmq::queue_type::classic) : type_{type}
     {
         if (is("rabbitmq4"))
-            admin_ = rabbitmq::management::open(container_.connect(url_at(broker_port())));
+            admin_ = rabbitmq::management::open(
+                container_.connect(url_at(broker_port()), real_rabbitmq::recovering()));
     }
 
     bool is(std::string const& name) const { return name_ == name; }
@@ -63,6 +64,18 @@ public:
         queue.arguments["x-dead-letter-routing-key"] = name;
         admin_.declare_queue(std::move(queue));
         return rabbitmq::queue_address(name);
+    }
+
+    /// Shuts the broker down in an orderly way, and starts it on the same store.
+    void restart() const
+    {
+        using real_rabbitmq::script;
+        auto const command =
+            admin_
+                ? script("ctl", "-- stop_app") + " && " + script("ctl", "-- start_app")
+                : R"("$BROKERS/$BROKER_NAME/$BROKER_NAME" restart --dir "$BROKER_DIR" --port "$BROKER_PORT")";
+        if (!real_rabbitmq::succeeds(command))
+            throw std::runtime_error{"the broker did not restart"};
     }
 
 private:

@@ -28,7 +28,10 @@ class message_ledger {
 public:
     using number = std::size_t;
 
-    explicit message_ledger(std::string case_name) : case_{std::move(case_name)} {}
+    message_ledger(std::string case_name, bool durable)
+        : case_{std::move(case_name)}, durable_{durable}
+    {
+    }
 
     std::pair<number, message> make(std::size_t size)
     {
@@ -40,6 +43,8 @@ public:
     {
         m.properties.subject = case_ + " " + std::to_string(entries_.size()) + " "
                                + std::to_string(m.body_text().value().size());
+        if (durable_)
+            m.header.durable = true;
         entries_.emplace_back();
         return entries_.size() - 1;
     }
@@ -117,6 +122,7 @@ private:
     }
 
     std::string case_;
+    bool durable_;
     std::vector<entry> entries_;
 };
 

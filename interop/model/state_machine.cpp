@@ -103,6 +103,8 @@ constexpr std::array kinds{
     step_kind{"add credit", 2, always, false, credit<credit_change::add>},
     step_kind{"echo", 1, always, false, credit<credit_change::echo>},
     step_kind{"drain", 6, always, false, [](application& a, arguments x) { a.drain(x.count); }},
+    step_kind{"consume", 4, need::no_stream, true,
+              [](application& a, arguments x) { a.consume(1 + x.size % 3, x.count); }},
     step_kind{"refused open", 2, always, false,
               [](application& a, arguments x) { a.open_refused(x.count % 2 == 0); }},
     step_kind{"deleted queue", 1, always, false,
@@ -187,24 +189,39 @@ settings any_settings()
             .reconnect = *element(false, true).as("reconnect")};
 }
 
-bool holds_on(broker const& peer)
+/// @param restarts the broker once in each case, between two steps
+bool holds_on(broker const& peer, bool restarts = false)
 {
     // A queue costs more than a case, so cases share them. One that fails may leave anything.
     std::optional<queues> reusable;
     return rc::check([&] {
-        auto const options = any_settings();
+        auto options = any_settings();
+        options.reconnect |= restarts;
+        options.durable = restarts;
         model const start{.reconnects = options.reconnect,
-                          .has_transactions = peer.has_transactions()};
-        auto const steps = *rc::state::gen::commands(start, [](model const& m) {
+                          .has_transactions = peer.has_transactions(),
+                          .returns = restarts ? 1 : 0};
+        auto const any_steps = rc::state::gen::commands(start, [](model const& m) {
             return rc::gen::exec([m]() -> std::shared_ptr<step::CommandType const> {
                 return std::make_shared<step>(m);
             });
         });
+        // A restart is slow, so there are few cases, and even the first must be long.
+        auto const steps = restarts
+                               ? *rc::gen::suchThat(rc::gen::resize(40, any_steps),
+                                                    [](auto const& s) { return s.size() >= 20; })
+                               : *any_steps;
         auto const used = reusable ? *reusable : queues{peer.make_queue(), peer.make_queue()};
         reusable.reset();
         try {
             application a{peer, used, options};
-            rc::state::runAll(steps, start, a);
+            auto state = start;
+            for (std::size_t i = 0; i < steps.size(); ++i) {
+                if (restarts && i == steps.size() / 2)
+                    a.restart_broker();
+                steps[i]->run(state, a);
+                steps[i]->apply(state);
+            }
             a.finish();
         } catch (std::exception const& e) {
             // RapidCheck reports what a second run does, and a race may not repeat.
@@ -216,6 +233,8 @@ bool holds_on(broker const& peer)
 }
 
 TEST(AnyBrokerModel, HoldsForRandomCalls) { EXPECT_TRUE(holds_on(broker{})); }
+
+TEST(RestartModel, HoldsAcrossAnOrderlyRestart) { EXPECT_TRUE(holds_on(broker{}, true)); }
 
 TEST(RabbitMq4Model, HoldsForRandomCallsOnQuorumQueues)
 {

@@ -13,7 +13,7 @@ if(TARGET sluice_command)
     set(model_fixtures AnyBroker BrokerJ ProtonJ ProtonJ RabbitMq4)
     foreach(broker fixture IN ZIP_LISTS model_brokers model_fixtures)
         sluice_add_interop_test(model.${broker} BROKER ${broker} TIMEOUT 300
-            COMMAND model --gtest_filter=AnyBroker*:${fixture}Flow.*:${fixture}Ending.*:${fixture}Model.*)
+            COMMAND model --gtest_filter=AnyBroker*:${fixture}Flow.*:${fixture}Ending.*:${fixture}Consumer.*:${fixture}Model.*)
         set_property(TEST interop.model.${broker} APPEND PROPERTY ENVIRONMENT
             SLUICE=$<TARGET_FILE:sluice_command> "RC_PARAMS=seed=1 max_success=20 max_size=30 noshrink=1")
 
@@ -25,6 +25,18 @@ if(TARGET sluice_command)
             ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=1000 max_size=30")
     endforeach()
 endif()
+
+# These brokers have a store that outlasts a restart.
+sluice_add_interop_test(model.restart BROKER activemq OWN TIMEOUT 300 COMMAND model --gtest_filter=RestartModel.*)
+set_property(TEST interop.model.restart APPEND PROPERTY ENVIRONMENT
+    BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers "RC_PARAMS=seed=1 max_success=1 noshrink=1")
+foreach(broker IN ITEMS activemq artemis rabbitmq4)
+    sluice_add_interop_test(soak.outages.${broker} SOAK BROKER ${broker} TIMEOUT 1800
+        COMMAND model --gtest_filter=RestartModel.*:AnyBrokerConsumer.*)
+    set_tests_properties(interop.soak.outages.${broker} PROPERTIES
+        ENVIRONMENT "BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers;ORDERS=10000;OUTAGE_SECONDS=60"
+        ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=10 noshrink=1")
+endforeach()
 
 sluice_add_interop_test(soak.forwarder SOAK BROKER rabbitmq4 TIMEOUT 1200
     COMMAND model --gtest_filter=RabbitMq4Forwarder.*)

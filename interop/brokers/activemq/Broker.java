@@ -10,7 +10,7 @@ public class Broker {
         var broker = new BrokerService();
         broker.setUseJmx(false);
         broker.setDataDirectory(System.getProperty("activemq.base") + "/data");
-        broker.setDeleteAllMessagesOnStartup(true);
+        broker.setDeleteAllMessagesOnStartup(!arguments[1].equals("restart"));
         broker.getSystemUsage().getMemoryUsage().setPercentOfJvmHeap(70);
         var pending = new ConstantPendingMessageLimitStrategy();
         pending.setLimit(1000);

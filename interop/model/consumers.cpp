@@ -1,0 +1,162 @@
+// connection::consume() through poison messages and outages, on queues with default settings.
+#include "broker.hpp"
+
+#include <atomic>
+#include <mutex>
+#include <set>
+
+namespace sluice::test::broker_model::consumers {
+namespace {
+
+using client::delivery;
+using rabbitmq::queue_type;
+
+int number(delivery const& d) { return std::stoi(d.message().body_text().value()); }
+
+void fail_if(bool condition)
+{
+    if (condition)
+        throw std::runtime_error{"not possible"};
+}
+
+/// A hundredth of the default times.
+client::consumer_options scaled(std::size_t concurrency)
+{
+    return {.concurrency = concurrency, .retry_for = 300ms, .backoff_max = 50ms};
+}
+
+struct AnyBrokerConsumer : testing::Test {
+    /// @param type on RabbitMQ
+    std::string orders(int count, queue_type type,
+                       std::function<void(message&, int)> const& change = {}) const
+    {
+        auto address = unique_name();
+        if (peer.admin()) {
+            peer.admin().declare_queue({.name = address, .type = type});
+            address = rabbitmq::queue_address(address);
+        }
+        auto const to = connection.open_sender(address);
+        for (int i = 0; i < count; ++i) {
+            message m{std::to_string(i)};
+            m.header.durable = false;
+            m.properties.message_id = address + "-" + std::to_string(i);
+            if (change)
+                change(m, i);
+            if (i % 200 == 0 || i == count - 1)
+                to.send(m).or_throw();
+            else
+                to.async_send(m, [](client::error_code, client::outcome const&) {});
+        }
+        return address;
+    }
+    void record(delivery const& d)
+    {
+        std::lock_guard const lock{mutex};
+        handled.push_back(number(d));
+        distinct.insert(handled.back());
+    }
+    bool handles(std::size_t count)
+    {
+        return eventually(
+            [&] {
+                std::lock_guard const lock{mutex};
+                return distinct.size() == count;
+            },
+            120s);
+    }
+
+    std::mutex mutex;
+    std::vector<int> handled;
+    std::set<int> distinct;
+    std::atomic<bool> down{true};
+    broker peer;
+    client::container container{quiet()};
+    client::connection connection =
+        container.connect(url_at(broker_port()), {.sasl = client::sasl_choice::plain});
+};
+using RabbitMq4Consumer = AnyBrokerConsumer;
+
+TEST_F(AnyBrokerConsumer, LosesNoGoodOrderToPoisonAndAnOutage)
+{
+    auto const count = std::stoi(variable("ORDERS", "500"));
+    auto const handle = [&](delivery const& d) {
+        fail_if(down || number(d) < 50);
+        record(d);
+    };
+    auto const consuming = connection.consume(orders(count, queue_type::quorum), handle, scaled(8));
+    std::this_thread::sleep_for(std::stoi(variable("OUTAGE_SECONDS", "4")) * 1s);
+    EXPECT_EQ(consuming.counters().modified, 0u);
+    down = false;
+    EXPECT_TRUE(handles(static_cast<std::size_t>(count - 50)));
+    consuming.stop();
+}
+
+TEST_F(AnyBrokerConsumer, CountsItsTriesAcrossRedeliveries)
+{
+    auto const address = orders(1, queue_type::classic);
+    auto const to = connection.open_sender(address);
+    auto const consuming =
+        connection.consume(address, [](delivery const& d) { fail_if(number(d) == 0); },
+                           {.retry_for = 0ms, .backoff_max = 100ms, .attempts_max = 7});
+    EXPECT_TRUE(eventually([&] {
+        to.send("1").or_throw();  // Successes get the bad message returned.
+        return consuming.counters().rejected > 0;
+    }));
+    consuming.stop();
+    EXPECT_EQ(consuming.counters().failed_tries, 7u);
+}
+
+TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossRetries)
+{
+    auto const group_of = [](int n) { return n / 4 % 3; };
+    auto const address = orders(24, queue_type::classic, [&](message& m, int n) {
+        m.properties.group_id = std::to_string(group_of(n));
+    });
+    std::atomic<int> tries{0};
+    auto const handle = [&](delivery const& d) {
+        std::this_thread::sleep_for((4 - number(d) % 4) * 3ms);
+        fail_if(++tries % 5 == 0);
+        record(d);
+    };
+    auto options = scaled(8);
+    options.ordered_groups = true;
+    auto const consuming = connection.consume(address, handle, options);
+    EXPECT_TRUE(handles(24));
+    consuming.stop();
+    std::map<int, int> latest;
+    for (auto const n : handled) EXPECT_LE(std::exchange(latest[group_of(n)], n), n);
+}
+
+TEST_F(RabbitMq4Consumer, PassesNoEventOfAStreamInAnOutage)
+{
+    auto options = scaled(1);
+    options.receiver = rabbitmq::read_stream({.offset = rabbitmq::stream_position::first});
+    auto const handle = [&](delivery const& d) {
+        fail_if(down && number(d) > 1);
+        record(d);
+    };
+    auto const consuming = connection.consume(orders(10, queue_type::stream), handle, options);
+    EXPECT_TRUE(eventually([&] { return consuming.counters().failed_tries > 20; }));
+    EXPECT_THAT(consuming.counters().oldest_failed, testing::EndsWith("at offset 2"));
+    down = false;
+    EXPECT_TRUE(handles(10));
+    consuming.stop();
+    EXPECT_TRUE(std::ranges::is_sorted(handled));
+}
+
+TEST_F(RabbitMq4Consumer, PassesPoisonThatWasCopiedFromAStreamToAQueue)
+{
+    auto const address = orders(10, queue_type::classic, [](message& m, int n) {
+        m.message_annotations["x-stream-offset"] = std::int64_t{n};
+    });
+    auto const handle = [&](delivery const& d) {
+        fail_if(number(d) < 2);
+        record(d);
+    };
+    auto const consuming = connection.consume(address, handle, scaled(1));
+    EXPECT_TRUE(handles(8));
+    consuming.stop();
+}
+
+}  // namespace
+}  // namespace sluice::test::broker_model::consumers
