@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
-"""Runs the service example: results, a poison order and SIGTERM. usage: service.py SERVICE SLUICE PORT"""
+"""Runs the service example: results, a poison order, a full target and SIGTERM. usage: service.py SERVICE SLUICE PORT"""
 import os
 import signal
 import subprocess
 import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'support'))
+from node_process import running_node
 
 service, sluice, port = sys.argv[1:]
 url = f'amqp://guest:guest@127.0.0.1:{port}'
@@ -33,3 +37,15 @@ with subprocess.Popen([service, url, orders, results], stdout=subprocess.PIPE, s
     assert running.stdout.read() == 'processed 50 orders\n'
 assert running.returncode == 0
 assert command('recv', *on(orders), '--drain') == ''
+
+with running_node(sluice, '--queue', 'out:length_max=1,full=reject') as (node_port, _):
+    url = f'amqp://127.0.0.1:{node_port}'
+    command('send', *on('in'), '-', text='first\nsecond\n')
+    with subprocess.Popen([service, url], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as running:
+        try:
+            failures = (line for line in running.stderr if 'the handler threw' in line)
+            assert all('tried again' in next(failures) for _ in range(6))
+            assert sorted(command('recv', *on('out'), '--count', '2').split()) == ['first', 'second']
+        finally:
+            running.send_signal(signal.SIGTERM)
+        running.stderr.read()
