@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'protonj2', 'java')
+LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'protonj2', 'java', 'rust', 'pyamqp')
 
 
 def run(*command, cwd=None, **environment):
@@ -55,13 +55,14 @@ def build(language, folder):
             if not newer(made, source):
                 run('c++', '-O1', '-std=c++17', '-Wall', '-Wextra', '-o', made, source, '-lqpid-proton-cpp')
         return [program]
-    if language == 'python':
-        requirements, installed = os.path.join(HERE, 'python', 'requirements.txt'), os.path.join(folder, 'installed')
+    if language in ('python', 'pyamqp'):
+        requirements = os.path.join(HERE, 'python' if language == 'python' else '../azure', 'requirements.txt')
+        installed = os.path.join(folder, 'installed')
         if not newer(installed, requirements):  # pip compiles Proton-C, which is quicker without optimisation
             run(sys.executable, '-m', 'venv', folder)
             run(os.path.join(folder, 'bin', 'pip'), 'install', '--quiet', '-r', requirements, CFLAGS='-O0')
             shutil.copy(requirements, installed)
-        return [os.path.join(folder, 'bin', 'python'), os.path.join(HERE, 'python', 'client.py')]
+        return [os.path.join(folder, 'bin', 'python'), os.path.join(HERE, language, 'client.py')]
     if language in ('protonj2', 'java'):
         names = os.listdir(os.path.join(HERE, language))
         if not newer(os.path.join(folder, 'Transfer.class'), *(os.path.join(HERE, language, name) for name in names)):
@@ -79,6 +80,12 @@ def build(language, folder):
     if language == 'go':
         copy(language, folder)
         run('go', 'build', '-o', 'client', '.', cwd=folder, GOFLAGS='-mod=readonly')
+        return [program]
+    if language == 'rust':
+        program = os.path.join(folder, 'target', 'debug', 'client')
+        if not shutil.which('cargo'):
+            sys.exit('build.py: the Rust client needs cargo; install a current Rust toolchain')
+        run('cargo', 'build', '--locked', '--target-dir', os.path.join(folder, 'target'), cwd=os.path.join(HERE, 'rust'))
         return [program]
     sys.exit('build.py: no client in %s; there are %s' % (language, ', '.join(LANGUAGES)))
 

@@ -1,11 +1,14 @@
 // Generated sequences of client calls for `sluice probe --listen`, one connection for each seed.
+// With `both`, it runs the scoreboard's workload instead (../clients/README.md).
 #include <sluice/client/client.hpp>
 
 #include <fmt/format.h>
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <exception>
+#include <latch>
 #include <random>
 #include <stdexcept>
 #include <string>
@@ -158,17 +161,48 @@ int run_sequences(std::string const& url, std::uint64_t count, client::milliseco
     return status;
 }
 
+int send_and_receive(std::string const& url, std::string const& address, int count,
+                     std::string const& body)
+{
+    std::atomic<int> accepted = 0;
+    std::latch outcomes{count};
+    client::container container;
+    auto const connection = container.connect(url);
+    auto const session = connection.begin();
+    auto const sender = session.open_sender(address);
+    client::receiver_options options;
+    options.credit_window = 10;
+    auto const receiver = session.open_receiver(address, options);
+    for (int i = 0; i < count; ++i) {
+        sender.async_send(body, {},
+                          [&](boost::system::error_code failed, client::outcome const& o) {
+                              accepted += !failed && o.accepted() ? 1 : 0;
+                              outcomes.count_down();
+                          });
+    }
+    for (int i = 0; i < count; ++i) receiver.receive(client::milliseconds{60'000}).accept();
+    outcomes.wait();
+    connection.close();
+    fmt::print("sent={0} accepted={1} received={0}\n", count, accepted.load());
+    return accepted == count ? 0 : 1;
+}
+
 }  // namespace
 
 int main(int argc, char** argv)
 {
     try {
+        if (argc == 6 && argv[2] == std::string{"both"})
+            return send_and_receive(argv[1], argv[3], std::stoi(argv[4]),
+                                    std::string(std::stoul(argv[5]), 'x'));
         if (argc != 4)
             throw std::invalid_argument{"wrong number of arguments"};
         return run_sequences(argv[1], std::stoull(argv[2]),
                              client::milliseconds{std::stoll(argv[3])});
     } catch (std::exception const& e) {
-        fmt::print(stderr, "probe_client: {}\nusage: probe_client URL SEQUENCES TIMEOUT_MS\n",
+        fmt::print(stderr,
+                   "probe_client: {}\nusage: probe_client URL SEQUENCES TIMEOUT_MS\n"
+                   "       probe_client URL both ADDRESS COUNT SIZE\n",
                    e.what());
         return 2;
     }

@@ -1,0 +1,137 @@
+"""Writes the scoreboard and its page of traces as Markdown."""
+import collections
+import re
+import textwrap
+
+from scoreboard_results import (CLIENT_SECONDS, CONNECTIONS, MESSAGE_BYTES, MESSAGES, SEQUENCES, Board, Record,
+                                Sighting, symptom)
+
+TRACES = 'scoreboard-traces.md'
+LEGEND = """\
+**MUST** and **SHOULD**: the implementation breaks that requirement of AMQP 1.0. **fails**: it stalls or ends on legal
+traffic, where the standard states no requirement. **affected**: by a fault in another row. **ok**: no fault was seen.
+**n/t**: not tested for clients.
+
+Each grade is one fault, however many tests it affects. The grade is not the cost: one MUST here is harmless, and many
+faults need settings that few peers use. The probe, the Sluice node and the Sluice client share one engine and were
+developed together, so Sluice's columns are not independent evidence."""
+METHOD = f"""\
+`./dev interop scoreboard` writes this page. It needs a current Rust toolchain in addition to the tools of `./dev test`.
+
+- Every broker gets all numbered cases and the same {SEQUENCES} generated sequences, however long they take.
+- Every [client program](../../interop/clients/README.md) makes {CONNECTIONS} connections to `--listen`, with seeds 1 to {CONNECTIONS}. The last {CONNECTIONS // 2} use
+  `--zero-ids`, so that a fault with high ids hides no other. On each connection, it sends and receives {MESSAGES} messages of
+  {MESSAGE_BYTES:,} bytes with a prefetch of 10. A run that does not succeed within {CLIENT_SECONDS} s is not a pass.
+- Each failure is attributed to a fault in `interop/probe/scoreboard.toml`. The page is not written while one is unexplained.
+- "None known" means that we know of no upstream report or documentation. Issue trackers were not searched exhaustively.
+
+Some faults depend on timing, and a fault that ends a test can hide another. These counts therefore vary between runs,
+and do not rank the implementations. Other tests found
+[further faults in brokers](interop.md#workarounds-for-flow-control) that these runs need not show."""
+
+
+def wrapped(text: str) -> str:
+    return textwrap.fill(' '.join(text.split()), 120, break_on_hyphens=False, break_long_words=False,
+                         subsequent_indent='  ' if text.startswith('- ') else '')
+
+
+def quoted(text: str) -> str:
+    """A peer's text as a code span."""
+    return '`' + ' '.join(text.replace('`', "'").split()) + '`'
+
+
+def table(head: list[str], rows: list[list[str]]) -> str:
+    return '\n'.join('| ' + ' | '.join(row) + ' |' for row in [head, ['---'] * len(head), *rows])
+
+
+def heading(fault: Record) -> str:
+    return f'{fault["engine"]} {fault["title"]}'
+
+
+def anchor(fault: Record) -> str:
+    return '#' + re.sub(r'[^\w -]', '', heading(fault).lower()).replace(' ', '-')
+
+
+def overview(board: Board) -> str:
+    def cell(behaviour: str, peer: str) -> str:
+        links = [f'[{f["grade"]}]({anchor(f)})' for f in board.faults(peer).values() if f['behaviour'] == behaviour]
+        links += [f'[affected]({anchor(f)})' for f in board.faults(peer).values() if behaviour in f.get('also', [])]
+        untested = peer in board.catalogue['clients'] and behaviour in board.catalogue['brokers_only']
+        return ', '.join(links) or ('n/t' if untested else 'ok')
+
+    rows = [[title, *(cell(behaviour, peer) for peer in board.peers)]
+            for behaviour, title in board.catalogue['behaviours'].items()]
+    rows.append(['**Distinct faults**', *(str(len(board.faults(peer))) for peer in board.peers)])
+    return table(['Behaviour', *(peer['name'] for peer in board.peers.values())], rows)
+
+
+def entry(board: Board, name: str, fault: Record) -> str:
+    peers = ', '.join(board.peers[peer]['name'] for peer in board.seen[name])
+    facts = {'Trigger': fault['trigger'], 'Cost': fault['cost'], 'Standard': fault['standard'],
+             'Upstream documentation': fault.get('upstream', 'None known.'), "Sluice's client": fault.get('sluice')}
+    return '\n'.join([f'#### {heading(fault)}', '', f'Seen in {peers} ([trace]({TRACES}{anchor(fault)})).', '',
+                      *(wrapped(f'- **{label}:** {text}') for label, text in facts.items() if text)])
+
+
+def kind_of(result: Record) -> str:
+    return 'fault' if result['faults'] or result.get('trouble') else str(result['result'])
+
+
+def totals(board: Board) -> str:
+    rows = []
+    for name, peer in board.peers.items():
+        results = board.of(name, 'result')
+        kinds = collections.Counter(map(kind_of, results))
+        finished = sum(not r['trouble'] for r in results) if name in board.catalogue['clients'] else ''
+        counts = [len(results), *(kinds[kind] for kind in ('pass', 'fault', 'unsupported', 'inconclusive')), finished]
+        rows.append([f'{peer.get("product", peer["name"])} {board.of(name, "version")[0]["version"]}'.strip(),
+                     *map(str, counts)])
+    return table(['Implementation', 'Tests', 'Passed', 'Met a fault', 'Unsupported', 'Inconclusive', 'Runs finished'], rows)
+
+
+def undecided(board: Board) -> str:
+    tests = collections.defaultdict(list)
+    for name, peer in board.peers.items():
+        for result in board.of(name, 'result'):
+            if kind_of(result) not in ('pass', 'fault'):
+                tests[peer['name'], result['result'], result['note']].append(result['id'])
+    return '\n'.join(f'- {peer}, {kind} in {", ".join(ids)}: {quoted(note)}'
+                     for (peer, kind, note), ids in tests.items()) or 'There were none.'
+
+
+def summary(board: Board) -> str:
+    parts = ['# Flow-control scoreboard',
+             f'Faults that [`sluice probe`](../guides/probe.md) finds in {len(board.catalogue["brokers"])} brokers (left) '
+             f'and {len(board.catalogue["clients"])} clients (right).\nThe [versions](#method) are below.',
+             overview(board), LEGEND, '## Faults']
+    for engine in dict.fromkeys(fault['engine'] for fault in board.faults().values()):
+        parts += [f'### {engine}', wrapped(board.catalogue['engines'].get(engine, ''))]
+        parts += [entry(board, name, fault) for name, fault in board.faults().items() if fault['engine'] == engine]
+    parts += ['## Method', METHOD, totals(board), '### Unsupported and inconclusive tests',
+              'These count as no fault. Case 8.7 needs settle mode `second`, and a stall counts only if it repeats.',
+              undecided(board)]
+    return '\n\n'.join(filter(None, parts)) + '\n'
+
+
+def evidence(peer: str, sighting: Sighting) -> str:
+    example = sighting.example
+    if not example:
+        error = sighting.trouble.strip().rpartition('\n')[2]
+        return 'The probe has no separate trace of this fault.' + (f' The client ended with {quoted(error)}.' if error else '')
+    options = re.sub(r'^.*127\.0\.0\.1\S* ', '', example['replay'])
+    finding = quoted(f'{example["check"]}: {example["text"]}')
+    if symptom(example, example.get('trouble', '')) == 'unfinished: hung':
+        finding = f'the client hung, and was stopped after {CLIENT_SECONDS} s.'
+    diagram = example['diagram'].rstrip().replace('`', "'")
+    return f'{peer} with {quoted(options)}:\n{finding}\n\n```\n{diagram}\n```'
+
+
+def traces(board: Board) -> str:
+    parts = ['# Scoreboard traces', 'The tests that met each fault on the [scoreboard](scoreboard.md), and an example.']
+    for name, fault in board.faults().items():
+        seen = board.seen[name]
+        parts += [f'## {heading(fault)}',
+                  '\n'.join(wrapped(f'- {board.peers[peer]["name"]}: {", ".join(s.tests)}') for peer, s in seen.items())]
+        for group in 'brokers', 'clients':
+            parts += [evidence(board.peers[peer]['name'], seen[peer]) for peer in seen if peer in board.catalogue[group]][:1]
+    return '\n\n'.join(parts) + '\n'
