@@ -43,6 +43,8 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.needs_temporary_queue_capability = rabbitmq4;
     p.sets_first_acquirer = rabbitmq4;
     p.annotates_stream_offsets = rabbitmq;
+    p.creates_topics_by_default = artemis;
+    p.drops_duplicates_silently = artemis;
     p.mishandles_aborted = rabbitmq || classic;
     p.completes_drains = node || rabbitmq4 || broker_j || artemis || classic;
     p.answers_drain_early = classic || artemis;

@@ -3,6 +3,7 @@
 
 #include <sluice/client/error.hpp>
 #include <sluice/client/remote.hpp>
+#include <sluice/export.hpp>
 
 #include <string>
 #include <string_view>
@@ -32,6 +33,13 @@ struct peer_profile {
     bool annotates_stream_offsets = false;
     /// The header of a message from a queue has `first-acquirer` exactly at its first delivery.
     bool sets_first_acquirer = false;
+
+    // ---- targets
+
+    /// Without the capability `queue`, a new address is a topic, which drops unrouted messages.
+    bool creates_topics_by_default = false;
+    /// It accepts and drops a message whose `_AMQ_DUPL_ID` it has seen, except in a transaction.
+    bool drops_duplicates_silently = false;
 
     // ---- transfers and credit
 
@@ -88,7 +96,8 @@ struct peer_profile {
     bool supports_modified(terminus const& granted) const;
 };
 
-peer_profile profile_of(remote_open const& peer) noexcept;
+/// Exported for the `sluice` command.
+SLUICE_EXPORT peer_profile profile_of(remote_open const& peer) noexcept;
 
 /// Whether an attach was refused only because this host of a cluster cannot serve the node now.
 bool is_unavailable_on_host(amqp_error const& why) noexcept;
