@@ -30,15 +30,18 @@ void send_window::send(client::sender const& to, bytes message, client::send_opt
                        input_lines lines)
 {
     auto const size = message.size();
+    std::uint64_t index = 0;
     {
         std::lock_guard const lock{mutex_};
-        ++totals_.sent;
+        index = totals_.sent++;
         bytes_ += size;
+        limits_.on_queued(index, {in_flight(), bytes_}, std::chrono::steady_clock::now);
     }
     to.async_send(client::encoded_message{std::move(message)}, std::move(options),
-                  [this, to, size, lines](client::error_code ec, client::outcome o) {
+                  [this, to, size, lines, index](client::error_code ec, client::outcome o) {
                       std::lock_guard const lock{mutex_};
                       bytes_ -= size;
+                      limits_.on_outcome(index, std::chrono::steady_clock::now);
                       auto const good = totals_.accepted + totals_.settled;
                       if (ec == make_error_code(error::message_size_exceeded)) {
                           totals_.count(ec, oversize_text(to, size));

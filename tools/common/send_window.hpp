@@ -1,6 +1,7 @@
 // Messages in flight, at most so many, and what became of all of them.
 #pragma once
 
+#include "client/state/pipeline_limits.hpp"
 #include "tools/common/number_ranges.hpp"
 
 #include <sluice/client/sender.hpp>
@@ -8,6 +9,7 @@
 #include <condition_variable>
 #include <cstdint>
 #include <mutex>
+#include <optional>
 #include <string>
 
 namespace sluice::tools {
@@ -47,7 +49,12 @@ public:
     /// No send starts while this many bytes are in flight.
     static constexpr std::size_t bytes_max = std::size_t{64} << 20;
 
-    explicit send_window(std::size_t in_flight_max) : in_flight_max_{in_flight_max} {}
+    /// @param in_flight_max unset: the limit grows while it is less than two round trips
+    explicit send_window(std::optional<std::size_t> in_flight_max)
+        : limits_{{in_flight_max.value_or(1000), bytes_max},
+                  {in_flight_max.value_or(64'000), bytes_max}}
+    {
+    }
 
     /// @pre !full()
     void send(client::sender const& to, bytes message, client::send_options options,
@@ -76,11 +83,11 @@ private:
         return static_cast<std::size_t>(totals_.sent - totals_.done());
     }
 
-    bool has_room() const noexcept { return in_flight() < in_flight_max_ && bytes_ < bytes_max; }
+    bool has_room() const noexcept { return !limits_.is_full({in_flight(), bytes_}); }
 
-    std::size_t const in_flight_max_;
     mutable std::mutex mutex_;  // of what follows
     std::condition_variable changed_;
+    client::detail::pipeline_limits limits_;
     send_totals totals_;
     number_ranges failed_lines_;
     std::size_t bytes_ = 0;   // in flight

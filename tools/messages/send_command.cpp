@@ -211,8 +211,8 @@ void add_send(CLI::App& program, action& chosen)
     app.add_option("--rate", s->rate, "messages per second (default: unlimited)")
         ->check(above_zero());
     app.add_option("--window", s->window,
-                   "maximum number of messages in flight; sending also pauses at 64 MiB")
-        ->capture_default_str()
+                   "maximum number of messages in flight (default: 1000, and more for a distant "
+                   "broker); sending also pauses at 64 MiB")
         ->check(CLI::Range(1, 1'000'000));
     app.add_option("-t,--timeout", s->timeout,
                    "give up if connecting, or sending one message, takes longer: 5, 5s, 500ms")

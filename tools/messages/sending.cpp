@@ -1,6 +1,7 @@
 // `sluice send`: one loop that gives messages to a window, and a summary.
 #include "tools/messages/sending.hpp"
 
+#include "client/state/peer_profile.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
@@ -62,10 +63,7 @@ private:
 
 class send_run {
 public:
-    explicit send_run(send_settings const& s)
-        : s_{s}, encoder_{s.sections}, window_{std::max<std::size_t>(s.window, 1)}
-    {
-    }
+    explicit send_run(send_settings const& s) : s_{s}, encoder_{s.sections}, window_{s.window} {}
 
     int execute()
     {
@@ -83,7 +81,7 @@ public:
         options.target.capabilities = s_.peer.capabilities;
         sender_ = connection_.open_sender(address, options);
         if (s_.peer.capabilities.empty()
-            && connection_.remote().product == "apache-activemq-artemis")
+            && client::detail::profile_of(connection_.remote()).creates_topics_by_default)
             out_.note(
                 "sluice send: warning: by default Artemis makes a new address a topic, which drops "
                 "messages that have no subscriber; use --capability queue or --capability topic");

@@ -20,10 +20,10 @@ struct send_settings {
     std::optional<std::uint64_t> count;  ///< unset: 1, or as many as there are lines
     outgoing_sections sections;
     bool settled = false;
-    double rate = 0;  ///< messages a second; 0: as fast as they go
-    std::size_t window = 1000;
-    std::optional<double> timeout;  ///< seconds for each message, until its outcome
-    std::string lines_file;         ///< empty: standard input
+    double rate = 0;                    ///< messages a second; 0: as fast as they go
+    std::optional<std::size_t> window;  ///< unset: it follows the round trip
+    std::optional<double> timeout;      ///< seconds for each message, until its outcome
+    std::string lines_file;             ///< empty: standard input
     bool json = false;
     bool dump = false;       ///< the lines are a JSON dump
     bool unchecked = false;  ///< dumped messages are not validated
