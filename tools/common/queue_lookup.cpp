@@ -1,6 +1,7 @@
 // Management requests that only read.
 #include "tools/common/queue_lookup.hpp"
 
+#include "tools/common/plain_text.hpp"
 #include "tools/common/rabbitmq_text.hpp"
 
 #include <sluice/client/requester.hpp>
@@ -9,7 +10,8 @@
 #include <sluice/rabbitmq/management.hpp>
 
 #include <chrono>
-#include <exception>
+#include <stdexcept>
+#include <thread>
 
 namespace sluice::tools {
 namespace {
@@ -69,16 +71,52 @@ std::uint64_t number_in(value const& map, std::string_view key)
     return 0;
 }
 
-std::optional<rabbitmq::queue_info> find_rabbitmq_queue(client::connection const& on,
-                                                        std::string const& address)
-try {
+std::optional<rabbitmq::queue_info> get_rabbitmq_queue(client::connection const& on,
+                                                       std::string const& address,
+                                                       client::milliseconds timeout)
+{
     if (!rabbitmq::is_supported(on.remote()))
         return std::nullopt;
     auto const node = parse_rabbitmq_node(address).value_or(rabbitmq_node{.name = address});
     if (!node.is_queue)
         return std::nullopt;
-    return rabbitmq::management::open(on, {.timeout = lookup_timeout, .restore_topology = false})
+    return rabbitmq::management::open(on, {.timeout = timeout, .restore_topology = false})
         .get_queue(node.name);
+}
+
+rabbitmq::queue_info confirm_counts(client::connection const& on, rabbitmq::queue_info queue,
+                                    client::milliseconds timeout)
+{
+    if (queue.type != "quorum" || queue.message_count != 0 || queue.consumer_count != 0)
+        return queue;
+    std::string cause = "its leader does not answer";
+    try {
+        auto const deadline = std::chrono::steady_clock::now() + timeout;
+        auto const address = rabbitmq::queue_address(queue.name);
+        client::receiver_options options;
+        options.credit_window = 0;
+        auto const witness = on.begin({.timeout = timeout}).open_receiver(address, options);
+        do {
+            queue = get_rabbitmq_queue(on, address, timeout).value();
+            if (queue.consumer_count != 0) {
+                witness.close();
+                --queue.consumer_count;
+                return queue;
+            }
+            std::this_thread::sleep_for(std::chrono::milliseconds{100});
+        } while (std::chrono::steady_clock::now() < deadline);
+    } catch (boost::system::system_error const& e) {
+        if (e.code() != make_error_code(error::timed_out))
+            cause = plain_text(e);
+    }
+    throw std::runtime_error{"cannot confirm that the queue has no messages or consumers: "
+                             + cause};
+}
+
+std::optional<rabbitmq::queue_info> find_rabbitmq_queue(client::connection const& on,
+                                                        std::string const& address)
+try {
+    return get_rabbitmq_queue(on, address, lookup_timeout);
 } catch (std::exception const&) {
     return std::nullopt;
 }
@@ -94,11 +132,13 @@ try {
 
 std::optional<std::uint64_t> ready_messages(client::connection const& on,
                                             std::string const& address)
-{
+try {
     if (auto const queue = find_rabbitmq_queue(on, address))
-        return queue->message_count;
+        return confirm_counts(on, *queue, lookup_timeout).message_count;
     if (auto const reply = find_node_queue(on, address); reply && reply->status == 200)
         return number_in(reply->body, "ready");
+    return std::nullopt;
+} catch (std::runtime_error const&) {
     return std::nullopt;
 }
 

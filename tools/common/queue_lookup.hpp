@@ -26,6 +26,19 @@ node_reply ask_node(client::connection const& on, std::string const& operation,
 /// The number at `key` of a map in a reply; 0 if there is none.
 std::uint64_t number_in(value const& map, std::string_view key);
 
+/// Nothing if the broker is not RabbitMQ 4, or `address` is not that of a queue.
+/// @throws boost::system::system_error
+std::optional<rabbitmq::queue_info> get_rabbitmq_queue(client::connection const& on,
+                                                       std::string const& address,
+                                                       client::milliseconds timeout);
+
+/// RabbitMQ 4.2 reports no messages and no consumers for a quorum queue whose leader does not
+/// answer within 250 ms. In that case this attaches a receiver without credit, and asks again: a
+/// reply that counts the receiver is the leader's.
+/// @returns `queue` with confirmed counts @throws std::runtime_error if they stay unknown
+rabbitmq::queue_info confirm_counts(client::connection const& on, rabbitmq::queue_info queue,
+                                    client::milliseconds timeout);
+
 /// The following wait two seconds for each step. They return nothing if the broker is of another
 /// kind, refuses or does not answer.
 std::optional<rabbitmq::queue_info> find_rabbitmq_queue(client::connection const& on,

@@ -3,11 +3,14 @@
 
 #include "tools/common/option_text.hpp"
 #include "tools/common/progress.hpp"
+#include "tools/common/queue_lookup.hpp"
 #include "tools/common/rabbitmq_text.hpp"
 #include "tools/json/message_json.hpp"
 #include "tools/json/text.hpp"
+#include "tools/messages/source_selection.hpp"
 
 #include <sluice/codec/printable.hpp>
+#include <sluice/rabbitmq/address.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
 #include <fmt/format.h>
@@ -16,6 +19,8 @@
 
 namespace sluice::tools {
 namespace {
+
+constexpr std::chrono::seconds leader_patience{10};
 
 /// One line for people, and the same as JSON.
 struct topology_result {
@@ -80,7 +85,51 @@ topology_result absence_result(rabbitmq_node const& node, std::string text)
     return r;
 }
 
-topology_result delete_queue_if_allowed(rabbitmq::management const& broker,
+topology_result stat_result(client::connection const& on, rabbitmq::queue_info const& queue)
+try {
+    auto r = queue_result(confirm_counts(on, queue, leader_patience));
+    if (queue.type == "stream")
+        fmt::print(stderr, "sluice rabbitmq: a stream's message count lags by some seconds, and "
+                           "its consumers are not counted\n");
+    r.json.add("counts_confirmed", queue.type != "stream");
+    return r;
+} catch (std::runtime_error const& e) {
+    fmt::print(stderr, "sluice rabbitmq: warning: {}\n", e.what());
+    auto r = queue_result(queue);
+    r.text = fmt::format("quorum queue '{}': counts unknown", printable(queue.name));
+    r.json.add("counts_confirmed", false);
+    return r;
+}
+
+bool stream_has_messages(client::connection const& on, std::string const& name)
+{
+    client::receiver_options manual;
+    manual.credit_window = 0;
+    auto const reader = on.open_receiver(
+        rabbitmq::queue_address(name),
+        rabbitmq::read_stream({.offset = rabbitmq::stream_position::first}, manual));
+    auto const found = scan_source(reader, 1) != 0;
+    reader.close();
+    return found;
+}
+
+/// A count of 0 can mean that the broker does not know, so it is never enough.
+/// @throws std::exception unless there is evidence for --if-empty and --if-unused
+void check_guards(client::connection const& on, rabbitmq::queue_info const& reported,
+                  topology_settings const& s)
+{
+    auto const queue = confirm_counts(on, reported, leader_patience);
+    if ((s.if_empty && queue.message_count != 0) || queue.consumer_count != 0)
+        throw std::runtime_error{fmt::format("kept the {}", queue_result(queue).text)};
+    if (queue.type == "stream" && (s.if_unused || stream_has_messages(on, queue.name)))
+        throw std::runtime_error{fmt::format(
+            "kept the stream '{}': {}", printable(queue.name),
+            s.if_unused ? "RabbitMQ does not count its consumers, so --if-unused cannot be checked"
+                        : "it has messages")};
+}
+
+topology_result delete_queue_if_allowed(client::connection const& on,
+                                        rabbitmq::management const& broker,
                                         rabbitmq_node const& node, topology_settings const& s)
 {
     rabbitmq::queue_info queue;
@@ -96,17 +145,17 @@ topology_result delete_queue_if_allowed(rabbitmq::management const& broker,
         if (s.if_empty || s.if_unused)
             throw;
     }
-    if ((s.if_empty && queue.message_count != 0)
-        || ((s.if_empty || s.if_unused) && queue.consumer_count != 0))
-        throw std::runtime_error{fmt::format("kept the {}", queue_result(queue).text)};
+    if (s.if_empty || s.if_unused)
+        check_guards(on, queue, s);
     auto r = action_result("deleted", node, broker.delete_queue(node.name));
     r.json.add("existed", true);
     return r;
 }
 
-topology_result manage(rabbitmq::management const& broker, topology_action action,
+topology_result manage(client::connection const& on, topology_action action,
                        rabbitmq_node const& node, topology_settings const& s, value_map arguments)
 {
+    auto const broker = rabbitmq::management::open(on, {.restore_topology = false});
     rabbitmq::binding binding{.source = s.source, .key = s.key, .arguments = arguments};
     (node.is_queue ? binding.to_queue : binding.to_exchange) = node.name;
     switch (action) {
@@ -119,10 +168,10 @@ topology_result manage(rabbitmq::management const& broker, topology_action actio
                                                 printable(s.key)));
     case topology_action::purge:
         return action_result("purged", node, broker.purge_queue(node.name));
-    case topology_action::stat: return queue_result(broker.get_queue(node.name));
+    case topology_action::stat: return stat_result(on, broker.get_queue(node.name));
     case topology_action::remove:
         if (node.is_queue)
-            return delete_queue_if_allowed(broker, node, s);
+            return delete_queue_if_allowed(on, broker, node, s);
         broker.delete_exchange(node.name);
         return absence_result(
             node, fmt::format(
@@ -162,8 +211,7 @@ int run_topology(topology_action action, topology_settings const& s)
     }
     auto const container = s.peer.container();
     auto const connection = s.peer.connect(*container);
-    auto const broker = rabbitmq::management::open(connection, {.restore_topology = false});
-    auto const result = manage(broker, action, node, s, std::move(arguments));
+    auto const result = manage(connection, action, node, s, std::move(arguments));
     fmt::print("{}\n", s.json ? result.json.text() : result.text);
     connection.close();
     return 0;
