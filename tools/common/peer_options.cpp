@@ -91,6 +91,21 @@ void peer_options::add_as_end_to(CLI::App& app, std::string const& end, std::str
         ->allow_extra_args(false)
         ->group(group);
     add_connection_options(app, group);
+    add_failover_to(app, group);
+}
+
+void peer_options::add_failover_to(CLI::App& app, std::string const& group)
+{
+    app.add_option(option_prefix + "failover", failover,
+                   "further HOST[:PORT] of the same cluster; repeatable, or separated by commas")
+        ->allow_extra_args(false)
+        ->delimiter(',')
+        ->needs("--reconnect")
+        ->group(group);
+    app.add_flag(option_prefix + "advertised-hosts", advertised_hosts,
+                 "also fail over to the hosts that the broker names; they get your credentials")
+        ->needs("--reconnect")
+        ->group(group);
 }
 
 void peer_options::add_connection_options(CLI::App& app, std::string const& group)
@@ -248,10 +263,20 @@ client::connection_options peer_options::connection() const
                                         + "vhost contradicts the URL; use only one of them"};
         o.hostname = rabbitmq::virtual_host(vhost);
     }
+    o.max_frame_size = frame_size;
+    o.outgoing_frame_max = std::max(o.outgoing_frame_max, frame_size);
+    for (auto const& host : failover)
+        if (auto const where = net::parse_url(host); where && !where->path.empty()
+                                                     && where->path != path()
+                                                     && !net::parse_url(url)->websocket)
+            throw std::invalid_argument{option_prefix
+                                        + "failover takes a host; the address is that of the URL"};
     // Without keep_links, a broker requeues the messages of a killed command at once.
     if (reconnect)
-        o.reconnect = client::reconnect_options{.max_delay = std::chrono::seconds{5},
-                                                .keep_links = std::chrono::seconds{0}};
+        o.reconnect = client::reconnect_options{.urls = failover,
+                                                .max_delay = std::chrono::seconds{5},
+                                                .keep_links = std::chrono::seconds{0},
+                                                .use_failover_list = advertised_hosts};
     return o;
 }
 
@@ -262,8 +287,11 @@ client::connection peer_options::connect(client::container& in, client::millisec
     try {
         return in.connect(endpoint(), std::move(options));
     } catch (boost::system::system_error const& e) {
+        auto text = plain_text(e);
+        constexpr std::string_view field = "reconnect_options::urls";
+        if (auto const at = text.find(field); at != text.npos)
+            throw std::invalid_argument{text.replace(at, field.size(), option_prefix + "failover")};
         // RabbitMQ drops the connection without a close frame if the virtual host is unknown.
-        auto const text = plain_text(e);
         if (e.code() != make_error_code(error::connection_lost) || virtual_host().empty()
             || text.find("virtual host") != std::string::npos)
             throw;

@@ -31,12 +31,17 @@ struct peer_options {
     std::vector<std::string> capabilities;  ///< of the source or target
     std::string vhost;
     bool reconnect = false;
-    std::string option_prefix = "--";         ///< of the connection options, for error texts
+    std::vector<std::string> failover;  ///< further hosts
+    bool advertised_hosts = false;
+    std::uint32_t frame_size = 65'536;  ///< the largest incoming frame, unless the URL sets it
+    std::string option_prefix = "--";   ///< of the connection options, for error texts
     std::string variable_prefix = "SLUICE_";  ///< of the variables that hold passwords
 
     void add_to(CLI::App& app);
     /// For one of two peers: adds options such as --to-user, which reads SLUICE_TO_PASSWORD.
     void add_as_end_to(CLI::App& app, std::string const& end, std::string const& group);
+    /// For a subcommand that has --reconnect.
+    void add_failover_to(CLI::App& app, std::string const& group);
     CLI::Option* add_capability_to(CLI::App& app);
     /// What to send to or receive from: --address, else the path of the URL.
     /// @throws std::invalid_argument with what is wrong with the URL, or if there is neither

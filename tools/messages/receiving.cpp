@@ -50,7 +50,9 @@ public:
         auto const address = s_.peer.target();
         std::ignore = files_.next();  // refuses before a message is taken
         container_ = s_.peer.container();
-        connection_ = s_.peer.connect(*container_);
+        auto peer = s_.peer;
+        peer.frame_size = s_.selection.frame_size(peer.frame_size);
+        connection_ = peer.connect(*container_);
         broker_ = connection_.remote();
         address_ = s_.peer.address_on(connection_, address);
         note(transient_queue_warning(broker_, address_));
@@ -221,6 +223,7 @@ private:
         draining_ = true;
         round_ends_ = granted_;
         arrivals_before_ = arrivals();
+        reconnects_before_ = connection_.counters().reconnects;
         drained_ = false;
         receiver_.async_drain(
             boost::asio::bind_executor(here_.get_executor(), [this](client::error_code code) {
@@ -263,7 +266,9 @@ private:
         if (!s_.drain || !was_drained_)
             return false;
         draining_ = false;
-        auto const nothing_came = arrivals() == arrivals_before_;
+        // A drain that crosses a reconnect has lost its credit, so it shows nothing.
+        auto const nothing_came = arrivals() == arrivals_before_
+                                  && connection_.counters().reconnects == reconnects_before_;
         if (!drain_error_)
             granted_ = totals_.received;
         else if (nothing_came)
@@ -519,6 +524,7 @@ private:
     file_names files_ = s_.files;
     std::uint64_t granted_ = 0;
     std::uint64_t arrivals_before_ = 0;  // the round
+    std::uint64_t reconnects_before_ = 0;
     client::error_code drain_error_;
     std::optional<clock::time_point> empty_since_;  // the first of consecutive empty rounds
     bool draining_ = false;

@@ -120,6 +120,7 @@ void add_recv(CLI::App& program, action& chosen)
     app.add_flag("--drain", s->drain, "stop when the queue is empty");
     app.add_flag("--reconnect", s->peer.reconnect,
                  "reconnect without a time limit; a RabbitMQ stream resumes where it stopped");
+    s->peer.add_failover_to(app, "Connection");
     app.add_flag("--browse", s->selection.browse,
                  "leave the messages in the queue; fails if the broker cannot browse");
     app.add_option("--credit,--prefetch", s->credit, "maximum number of messages requested ahead")

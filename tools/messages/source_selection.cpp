@@ -69,6 +69,13 @@ void source_selection::check()
     check_string("--sql", sql.value_or(""));
 }
 
+std::uint32_t source_selection::frame_size(std::uint32_t usual) const
+{
+    constexpr std::size_t other_fields_bytes = 8192;
+    auto const needed = selector.size() + sql.value_or("").size() + other_fields_bytes;
+    return std::max(usual, static_cast<std::uint32_t>(needed));
+}
+
 client::receiver_options source_selection::apply(client::receiver_options o,
                                                  client::connection const& on,
                                                  std::string const& address) const

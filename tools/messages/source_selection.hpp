@@ -1,6 +1,8 @@
 // Which messages of a source `recv` and `move` read.
 #pragma once
 
+#include "client/state/peer_profile.hpp"
+
 #include <sluice/client/connection.hpp>
 #include <sluice/client/receiver.hpp>
 #include <sluice/rabbitmq/stream.hpp>
@@ -27,6 +29,9 @@ struct source_selection {
     void add_to(CLI::App& app);
     /// Call after parsing. @throws std::invalid_argument for a value that cannot be used
     void check();
+    /// A frame size of at least `usual` that holds an attach with the filters, which the broker
+    /// repeats in its answer.
+    std::uint32_t frame_size(std::uint32_t usual) const;
     /// `o` with the filters and the distribution mode for this broker.
     /// @throws std::invalid_argument if the broker would not apply a filter
     client::receiver_options apply(client::receiver_options o, client::connection const& on,
@@ -40,7 +45,7 @@ private:
 /// have messages. There a queue counts as empty only after a second of empty drains.
 inline bool drains_prematurely(client::remote_open const& broker)
 {
-    return broker.product == "ActiveMQ" || broker.product.ends_with("-artemis");
+    return client::detail::profile_of(broker).answers_drain_early;
 }
 
 /// Grants `credit`, drains, and accepts what arrives after passing it to `visit`.
