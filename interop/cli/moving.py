@@ -23,10 +23,12 @@ LONG_WAIT = 600
 
 
 class Relay:
-    """Forwards TCP connections to a local port. It can cut them, and stop after a number of bytes."""
+    """Forwards TCP connections to a local port. It can delay and cut them, and stop after a number of bytes."""
 
-    def __init__(self, port):
+    def __init__(self, port, delay=0):
         self.target = port
+        self.delay = delay
+        self.abandoned = []
         self.server = socket.create_server(("127.0.0.1", 0))
         self.port = self.server.getsockname()[1]
         self.sockets = []
@@ -38,9 +40,11 @@ class Relay:
         return self
 
     def __exit__(self, *_):
-        self.server.shutdown(socket.SHUT_RDWR)
+        with contextlib.suppress(OSError):
+            self.server.shutdown(socket.SHUT_RDWR)
         self.server.close()
         self.cut()
+        self.release()
         self.allow(float("inf"))
 
     def accept(self):
@@ -48,22 +52,24 @@ class Relay:
             while True:
                 client = self.server.accept()[0]
                 broker = socket.create_connection(("127.0.0.1", self.target))
+                self.sockets += [client, broker]
                 for one, other in ((client, broker), (broker, client)):
                     one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    self.sockets.append(one)
                     threading.Thread(target=self.pump, args=(one, other), daemon=True).start()
 
     def pump(self, source, target):
         with source, contextlib.suppress(OSError):
             try:
-                while data := source.recv(16384):
+                while data := source.recv(1 << 20 if self.delay else 16384):
+                    time.sleep(self.delay)
                     with self.changed:
                         self.changed.wait_for(lambda: self.budget > 0)
                         self.budget -= len(data)
                         self.changed.notify_all()
                     target.sendall(data)
             finally:
-                target.shutdown(socket.SHUT_RDWR)
+                if target in self.sockets:
+                    target.shutdown(socket.SHUT_RDWR)
 
     def allow(self, size):
         with self.changed:
@@ -80,6 +86,17 @@ class Relay:
         sockets, self.sockets = self.sockets, []
         for one in sockets:
             with contextlib.suppress(OSError):
+                one.shutdown(socket.SHUT_RDWR)
+
+    def abandon(self):
+        """Cuts the latest connection for the client only. The broker notices that at release()."""
+        broker, client = self.sockets.pop(), self.sockets.pop()
+        self.abandoned.append(broker.dup())
+        client.shutdown(socket.SHUT_RDWR)
+
+    def release(self):
+        while self.abandoned:
+            with self.abandoned.pop() as one, contextlib.suppress(OSError):
                 one.shutdown(socket.SHUT_RDWR)
 
 

@@ -140,6 +140,36 @@ class RabbitMQ(Shell):
         self.assertEqual(sorted(map(int, self.values())), list(range(1, 101)))
         self.sh("sluice rabbitmq delete $Q")
 
+    def test_move_does_not_count_redeliveries_as_progress(self):
+        self.sh("sluice rabbitmq declare $Q; sluice rabbitmq declare $Q.from --type quorum; seq 2000 | sluice send $Q.from -")
+        self.assertEqual(self.move_across_a_cut()["remaining"], 0)
+        self.assertEqual(len(set(self.values())), 2000)
+
+    def test_move_waits_for_messages_that_a_dead_connection_holds(self):
+        self.sh("sluice rabbitmq declare $Q; sluice rabbitmq declare $Q.from; seq 2000 | sluice send $Q.from -")
+        relay = self.relay("R")
+        relay.allow(0)
+        mover = self.start("exec sluice move $R.from $Q --reconnect")
+        self.assertTrue(relay.pass_only(20_000))
+        relay.abandon()
+        relay.allow(float("inf"))
+        self.assertTrue(any(b"waiting for the source" in line for line in mover.stderr))
+        relay.release()
+        self.finish(mover)
+        self.assertEqual(len(set(self.values())), 2000)
+
+    def test_move_fails_if_another_consumer_is_the_only_active_one(self):
+        self.sh("sluice rabbitmq declare $Q --argument x-single-active-consumer=true; sluice send $Q -s 1M -c 5")
+        self.start("exec sluice recv $Q --credit 1").stdout.read(1)
+        self.sh("sluice move $Q $H/queues/classic", 1, "does not deliver")
+
+    def test_a_stream_is_deleted_only_on_evidence(self):
+        self.sh("for q in $Q $Q.empty; do sluice rabbitmq declare $q --type stream; done; sluice send $Q -b x")
+        self.sh("sluice rabbitmq delete $Q --if-empty", 2, "kept")
+        self.sh("sluice rabbitmq delete $Q.empty --if-unused", 2, "does not count")
+        self.sh("sluice rabbitmq delete $Q.empty --if-empty; sluice rabbitmq declare $Q.to")
+        self.sh("sluice move $Q $Q.to --copy", says="copied 1 ")
+
     def test_stream_options_are_refused_elsewhere(self):
         self.sh("sluice rabbitmq declare $Q; sluice send $Q -b kept")
         for option in ("--offset first", "--sql 'n = 1'"):

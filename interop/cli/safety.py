@@ -19,6 +19,7 @@ import struct
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 import urllib.request
 import uuid
@@ -44,7 +45,7 @@ def frame(code, *fields, payload=b""):
 class RawSender:
     """Sends on the link 'l' to the address 'q' what the library would refuse to encode."""
 
-    def __init__(self, connection, is_server):
+    def __init__(self, connection, is_server, properties=b"@"):
         self.connection = connection
         connection.settimeout(PATIENCE)
         connection.sendall(b"AMQP\0\1\0\0")
@@ -52,7 +53,7 @@ class RawSender:
         window, name = b"\x70\x7f\xff\xff\xff", b"\xa1\1q"
         termini = described(0x28, name), described(0x29, name)
         for code, *fields in (
-            (0x10, name),
+            (0x10, name, *[b"@"] * 8, properties),
             (0x11, b"\x60\0\0" if is_server else b"@", b"C", window, window),
             (0x12, b"\xa1\1l", b"C", b"B", b"@", b"@", *termini, b"@", b"@", b"C"),
         ):
@@ -116,6 +117,29 @@ class Shell(unittest.TestCase):
 
     def values(self, options=""):
         return [m["value"] for m in self.drain(options)]
+
+    def relay(self, name, delay=0):
+        """Sets the variable `name` to $Q, reached through a relay."""
+        port = self.environment["H"].rsplit(":", 1)[1]
+        relay = self.enterContext(moving.Relay(int(port), delay))
+        self.environment[name] = self.environment["Q"].replace(port, str(relay.port), 1)
+        return relay
+
+    def move_across_a_cut(self, options=""):
+        """Moves from $Q.from to $Q. The cut loses acceptances on their way to the source."""
+        relay = self.relay("R")
+        relay.allow(0)
+        mover = self.start(f"exec sluice move $R.from $Q --reconnect --window 100 --json {options}")
+        self.assertTrue(relay.pass_only(20_000))
+        time.sleep(0.5)
+        relay.cut()
+        relay.allow(float("inf"))
+        return json.loads(self.finish(mover))["summary"]
+
+    def check_long_selector(self):
+        self.environment["S"] = "tile IN ('x'," + ",".join(f"'{n:097}'" for n in range(1000)) + ")"
+        self.sh("for tile in y x; do sluice send $Q.from -b $tile -P tile=$tile; done")
+        self.assertEqual(self.sh('sluice move $Q.from $Q -c 1 --selector "$S"; sluice recv $Q -c 1 --selector "$S"'), b"x\n")
 
 
 class Embedded(Shell):
@@ -472,6 +496,66 @@ class Embedded(Shell):
         self.addCleanup(node.kill)
         moving.check_recovery(self, (self.node.port, "q"), (node.port, "q"), count=3000, kills=2, window=50)
 
+    def test_move_does_not_count_redeliveries_as_progress(self):
+        for options, expected in (("", 2000), ("-c 1500", 1500)):
+            self.sh("seq 2000 | sluice send $Q.from -")
+            self.assertEqual(self.move_across_a_cut(options)["moved"], expected)
+            self.assertEqual(len(set(self.values())), expected)
+
+    def test_move_needs_few_round_trips_to_a_distant_source(self):
+        node = Node("--container-id", "other")
+        self.addCleanup(node.kill)
+        self.relay("R", delay=0.06)
+        self.sh(f"seq 1500 | sluice send $Q -; sluice move $R {node.url('q')} --trace", says="moved 1,500")
+        self.assertLess(self.errors.count("drain"), 20)
+
+    def test_move_requests_no_more_than_its_memory_limit_in_any_mode(self):
+        self.sh("sluice send $H/full -c 2")
+        movers = [self.start(f"sluice send $Q.{n} -s 10MiB -c 6 2>/dev/null; exec sluice move $Q.{n} $H/full {options}")
+            for n, options in enumerate(("", "-c 6", "--follow"))]
+        for n, mover in enumerate(movers):
+            self.assertIn(b"waiting for the target", mover.stderr.readline())
+            self.assertGreaterEqual(json.loads(self.sh(f"sluice node stat $Q.{n} --json"))["ready"], 2)
+
+    def test_move_does_not_take_a_timeout_while_disconnected_for_success(self):
+        with self.relay("R"):
+            mover = self.start("exec sluice move $R $H/to --reconnect --timeout 5")
+            self.sh("sluice send $Q -b x; sluice recv $H/to -c 1")
+        self.finish(mover, 1, "unavailable")
+
+    def test_commands_fail_over_to_further_hosts(self):
+        with self.relay("R"):
+            mover = self.start("exec sluice move $R $R.to --follow --reconnect --from-failover $H --to-failover $H,$H")
+            reader = self.start("exec sluice recv $R.to --reconnect --failover $H")
+            self.sh("sluice send $Q -b before")
+            self.assertEqual(reader.stdout.readline(), b"before\n")
+        self.sh("sluice send $Q -b after")
+        self.assertIn(b"after\n", reader.stdout)
+        self.assertIsNone(mover.poll())
+        self.sh("sluice recv $Q --failover $H", 2, "--reconnect")
+        self.sh("sluice recv $Q --reconnect --failover $H/other", 2, "--failover takes a host")
+        self.sh("sluice move $Q $H/to --reconnect --to-failover u:p@$H", 2, "--to-failover")
+
+    def test_recv_fails_over_to_an_advertised_host(self):
+        def compound(code, *items):
+            return bytes([code, len(b"".join(items)) + 1, len(items)]) + b"".join(items)
+
+        host = compound(0xC1, b"\xa3\x0cnetwork-host", b"\xa1\x09127.0.0.1", b"\xa3\4port", b"\x71" + self.node.port.to_bytes(4, "big"))
+        properties = compound(0xC1, b"\xa3\x14failover-server-list", compound(0xC0, host))
+        self.sh("sluice send $Q -b x")
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            server.settimeout(PATIENCE)
+            url = f"127.0.0.1:{server.getsockname()[1]}/q"
+            reader = self.start(f"exec sluice recv {url} -c 1 --sasl none --link-name l --reconnect --advertised-hosts")
+            with server.accept()[0] as connection:
+                RawSender(connection, is_server=True, properties=properties)
+        self.assertEqual(self.finish(reader), b"x\n")
+
+    def test_move_resets_the_delivery_count_on_request(self):
+        for option, expected in (("", 1), ("--reset-delivery-count", 0)):
+            self.sh(f"sluice send $H/dead -b x --durable; sluice recv $H/dead -c 1 --ack modify; sluice move $H/dead $Q {option}")
+            self.assertEqual(self.drain()[0]["header"].get("delivery_count", 0), expected)
+
     def test_help_fits_a_terminal_and_describes_every_option(self):
         listed = self.sh("sluice help").decode().split("Subcommands:\n")[1].split("\n\n")[0]
         self.assertNotIn("\n   ", listed)
@@ -540,6 +624,32 @@ class StockArtemis(Shell):
         self.sh("sluice move $Q ${Q/127.0.0.1/localhost}", says="moved 20")
         self.assertEqual(len(self.drain("--capability queue")), 20)
 
+    def send_with_ids(self, url, ids):
+        lines = (json.dumps({"value": n, "application_properties": {"_AMQ_DUPL_ID": f"id{n}"} if n else {}}) for n in ids)
+        self.sh(f"sluice send {url} --input json - --capability queue", stdin="\n".join(lines).encode())
+
+    def test_move_loses_no_dead_letter_to_duplicate_detection(self):
+        self.environment["S"] = f"\"m.x-opt-ORIG-ADDRESS\" = '{self.environment['Q'].split('/')[1]}'"
+        self.send_with_ids("$Q", range(1, 6))
+        self.sh("sluice recv $Q -c 5 --ack reject --capability queue")
+        self.sh('sluice move $H/DLQ $Q --selector "$S"', 1, "_AMQ_DUPL_ID")
+        self.sh('sluice move $H/DLQ $Q --selector "$S" --duplicate-ids renew --reset-delivery-count', says="moved 5")
+        self.assertEqual(sorted(self.values("--capability queue")), [1, 2, 3, 4, 5])
+
+    def test_move_keeps_new_duplicate_ids_and_stops_at_a_known_one(self):
+        self.send_with_ids("$Q", [9])
+        self.send_with_ids("$Q.from", [0, 1, 2, 0, 3, 4, 9, 5])
+        self.sh("sluice move $Q.from $Q", 1, "moved 6")
+        self.sh("sluice move $Q.from $Q --duplicate-ids drop", says="moved 2")
+        messages = self.drain("--capability queue")
+        self.assertEqual([m["value"] for m in messages], [9, 0, 1, 2, 0, 3, 4, 5])
+        self.assertEqual(messages[2]["application_properties"], {"_AMQ_DUPL_ID": "id1"})
+
+    def test_move_does_not_take_its_own_redeliveries_for_duplicates(self):
+        self.send_with_ids("$Q.from", range(1, 1001))
+        self.move_across_a_cut("-c 1000")
+        self.assertEqual(sorted(self.values("--capability queue")), list(range(1, 1001)))
+
     def test_sending_without_a_capability_warns(self):
         self.sh("sluice send $Q -b hello", says="--capability queue")
 
@@ -556,6 +666,9 @@ class ActiveMQ(Shell):
         self.sh("seq 3000 | sluice send $Q.from -; sluice move $Q.from $Q", says="moved 3,000")
         self.assertEqual(len(self.values()), 3000)
 
+    def test_a_long_selector_works(self):
+        self.check_long_selector()
+
     def test_browsing_leaves_the_messages(self):
         self.sh("seq 3 | sluice send $Q -")
         self.assertEqual([self.values("--browse"), self.values()], [["1", "2", "3"]] * 2)
@@ -564,6 +677,10 @@ class ActiveMQ(Shell):
 class BrokerJ(Shell):
     def test_the_first_cause_of_a_failure_is_reported(self):
         self.sh("sluice send $H/test.cli -c 4 --durable", 1, "Non-durable message store")
+
+    def test_a_long_selector_works(self):
+        self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
+        self.check_long_selector()
 
 
 if __name__ == "__main__":

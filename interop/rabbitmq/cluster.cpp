@@ -1,6 +1,11 @@
-// A cluster of three nodes, each killed and restarted in turn under load.
+// A cluster of three nodes, each paused, killed or restarted in turn under load.
 #include "broker_rig.hpp"
 
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
 #include <fstream>
 #include <map>
 #include <mutex>
@@ -20,8 +25,8 @@ public:
         std::size_t sent = 0, accepted = 0, failed = 0, lost = 0, duplicates = 0;
     };
 
-    load(client::session const& session, std::string const& address)
-        : from_{session.open_receiver(address)}
+    load(client::session const& session, std::string const& address, std::string const& output)
+        : from_{session.open_receiver(output)}
     {
         from_.on_message([state = state_](client::delivery const& d) {
             auto const number = std::stoul(d.message().body_text().value());
@@ -91,10 +96,10 @@ private:
     std::jthread sending_;
 };
 
-/// The node that won the latest election of the queue "load", according to the brokers' logs.
-int leader()
+/// The node that won the latest election of a queue, according to the brokers' logs.
+int leader(std::string const& queue = "load")
 {
-    constexpr std::string_view won = "queue 'load' in vhost '/': candidate -> leader in term: ";
+    auto const won = "queue '" + queue + "' in vhost '/': candidate -> leader in term: ";
     std::map<int, int> by_term;
     for (int node = 0; node < nodes; ++node) {
         std::ifstream log{variable("BROKER_DIR") + '/' + std::to_string(node) + ".log"};
@@ -107,10 +112,10 @@ int leader()
 
 /// A restarted node accepts clients before its replica has caught up. If another node dies during
 /// that time, the queue has a leader but cannot commit, so a rolling restart has to wait.
-bool catches_up(int node)
+bool catches_up(int node, std::string const& queue = "load")
 {
-    constexpr auto erlang = R"(
-        Index = fun(N) -> maps:get(last_applied, ra:key_metrics({'%2F_load', N}), 0) end,
+    auto const erlang = "Queue = '%2F_" + queue + R"(',
+        Index = fun(N) -> maps:get(last_applied, ra:key_metrics({Queue, N}), 0) end,
         Goal = lists:max(lists:map(Index, nodes())),
         Wait = fun Again() -> Index(node()) >= Goal orelse (timer:sleep(100) == ok andalso Again()) end,
         Wait().)";
@@ -162,7 +167,7 @@ TEST_F(RabbitMqCluster, ARollingRestartLosesNoAcceptedMessage)
     std::map<int, client::receiver> const classic{{0, session.open_receiver("/queues/on0")},
                                                   {2, session.open_receiver("/queues/on2")}};
 
-    load traffic{session, queue_address("load")};
+    load traffic{session, queue_address("load"), queue_address("load")};
     auto const kills = std::stoi(variable("ROUNDS", "1")) * nodes;
     for (int i = 0; i < kills; ++i) {
         // The client is connected to the first node and the third, but not to the second.
@@ -189,6 +194,152 @@ TEST_F(RabbitMqCluster, ARollingRestartLosesNoAcceptedMessage)
               << t.lost << " lost, " << t.duplicates << " duplicates, " << connection.reconnects()
               << " reconnects\n";
     EXPECT_EQ(t.lost, 0u);
+}
+
+TEST_F(RabbitMqCluster, TheCommandDoesNotTrustTheCountsOfAPausedLeader)
+{
+    if (variable("SLUICE", "").empty())
+        GTEST_SKIP() << "the sluice command is not built";
+    EXPECT_TRUE(succeeds(R"(python3 -B "$BROKERS/../cli/cluster.py" "$SLUICE")"));
+}
+
+/// A `sluice` command that runs until it is stopped.
+class command {
+public:
+    explicit command(std::string const& arguments)
+    {
+        std::array<std::string, 3> words{"sh", "-c", R"(exec "$SLUICE" )" + arguments};
+        std::array<char*, 4> list{words[0].data(), words[1].data(), words[2].data(), nullptr};
+        if (posix_spawnp(&pid_, "sh", nullptr, nullptr, list.data(), environ) != 0)
+            throw std::runtime_error{"cannot start sh"};
+    }
+    command(command const&) = delete;
+    command& operator=(command const&) = delete;
+    ~command() { stop(SIGKILL); }
+
+    /// @returns the wait status
+    int stop(int signal)
+    {
+        int status = -1;
+        if (pid_ != 0 && ::kill(pid_, signal) == 0)
+            waitpid(std::exchange(pid_, 0), &status, 0);
+        return status;
+    }
+
+private:
+    pid_t pid_ = 0;
+};
+
+/// A service forwards from "in" to "middle", and `sluice move` from there to "out". All clients
+/// start on node 0, and the leaders on node 2.
+struct RabbitMqService : testing::Test {
+    static constexpr auto idle_timeout = 5'000ms;
+    static constexpr std::array queues{"in", "middle", "out"};
+
+    static std::string url(std::string const& path = {})
+    {
+        return url_at(port_of(0)) + path
+               + "?idle_timeout_ms=" + std::to_string(idle_timeout.count());
+    }
+
+    client::connection connect()
+    {
+        client::reconnect_options const again{.urls = {host_at(port_of(1)), host_at(port_of(2))},
+                                              .max_delay = 2s};
+        return container.connect(url(), {.reconnect = again});
+    }
+
+    static void signal_node(int node, int signal)
+    {
+        pid_t pid = 0;
+        std::ifstream{variable("BROKER_DIR") + '/' + std::to_string(node) + ".pid"} >> pid;
+        ASSERT_GT(pid, 0);
+        ASSERT_EQ(::kill(pid, signal), 0);
+    }
+
+    /// No client can resume before the cluster has elected new leaders.
+    static void expect_traffic_without(int node, load const& traffic, char const* event)
+    {
+        auto const began = clock::now();
+        auto const first = traffic.count().sent;
+        ASSERT_TRUE(eventually([&] {
+            std::this_thread::sleep_for(50ms);
+            return std::ranges::none_of(queues, [&](auto queue) { return leader(queue) == node; });
+        }));
+        auto const elected = (clock::now() - began) / 1ms;
+        ASSERT_TRUE(eventually([&] { return traffic.has_carried(first); }));
+        auto const resumed = (clock::now() - began) / 1ms;
+        EXPECT_LT(resumed, std::max(elected, idle_timeout / 1ms) + 2000);
+        std::cout << "node " << node << ' ' << event << ": leaders after " << elected
+                  << " ms, traffic after " << resumed << " ms" << std::endl;
+    }
+
+    static void disturb(int node, int signal, load const& traffic)
+    {
+        auto const on_node = "--node " + std::to_string(node);
+        if (signal == SIGTERM) {
+            ASSERT_TRUE(
+                succeeds(script("ctl", on_node + " -- eval 'rabbit_maintenance:drain().'")));
+            ASSERT_TRUE(succeeds(script("ctl", on_node + " -- shutdown")));
+        } else {
+            signal_node(node, signal);
+        }
+        expect_traffic_without(node, traffic,
+                               signal == SIGSTOP   ? "paused"
+                               : signal == SIGKILL ? "killed"
+                                                   : "shut down");
+        if (signal == SIGSTOP)
+            signal_node(node, SIGCONT);
+        ASSERT_TRUE(succeeds(script("revive", "> /dev/null")));
+        for (auto const* const queue : queues) ASSERT_TRUE(catches_up(node, queue));
+    }
+
+    client::container container;
+};
+
+TEST_F(RabbitMqService, AServiceAndMoveOutlastPausesKillsAndARollingRestart)
+{
+    for (auto const* const queue : queues)
+        rabbitmq::management::open(container.connect(url_at(port_of(2))))
+            .declare_queue({.name = queue, .type = queue_type::quorum});
+    auto const service = connect();
+    auto const consumer =
+        service.consume(queue_address("in"),
+                        [to = service.open_sender(queue_address("middle"))](
+                            client::delivery const& d) { to.send(d.message()).or_throw(); },
+                        {.concurrency = 8});
+    auto const others = host_at(port_of(1)) + ',' + host_at(port_of(2));
+    command mover{"move '" + url("/queues/middle") + "' '" + url("/queues/out")
+                  + "' --follow --reconnect --from-failover " + others + " --to-failover "
+                  + others};
+    load traffic{connect().begin(), queue_address("in"), queue_address("out")};
+    // Only node 0 has a replica of this stream, so its reader has to find its way back.
+    auto const reader = connect().open_receiver(
+        "/queues/stream", rabbitmq::read_stream({.offset = rabbitmq::stream_position::first}));
+
+    for (auto const signal : {SIGSTOP, SIGKILL, SIGTERM}) {
+        for (int node = 0; node < nodes; ++node) {
+            ASSERT_TRUE(eventually(
+                [&, first = traffic.count().sent + 400] { return traffic.has_carried(first); },
+                5min));
+            ASSERT_NO_FATAL_FAILURE(disturb(node, signal, traffic));
+        }
+        auto const text = "after signal " + std::to_string(signal);
+        connect().open_sender("/queues/stream").send(text).or_throw();
+        EXPECT_EQ(accept_text(reader), text);
+    }
+    traffic.stop_sending();
+    load::totals t;
+    EXPECT_TRUE(eventually(
+        [&] {
+            t = traffic.count();
+            return t.accepted + t.failed == t.sent && t.lost == 0;
+        },
+        5min));
+    std::cout << t.accepted << " accepted, " << t.failed << " failed, " << t.lost << " lost, "
+              << t.duplicates << " duplicates\n";
+    consumer.stop(25s);
+    EXPECT_EQ(mover.stop(SIGINT), 0);
 }
 
 }  // namespace

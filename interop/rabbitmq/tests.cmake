@@ -21,6 +21,12 @@ add_rabbitmq_test(soak.rabbitmq4.cluster "RabbitMqCluster.*" "RABBITMQ4_NODES=3;
 add_rabbitmq_test(soak.rabbitmq4.tokens "*.FiveSecondTokens*" "RABBITMQ4_OAUTH=1;TOKEN_SECONDS=60" SOAK TIMEOUT 300)
 add_rabbitmq_test(soak.rabbitmq4.outage "RabbitMqOutage.*" "" SOAK TIMEOUT 400)
 
+if(TARGET sluice_command)
+    add_rabbitmq_test(soak.rabbitmq4.service "RabbitMqService.*" RABBITMQ4_NODES=3 SERIAL SOAK TIMEOUT 1800)
+    set_property(TEST interop.rabbitmq4.cluster interop.soak.rabbitmq4.cluster interop.soak.rabbitmq4.service
+        APPEND PROPERTY ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>)
+endif()
+
 if(TARGET example_rabbitmq AND TARGET sluice_command)
     add_rabbitmq_test(rabbitmq4.node "RabbitMqNode*" "RABBITMQ4_OAUTH=1;SLUICE=$<TARGET_FILE:sluice_command>"
         TIMEOUT 600)

@@ -11,6 +11,8 @@ namespace {
 
 struct move_arguments : move_settings {
     std::vector<std::string> capabilities;
+    std::optional<double> timeout;
+    std::string ids = "check";
     bool follow = false;
     bool reconnect = false;
     bool trace = false;
@@ -20,6 +22,12 @@ int start_move(move_arguments& s)
 {
     s.selection.check();
     s.limits.until_empty = !s.follow && !s.timeout;
+    if (s.timeout)
+        s.limits.timeout =
+            std::chrono::ceil<std::chrono::milliseconds>(std::chrono::duration<double>{*s.timeout});
+    s.edits.ids = s.ids == "renew"  ? duplicate_ids::renew
+                  : s.ids == "drop" ? duplicate_ids::drop
+                                    : duplicate_ids::check;
     for (auto* const peer : {&s.source, &s.target}) {
         if (peer->capabilities.empty())
             peer->capabilities = s.capabilities;
@@ -38,8 +46,8 @@ void add_move(CLI::App& program, action& chosen)
         "move", "Move or copy messages to another address or broker\n"
                 "A message leaves the source only after the target has accepted it. The command "
                 "ends when the source is empty, or at the first message that the target refuses.\n"
-                "Exit status: 0 success; 1 it failed, was interrupted before the source was empty, "
-                "or moved fewer messages than --count; 2 could not run.");
+                "Exit status: 0 the target has every requested message; 1 it failed, was "
+                "interrupted, or cannot confirm that; 2 could not start.");
     app.add_option("SOURCE", s->source.url, "URL with the address to take messages from")
         ->required();
     app.add_option("TARGET", s->target.url, "URL with the address to send them to")->required();
@@ -66,6 +74,12 @@ void add_move(CLI::App& program, action& chosen)
                    "kind of both addresses, such as queue or topic; repeatable (default on "
                    "Artemis: queue)")
         ->allow_extra_args(false);
+    app.add_flag("--reset-delivery-count", s->edits.reset_delivery_count,
+                 "send each message with a delivery count of 0, as for retrying dead letters");
+    app.add_option("--duplicate-ids", s->ids,
+                   "Artemis drops a message whose _AMQ_DUPL_ID it has seen: check (default) stops "
+                   "there, renew gives messages new ids, and drop lets it happen")
+        ->check(CLI::IsMember({"check", "renew", "drop"}));
     app.add_flag("--json", s->json, "print the summary as JSON on standard output");
     app.add_flag("--trace", s->trace, "print every frame to standard error");
     s->selection.add_to(app);

@@ -1,210 +1,163 @@
-// Credit, forwarding, and detecting that the source is empty.
+// The I/O of a move.
 #include "tools/move/move_pipeline.hpp"
 
-#include "tools/common/broker_advice.hpp"
-#include "tools/messages/source_selection.hpp"
+#include "tools/move/message_edits.hpp"
 
 #include <boost/asio/bind_executor.hpp>
 
-#include <algorithm>
-#include <limits>
 #include <tuple>
 #include <utility>
 
 namespace sluice::tools {
 namespace {
 
-constexpr std::chrono::milliseconds silence_before_drain{50};
-
-std::string failure_text(client::failure_ptr const& why, client::error_code const& otherwise)
+bool is_by_peer(client::failure_ptr const& why)
 {
-    return why && !why->text.empty() ? why->text : otherwise.message();
+    return why
+           && (why->code == error::connection_closed_by_peer
+               || why->error.condition == "amqp:connection:forced");
 }
 
 }  // namespace
 
-move_pipeline::move_pipeline(boost::asio::io_context& context, client::connection source,
-                             client::receiver from, client::sender to, move_limits limits)
-    : context_{context},
-      source_{std::move(source)},
+move_pipeline::move_pipeline(boost::asio::io_context& context, source from,
+                             source_inspector inspector, move_target& to, move_limits limits)
+    : executor_{context.get_executor()},
       from_{std::move(from)},
-      to_{std::move(to)},
-      limits_{limits},
-      source_changes_{source_.state_changes()}
+      inspector_{std::move(inspector)},
+      to_{to},
+      plan_{limits, from_.traits, clock::now()},
+      changes_{from_.connection.state_changes()},
+      detaches_{from_.receiver.detached()}
 {
-}
-
-move_totals move_pipeline::totals() const noexcept
-{
-    auto out = totals_;
-    out.unknown += in_flight_;
-    return out;
-}
-
-std::uint64_t move_pipeline::wanted() const noexcept
-{
-    return limits_.count.value_or(std::numeric_limits<std::uint64_t>::max()) - totals_.moved
-           - in_flight_;
+    to_.on_done([this](move_target::item const& sent, send_result result, std::string const& why) {
+        auto const& d = sent.delivery;
+        plan_.on_outcome(sent.ticket, result, clock::now(),
+                         [&] { return d.settled() || !d.try_accept(); });
+        if (result != send_result::stored) {
+            fail("target: " + why);
+            refused_.push_back(d);
+        }
+    });
 }
 
 void move_pipeline::advance()
 {
-    if (!stopped_ && totals_.moved == limits_.count)
-        stop();
-    if (stopped_)
-        return;
-    if (drain_ == drain_state::ended && arrived_)
-        drain_ = drain_state::none;
-    if (drain_ == drain_state::none)
-        grant();
-    if (!receiving_ && wanted() != 0 && in_flight_ < limits_.window && bytes_ < bytes_max)
+    if (!plan_.verdict()) {
+        watch_source();
+        if (auto const why = to_.error(); why && plan_.in_flight() == 0)
+            fail("target: " + why->text);
         receive();
+        while (carry_out(plan_.next(clock::now()))) receive();
+    }
+    if (plan_.verdict())
+        withdraw_credit();
+    to_.flush();
 }
 
-/// With a count, credit is exact, because a surplus message would count as a delivery attempt.
-void move_pipeline::grant()
+/// @returns whether the link was lost since the last call
+bool move_pipeline::watch_losses()
 {
-    if (!limits_.count)
-        return;
-    auto const target = std::min<std::uint64_t>(wanted(), limits_.window - in_flight_);
-    if (target <= credit_ || target - credit_ < credit_ / 4)
-        return;
-    from_.add_credit(static_cast<std::uint32_t>(target - credit_));
-    credit_ = target;
+    auto lost = false;
+    auto const on_lost = [&](bool by_peer) {
+        lost = true;
+        to_.on_source_lost();
+        // A message that was cut in the middle has used up credit.
+        from_.receiver.set_credit(plan_.on_source_lost(by_peer, clock::now()));
+    };
+    while (detaches_.try_next()) on_lost(true);
+    while (auto const change = changes_.try_next()) {
+        plan_.on_connection(change->state == client::connection_state::open);
+        if (change->state == client::connection_state::recovering)
+            on_lost(is_by_peer(change->why));
+    }
+    return lost;
+}
+
+/// @returns as watch_losses()
+bool move_pipeline::watch_source()
+{
+    if (auto const why = from_.receiver.error())
+        fail("source: " + why->text);
+    auto const traffic =
+        from_.session.counters().transfers_received + from_.receiver.counters().messages;
+    if (std::exchange(traffic_, traffic) != traffic)
+        plan_.on_traffic(clock::now());
+    return watch_losses();
 }
 
 void move_pipeline::receive()
 {
+    constexpr std::chrono::milliseconds tick{25};
+    if (receiving_)
+        return;
+    while (plan_.can_take()) {
+        auto d = from_.receiver.try_receive();
+        if (!d)
+            break;
+        take(std::move(d));
+    }
+    if (!plan_.can_take())
+        return;
+    if (auto const code = std::exchange(drained_, std::nullopt))
+        plan_.on_drained(!*code, clock::now());
     receiving_ = true;
-    auto const room = std::min<std::uint64_t>(wanted(), limits_.window - in_flight_);
-    auto on_batch = [this, after_drain = drain_ == drain_state::ended](
-                        client::error_code code, std::vector<client::delivery> batch) {
+    auto on_received = [this](client::error_code code, client::delivery d) {
         receiving_ = false;
-        if (stopped_)
-            return;
-        if (code == make_error_code(error::timed_out))
-            return on_silence(after_drain);
-        if (code)
-            return fail("source: " + failure_text(from_.error(), code));
-        arrived_ = true;
-        empty_since_.reset();
-        credit_ -= std::min<std::uint64_t>(credit_, batch.size());
-        for (auto& d : batch)
-            if (!d.stale() || d.settled())
-                forward(std::move(d));
+        if (!code && !plan_.verdict())
+            take(std::move(d));
+        else if (!code)
+            refused_.push_back(std::move(d));
     };
-    from_.async_receive_batch(static_cast<std::size_t>(room), silence_before_drain,
-                              boost::asio::bind_executor(context_.get_executor(), on_batch));
+    from_.receiver.async_receive(tick, boost::asio::bind_executor(executor_, on_received));
 }
 
-void move_pipeline::on_silence(bool after_drain)
+void move_pipeline::take(client::delivery d)
 {
-    if (auto const why = to_.error())
-        return fail("target: " + why->text);
-    while (auto const change = source_changes_.try_next())
-        source_away_ = change->state != client::connection_state::open;
-    if (source_away_)
-        return;
-    auto const reconnects = source_.counters().reconnects;
-    if (std::exchange(reconnects_, reconnects) != reconnects) {
-        // The old connection took credit with it, and its messages return to the queue.
-        if (limits_.count)
-            from_.set_credit(0);
-        credit_ = 0;
-        arrived_ = true;
-        empty_since_.reset();
-    } else if (after_drain && drain_ == drain_state::ended) {
-        drain_ = drain_state::none;
-        if (drain_shows_empty())
-            stop();
-    } else if (limits_.until_empty && drain_ == drain_state::none && in_flight_ == 0) {
-        start_drain();
+    std::uint64_t fingerprint = 0;
+    if (from_.traits.reconnects) {
+        watch_losses();  // The plan has to know of a loss before it sees a redelivery.
+        fingerprint = fingerprint_of(d.body(), from_.keeps_annotations);
     }
+    auto const ticket = plan_.on_delivery(d.body().size(), fingerprint, clock::now());
+    to_.send({std::move(d), ticket});
 }
 
-void move_pipeline::start_drain()
+bool move_pipeline::carry_out(move_plan::action action)
 {
-    drain_ = drain_state::running;
-    arrived_ = false;
-    from_.async_drain(
-        boost::asio::bind_executor(context_.get_executor(), [this](client::error_code code) {
-            drain_ = drain_state::ended;
-            drain_error_ = code;
-            credit_ = 0;
-        }));
-}
-
-/// Only a drain that brings nothing counts.
-bool move_pipeline::drain_shows_empty()
-{
-    if (arrived_)
-        return false;
-    if (drain_error_) {
-        fail("source: the broker did not confirm that the queue is empty; use --timeout");
-        return false;
+    using kind = move_plan::action::kind;
+    if (action.what == kind::grant) {
+        from_.receiver.add_credit(action.credit);
+    } else if (action.what == kind::drain) {
+        from_.receiver.async_drain(boost::asio::bind_executor(
+            executor_, [this](client::error_code code) { drained_ = code; }));
+    } else if (action.what != kind::none) {
+        auto const report = inspector_.report(action.what == kind::count);
+        if (watch_source())
+            return false;
+        plan_.on_report(report, clock::now());
+        if (plan_.verdict() && report.answered && !report.is_estimate)
+            remaining_ = report.ready;
     }
-    empty_since_ = empty_since_.value_or(clock::now());
-    return !drains_prematurely(source_.remote())
-           || clock::now() - *empty_since_ > std::chrono::seconds{1};
-}
-
-void move_pipeline::forward(client::delivery d)
-{
-    auto const content = d.body();
-    auto const format = d.message_format();
-    client::encoded_message copy{bytes(content.begin(), content.end())};
-    ++in_flight_;
-    bytes_ += content.size();
-    to_.async_send(
-        std::move(copy), {.message_format = format, .timeout = client::no_timeout},
-        boost::asio::bind_executor(
-            context_.get_executor(),
-            [this, d = std::move(d)](client::error_code code, client::outcome const& o) mutable {
-                on_outcome(std::move(d), code, o);
-            }));
-}
-
-void move_pipeline::on_outcome(client::delivery d, client::error_code code,
-                               client::outcome const& outcome)
-{
-    --in_flight_;
-    bytes_ -= d.body().size();
-    if (!code && outcome.accepted()) {
-        ++(d.settled() || !d.try_accept() ? totals_.moved : totals_.in_both);
-        return;
-    }
-    auto const is_unknown = code ? code == make_error_code(error::outcome_unknown)
-                                 : outcome.kind() != client::outcome_kind::rejected
-                                       && outcome.kind() != client::outcome_kind::released
-                                       && outcome.kind() != client::outcome_kind::modified;
-    ++(is_unknown ? totals_.unknown : totals_.returned);
-    if (problem_.empty())
-        was_released_ = !code && outcome.kind() == client::outcome_kind::released;
-    if (!code)
-        fail("target: a message was " + outcome.to_string());
-    else if (code == make_error_code(error::message_size_exceeded))
-        fail("target: " + oversize_text(to_, d.body().size()));
-    else
-        fail("target: " + failure_text(to_.error(), code));
-    refused_.push_back(std::move(d));
+    return action.what != kind::none;
 }
 
 void move_pipeline::fail(std::string what)
 {
+    plan_.on_failure();
     if (problem_.empty())
         problem_ = std::move(what);
-    stop();
 }
 
-void move_pipeline::stop()
+void move_pipeline::withdraw_credit()
 {
-    if (!std::exchange(stopped_, true))
-        from_.set_credit(0);
+    if (!std::exchange(withdrawn_, true))
+        from_.receiver.set_credit(0);
 }
 
 void move_pipeline::release_source()
 {
-    stop();
+    withdraw_credit();
     for (auto const& d : refused_) std::ignore = d.try_release();
     refused_.clear();
 }

@@ -1,9 +1,11 @@
 // `sluice move`: opens both ends, runs the pipeline, and says where the messages are.
 #include "tools/move/moving.hpp"
 
+#include "client/state/peer_profile.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
+#include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/common/queue_lookup.hpp"
 #include "tools/common/terminal.hpp"
@@ -42,8 +44,7 @@ struct move_end {
         broker = connection.remote();
         address = peer.address_on(connection, peer.target());
         capabilities = peer.capabilities;
-        // Artemis would otherwise create a topic, which accepts messages and drops them.
-        if (capabilities.empty() && broker.product.ends_with("-artemis"))
+        if (capabilities.empty() && client::detail::profile_of(broker).creates_topics_by_default)
             capabilities = {"queue"};
     }
 
@@ -71,32 +72,73 @@ bool is_same_endpoint(peer_options const& a, peer_options const& b)
     return x && y && x->to_string() == y->to_string() && a.virtual_host() == b.virtual_host();
 }
 
+/// Empty if the summary or the pipeline's problem says enough.
+char const* explain(move_verdict verdict)
+{
+    switch (verdict) {
+    case move_verdict::complete:
+    case move_verdict::interrupted:
+    case move_verdict::failed: break;
+    case move_verdict::too_few: return "the source had fewer messages than --count";
+    case move_verdict::count_unsure:
+        return "the target may have fewer distinct messages than --count, because redeliveries "
+               "after the reconnect could not be told from new messages";
+    case move_verdict::drain_unanswered:
+        return "source: the broker did not confirm that the queue is empty; use --timeout";
+    case move_verdict::source_unavailable:
+        return "source: the queue is unavailable, and may still have messages";
+    case move_verdict::target_stalled: return "target: no message was accepted within --timeout";
+    case move_verdict::withheld:
+        return "source: the broker does not deliver the remaining messages; another consumer may "
+               "be the only active one, or they may be too large";
+    case move_verdict::held_by_lost_link:
+        return "source: the broker may still hold messages for the lost connection; run the "
+               "command again";
+    }
+    return "";
+}
+
 class move_run {
 public:
-    explicit move_run(move_settings const& s) : s_{s}, limits_{s.limits} {}
+    explicit move_run(move_settings const& s) : s_{s} {}
 
     int execute()
     {
         open();
         stop_.emplace();
-        pipeline_.emplace(here_, source_.connection, receiver_, sender_, limits_);
         auto const began = clock::now();
-        run();
+        guarded([&] { run(); });
+        guarded([&] { await_outcomes(); });
         took_ = clock::now() - began;
-        finish();
+        guarded([&] { finish(); });
+        if (problem_.empty())
+            problem_ = pipeline_->problem();
         summary();
-        auto const too_few = s_.limits.count && totals_.moved != *s_.limits.count;
-        auto const cut_short = stop_->requested() && s_.limits.until_empty;
-        return problem_.empty() && !too_few && !cut_short ? 0 : 1;
+        return problem_.empty() && plan().verdict() == move_verdict::complete ? 0 : 1;
     }
 
 private:
+    move_plan const& plan() const { return pipeline_->plan(); }
+
+    /// Once a message may have moved, every failure leads to the summary.
+    template <class Step>
+    void guarded(Step step)
+    try {
+        step();
+    } catch (std::bad_alloc const&) {
+        pipeline_->fail("out of memory");
+    } catch (std::exception const& e) {
+        pipeline_->fail(plain_text(e));
+    }
+
     /// The target comes first, so that a wrong one leaves the source untouched.
     void open()
     {
         source_.container = s_.source.container();
         target_.container = s_.target.container();
-        source_.open(s_.source);
+        auto reading = s_.source;
+        reading.frame_size = frame_size_;
+        source_.open(reading);
         target_.open(s_.target);
         if (source_.address == target_.address && is_same_endpoint(s_.source, s_.target))
             throw std::invalid_argument{"move: the source and the target are the same queue"};
@@ -105,76 +147,97 @@ private:
                                         "--reconnect, which can resume only a RabbitMQ stream"};
         for (auto const* const end : {&source_, &target_})
             note(transient_queue_warning(end->broker, end->address));
-        client::sender_options sending;
-        sending.snd_settle_mode = sender_settle_mode::unsettled;
-        sending.target.capabilities = target_.capabilities;
-        sender_ = target_.connection.open_sender(target_.address, sending);
-        if (s_.limits.until_empty && source_.identity() == target_.identity())
-            limit_to_present_messages();
-        receiver_ = open_source(s_.selection, !limits_.count);
+        writer_.emplace(here_, target_.connection, target_.address, target_.capabilities, s_.edits);
+        pipeline_.emplace(here_, open_source(), inspector(), *writer_, s_.limits);
     }
 
-    client::receiver open_source(source_selection const& selection, bool adaptive) const
+    client::receiver_options link_for(source_selection const& selection) const
     {
         client::receiver_options o;
         o.credit_window = 0;
-        o.adaptive_prefetch = adaptive;
-        o.prefetch_max = limits_.window;
-        o.prefetch_bytes_max = move_pipeline::bytes_max;
         if (!selection.browse)
             o.snd_settle_mode = sender_settle_mode::unsettled;
         o.source.capabilities = source_.capabilities;
-        return source_.connection.open_receiver(
-            source_.address, selection.apply(std::move(o), source_.connection, source_.address));
+        return selection.apply(std::move(o), source_.connection, source_.address);
     }
 
-    /// The target may lead back to the source, through an alias, an exchange or dead-lettering.
-    void limit_to_present_messages()
+    /// Credit counts messages. The session's window limits the bytes if they are unexpectedly
+    /// large.
+    client::session begin_session() const
     {
-        // The length of a stream is not exact, so it is counted like that of an unknown queue.
-        auto const queue = find_rabbitmq_queue(source_.connection, source_.address);
-        auto const is_stream = queue && queue->type == "stream";
-        auto present = is_stream ? std::nullopt
-                       : queue   ? std::optional{queue->message_count}
-                                 : ready_messages(source_.connection, source_.address);
-        if (!present && (is_stream || source_.queue_name() == target_.queue_name())) {
+        return source_.connection.begin(
+            {.incoming_window = static_cast<std::uint32_t>(move_plan::bytes_max / frame_size_)});
+    }
+
+    move_pipeline::source open_source()
+    {
+        auto const& chosen = s_.selection;
+        auto const profile = client::detail::profile_of(source_.broker);
+        source_traits traits{.may_loop = source_.identity() == target_.identity(),
+                             .keeps_messages = chosen.browse || chosen.offset || chosen.sql,
+                             .is_filtered = !chosen.selector.empty(),
+                             .drains_early = profile.answers_drain_early,
+                             .reconnects = s_.source.reconnect};
+        // [2.4.5] A peer announces half of its idle timeout.
+        if (auto const idle = source_.broker.idle_timeout; idle > 0ms)
+            traits.hold_time = std::min<std::chrono::milliseconds>(2 * idle + 5s, 5min);
+        auto const asked = clock::now();
+        auto const session = begin_session();
+        traits.round_trip = std::chrono::ceil<std::chrono::milliseconds>(clock::now() - asked);
+        receiver_ = session.open_receiver(source_.address, link_for(chosen));
+        // Annotations tell a stream's messages apart, and a new dead letter from a redelivery.
+        return {source_.connection, session, receiver_, traits,
+                traits.keeps_messages || profile.drops_duplicates_silently};
+    }
+
+    source_inspector inspector()
+    {
+        auto open_browser = [this](bool is_stream) {
             auto browsing = s_.selection;
             browsing.browse = browsing.browse || !is_stream;
-            auto const browser = open_source(browsing, false);
-            constexpr std::uint32_t round = 100'000;
-            present = 0;
-            while (auto const count = scan_source(browser, round)) *present += count;
-            browser.close();
-        }
-        if (present)
-            limits_.count = std::min(*present, limits_.count.value_or(*present));
+            return begin_session().open_receiver(source_.address, link_for(browsing));
+        };
+        return source_inspector{{.connection = source_.connection,
+                                 .address = source_.address,
+                                 .is_browsed = s_.selection.browse,
+                                 .may_be_target = source_.queue_name() == target_.queue_name(),
+                                 .open_browser = open_browser,
+                                 .is_interrupted = [this] { return stop_->requested(); }}};
     }
 
     void run()
     {
-        progress live{out_, verb(), "", limits_.count};
+        pipeline_->advance();
+        progress live{out_, verb(), "", plan().goal() > 0u ? plan().goal() : s_.limits.count};
         auto advanced = clock::now();
         std::uint64_t moved = 0;
-        auto reported = false;
-        for (pipeline_->advance(); !pipeline_->stopped() && !stop_->requested();
-             pipeline_->advance()) {
+        auto told_of_target = false;
+        auto told_of_source = false;
+        for (; !plan().verdict(); pipeline_->advance()) {
             run_handlers();
             auto const now = clock::now();
-            if (auto const n = pipeline_->totals().moved; std::exchange(moved, n) != n)
+            if (auto const n = plan().totals().moved;
+                std::exchange(moved, n) != n || plan().in_flight() == 0)
                 advanced = now;
-            auto const stalled = pipeline_->in_flight() != 0 && now - advanced > 3s;
-            if (pipeline_->in_flight() == 0 && !s_.timeout)
-                advanced = now;
-            if (stalled && !std::exchange(reported, true))
+            auto const stalled = now - advanced > 3s;
+            if (stalled && !std::exchange(told_of_target, true))
                 note("waiting for the target; it may be full, blocking publishers or away");
+            if (plan().waits_for_requeue() && !std::exchange(told_of_source, true))
+                note("waiting for the source to requeue the messages of the lost connection");
             live.set_status(stalled ? "waiting for the target" : "");
             live.show(moved, now);
-            if (s_.timeout && now - advanced > std::chrono::duration<double>{*s_.timeout})
-                break;
+            if (stop_->requested())
+                pipeline_->interrupt();
         }
-        pipeline_->stop();
+    }
+
+    void await_outcomes()
+    {
         auto const deadline = clock::now() + closing_patience;
-        while (pipeline_->in_flight() != 0 && clock::now() < deadline) run_handlers();
+        while (plan().in_flight() != 0 && clock::now() < deadline) {
+            pipeline_->advance();
+            run_handlers();
+        }
     }
 
     void run_handlers()
@@ -186,11 +249,9 @@ private:
     void finish()
     {
         problem_ = pipeline_->problem();
-        if (pipeline_->was_released())
-            if (auto const cause = cause_of_release(target_.broker, target_.address);
-                !cause.empty())
-                problem_ += ": " + cause;
-        if (pipeline_->in_flight() == 0)
+        if (problem_.empty())
+            problem_ = explain(plan().verdict().value_or(move_verdict::failed));
+        if (plan().in_flight() == 0)
             close(target_.connection);
         else if (problem_.empty())
             problem_ = "stopped before the target had settled every message";
@@ -199,11 +260,11 @@ private:
         target_.container.reset();  // completes the remaining sends
         here_.poll();
         pipeline_->release_source();
-        totals_ = pipeline_->totals();
         auto const answers = close(receiver_);
-        if (answers && totals_.returned + totals_.unknown != 0)
+        if (answers && plan().totals().returned + plan().totals().unknown != 0)
             note(delivery_limit_warning(source_.connection, source_.address));
-        if (answers)
+        remaining_ = pipeline_->remaining();
+        if (answers && !remaining_)
             remaining_ = ready_messages(source_.connection, source_.address);
         confirmed_ = (answers || !stop_->requested()) && !source_.connection.error()
                      && close(source_.connection);
@@ -223,7 +284,7 @@ private:
 
     void summary()
     {
-        auto const& t = totals_;
+        auto const t = plan().totals();
         auto const rate = took_.count() > 0 ? static_cast<double>(t.moved) / took_.count() : 0;
         if (s_.json) {
             json_object o;
@@ -265,7 +326,7 @@ private:
     }
 
     move_settings const& s_;
-    move_limits limits_;
+    std::uint32_t const frame_size_ = s_.selection.frame_size(16 * 1024);
     terminal out_{stdout, stderr, terminal::when_full::wait};
     boost::asio::io_context here_;  // outlives the containers, which post to it
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> working_{
@@ -273,10 +334,9 @@ private:
     move_end source_;
     move_end target_;
     client::receiver receiver_;
-    client::sender sender_;
+    std::optional<move_target> writer_;
     std::optional<interrupt> stop_;
     std::optional<move_pipeline> pipeline_;
-    move_totals totals_;
     std::optional<std::uint64_t> remaining_;
     std::uint64_t reconnects_ = 0;
     bool confirmed_ = false;  // the source has processed every settlement

@@ -5,8 +5,6 @@
 #include "tools/messages/source_selection.hpp"
 #include "tools/move/move_pipeline.hpp"
 
-#include <optional>
-
 namespace sluice::tools {
 
 struct move_settings {
@@ -14,7 +12,7 @@ struct move_settings {
     peer_options target;
     source_selection selection;
     move_limits limits;
-    std::optional<double> timeout;  ///< seconds without a moved message
+    move_edits edits;
     bool json = false;
 };
 

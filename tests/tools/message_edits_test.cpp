@@ -1,0 +1,72 @@
+// The changes that `sluice move` makes to a message, and what it takes for the same message.
+#include "tools/move/message_edits.hpp"
+
+#include <sluice/codec/message.hpp>
+
+#include <gtest/gtest.h>
+
+namespace sluice::tools::message_edits_test {
+namespace {
+
+message order()
+{
+    message m{"tea"};
+    m.header.durable = true;
+    m.message_annotations["x-origin"] = "shop";
+    m.properties.message_id = "order-1";
+    m.application_properties["id"] = "old";
+    m.application_properties["n"] = 5;
+    return m;
+}
+
+message redelivered()
+{
+    auto m = order();
+    m.header.delivery_count = 10;
+    m.message_annotations["x-delivery-count"] = 10;
+    return m;
+}
+
+TEST(MoveEdits, ResettingTheDeliveryCountChangesNothingElse)
+{
+    auto content = encoded(redelivered());
+    reset_delivery_count(content);
+    EXPECT_EQ(content, encoded(order()));
+    content = encoded(message{"no header"});
+    reset_delivery_count(content);
+    EXPECT_EQ(content, encoded(message{"no header"}));
+}
+
+TEST(MoveEdits, OnlyAnExistingPropertyIsReplaced)
+{
+    std::string const text(300, 'x');
+    auto expected = order();
+    auto content = encoded(expected);
+    replace_property(content, "id", text);
+    replace_property(content, "missing", text);
+    expected.application_properties["id"] = text;
+    EXPECT_EQ(content, encoded(expected));
+}
+
+TEST(MoveEdits, AMalformedMessageIsNotChangedOrTrusted)
+{
+    auto content = encoded(order());
+    EXPECT_FALSE(may_have_property(content, "missing"));
+    content.pop_back();
+    EXPECT_TRUE(may_have_property(content, "missing"));
+    EXPECT_THROW(reset_delivery_count(content), std::invalid_argument);
+    EXPECT_THROW(replace_property(content, "id", "new"), std::invalid_argument);
+}
+
+TEST(MoveEdits, ARedeliveryHasTheSameFingerprint)
+{
+    auto other = order();
+    other.properties.message_id = "order-2";
+    auto const first = encoded(order());
+    EXPECT_EQ(fingerprint_of(first, false), fingerprint_of(encoded(redelivered()), false));
+    EXPECT_NE(fingerprint_of(first, true), fingerprint_of(encoded(redelivered()), true));
+    EXPECT_NE(fingerprint_of(first, false), fingerprint_of(encoded(other), false));
+}
+
+}  // namespace
+}  // namespace sluice::tools::message_edits_test

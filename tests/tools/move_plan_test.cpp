@@ -1,0 +1,380 @@
+// The promises of move_plan and commit_plan, against generated brokers in virtual time.
+#include "support/seed_range.hpp"
+#include "tools/move/commit_plan.hpp"
+#include "tools/move/move_plan.hpp"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <random>
+#include <vector>
+
+namespace sluice::tools::move_plan_test {
+namespace {
+
+using namespace std::chrono_literals;
+using ms = std::chrono::milliseconds;
+using kind = move_plan::action::kind;
+
+enum class counting : std::uint8_t { exact, browsed, none };
+
+struct scenario {
+    move_limits limits{};
+    source_traits traits{};
+    std::vector<std::size_t> sizes{};  // one for each message
+    counting counts = counting::exact;
+    bool identical = false;
+    bool loops = false;
+    bool withholds = false;  // another consumer is the active one
+    bool requeues_at_tail = false;
+    std::optional<std::size_t> refused{};
+    ms target_delay{0};
+    ms pause_begin{0};
+    ms pause_end{0};
+    std::vector<std::size_t> cuts{};  // after this many deliveries
+    ms notice_delay{0};               // until the broker notices a cut
+};
+
+class dice {
+public:
+    explicit dice(std::uint64_t seed) : engine_{seed} {}
+    std::size_t below(std::size_t limit) { return static_cast<std::size_t>(engine_() % limit); }
+    bool one_in(std::size_t n) { return below(n) == 0; }
+    template <class T>
+    T pick(std::initializer_list<T> all)
+    {
+        return all.begin()[below(all.size())];
+    }
+
+private:
+    std::mt19937_64 engine_;
+};
+
+scenario generate(dice d)
+{
+    scenario s;
+    s.sizes.resize(d.below(120));
+    auto const large = d.pick({1u, 10u, 1000u});
+    for (auto& size : s.sizes) size = d.one_in(large) ? d.below(40 << 20) : 100;
+    s.limits.window = d.pick({1u, 7u, 2000u});
+    if (d.one_in(3))
+        s.limits.count = 1 + d.below(s.sizes.size() + 5);
+    s.counts = d.pick({counting::exact, counting::exact, counting::browsed, counting::none});
+    if (s.counts == counting::exact && d.one_in(3))
+        s.limits.timeout = d.pick({100ms, 3000ms});
+    s.limits.until_empty = !s.limits.timeout;
+    s.traits = {.may_loop = s.counts == counting::browsed || d.one_in(2),
+                .drains_early = d.one_in(3),
+                .reconnects = d.one_in(2),
+                .round_trip = d.pick({0ms, 60ms, 400ms}),
+                .hold_time = 8s};
+    s.identical = d.one_in(4);
+    s.loops = s.traits.may_loop && s.counts != counting::none && s.limits.until_empty
+              && !s.limits.count && d.one_in(3);
+    s.withholds = s.counts == counting::exact && d.one_in(15);
+    s.requeues_at_tail = d.one_in(3);
+    if (d.one_in(8))
+        s.refused = d.below(120);
+    s.target_delay = d.pick({0ms, 50ms, 700ms});
+    s.pause_begin = d.pick({0ms, 100ms, 1000ms});
+    s.pause_end = s.pause_begin + d.pick({0ms, 2000ms});
+    s.cuts.resize(s.traits.reconnects ? d.below(4) : 0);
+    for (auto& cut : s.cuts) cut = 1 + d.below(s.sizes.size() + 1);
+    s.notice_delay = d.pick({0ms, 6000ms});
+    return s;
+}
+
+/// A source at the end of a line, a target, and the loop that drives the plan.
+class world {
+public:
+    explicit world(scenario s) : s_{std::move(s)}, plan_{s_.limits, s_.traits, time()}
+    {
+        for (std::size_t id = 0; id < s_.sizes.size(); ++id) ready_.push_back(id);
+        while ((!plan_.verdict() || plan_.in_flight() != 0) && now_ < 30min) {
+            advance();
+            pass(10ms);
+        }
+        took_ = now_;
+        pass(1min);
+    }
+
+    move_plan const& plan() const { return plan_; }
+    ms took() const { return took_; }
+    std::size_t stored() const { return target_.size(); }
+    std::size_t deliveries() const { return sent_; }
+
+private:
+    using step = std::function<void()>;
+
+    move_plan::time_point time() const { return move_plan::time_point{now_}; }
+    bool is_paused(ms at) const { return at >= s_.pause_begin && at < s_.pause_end; }
+    ms awake(ms at) const { return is_paused(at) ? s_.pause_end : at; }
+
+    void pass(ms length)
+    {
+        auto const until = now_ + length;
+        while (!events_.empty() && events_.begin()->first <= until) {
+            auto const event = events_.extract(events_.begin());
+            now_ = event.key();
+            event.mapped()();
+        }
+        now_ = until;
+    }
+
+    /// A frame, which a cut loses.
+    void carry(ms at, step const& what)
+    {
+        events_.emplace(at, [this, what, link = link_] {
+            if (link == link_)
+                what();
+        });
+    }
+    void to_broker(step const& what) { carry(awake(now_ + s_.traits.round_trip / 2), what); }
+    void to_client(step const& what) { carry(now_ + s_.traits.round_trip / 2, what); }
+
+    void dispatch()
+    {
+        for (; credit_ != 0 && !ready_.empty() && !s_.withholds; --credit_, ++sent_) {
+            held_.insert(ready_.front());
+            to_client([this, id = ready_.front()] { inbox_.push_back(id); });
+            ready_.pop_front();
+        }
+    }
+
+    void grant(std::uint32_t more)
+    {
+        to_broker([this, more] {
+            credit_ += more;
+            if (!s_.traits.drains_early || ++grants_ % 3 != 0 || !s_.limits.until_empty)
+                dispatch();
+        });
+    }
+
+    void cut()
+    {
+        ++link_;
+        ++lost_links_;
+        credit_ = 0;
+        inbox_.clear();
+        events_.emplace(now_ + s_.notice_delay, [this, held = std::exchange(held_, {})] {
+            ready_.insert(s_.requeues_at_tail ? ready_.end() : ready_.begin(), held.begin(),
+                          held.end());
+            --lost_links_;
+            dispatch();
+        });
+        if (std::exchange(draining_, false))
+            drained_ = false;
+        plan_.on_connection(false);
+        carry(now_ + 200ms, [this, credit = plan_.on_source_lost(false, time())] {
+            plan_.on_connection(true);
+            grant(credit);
+        });
+    }
+
+    bool accept(std::size_t id, unsigned link)
+    {
+        EXPECT_TRUE(target_.contains(id)) << "message " << id << " is in neither queue";
+        if (link == link_)
+            to_broker([this, id] { held_.erase(held_.find(id)); });
+        return link == link_;
+    }
+
+    void take(std::size_t id)
+    {
+        EXPECT_LT(bytes_, move_plan::bytes_max);
+        EXPECT_LT(in_flight_++, s_.limits.window);
+        bytes_ += s_.sizes[id];
+        auto const ticket = plan_.on_delivery(s_.sizes[id], s_.identical ? 1 : id + 1, time());
+        events_.emplace(now_ + s_.target_delay, [this, id, ticket, link = link_] {
+            --in_flight_;
+            bytes_ -= s_.sizes[id];
+            auto const failure = id % 2 == 0 ? send_result::refused : send_result::unknown;
+            if (id != s_.refused)
+                target_.insert(id);
+            plan_.on_outcome(ticket, id == s_.refused ? failure : send_result::stored, time(),
+                             [&] { return accept(id, link); });
+            if (s_.loops && id != s_.refused) {
+                ready_.push_back(id);
+                dispatch();
+            }
+        });
+        if (std::ranges::count(s_.cuts, ticket.number) != 0)
+            cut();
+    }
+
+    void inspect(bool must_count)
+    {
+        source_report report;
+        auto const before = inbox_.size();
+        pass(s_.traits.round_trip / 2);
+        if (s_.counts == counting::exact && is_paused(now_))
+            report = {.answered = false, .ready = 0};
+        else if (s_.counts == counting::exact)
+            report = {.ready = ready_.size(), .other_consumers = lost_links_};
+        else if (s_.counts == counting::browsed && must_count)
+            report = {.ready = std::min<std::size_t>(ready_.size(), 40),
+                      .is_estimate = true,
+                      .loops = s_.loops && target_.size() == s_.sizes.size()};
+        pass(s_.traits.round_trip / 2);
+        if (inbox_.size() != before)
+            plan_.on_traffic(time());
+        plan_.on_report(report, time());
+    }
+
+    void drain()
+    {
+        draining_ = true;
+        to_broker([this] {
+            credit_ = 0;
+            to_client([this] {
+                draining_ = false;
+                drained_ = true;
+            });
+        });
+    }
+
+    void advance()
+    {
+        while (plan_.can_take() && !inbox_.empty()) {
+            auto const id = inbox_.front();
+            inbox_.pop_front();
+            take(id);
+        }
+        if (plan_.can_take() && drained_)
+            plan_.on_drained(*std::exchange(drained_, std::nullopt), time());
+        auto const action = plan_.next(time());
+        if (action.what == kind::grant)
+            grant(action.credit);
+        else if (action.what == kind::drain)
+            drain();
+        else if (action.what != kind::none)
+            inspect(action.what == kind::count);
+    }
+
+    scenario s_;
+    ms now_{0};
+    ms took_{0};
+    move_plan plan_;
+    std::multimap<ms, step> events_;
+    std::deque<std::size_t> ready_;
+    std::multiset<std::size_t> held_;
+    std::deque<std::size_t> inbox_;
+    std::set<std::size_t> target_;
+    std::uint64_t credit_ = 0;
+    std::size_t sent_ = 0;
+    std::size_t in_flight_ = 0;
+    std::size_t bytes_ = 0;
+    unsigned grants_ = 0;
+    unsigned link_ = 0;
+    unsigned lost_links_ = 0;
+    bool draining_ = false;
+    std::optional<bool> drained_;
+};
+
+/// Whether nothing in the scenario justifies a failure.
+bool must_succeed(scenario const& s)
+{
+    auto const is_countable = !s.identical || s.cuts.empty();
+    return !s.refused && !s.withholds && !s.limits.timeout
+           && (!s.limits.count || (*s.limits.count <= s.sizes.size() && is_countable));
+}
+
+TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
+{
+    auto const seeds = test::seeds_from_environment(1000);
+    std::set<move_verdict> seen;
+    for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
+        SCOPED_TRACE("SLUICE_SEED=" + std::to_string(seed));
+        auto const s = generate(dice{seed});
+        world const w{s};
+        ASSERT_TRUE(w.plan().verdict()) << "it does not end";
+        seen.insert(*w.plan().verdict());
+        if (w.plan().verdict() == move_verdict::complete) {
+            EXPECT_GE(w.stored(), s.limits.count.value_or(s.sizes.size()));
+        } else {
+            EXPECT_FALSE(must_succeed(s)) << static_cast<int>(*w.plan().verdict());
+        }
+        if (s.limits.count && s.cuts.empty()) {
+            EXPECT_LE(w.deliveries(), *s.limits.count);
+        }
+        if (!s.identical && !s.loops) {
+            EXPECT_LE(w.plan().totals().moved, w.stored());
+        }
+    }
+    EXPECT_TRUE(seeds.count < 1000 || seen.size() >= 7) << "too few kinds of ending occur";
+}
+
+TEST(MovePlan, MovesAWindowInEachRoundTripAtAnyDistance)
+{
+    for (auto const distance : {60ms, 120ms, 600ms}) {
+        world const w{
+            {.traits = {.round_trip = distance}, .sizes = std::vector<std::size_t>(20'000, 100)}};
+        EXPECT_EQ(w.stored(), 20'000u);
+        EXPECT_LT(w.took(), 16 * (distance + 20ms));
+    }
+}
+
+TEST(MovePlan, RequestsOnlyAsManyLargeMessagesAsFitTheByteLimit)
+{
+    world const w{{.limits = {.count = 30},
+                   .sizes = std::vector<std::size_t>(30, 10 << 20),
+                   .refused = 0,
+                   .target_delay = 5s}};
+    EXPECT_EQ(w.deliveries(), 4u);
+}
+
+TEST(MovePlan, FailsIfTheSourceNeverAnswers)
+{
+    world const w{{.traits = {.may_loop = true}, .sizes = {1}, .pause_end = 1h}};
+    EXPECT_EQ(w.plan().verdict(), move_verdict::source_unavailable);
+
+    move_plan::time_point const start;
+    move_plan plan{{}, {}, start};
+    ASSERT_EQ(plan.next(start).what, kind::grant);
+    ASSERT_EQ(plan.next(start + 1s).what, kind::drain);
+    plan.on_drained(false, start + 31s);
+    EXPECT_EQ(plan.verdict(), move_verdict::drain_unanswered);
+}
+
+TEST(MovePlan, AnInterruptedFollowSucceedsUnlessAMessageInFlightFails)
+{
+    move_plan plan{{.until_empty = false}, {}, {}};
+    auto const ticket = plan.on_delivery(1, 1, {});
+    plan.on_interrupt();
+    EXPECT_EQ(plan.verdict(), move_verdict::complete);
+    plan.on_outcome(ticket, send_result::refused, {}, [] { return true; });
+    EXPECT_EQ(plan.verdict(), move_verdict::failed);
+}
+
+TEST(MoveCommitPlan, StopsAtTheFirstDuplicateAndNeverCallsAStoredMessageRefused)
+{
+    using ending = commit_plan::ending;
+    dice d{test::test_seed()};
+    for (int run = 0; run < 500; ++run) {
+        auto const total = 1 + d.below(3000);
+        auto const duplicate = d.below(total);
+        auto const cut_at = d.below(12);
+        commit_plan plan;
+        std::size_t done = 0;
+        std::size_t stored = 0;
+        for (std::size_t attempt = 0;; ++attempt) {
+            ASSERT_LT(attempt, 60u);
+            auto const size = std::min(plan.batch_max(), total - done);
+            auto const commits = stored == done && done + size <= duplicate;
+            stored += commits ? size : 0;
+            auto const how = attempt == cut_at ? ending::in_doubt
+                             : commits         ? ending::committed
+                                               : ending::rolled_back;
+            done += how == ending::committed ? size : 0;
+            if (!plan.on_end(size, how))
+                break;
+        }
+        ASSERT_TRUE(done == stored ? done == duplicate
+                                   : plan.result_of(stored - done - 1) == send_result::unknown);
+    }
+}
+
+}  // namespace
+}  // namespace sluice::tools::move_plan_test

@@ -1,0 +1,93 @@
+// Hashing and splicing the sections of an encoded message.
+#include "tools/move/message_edits.hpp"
+
+#include <sluice/codec/message_view.hpp>
+#include <sluice/codec/value.hpp>
+
+#include <functional>
+#include <stdexcept>
+#include <string>
+
+namespace sluice::tools {
+namespace {
+
+message_view view_to_edit(bytes const& content)
+{
+    message_view view;
+    if (auto const code = decode(bytes_view{content}, view))
+        throw std::invalid_argument{code.message()};
+    return view;
+}
+
+/// @param part a range within `content`
+void splice(bytes& content, bytes_view part, bytes const& replacement)
+{
+    auto const first = content.begin() + (part.data() - content.data());
+    content.insert(content.erase(first, first + std::ssize(part)), replacement.begin(),
+                   replacement.end());
+}
+
+/// Calls `edit` with a section's map, if that has the key `name`.
+template <class Edit>
+void edit_map(bytes& content, raw_value section, std::string_view name, Edit edit)
+{
+    if (map_reader{section}.find(name).empty())
+        return;
+    value decoded;
+    auto in = section.encoded;
+    if (auto const code = decode(in, decoded))
+        throw std::invalid_argument{code.message()};
+    auto map = *decoded.get_if<value_map>();
+    edit(map);
+    splice(content, section.encoded, encoded(value{std::move(map)}));
+}
+
+}  // namespace
+
+std::uint64_t fingerprint_of(bytes_view content, bool with_annotations)
+{
+    std::uint64_t sum = 0;
+    auto const add = [&](bytes_view part) {
+        constexpr std::uint64_t odd_multiplier = 0x9e37'79b9'7f4a'7c15;
+        sum = sum * odd_multiplier
+              + std::hash<std::string_view>{}(
+                  {reinterpret_cast<char const*>(part.data()), part.size()});
+    };
+    if (message_view view; decode(content, view)) {
+        add(content);
+    } else {
+        add(with_annotations ? view.message_annotations.encoded : bytes_view{});
+        add(encoded(view.properties));
+        add(view.application_properties.encoded);
+        add(view.encoded_body);
+    }
+    return sum | 1;
+}
+
+bool may_have_property(bytes_view content, std::string_view name)
+{
+    message_view view;
+    return decode(content, view) || !map_reader{view.application_properties}.find(name).empty();
+}
+
+void reset_delivery_count(bytes& content)
+{
+    // RabbitMQ's quorum queues also count in annotations.
+    for (std::string_view const name : {"x-delivery-count", "x-acquired-count"})
+        edit_map(content, view_to_edit(content).message_annotations, name,
+                 [&](value_map& map) { map.erase(name); });
+    sluice::header first;
+    bytes_view rest{content};
+    if (decode(rest, first) || first.delivery_count.value_or(0) == 0)
+        return;
+    first.delivery_count.reset();
+    splice(content, bytes_view{content}.first(content.size() - rest.size()), encoded(first));
+}
+
+void replace_property(bytes& content, std::string_view name, std::string_view text)
+{
+    edit_map(content, view_to_edit(content).application_properties, name,
+             [&](value_map& map) { map[name] = std::string{text}; });
+}
+
+}  // namespace sluice::tools

@@ -1,0 +1,275 @@
+// Credit, counting, and the evidence that ends a move.
+#include "tools/move/move_plan.hpp"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+namespace sluice::tools {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr auto silence_before_drain = 50ms;
+constexpr auto report_interval = 250ms;
+constexpr auto unavailable_patience = 30'000ms;
+constexpr auto withheld_patience = 3s;
+constexpr std::size_t markers_max = 64;
+
+}  // namespace
+
+move_plan::move_plan(move_limits limits, source_traits source, time_point now)
+    : limits_{limits},
+      source_{source},
+      progress_{now},
+      quiet_since_{now},
+      report_due_{now},
+      redeliveries_{limits.window}
+{
+    if (source.may_loop && limits.until_empty)
+        quota_ = 0;
+}
+
+move_totals move_plan::totals() const noexcept
+{
+    auto out = totals_;
+    out.unknown += in_flight_;
+    return out;
+}
+
+std::optional<std::uint64_t> move_plan::goal() const noexcept
+{
+    return quota_ ? std::min(*quota_, limits_.count.value_or(*quota_)) : limits_.count;
+}
+
+std::uint64_t move_plan::wanted() const noexcept
+{
+    return goal().value_or(std::numeric_limits<std::uint64_t>::max()) - totals_.moved - in_flight_;
+}
+
+bool move_plan::can_take() const noexcept
+{
+    return !verdict_ && wanted() != 0 && in_flight_ < limits_.window && bytes_ < bytes_max;
+}
+
+bool move_plan::is_late(time_point now) const noexcept
+{
+    return limits_.timeout && now - progress_ > *limits_.timeout;
+}
+
+move_plan::action move_plan::next(time_point now)
+{
+    using enum action::kind;
+    check_limits(now);
+    if (verdict_ || !connected_)
+        return {};
+    if (in_flight_ == 0 && now >= report_due_) {
+        if (wanted() == 0)
+            return {count};
+        if (drain_ == drain_state::empty || is_late(now))
+            return {inspect};
+    }
+    if (drain_ != drain_state::none || !can_take())
+        return {};
+    if (auto const more = credit_due()) {
+        credit_ += more;
+        quiet_since_ = now;
+        return {grant, more};
+    }
+    if (!limits_.until_empty || in_flight_ != 0
+        || now - quiet_since_ < silence_before_drain + source_.round_trip)
+        return {};
+    drain_ = drain_state::quiet;
+    return {drain};
+}
+
+void move_plan::check_limits(time_point now)
+{
+    if (totals_.moved == limits_.count)
+        end(count_is_unsure_ ? move_verdict::count_unsure : move_verdict::complete);
+    else if (source_.keeps_messages && quota_is_current_ && totals_.moved == quota_)
+        on_exhausted();
+    else if (is_late(now) && in_flight_ != 0)
+        end(move_verdict::target_stalled);
+    else if (is_late(now) && !connected_)
+        end(move_verdict::source_unavailable);
+}
+
+/// Credit is exact, because a surplus message would count as a delivery attempt.
+std::uint32_t move_plan::credit_due() const noexcept
+{
+    auto const fitting = (bytes_max - bytes_) / (expected_size_ + 1) + (in_flight_ == 0 ? 1 : 0);
+    auto const target = std::min<std::uint64_t>({wanted(), limits_.window - in_flight_, fitting});
+    if (target <= credit_ || target - credit_ < credit_ / 4)
+        return 0;
+    return static_cast<std::uint32_t>(target - credit_);
+}
+
+void move_plan::on_traffic(time_point now)
+{
+    if (drain_ == drain_state::quiet)
+        drain_ = drain_state::fruitful;
+    else if (drain_ == drain_state::empty)
+        drain_ = drain_state::none;
+    if (in_flight_ == 0)
+        progress_ = now;
+    quiet_since_ = now;
+    unanswered_drains_ = 0;
+    empty_since_.reset();
+    doubt_.reset();
+}
+
+move_plan::ticket move_plan::on_delivery(std::size_t size, std::uint64_t fingerprint,
+                                         time_point now)
+{
+    on_traffic(now);
+    credit_ -= std::min<std::uint32_t>(credit_, 1);
+    ++in_flight_;
+    bytes_ += size;
+    expected_size_ = taken_ == 0 ? size : std::max(size, expected_size_ - expected_size_ / 8);
+    auto const is_distinct = std::exchange(last_fingerprint_, fingerprint) != fingerprint;
+    marker_ = is_distinct && taken_ != 0 ? fingerprint : 0;
+    if (lost_at_) {
+        auto const seen = redeliveries_.on_delivery(fingerprint);
+        if (seen == redelivery_watch::verdict::unsure)
+            count_is_unsure_ = true;
+        else
+            markers_.erase(fingerprint);
+        if (seen == redelivery_watch::verdict::repeated) {
+            --totals_.moved;
+            ++totals_.in_both;
+        }
+    }
+    return {.number = ++taken_, .size = size, .fingerprint = fingerprint};
+}
+
+void move_plan::record(ticket const& message, send_result result, bool accepted, time_point now)
+{
+    --in_flight_;
+    bytes_ -= message.size;
+    progress_ = now;
+    if (result != send_result::stored) {
+        ++(result == send_result::refused ? totals_.returned : totals_.unknown);
+        return on_failure();
+    }
+    ++(accepted ? totals_.moved : totals_.in_both);
+    if (accepted && source_.reconnects)
+        redeliveries_.on_done(message.fingerprint, message.number <= taken_before_loss_);
+}
+
+/// Only a drain that brings nothing counts. One is not enough from a broker that answers early, or
+/// after a loss, because a drain that begins on a detached link has no credit.
+void move_plan::on_drained(bool answered, time_point now)
+{
+    auto const was = std::exchange(drain_, drain_state::none);
+    if (answered)
+        credit_ = 0;
+    if (was != drain_state::quiet)
+        return;
+    if (!answered) {
+        // A silent host has to reach the idle timeout first, and a lost link may still be away.
+        if (!lost_at_ && ++unanswered_drains_ >= (source_.reconnects ? 4u : 1u))
+            end(move_verdict::drain_unanswered);
+        return;
+    }
+    empty_since_ = empty_since_.value_or(now);
+    if ((!source_.drains_early && !lost_at_) || now - *empty_since_ > 1s)
+        drain_ = drain_state::empty;
+}
+
+std::uint32_t move_plan::on_source_lost(bool by_peer, time_point now)
+{
+    lost_at_ = now;
+    taken_before_loss_ = taken_ + 1;  // One delivery can be on its way to on_delivery().
+    redeliveries_.on_lost();
+    empty_since_.reset();
+    doubt_.reset();
+    if (!source_.keeps_messages) {
+        quota_is_current_ = requeued_ = false;
+        if (!by_peer)
+            markers_.insert(markers_.size() < markers_max ? marker_ : 0);
+    }
+    marker_ = 0;
+    if (drain_ != drain_state::none) {
+        drain_ = drain_ == drain_state::empty ? drain_state::none : drain_state::cancelled;
+        credit_ = 0;
+    }
+    return credit_;
+}
+
+void move_plan::on_report(source_report const& report, time_point now)
+{
+    auto const at_quota = wanted() == 0;
+    if (drain_ == drain_state::empty)
+        drain_ = drain_state::none;
+    else if (!at_quota && !is_late(now))
+        return;  // Something has happened since the request.
+    report_due_ = now + report_interval;
+    if (!report.answered) {
+        if (!source_.reconnects || limits_.timeout)
+            doubt(move_verdict::source_unavailable, limits_.timeout ? 0ms : unavailable_patience,
+                  now);
+    } else if (!has_requeued(report, now)) {
+        return;
+    } else if (at_quota && (!quota_is_current_ || (report.is_estimate && !report.loops))) {
+        quota_is_current_ = true;
+        report_due_ = now;
+        quota_ = report.ready;
+        if (quota_)  // A count of 0 is confirmed by a drain.
+            quota_ = totals_.moved + std::max<std::uint64_t>(*quota_, 1);
+    } else if (!at_quota && report.ready > 0u && !source_.keeps_messages && !source_.is_filtered) {
+        doubt(move_verdict::withheld, withheld_patience, now);
+    } else {
+        on_exhausted();
+    }
+}
+
+/// A broker that has not noticed a lost connection still holds its messages, so the source only
+/// looks empty. The first report after their return is not used, because it may be older.
+bool move_plan::has_requeued(source_report const& report, time_point now)
+{
+    auto const waited = now - lost_at_.value_or(now);
+    auto const& others = report.other_consumers;
+    if (!lost_at_)
+        usual_consumers_ = others;
+    waits_for_requeue_ = !markers_.empty() && (others ? *others != 0 : waited < source_.hold_time);
+    // In a loop, a marker also comes back while its link is alive.
+    if (!requeued_ && quota_ && usual_consumers_ && others > usual_consumers_)
+        waits_for_requeue_ = true;
+    if (waits_for_requeue_ && (limits_.timeout || waited > 2 * source_.hold_time))
+        end(move_verdict::held_by_lost_link);
+    if (!requeued_)
+        empty_since_.reset();
+    return std::exchange(requeued_, !waits_for_requeue_) && requeued_;
+}
+
+/// Ends with `verdict` once reports have suggested it for `patience`.
+void move_plan::doubt(move_verdict verdict, std::chrono::milliseconds patience, time_point now)
+{
+    if (!doubt_ || doubt_->first != verdict)
+        doubt_ = {verdict, now};
+    if (now - doubt_->second >= patience)
+        end(verdict);
+}
+
+void move_plan::on_exhausted()
+{
+    end(limits_.count ? move_verdict::too_few : move_verdict::complete);
+}
+
+/// Ctrl-C is the normal end of a move that waits for new messages.
+void move_plan::on_interrupt()
+{
+    end(limits_.until_empty || limits_.count ? move_verdict::interrupted : move_verdict::complete);
+}
+
+void move_plan::on_failure()
+{
+    if (verdict_ == move_verdict::complete)
+        verdict_.reset();
+    end(move_verdict::failed);
+}
+
+void move_plan::end(move_verdict verdict) { verdict_ = verdict_.value_or(verdict); }
+
+}  // namespace sluice::tools

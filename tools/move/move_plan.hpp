@@ -1,0 +1,179 @@
+// The decisions of `sluice move`, as a state machine without I/O.
+#pragma once
+
+#include "tools/move/redelivery_watch.hpp"
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <set>
+
+namespace sluice::tools {
+
+/// What the user asked for.
+struct move_limits {
+    std::uint32_t window = 2000;           ///< messages requested or in flight
+    std::optional<std::uint64_t> count{};  ///< unset: no limit
+    bool until_empty = true;
+    std::optional<std::chrono::milliseconds> timeout{};  ///< without a moved message
+};
+
+/// What is known about the source at the start.
+struct source_traits {
+    bool may_loop = false;        ///< the target may lead back to it
+    bool keeps_messages = false;  ///< it is browsed, or is a stream
+    bool is_filtered = false;
+    bool drains_early = false;  ///< it can answer a drain while it has messages
+    bool reconnects = false;
+    std::chrono::milliseconds round_trip{0};
+    /// How long the broker may take to notice a dead connection and requeue its messages.
+    std::chrono::milliseconds hold_time{60'000};
+};
+
+/// What the broker says about the source.
+struct source_report {
+    bool answered = true;                            ///< if not, a later request may succeed
+    std::optional<std::uint64_t> ready{};            ///< unset: this broker does not tell
+    std::optional<std::uint64_t> other_consumers{};  ///< a lost link of ours is one
+    bool is_estimate = false;                        ///< `ready` may be too low
+    bool loops = false;  ///< messages of an earlier estimate are back in the source
+};
+
+/// Where the messages are that were taken from the source.
+struct move_totals {
+    std::uint64_t moved = 0;     ///< accepted by the target, then at the source
+    std::uint64_t in_both = 0;   ///< accepted by the target, but the source delivers them again
+    std::uint64_t returned = 0;  ///< only in the source
+    std::uint64_t unknown = 0;   ///< in the source, and perhaps in the target
+};
+
+enum class send_result : std::uint8_t { stored, refused, unknown };
+
+enum class move_verdict : std::uint8_t {
+    complete,
+    interrupted,
+    failed,  ///< by a message or a link
+    too_few,
+    count_unsure,
+    drain_unanswered,
+    source_unavailable,
+    target_stalled,
+    withheld,
+    held_by_lost_link,
+};
+
+/// Decides how much to request, what to accept, and when the work is complete.
+///
+/// Promises, tested on generated cases in tests/tools/move_plan_test.cpp:
+///  1. A message is accepted at the source only after the target has stored it.
+///  2. `complete` means that the target has the requested number of distinct messages or, without
+///     a count, all that were ready at the start.
+///  3. No message is taken while the window is full or bytes_max are in flight.
+///  4. A move until the source is empty ends even if the target leads back to the source.
+class move_plan {
+public:
+    using time_point = std::chrono::steady_clock::time_point;
+    static constexpr std::size_t bytes_max = std::size_t{32} << 20;
+
+    struct action {
+        /// `inspect` and `count` need on_report(). For `count`, browsing is worth its cost.
+        enum class kind : std::uint8_t { none, grant, drain, inspect, count };
+        kind what = kind::none;
+        std::uint32_t credit = 0;
+    };
+    /// A message in flight.
+    struct ticket {
+        std::uint64_t number = 0;
+        std::size_t size = 0;
+        std::uint64_t fingerprint = 0;
+    };
+
+    move_plan(move_limits limits, source_traits source, time_point now);
+
+    /// Call it after events and as time passes, until it returns `none`.
+    action next(time_point now);
+    bool can_take() const noexcept;
+
+    /// @param fingerprint a hash of the content; needed only if the source reconnects
+    ticket on_delivery(std::size_t size, std::uint64_t fingerprint, time_point now);
+    /// @param accept accepts the message at the source, and returns whether its link still exists
+    template <class Accept>
+    void on_outcome(ticket const& message, send_result result, time_point now, Accept accept)
+    {
+        record(message, result, result == send_result::stored && accept(), now);
+    }
+    /// Part of a message has arrived.
+    void on_traffic(time_point now);
+    /// @pre every message that arrived before the drain's end has been taken
+    void on_drained(bool answered, time_point now);
+    void on_report(source_report const& report, time_point now);
+    /// @param by_peer the broker ended the link itself, so it has requeued its messages
+    /// @returns the credit to set; 0 also cancels a drain
+    std::uint32_t on_source_lost(bool by_peer, time_point now);
+    void on_connection(bool is_open) noexcept { connected_ = is_open; }
+    void on_interrupt();
+    void on_failure();
+
+    /// Once it is set, nothing more is taken. A message in flight can still make it `failed`.
+    std::optional<move_verdict> verdict() const noexcept { return verdict_; }
+    /// Messages in flight count as unknown.
+    move_totals totals() const noexcept;
+    std::size_t in_flight() const noexcept { return in_flight_; }
+    /// How many messages it expects to move in all, if that is known.
+    std::optional<std::uint64_t> goal() const noexcept;
+    bool waits_for_requeue() const noexcept { return waits_for_requeue_; }
+
+private:
+    enum class drain_state : std::uint8_t {
+        none,
+        quiet,      ///< running, and nothing has arrived
+        fruitful,   ///< running, and something has arrived
+        cancelled,  ///< by the loss of the link
+        empty,      ///< over, and the source has nothing for us
+    };
+
+    std::uint64_t wanted() const noexcept;
+    bool is_late(time_point now) const noexcept;
+    void check_limits(time_point now);
+    std::uint32_t credit_due() const noexcept;
+    void record(ticket const& message, send_result result, bool accepted, time_point now);
+    bool has_requeued(source_report const& report, time_point now);
+    void doubt(move_verdict verdict, std::chrono::milliseconds patience, time_point now);
+    void on_exhausted();
+    void end(move_verdict verdict);
+
+    move_limits limits_;
+    source_traits source_;
+    std::optional<move_verdict> verdict_;
+    move_totals totals_;
+
+    std::uint64_t taken_ = 0;
+    std::size_t in_flight_ = 0;
+    std::size_t bytes_ = 0;                      // in flight
+    std::uint32_t credit_ = 0;                   // granted and not yet taken
+    std::size_t expected_size_ = bytes_max / 4;  // of the next messages
+    time_point progress_;                        // for the timeout
+    time_point quiet_since_;
+
+    std::optional<std::uint64_t> quota_;  // against loops: the most to move before a new count
+    bool quota_is_current_ = false;
+    drain_state drain_ = drain_state::none;
+    unsigned unanswered_drains_ = 0;
+    std::optional<time_point> empty_since_;
+    std::optional<std::pair<move_verdict, time_point>> doubt_;  // and since when
+    time_point report_due_;
+
+    bool connected_ = true;
+    std::optional<time_point> lost_at_;
+    std::optional<std::uint64_t> usual_consumers_;  // others, before the first loss
+    std::uint64_t taken_before_loss_ = 0;
+    redelivery_watch redeliveries_;
+    bool count_is_unsure_ = false;
+    std::uint64_t last_fingerprint_ = 0;
+    std::uint64_t marker_ = 0;         // the link's last message; 0 if none can be recognised
+    std::set<std::uint64_t> markers_;  // of lost links; a redelivery shows that one has ended
+    bool requeued_ = true;             // an earlier report showed that no lost link is left
+    bool waits_for_requeue_ = false;
+};
+
+}  // namespace sluice::tools
