@@ -846,7 +846,6 @@ bool sender_core::needs_private_session() const
 
 void sender_core::suspend_sends()
 {
-    core().trials().give_back(this);
     sends_.for_each([&](send& s) {
         auto const id = s.id;
         if (auto why = s.is_pending() ? why_not_replayable(s) : nullptr)

@@ -33,8 +33,9 @@ bool send_recovery::on_objection(objection what, undecided_sends sends) noexcept
     }
     ++strikes_;
     trials_ = isolates_ && (takes_turns_ || !what.is_shared) ? trials_ + 1 : 0;
-    // Other traffic may never pause, so two failed trials count as much as one without company.
-    auto const is_singled_out = (!what.is_shared && !sends.has_presettled) || trials_ >= 2;
+    // Other senders wait after a failed trial, but presettled messages and new links never do.
+    constexpr unsigned trials_max = 4;
+    auto const is_singled_out = (!what.is_shared && !sends.has_presettled) || trials_ >= trials_max;
     if (sends.count == 1 && is_singled_out && strikes_ >= what.strikes_max) {
         suspects_end_ = 0;
         set_isolation(false);

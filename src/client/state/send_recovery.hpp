@@ -119,6 +119,7 @@ struct lost_send {
 replay_obstacle obstacle_to_replay(lost_send send) noexcept;
 
 /// Lets one sender of a connection at a time try its suspects, so that an objection has one cause.
+/// The turn outlasts a reconnect, so that senders that disturbed one trial wait during the next.
 class trial_turn {
 public:
     /// A sender that gets no credit or no outcome must not hold the others up for longer.
