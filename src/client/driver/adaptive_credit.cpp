@@ -16,12 +16,10 @@ void adaptive_credit::read(receiver_counters& into) const noexcept
     into.credit_wait = microseconds{credit_wait_us_.load(std::memory_order_relaxed)};
 }
 
-void adaptive_credit::on_attached(bool drains, prefetch_policy::releasing releases) noexcept
+void adaptive_credit::on_attached(prefetch_policy::link_facts link) noexcept
 {
-    policy_.on_attached(
-        {.round_trip = std::chrono::floor<microseconds>(clock::now() - attach_sent_),
-         .drains = drains,
-         .releases = releases});
+    link.round_trip = std::chrono::floor<microseconds>(clock::now() - attach_sent_);
+    policy_.on_attached(link);
 }
 
 void adaptive_credit::on_drain() noexcept

@@ -34,7 +34,8 @@ public:
     void read(receiver_counters& into) const noexcept;
 
     void on_attach_sent() noexcept { attach_sent_ = clock::now(); }
-    void on_attached(bool drains, prefetch_policy::releasing releases) noexcept;
+    /// @param link its round trip is measured here
+    void on_attached(prefetch_policy::link_facts link) noexcept;
     void on_arrival(std::size_t size) noexcept
     {
         ++seen_.arrived;

@@ -128,7 +128,7 @@ result<engine::link*> receiver_core::attach(engine::session& on)
     auto made = on.attach_receiver(to_engine());
     if (!made)
         return unexpected{made.error()};
-    if (core().profile().mishandles_lowered_credit)
+    if (core().profile().mishandles_lowered_credit || core().profile().ignores_delivery_count)
         (*made)->expect_overruns();
     if (core().profile().needs_session_flow_to_resume)
         on.separate_session_flows();
@@ -263,8 +263,10 @@ void receiver_core::set_free_workers(std::uint32_t count)
 void receiver_core::start_adapting()
 {
     auto const peer = core().is_server() ? peer_profile{} : core().profile();
-    adaptive_->on_attached(peer.completes_drains,
-                           releasing_for(options_, source_of(engine()->remote_attach()), peer));
+    adaptive_->on_attached(
+        {.drains = peer.completes_drains,
+         .releases = releasing_for(options_, source_of(engine()->remote_attach()), peer),
+         .tops_up = !peer.ignores_delivery_count});
 }
 
 [[gnu::noinline]] void receiver_core::adapt_credit()

@@ -49,6 +49,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.completes_drains = node || rabbitmq4 || broker_j || artemis || classic;
     p.answers_drain_early = classic || artemis;
     p.mishandles_lowered_credit = classic || artemis;
+    p.ignores_delivery_count = rabbitmq3;
     p.needs_session_flow_to_resume = broker_j;
     p.fails_on_mixed_settlement = broker_j;
     p.requeues_released = node || rabbitmq || broker_j || artemis;

@@ -52,6 +52,8 @@ struct peer_profile {
     /// If credit is lowered while deliveries are on their way, it sends all that it has queued, or
     /// stops in the middle of a delivery.
     bool mishandles_lowered_credit = false;
+    /// It ignores a flow's delivery-count, so deliveries in flight come on top of the new credit.
+    bool ignores_delivery_count = false;
     /// A link's flow that reopens the session window restarts only that link.
     bool needs_session_flow_to_resume = false;
     /// It drops the connection if it reads a presettled and an unsettled delivery of one link

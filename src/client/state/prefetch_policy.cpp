@@ -72,6 +72,12 @@ prefetch_policy::actions prefetch_policy::update(engine::prefetch_observation co
         return due;
     if (!due.credit)
         due.credit = controller_.update(o);
+    if (!link_.tops_up && due.credit > o.credit
+        && (o.credit > 0 || o.queued > controller_.window() / 2)) {
+        due.credit.reset();
+        if (o.credit == 0)
+            controller_.on_drain();  // No grant is on its way, so there is none to time.
+    }
     auto const stock = std::uint64_t{due.credit.value_or(o.credit)} + o.queued;
     if (stock <= stock_min())
         mark_.reset();

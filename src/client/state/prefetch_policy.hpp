@@ -24,6 +24,7 @@ public:
         duration round_trip{};  ///< of the attach
         bool drains = false;    ///< false: credit is withdrawn by lowering it
         releasing releases = releasing::never;
+        bool tops_up = true;  ///< false: credit is granted only when none is left
     };
     struct actions {
         std::optional<std::uint32_t> credit{};
