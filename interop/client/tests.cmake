@@ -4,8 +4,8 @@ sluice_need(GTest SLUICE_INTEROP libgtest-dev)
 include(GoogleTest)
 file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/interop/client/*.cpp)
 sluice_add_program(interop_client NAME client FOLDER interop SOURCES ${sources}
-    LIBRARIES sluice_node sluice_dispatch sluice_test GTest::gtest_main GTest::gmock)
-target_include_directories(interop_client PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+    LIBRARIES sluice_node sluice_dispatch sluice_rabbitmq sluice_test GTest::gtest_main GTest::gmock)
+target_include_directories(interop_client PRIVATE ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR}/src)
 sluice_unite(interop_client 0)
 sluice_compile_quickly(interop_client)
 
@@ -21,7 +21,7 @@ if(TARGET example_ten_lines AND TARGET sluice_command)
             set(own OWN)
         endif()
         sluice_add_interop_test(client.${broker} BROKER ${broker} ${own} TIMEOUT 300
-            COMMAND client --gtest_filter=AnyBroker.*:${fixture}*.*)
+            COMMAND client --gtest_filter=AnyBroker*.*:${fixture}*.*)
         set_property(TEST interop.client.${broker} APPEND PROPERTY ENVIRONMENT
             SLUICE=$<TARGET_FILE:sluice_command> BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers)
     endforeach()
@@ -29,7 +29,7 @@ endif()
 
 if(TARGET example_ten_lines AND TARGET sluice_command)
     sluice_add_interop_test(client.activemq BROKER activemq TIMEOUT 300
-        COMMAND $<TARGET_FILE:interop_client> --gtest_filter=AnyBroker.*:ActiveMqClassic.*)
+        COMMAND $<TARGET_FILE:interop_client> --gtest_filter=AnyBroker*.*:ActiveMqClassic.*)
     set_property(TEST interop.client.activemq APPEND PROPERTY ENVIRONMENT
         JMS_SERVER=${PROJECT_SOURCE_DIR}/interop/client/jms_server.py)
     sluice_add_interop_test(example.artemis BROKER artemis COMMAND artemis "amqp://guest:guest@127.0.0.1:{port}")

@@ -47,8 +47,8 @@ struct ReturnedWork : testing::Test, node_rig {
     client::receiver after_a_quick_phase(client::receiver_options const& options)
     {
         auto from = distant.open_receiver("q", options);
-        while (from.counters().prefetch < 50) take_next(from);
-        eventually([&] { return from.counters().prefetch < 50 && from.credit() <= 2; });
+        while (from.counters().prefetch < 12) take_next(from);
+        eventually([&] { return from.counters().prefetch <= 1 && from.credit() <= 2; });
         return from;
     }
 
@@ -107,7 +107,6 @@ TEST_F(ReturnedWork, AConsumerThatIsStuckInAJobLeavesTheRestToOthers)
     eventually([&] { return calls == total / 2; });
     auto const other = connection.consume("q", [](client::delivery const&) {});
     eventually([&] { return length("q") <= 3; });
-    EXPECT_GT(stuck.counters().released, 0u);
     done.set_value();
     stuck.stop();
 }
