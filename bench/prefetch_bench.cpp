@@ -1,8 +1,9 @@
 // One run of a prefetch benchmark against a broker on 127.0.0.1. It prints one line of JSON.
 // bench/driver/prefetch.py composes the runs.
 //
-// usage: prefetch_bench backlog|workers|fill|slowdown [--OPTION [VALUE]]...
+// usage: prefetch_bench backlog|workers|changing|fill|slowdown [--OPTION [VALUE]]...
 #include "../tests/support/delay_relay.hpp"
+#include "support/changing_load.hpp"
 #include "support/peer_main.hpp"
 #include "support/prefetch_workers.hpp"
 
@@ -10,6 +11,7 @@
 #include <sluice/rabbitmq/management.hpp>
 
 #include <cstdio>
+#include <deque>
 #include <optional>
 
 namespace sluice::bench::prefetch {
@@ -31,6 +33,7 @@ struct settings {
     std::uint32_t job_ms = 50;
     std::uint32_t late_ms = 0;  ///< when three workers join; 0: one worker is five times slower
     std::uint32_t window = 0;   ///< of the pipeline; 0: its default
+    load_shape shape;
 };
 
 class run {
@@ -82,6 +85,23 @@ public:
             throw std::runtime_error{"the workers did not finish in 120 s"};
         auto const work = static_cast<double>(s_.count) * job;
         std::printf("{\"time\": %.3f}\n", taken / (uneven ? work / 3.2 : (work + 3 * late) / 4));
+    }
+
+    /// The same for consumers whose load changes. Each has its own threads, as a process would.
+    void changing()
+    {
+        if (s_.shape.consumers == 0 || s_.shape.every == 0)
+            throw std::runtime_error{"--consumers and --every must be at least 1"};
+        auto shape = s_.shape;
+        shape.jobs = s_.count;
+        shape.long_ms = s_.job_ms;
+        shape.late_ms = s_.late_ms;
+        std::deque<client::container> instances(shape.consumers);
+        std::vector<client::connection> connections;
+        for (auto& each : instances) connections.push_back(each.connect(url()));
+        changing_load load{shape, container_.connect(url_at(s_.port)).open_sender(address_),
+                           connections, s_.prefetch};
+        std::printf("{\"time\": %.3f}\n", load.run());
     }
 
     /// The rate of a send pipeline, from the attach to the last outcome.
@@ -166,10 +186,11 @@ try {
     using sluice::bench::prefetch::run;
     std::map<std::string, void (run::*)()> const works{{"backlog", &run::backlog},
                                                        {"workers", &run::workers},
+                                                       {"changing", &run::changing},
                                                        {"fill", &run::fill},
                                                        {"slowdown", &run::slowdown}};
     if (argc < 2 || !works.contains(argv[1]))
-        throw std::runtime_error{"expected backlog, workers, fill or slowdown"};
+        throw std::runtime_error{"expected backlog, workers, changing, fill or slowdown"};
     sluice::bench::prefetch::settings s;
     sluice::bench::parse_peer_options({argv + 2, argv + argc},
                                       {{"--port", &s.port},
@@ -182,6 +203,12 @@ try {
                                        {"--limit-ms", &s.limit_ms},
                                        {"--job-ms", &s.job_ms},
                                        {"--late-ms", &s.late_ms},
+                                       {"--consumers", &s.shape.consumers},
+                                       {"--concurrency", &s.shape.concurrency},
+                                       {"--quick", &s.shape.quick},
+                                       {"--idle-ms", &s.shape.idle_ms},
+                                       {"--every", &s.shape.every},
+                                       {"--short-ms", &s.shape.short_ms},
                                        {"--window", &s.window}});
     run one{s};
     (one.*works.at(argv[1]))();

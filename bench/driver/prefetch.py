@@ -22,6 +22,24 @@ BACKLOGS = {
 }
 SCRIPTS = {"Broker-J": "broker-j", "Artemis": "artemis", "RabbitMQ 4": "rabbitmq4"}
 WORKERS = {"One worker of four is five times slower": 0, "Three workers join 0.3 s late": 300}
+CHANGING = {
+    "200 jobs of 50 ms; three consumers join late": {"count": 200, "late_ms": 300},
+    "200 jobs of 50 ms behind 100 quick messages": {"count": 200, "quick": 100},
+    "The same behind 1,000": {"count": 200, "quick": 1000},
+    "The same after 3,000 and an idle second": {"count": 200, "quick": 3000, "idle_ms": 1000},
+    "`concurrency` 32, jobs of 50 ms; three join late": {"count": 4000, "concurrency": 32, "late_ms": 1000},
+    "One job in 100 takes 400 ms, the others no time": {"count": 2000, "every": 100, "job_ms": 400},
+    "One in 10 takes 100 ms, the others 2 ms": {"count": 800, "every": 10, "job_ms": 100, "short_ms": 2},
+    "One in 1,000 takes 2 s, the others 4 ms": {"count": 2000, "every": 1000, "job_ms": 2000, "short_ms": 4},
+    "One consumer, 50 ms away; 200 jobs of 1 ms after an idle second": {
+        "count": 200,
+        "consumers": 1,
+        "job_ms": 1,
+        "quick": 100,
+        "idle_ms": 1000,
+        "round_trip_ms": 50,
+    },
+}
 AMPLE_CREDIT = "--credit", "65536", "--incoming-window", "131072"
 
 
@@ -90,6 +108,20 @@ def workers(context: Context, broker: str, port: int) -> Results:
     return results
 
 
+def changing(context: Context, port: int) -> Results:
+    """The contenders of a case run at the same time, as in workers()."""
+    results: Results = {}
+    for name, load in CHANGING.items():
+        options = {"round_trip_ms": 10, "job_ms": 50} | load
+        if context.smoke:
+            options = {key: min(value, 4) for key, value in options.items()}
+        one = partial(run, context, "changing", port=port, **options)
+        with ThreadPoolExecutor() as pool:
+            runs = {p: pool.submit(one, queue=new_queue(), prefetch=p) for p in ("10", "100", "adaptive")}
+        results[f"changing/{NODE}/{name}"] = {prefetch: [future.result()] for prefetch, future in runs.items()}
+    return results
+
+
 def fill(context: Context, round_trip: int, window: int, *node_options: str) -> Sample:
     with servers.node(context.sluice, *node_options) as node:
         count = 1000 if context.smoke else 2_000_000
@@ -100,6 +132,7 @@ def measure(context: Context) -> Results:
     context = replace(context, rounds=min(context.rounds, 3))
     with servers.node(context.sluice) as node:
         results = backlogs(context, NODE, node.port) | workers(context, NODE, node.port)
+        results |= changing(context, node.port)
         queue = Backlog(context, node.port, 100, BACKLOGS[NODE]["100 B"])
         handlers = {prefetch: partial(queue.empty, 0, prefetch) for prefetch in ("default", "adaptive", "consumer")}
         results["consumer"] = interleave(context, "consumer", handlers)
@@ -200,7 +233,12 @@ def render(results: Results) -> str:
         for name, samples in handlers.items()
     ]
     held = [[case, *medians(samples, "held")] for case, samples in results["slowdown"].items()]
+    loads = [
+        [case, *(medians(samples, "time")[0] for samples in rounds.values())]
+        for _, case, rounds in cases_of(results, "changing")
+    ]
     tables = (
+        table(["`consume()` four times, 10 ms away, time / ideal", "Fixed 10", "Fixed 100", "Adaptive"], loads),
         table(["Filling the node, messages/s", "Credit 500", "Credit 65,536", "Adaptive", "Adaptive / 65,536"], fills),
         table(["Empty handler, no relay", "Messages/s", "Against default", "Against adaptive"], consumers),
         table(["An empty handler suddenly takes 50 ms", "Messages prefetched"], held),
