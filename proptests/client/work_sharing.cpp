@@ -274,6 +274,19 @@ RC_GTEST_PROP(WorkSharing, SlowJobsBehindQuickOnesAreShared, ())
     RC_CLASSIFY(it.released > 0, "released");
 }
 
+RC_GTEST_PROP(WorkSharing, AConsumerThatIsStuckKeepsOneMessageForEachWorker, ())
+{
+    auto const given = some_setup(16);
+    auto const quick = some(10, 2'000);
+    market it{given};
+    it.produce(quick, {some(1us, 200us)});
+    it.produce(2'000, {1h});
+    auto const& only = it.join();
+    it.run_for(1min);
+    auto const is_first_delivery = [&](std::size_t id) { return it.jobs[id].releases == 0; };
+    RC_ASSERT(std::ranges::count_if(only.inbox, is_first_delivery) <= given.workers + 1);
+}
+
 RC_GTEST_PROP(WorkSharing, IdleCreditIsWithdrawn, ())
 {
     auto given = some_setup(16);

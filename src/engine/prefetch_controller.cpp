@@ -111,7 +111,7 @@ void prefetch_controller::account(prefetch_observation const& o) noexcept
         period_->idle += passed * std::max(1u, last_->waiters) / workers_;
     period_->taken += taken;
     // Free workers all take a message at once. Only their next ones show how long a job takes.
-    auto const is_rate = period_->taken >= 2 * std::uint64_t{workers_} - 1;
+    auto const is_rate = period_->taken >= 3 * std::uint64_t{workers_} - 2;
     if (taken > 0 && is_rate && period_->length >= std::max(period_min, credit_cycle())) {
         on_period(*period_);
         period_ = period{};

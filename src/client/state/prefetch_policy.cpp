@@ -95,9 +95,10 @@ prefetch_policy::actions prefetch_policy::review(engine::prefetch_observation co
     }
     // Messages that have only just arrived do not show that the application is slow.
     auto const is_behind = queued_since_ && 2 * (o.now - *queued_since_) >= o.now - mark_->time;
-    release_due_ = is_behind && o.queued > most && o.arrived != examined_ && !keeps_
-                   && link_.releases != releasing::never;
     controller_.shrink_to(need(o));
+    auto const has_candidates = o.arrived != examined_ || controller_.window() < kept_;
+    release_due_ = is_behind && o.queued > most && has_candidates && !keeps_
+                   && link_.releases != releasing::never;
     auto const room = controller_.window() - std::min(controller_.window(), o.queued);
     auto const withdraws = o.credit > room;
     if (link_.drains && (withdraws || release_due_)) {
@@ -126,6 +127,7 @@ bool prefetch_policy::claim_release(engine::prefetch_observation const& o, bool 
         || (link_.releases == releasing::in_order && !drained))
         return false;
     examined_ = o.arrived;
+    kept_ = controller_.window();
     return true;
 }
 
