@@ -12,6 +12,7 @@
 
 #include <atomic>
 #include <cstdlib>
+#include <fstream>
 #include <future>
 #include <memory>
 #include <set>
@@ -48,9 +49,48 @@ TEST_F(ActiveMqClassic, RunsTheExampleOfTheGuide)
 TEST_F(ActiveMqClassic, ASecondConnectionNeedsItsOwnContainerId)
 {
     EXPECT_THAT([&] { container.connect(url).begin(); },
-                testing::ThrowsMessage<std::exception>(testing::HasSubstr("already connected")));
+                testing::ThrowsMessage<std::exception>(
+                    testing::ContainsRegex("already connected.*connection_options::container_id")));
     container.connect(url, {.container_id = "second"}).open_sender(queue).send("x").or_throw();
     EXPECT_EQ(take(connection.open_receiver(queue)), "x");
+}
+
+TEST_F(ActiveMqClassic, AMessageThatMakesTheBrokerCloseFailsAlone)
+{
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
+    std::ifstream log{std::string{std::getenv("BROKER_DIR")} + "/broker.log"};
+    std::string line;
+    while (std::getline(log, line) && !line.starts_with("limited_port=")) {}
+    client::connection_options options{.reconnect = client::reconnect_options{.max_delay = 500ms}};
+    options.container_id = "limited";
+    auto const limited =
+        container.connect("amqp://127.0.0.1:" + line.substr(line.find('=') + 1), options);
+    auto const to = limited.open_sender(queue);
+    auto const from = limited.open_receiver(queue);
+    for (auto const size : {2'000'000u, 20'000'000u}) {
+        EXPECT_THAT(
+            [&] { to.send(std::string(size, 'x')); },
+            testing::ThrowsMessage<std::exception>(testing::HasSubstr("amqp:decode-error")));
+        to.send("small").or_throw();
+        EXPECT_EQ(take(from), "small");
+    }
+}
+
+TEST_F(ActiveMqClassic, ALongSelectorNeedsOnlyTheOptionThatTheErrorsName)
+{
+    client::receiver_options options;
+    options.source.filter = client::source_filters{.selector = "tile IS NULL OR tile = '"
+                                                               + std::string(100'000, 'x') + "'"}
+                                .encoded();
+    auto const names_option = testing::ThrowsMessage<std::exception>(
+        testing::HasSubstr("raise connection_options::max_frame_size"));
+    EXPECT_THAT([&] { connection.open_receiver(queue, options); }, names_option);
+    auto const half =
+        container.connect(url, {.outgoing_frame_max = 131'072, .container_id = "half"});
+    EXPECT_THAT([&] { half.open_receiver("elsewhere", options); }, names_option);
+    connection.open_sender(queue).send("x").or_throw();
+    auto const wide = container.connect(url, {.max_frame_size = 131'072, .container_id = "wide"});
+    EXPECT_EQ(take(wide.open_receiver(queue, options)), "x");
 }
 
 TEST_F(ActiveMqClassic, ReconnectsWhileTheBrokerStillHoldsTheContainerId)

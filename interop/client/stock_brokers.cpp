@@ -1,6 +1,7 @@
 // The client with default options on brokers with stock settings. Runs under interop/with-broker,
 // in the build folder.
 #include "support/client_rig.hpp"
+#include "support/recorded_log.hpp"
 
 #include <sluice/client/responder.hpp>
 #include <sluice/client/source_filters.hpp>
@@ -77,6 +78,41 @@ TEST_F(AnyBroker, RedeliversAfterAHandlerFails)
     });
     EXPECT_TRUE(eventually([&] { return from.counters().accepted == 1; }));
     EXPECT_FALSE(from.error());
+}
+
+TEST_F(AnyBroker, ACloseLogsTheDetachedSendsThatItFails)
+{
+    recorded_log log;
+    client::container own{client::container_options{.log = log.sink()}};
+    auto const closed_early = own.connect(broker_url());
+    auto const to = closed_early.open_sender(queue_address("q"));
+    // An unfinished message holds the others back, however fast the broker is.
+    auto const ahead = to.stream();
+    for (int i = 0; i < 500; ++i) to.async_send("x", boost::asio::detached);
+    closed_early.close();
+    EXPECT_THAT(log.wait_for("unseen"), testing::ContainsRegex("q': 500 sends failed"));
+}
+
+TEST_F(BrokerJ, ALongSelectorNeedsOnlyTheOptionThatTheErrorNames)
+{
+    client::receiver_options options;
+    options.source.filter =
+        client::source_filters{.selector = "tile = '" + std::string(100'000, 'x') + "'"}.encoded();
+    EXPECT_THAT([&] { connection.open_receiver("q", options); },
+                testing::ThrowsMessage<std::exception>(
+                    HasSubstr("raise connection_options::max_frame_size")));
+    EXPECT_NO_THROW(container.connect(broker_url(), {.max_frame_size = 262'144})
+                        .open_receiver("q", options)
+                        .close());
+}
+
+TEST_F(BrokerJ, AMissingQueueIsReportedOnceWithAdviceAndCode)
+{
+    EXPECT_THAT([&] { connection.open_sender("missing"); },
+                testing::ThrowsMessage<std::exception>(
+                    testing::AllOf(HasSubstr("amqp:not-found"),
+                                   testing::Not(testing::ContainsRegex("refused.*refused")),
+                                   testing::EndsWith(" [sluice:36]"))));
 }
 
 TEST_F(Artemis, RunsTheAtLeastOnceExample)

@@ -15,7 +15,7 @@ function(add_rabbitmq_test name filter environment)
         BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers ${environment})
 endfunction()
 
-add_rabbitmq_test(rabbitmq4.cluster "RabbitMqCluster.*" RABBITMQ4_NODES=3 SERIAL TIMEOUT 600)
+add_rabbitmq_test(rabbitmq4.cluster "RabbitMqCluster.*:RabbitMqClusterHosts.*" RABBITMQ4_NODES=3 SERIAL TIMEOUT 600)
 add_rabbitmq_test(soak.rabbitmq4.cluster "RabbitMqCluster.*" "RABBITMQ4_NODES=3;ROUNDS=3;DOWN_SECONDS=90"
     SERIAL SOAK TIMEOUT 2400)
 add_rabbitmq_test(soak.rabbitmq4.tokens "*.FiveSecondTokens*" "RABBITMQ4_OAUTH=1;TOKEN_SECONDS=60" SOAK TIMEOUT 300)
