@@ -79,7 +79,8 @@ public:
     client::sender sender;
     client::receiver receiver;
 
-    explicit scene(unsigned seed = 1, client::reconnect_options again = {})
+    explicit scene(unsigned seed = 1, client::reconnect_options again = {},
+                   char const* product = "")
         : network_{std::make_shared<simulated_network>(seed)}
     {
         container_.emplace(client::container_options{.log_threshold = client::log_level::off,
@@ -89,6 +90,7 @@ public:
                                      .audit = client::audit_mode::off};
         client::listener_options served{.connection = o};
         served.connection.idle_timeout = 0s;
+        served.connection.properties = encoded(value{value_map{{symbol{"product"}, product}}});
         served.acceptor = [this](auto&&...) {
             return std::shared_ptr<net::tcp_listener>{network_};
         };
@@ -143,6 +145,10 @@ public:
         if (how == level::detach)
             object_to(giver_);
         wait(50ms);
+    }
+    void fall_silent()
+    {
+        for (int i = 0; i < 20; ++i) inflict(network_fault::silence);  // each picks a direction
     }
     void inflict(network_fault what) { network_->inflict(what); }
     /// Whether a new message passes each way.
@@ -250,7 +256,7 @@ TEST(Objections, AFinalConditionEndsTheServiceWithItsCause)
 
 RC_GTEST_PROP(Objections, ABusyServiceResumesAfterASeriesOfThem, ())
 {
-    scene s{*rc::gen::arbitrary<unsigned>()};
+    scene s{*rc::gen::arbitrary<unsigned>(), {}, *rc::gen::arbitrary<bool>() ? "RabbitMQ" : ""};
     for (auto left = *rc::gen::element(1, 2, 4); left > 0; --left) {
         s.how = any_level();
         s.with.condition = any_other_condition();
@@ -270,7 +276,7 @@ RC_GTEST_PROP(Objections, APeerThatFailsForEverCausesNoFastLoop, ())
     client::reconnect_options again;
     if (*rc::gen::arbitrary<bool>())
         again.urls = {"127.0.0.1:2"};
-    scene s{*rc::gen::arbitrary<unsigned>(), again};
+    scene s{*rc::gen::arbitrary<unsigned>(), again, *rc::gen::arbitrary<bool>() ? "RabbitMQ" : ""};
     s.how = any_level();
     s.with.condition = any_other_condition();
     auto const at_attach = *rc::gen::arbitrary<bool>();
@@ -430,10 +436,21 @@ TEST(OtherHosts, ComeFirstAfterSilence)
 {
     scene s{1, {.urls = {"127.0.0.1:1", "127.0.0.1:2"}}};  // The first host is listed twice.
     s.wait(2s);
-    for (int i = 0; i < 20; ++i) s.inflict(network_fault::silence);  // each picks a direction
+    s.fall_silent();
     s.wait(6s);
     EXPECT_EQ(s.dialled, (std::vector<std::uint16_t>{1, 2}));
     EXPECT_TRUE(s.works());
+}
+
+/// On RabbitMQ, a restored receiver has a session of its own.
+TEST(OtherHosts, TakeOverAReceiverThatWasRestoredBefore)
+{
+    scene s{1, {.urls = {"127.0.0.1:2"}}, "RabbitMQ"};
+    for (int round = 0; round < 3; ++round) {
+        s.fall_silent();
+        s.wait(7s);
+        ASSERT_TRUE(s.works()) << "round " << round;
+    }
 }
 
 TEST(ReconnectSteps, AStepOutlastsTheTimeoutOnlyWhileItMakesProgress)

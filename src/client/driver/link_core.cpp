@@ -517,7 +517,8 @@ void link_core::release_engine_link(engine::link& gone)
 
 bool link_core::on_private_session_ended(std::error_code code)
 {
-    if (core().engine().state() != engine::connection_state::opened)
+    // A connection that this side has failed stays open until its close is written.
+    if (!core().engine().opened() || ended_with_connection(engine_link_->session(), code))
         return false;
     on_blamed(code);
     return true;

@@ -249,7 +249,7 @@ void session_core::handle(engine::event const& e)
         return;
     case engine::event_kind::session_ended: {
         publish();
-        if (!ended() && is_by_connection(e.code) && connection_->is_curable(e.code))
+        if (!ended() && ended_with_connection(*engine_, e.code) && connection_->is_curable(e.code))
             return;  // it waits for the connection: see lose()
         if (!restore_after_end(e.code))
             on_ended(ended() ? failure() : why_ended(e.code));
@@ -264,20 +264,18 @@ void session_core::handle(engine::event const& e)
     }
 }
 
-/// Ended without a word of its own, and all at once: that is what the end of the connection does to
-/// it.
-bool session_core::is_by_connection(std::error_code code) const
+bool ended_with_connection(engine::session const& session, std::error_code code)
 {
     return code && code != sluice::error::session_ended_by_peer
            && code != sluice::error::channel_max_exceeded
-           && engine_->state() == engine::session_state::ended;
+           && session.state() == engine::session_state::ended;
 }
 
 failure_ptr session_core::why_ended(std::error_code code) const
 {
     auto error = engine_->error();
     auto const by_peer = code == sluice::error::session_ended_by_peer;
-    if (is_by_connection(code) || connection_->aborting())
+    if (ended_with_connection(*engine_, code) || connection_->aborting())
         return connection_->why_closed(code);
     if (by_peer && link_failure_ && is_about_a_detached_link(error))
         return make_failure(code, link_failure_->text + "; then the peer ended the session",
@@ -425,8 +423,8 @@ engine::session* session_core::release_engine()
 bool session_core::restore_after_end(std::error_code code)
 {
     auto& on = *connection_;
-    if (!code || is_by_connection(code) || phase() != detail::phase::open || !on.recovers()
-        || on.is_server() || on.closing() || serves_management_only())
+    if (!code || ended_with_connection(*engine_, code) || phase() != detail::phase::open
+        || !on.recovers() || on.is_server() || on.closing() || serves_management_only())
         return false;
     auto const why = last_end_ = why_ended(code);
     auto const links = links_;

@@ -10,6 +10,9 @@ class link_core;
 class transaction_controller;
 class transaction_posts;
 
+/// Whether `session` has ended with `code` because its connection did, without an end of its own.
+bool ended_with_connection(engine::session const& session, std::error_code code);
+
 class session_core final : public endpoint,
                            private flow_request,
                            public std::enable_shared_from_this<session_core> {
@@ -93,7 +96,6 @@ private:
     void apply(std::uint64_t what) override;
     bool window_is_closed() const noexcept;
     void report_stall();
-    bool is_by_connection(std::error_code code) const;
     failure_ptr why_ended(std::error_code code) const;
     void begin(call<> c);
     void give_up_end(call<> c, std::error_code why);
