@@ -1,5 +1,6 @@
 // connection::consume() through poison messages and outages, on queues with default settings.
 #include "broker.hpp"
+#include "support/chaos_proxy.hpp"
 
 #include <atomic>
 #include <mutex>
@@ -106,6 +107,18 @@ TEST_F(AnyBrokerConsumer, CountsItsTriesAcrossRedeliveries)
     EXPECT_EQ(consuming.counters().failed_tries, 7u);
 }
 
+// Broker-J redelivers a rejected message at once.
+TEST_F(AnyBrokerConsumer, IsNotKeptBusyByMessagesThatItHasRejected)
+{
+    client::consumer_options options{.retry_for = 1h, .adaptive_prefetch = false};
+    options.receiver.credit_window = 1;
+    auto const handle = [&](delivery const& d) { number(d) < 2 ? d.reject({}) : record(d); };
+    auto const consuming = connection.consume(orders(10, queue_type::classic), handle, options);
+    EXPECT_TRUE(handles(8));
+    consuming.stop();
+    EXPECT_EQ(consuming.counters().rejected, 2u);
+}
+
 TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossRetries)
 {
     auto const group_of = [](int n) { return n / 4 % 3; };
@@ -125,6 +138,49 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossRetries)
     consuming.stop();
     std::map<int, int> latest;
     for (auto const n : handled) EXPECT_LE(std::exchange(latest[group_of(n)], n), n);
+}
+
+TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossAReconnectInAnOutage)
+{
+    auto const address = orders(24, queue_type::classic, [](message& m, int n) {
+        m.properties.group_id = std::to_string(n % 3);
+    });
+    chaos_proxy proxy{broker_port()};
+    auto const own =
+        container.connect(url_at(proxy.port()), {.sasl = client::sasl_choice::plain,
+                                                 .reconnect = client::reconnect_options{},
+                                                 .container_id = unique_name()});
+    auto const handle = [&](delivery const& d) {
+        fail_if(down);
+        record(d);
+    };
+    auto options = scaled(4);
+    options.ordered_groups = true;
+    auto const consuming = own.consume(address, handle, options);
+    EXPECT_TRUE(eventually([&] { return consuming.counters().waiting_for_group == 21; }));
+    proxy.reset_all();
+    EXPECT_TRUE(eventually([&] { return own.reconnects() > 0; }));
+    down = false;
+    EXPECT_TRUE(handles(24));
+    consuming.stop();
+    own.close();
+    auto const first_time = [&](int n) { return std::ranges::find(handled, n) - handled.begin(); };
+    for (int n = 3; n < 24; ++n) EXPECT_LT(first_time(n - 3), first_time(n)) << n;
+}
+
+// RabbitMQ itself ignores an absolute expiry time.
+TEST_F(RabbitMq4Consumer, SkipsAnExpiredMessageWithoutGettingItAgain)
+{
+    auto const address = orders(3, queue_type::classic, [](message& m, int n) {
+        if (n == 1)
+            m.properties.absolute_expiry_time = timestamp{1};
+    });
+    auto const consuming =
+        connection.consume(address, [&](delivery const& d) { record(d); }, {.skip_expired = true});
+    EXPECT_TRUE(handles(2));
+    consuming.stop();
+    EXPECT_THAT(handled, testing::ElementsAre(0, 2));
+    EXPECT_EQ(consuming.counters().messages, 3u);
 }
 
 TEST_F(RabbitMq4Consumer, PassesNoEventOfAStreamInAnOutage)

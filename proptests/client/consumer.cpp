@@ -227,6 +227,20 @@ TEST(ConsumerDefaults, LetGoodMessagesPassAThousandBadOnes)
     EXPECT_EQ(count_good(s, seen, is_undone), 0u);
 }
 
+TEST(ConsumerDefaults, DelayARejectedMessageThatComesAgain)
+{
+    using action = consumer_policy::action;
+    for (auto const attempts : {0u, 3u}) {
+        consumer_policy policy{{.attempts_max = 3}};
+        policy.expect_rejected({.fingerprint = 1}, attempts);
+        client::detail::message_identity const again{.fingerprint = 1, .delivery_count = 1};
+        ASSERT_EQ(policy.next(0s).what, action::take);
+        EXPECT_EQ(policy.on_arrival({.identity = again}, 0s).what, action::wait);
+        EXPECT_EQ(policy.next(29s).what, action::take);
+        EXPECT_EQ(policy.next(30s).what, attempts == 0 ? action::run : action::reject);
+    }
+}
+
 TEST(ConsumerDefaults, LetTheBrokerDeadLetterMorePoisonThanCanBeHeld)
 {
     scenario s{.rules = {.concurrency = 8, .held_max = 64}, .has_ids = true, .delivery_limit = 3};

@@ -24,6 +24,7 @@ public:
     consumer_source(receiver_core& link, receiver_options const& options);
 
     message_identity identify(delivery const& d, message_view const& sections) const;
+    bool redelivers_rejected() const noexcept { return peer_.redelivers_rejected; }
     /// After the handler has thrown.
     consumer_policy::custody custody_of(delivery const& d, message_view const& sections) const;
     /// Returns it as a failed delivery.

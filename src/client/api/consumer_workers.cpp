@@ -126,7 +126,7 @@ void consumer_workers::work(lease const& alive)
         else if (step.what == action::give_back)
             give_back(lock, step.message);
         else
-            reject(lock, step.message, "attempt " + std::to_string(step.attempts) + " failed");
+            reject(lock, step.message, step.attempts, "had failed");
         now = read_clock();
         auto const yields = shares_thread ? ++steps == batch_max || now > began + milliseconds{1}
                                           : handler_pool::is_exhausted_here();
@@ -369,7 +369,7 @@ void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
     auto const now = read_clock();
     messages_[message].handle = {};
     if (given == outcome_kind::rejected)
-        log_.on_rejection(message_label(d), rejection_by_handler(d), now);
+        note_rejection(d, 0, rejection_by_handler(d));
     if (given == outcome_kind::rejected || given == outcome_kind::released
         || given == outcome_kind::modified)
         return policy_.on_declined(message, now);
@@ -392,10 +392,9 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
     auto const ruling = policy_.on_failure(message, identity, where, now);
     log_.on_failure(label, cause, ruling, where);
     if (where == consumer_policy::custody::consumed && outcome_given(d) == outcome_kind::rejected)
-        log_.on_rejection(label, rejection_by_handler(d), now);
+        note_rejection(d, 0, rejection_by_handler(d));
     if (ruling.what == verdict::reject)
-        reject(lock, message,
-               "attempt " + std::to_string(ruling.attempts) + ": the handler " + cause);
+        reject(lock, message, ruling.attempts, cause);
     else if (ruling.what == verdict::gone)
         messages_[message].handle = {};
     else
@@ -428,13 +427,23 @@ void consumer_workers::give_back(guard& lock, slot message)
     lock.lock();
 }
 
-void consumer_workers::reject(guard& lock, slot message, std::string const& cause)
+void consumer_workers::note_rejection(delivery const& d, std::uint64_t attempts,
+                                      std::string const& cause)
+{
+    log_.on_rejection(message_label(d), cause, read_clock());
+    if (source_.redelivers_rejected())
+        policy_.expect_rejected(source_.identify(d, sections_of(d)), attempts);
+}
+
+void consumer_workers::reject(guard& lock, slot message, std::uint64_t attempts,
+                              std::string const& cause)
 {
     auto const d = std::exchange(messages_[message].handle, {});
-    log_.on_rejection(messages_[message].label, cause, read_clock());
+    auto const reason = "attempt " + std::to_string(attempts) + ": the handler " + cause;
+    note_rejection(d, attempts, reason);
     lock.unlock();
     std::ignore =
-        d.try_reject({.condition = condition::internal_error, .description = as_utf8(cause)});
+        d.try_reject({.condition = condition::internal_error, .description = as_utf8(reason)});
     lock.lock();
 }
 

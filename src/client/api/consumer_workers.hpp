@@ -59,7 +59,8 @@ private:
     void run(guard& lock, lease const& alive, slot message);
     void skip_expired(guard& lock, slot message);
     void give_back(guard& lock, slot message);
-    void reject(guard& lock, slot message, std::string const& cause);
+    void reject(guard& lock, slot message, std::uint64_t attempts, std::string const& cause);
+    void note_rejection(delivery const& d, std::uint64_t attempts, std::string const& cause);
     /// These two take the lock.
     void on_result(guard& lock, slot message, delivery const& d, std::exception_ptr const& thrown);
     void on_failure(guard& lock, slot message, delivery const& d, std::string const& cause);

@@ -43,10 +43,18 @@ consumer_policy::consumer_policy(consumer_rules rules)
 
 consumer_policy::step consumer_policy::next(clock_time now)
 {
-    if (auto const message = next_return(now)) {
-        memory_.remember(entries_[*message].identity, entries_[*message].past);
-        remove(*message, now);
-        return {action::give_back, *message};
+    while (auto const message = next_return(now)) {
+        auto& e = entries_[*message];
+        if (!std::exchange(e.past.rejected, false)) {
+            memory_.remember(e.identity, e.past);
+            remove(*message, now);
+            return {action::give_back, *message};
+        }
+        if (is_spent(e)) {
+            remove(*message, now);
+            return {action::reject, *message, e.past.attempts};
+        }
+        move_to(*message, stage::set_aside, now);
     }
     auto const may_take = may_start() && !is_stalled() && now >= next_take_;
     if (!may_take)
@@ -70,7 +78,8 @@ std::optional<consumer_policy::slot> consumer_policy::next_return(clock_time now
         auto const message = returns_.begin()->second;
         if (now - last_arrival_ >= redelivery_wait_min || is_full())
             returns_allowed_ = std::max(returns_allowed_, returns_.size());
-        if (!entries_[message].past.expired && !may_return(entries_[message])) {
+        auto const& e = entries_[message];
+        if (!e.past.expired && !e.past.rejected && !may_return(e)) {
             move_to(message, stage::set_aside, now);
         } else if (returns_allowed_ == 0) {
             move_to(message, stage::returning, now + redelivery_wait_min);
@@ -168,6 +177,11 @@ consumer_policy::step consumer_policy::on_arrival(arrival const& message, clock_
     last_arrival_ = now;
     if (e.past.failures == 0 && !e.past.expired)
         returns_allowed_ = std::min(returns_allowed_ + 1, rules_.held_max);
+    if (e.past.rejected) {
+        leave_group(made, now);
+        move_to(made, stage::returning, now + return_delay());
+        return {action::wait, made};
+    }
     if (is_spent(e)) {  // Its last try was rolled back, so it could not be rejected then.
         step const rejection{action::reject, made, e.past.attempts};
         remove(made, now);
@@ -278,6 +292,13 @@ void consumer_policy::on_lost(slot message, clock_time now)
         memory_.remember(e.identity, e.past);
     // The rest of its group is lost too, which the caller may learn a moment later.
     remove(message, now + first_retry_delay);
+}
+
+void consumer_policy::expect_rejected(message_identity const& identity, std::uint64_t attempts)
+{
+    memory_.remember(
+        identity,
+        {.attempts = attempts, .failures = 1, .suspect_since = events_, .rejected = true});
 }
 
 consumer_policy::ruling consumer_policy::on_failure(slot message, message_identity const& identity,
@@ -418,12 +439,18 @@ void consumer_policy::remove(slot message, clock_time successor_due)
         blockers_ -= e.blocks ? 1 : 0;
     }
     free_slots_.push_back(message);
-    if (!e.group)
+    leave_group(message, successor_due);
+}
+
+void consumer_policy::leave_group(slot message, clock_time successor_due)
+{
+    auto const group = std::exchange(entries_[message].group, std::nullopt);
+    if (!group)
         return;
-    auto& members = (*e.group)->second;
+    auto& members = (*group)->second;
     members.erase(std::ranges::find(members, message));
     if (members.empty())
-        groups_.erase(*e.group);
+        groups_.erase(*group);
     else if (entries_[members.front()].at == stage::behind_group)
         schedule(members.front(), successor_due);
 }

@@ -101,6 +101,9 @@ public:
     bool on_expired(slot message, message_identity const& identity, clock_time now);
     /// The broker has taken it back. Also for a held message that is not running.
     void on_lost(slot message, clock_time now);
+    /// For a broker that redelivers rejected messages. When this one comes again it is set aside,
+    /// and then rejected again if `attempts` have reached the limit, or else tried again.
+    void expect_rejected(message_identity const& identity, std::uint64_t attempts);
 
     void set_paused(bool paused) noexcept { paused_ = paused; }
 
@@ -173,6 +176,7 @@ private:
     void move_to(slot message, stage to, clock_time due = {});
     void unlist(slot message);
     void remove(slot message, clock_time successor_due);
+    void leave_group(slot message, clock_time successor_due);
     timetable* timetable_of(stage at) noexcept;
 
     bool exceeds_share(std::size_t divisor) const noexcept;

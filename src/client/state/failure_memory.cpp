@@ -19,7 +19,7 @@ std::optional<failure_history> failure_memory::recall(message_identity const& me
     for (auto at = index_.upper_bound({message.fingerprint, next_number_});
          at != index_.begin() && (--at)->first == message.fingerprint;) {
         auto [known, history] = records_.at(at->second);
-        if (message.delivery_count < known.delivery_count)
+        if (message.delivery_count < known.delivery_count + (history.rejected ? 1 : 0))
             continue;
         auto const is_same = message.has_id || message.redelivered.has_value()
                              || message.delivery_count > known.delivery_count;

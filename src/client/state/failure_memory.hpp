@@ -30,6 +30,7 @@ struct failure_history {
     clock_time due{};  ///< of its next try
     bool redeliverable = true;
     bool expired = false;
+    bool rejected = false;
 };
 
 /// Holds the histories of messages that are back at the broker. The oldest is forgotten first.

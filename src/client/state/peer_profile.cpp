@@ -54,6 +54,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.fails_on_mixed_settlement = broker_j;
     p.requeues_released = node || rabbitmq || broker_j || artemis;
     p.keeps_order_of_released = node || rabbitmq || broker_j || artemis;
+    p.redelivers_rejected = broker_j;
     p.refuses_modified = rabbitmq3;
     p.counts_returned_messages = rabbitmq;
     p.omits_modified_from_outcomes = rabbitmq4;

@@ -69,6 +69,8 @@ struct peer_profile {
     bool keeps_order_of_released = false;
     /// It ends the session for the outcome `modified`.
     bool refuses_modified = false;
+    /// It takes `rejected` for a failed delivery, and delivers the message again at once.
+    bool redelivers_rejected = false;
     /// It takes `modified` whatever outcomes its source lists.
     bool omits_modified_from_outcomes = false;
     /// Every returned message counts against a delivery limit, even one that was only prefetched.
