@@ -104,7 +104,7 @@ TEST_F(AnyBrokerConsumer, CountsItsTriesAcrossRedeliveries)
         return consuming.counters().rejected > 0;
     }));
     consuming.stop();
-    EXPECT_EQ(consuming.counters().failed_tries, 7u);
+    EXPECT_EQ(consuming.status().failed_tries, 7u);
 }
 
 // Broker-J redelivers a rejected message at once.
@@ -157,7 +157,7 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossAReconnectInAnOutage)
     auto options = scaled(4);
     options.ordered_groups = true;
     auto const consuming = own.consume(address, handle, options);
-    EXPECT_TRUE(eventually([&] { return consuming.counters().waiting_for_group == 21; }));
+    EXPECT_TRUE(eventually([&] { return consuming.status().waiting_for_group == 21; }));
     proxy.reset_all();
     EXPECT_TRUE(eventually([&] { return own.reconnects() > 0; }));
     down = false;
@@ -192,8 +192,8 @@ TEST_F(RabbitMq4Consumer, PassesNoEventOfAStreamInAnOutage)
         record(d);
     };
     auto const consuming = connection.consume(orders(10, queue_type::stream), handle, options);
-    EXPECT_TRUE(eventually([&] { return consuming.counters().failed_tries > 20; }));
-    EXPECT_THAT(consuming.counters().oldest_failed, testing::EndsWith("at offset 2"));
+    EXPECT_TRUE(eventually([&] { return consuming.status().failed_tries > 20; }));
+    EXPECT_THAT(consuming.status().oldest_failed, testing::EndsWith("at offset 2"));
     down = false;
     EXPECT_TRUE(handles(10));
     consuming.stop();

@@ -80,9 +80,9 @@ TEST_F(ConsumerFailures, AnOutageStallsItAtItsLimitAndCostsNoDelivery)
     };
     auto const consuming = connection.consume("q", handle, {.retry_for = 0ms, .backoff_max = 1ms});
     for (std::size_t held = 64; held <= 1'024; held += 64)
-        eventually([&] { return consuming.counters().set_aside >= held; });
+        eventually([&] { return consuming.status().set_aside >= held; });
     EXPECT_THAT(log.wait_for("stalled"), HasSubstr("order-0."));
-    auto const state = consuming.counters();
+    auto const state = consuming.status();
     EXPECT_TRUE(state.stalled);
     EXPECT_EQ(state.set_aside, 1'024u);
     EXPECT_EQ(state.oldest_failed, "order-0.");
@@ -90,7 +90,7 @@ TEST_F(ConsumerFailures, AnOutageStallsItAtItsLimitAndCostsNoDelivery)
     down = false;
     finish(consuming);
     EXPECT_EQ(consuming.counters().accepted, 1'100u);
-    EXPECT_TRUE(consuming.counters().last_success);
+    EXPECT_TRUE(consuming.status().last_success);
 }
 
 TEST_F(ConsumerFailures, FailedMessagesCountAgainstALimitInBytes)
@@ -99,9 +99,8 @@ TEST_F(ConsumerFailures, FailedMessagesCountAgainstALimitInBytes)
     client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms};
     options.receiver.prefetch_bytes_max = 80'000;
     auto const consuming = consume_unless_down(options);
-    eventually(
-        [&] { return consuming.counters().stalled && consuming.counters().failed_tries > 100; });
-    EXPECT_EQ(consuming.counters().set_aside, 8u);
+    eventually([&] { return consuming.status().stalled && consuming.status().failed_tries > 100; });
+    EXPECT_EQ(consuming.status().set_aside, 8u);
     EXPECT_LE(consuming.counters().unsettled, 17u);
     consuming.stop();
 }
@@ -115,7 +114,7 @@ TEST_F(ConsumerFailures, ARejectionByTheHandlerIsNoSignThatAnOutageIsOver)
                       : fail_if(down);
     };
     auto const consuming = connection.consume("q", handle, {.retry_for = 0ms, .backoff_max = 1ms});
-    eventually([&] { return length("dead") >= 39 && consuming.counters().failed_tries > 50; });
+    eventually([&] { return length("dead") >= 39 && consuming.status().failed_tries > 50; });
     down = false;
     finish(consuming);
     EXPECT_EQ(consuming.counters().accepted, 1u);
@@ -161,7 +160,7 @@ TEST_F(ConsumerFailures, EveryRejectionIsLoggedWithItsIdAfterExactlyItsAttempts)
     auto const consuming = consume_unless_down(
         {.concurrency = 4, .retry_for = 4ms, .backoff_max = 1ms, .attempts_max = 10});
     finish(consuming);
-    EXPECT_EQ(consuming.counters().failed_tries, 300u);
+    EXPECT_EQ(consuming.status().failed_tries, 300u);
     container.reset();  // writes the rest of the log
     for (int i = 0; i < 30; ++i)
         EXPECT_THAT(log.lines(),
@@ -182,7 +181,7 @@ TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
         {.concurrency = 4, .retry_for = 0ms, .backoff_max = 2ms, .ordered_groups = true});
     eventually([&] { return consuming.counters().accepted == 17; });
     EXPECT_THAT(log.wait_for("group is stalled"), HasSubstr("order-1."));
-    EXPECT_EQ(consuming.counters().waiting_for_group, 6u);
+    EXPECT_EQ(consuming.status().waiting_for_group, 6u);
     down = false;
     finish(consuming);
     for (auto const& group : handled)
@@ -207,12 +206,12 @@ TEST_F(ConsumerFailures, APauseKeepsItsMessagesAndStartsNoTry)
     limit_deliveries(1);
     fill("q", 10);
     auto const consuming = consume_unless_down({.retry_for = 0ms, .backoff_max = 1ms});
-    eventually([&] { return consuming.counters().set_aside > 2; });
+    eventually([&] { return consuming.status().set_aside > 2; });
     consuming.pause();
-    eventually([&] { return consuming.counters().running == 0; });
+    eventually([&] { return consuming.status().running == 0; });
     down = false;
     std::this_thread::sleep_for(50ms);
-    EXPECT_TRUE(consuming.counters().paused);
+    EXPECT_TRUE(consuming.status().paused);
     EXPECT_EQ(length("q"), 10u);
     consuming.resume();
     finish(consuming);
@@ -223,7 +222,7 @@ TEST_F(ConsumerFailures, APausedConsumerEndsWithItsLink)
 {
     fill("q", 3);
     auto const consuming = consume_unless_down({});
-    eventually([&] { return consuming.counters().retrying == 1; });
+    eventually([&] { return consuming.status().retrying == 1; });
     consuming.pause();
     std::ignore = broker.remove("q");
     EXPECT_EQ(consuming.ended().next(20s).value()->code, error::link_detached_by_peer);

@@ -110,7 +110,9 @@ public:
     void wait() const;
     /// Why it ended; null before.
     failure_ptr error() const;
-    consumer_counters counters() const noexcept;
+    receiver_counters counters() const noexcept;
+    /// The same counters, with those of failures and retries.
+    consumer_counters status() const noexcept;
     /// Where coroutine handlers run.
     executor const& get_executor() const noexcept;
 

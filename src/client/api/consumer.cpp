@@ -156,7 +156,8 @@ void consumer::wait() const
         net::throw_error(why->code, why->text);
 }
 failure_ptr consumer::error() const { return core_->link().failure(); }
-consumer_counters consumer::counters() const noexcept { return core_->workers().counters(); }
+receiver_counters consumer::counters() const noexcept { return core_->workers().link_counters(); }
+consumer_counters consumer::status() const noexcept { return core_->workers().counters(); }
 void consumer::pause() const { core_->workers().set_paused(true); }
 void consumer::resume() const { core_->workers().set_paused(false); }
 executor const& consumer::get_executor() const noexcept

@@ -31,6 +31,7 @@ public:
     /// @pre the lease has expired
     void on_ended();
     consumer_counters counters() const noexcept;
+    receiver_counters link_counters() const noexcept { return link_.counters(); }
     /// Whether the caller is one of its handlers.
     bool runs_here() const noexcept;
 
