@@ -233,7 +233,10 @@ private:
 /// A service forwards from "in" to "middle", and `sluice move` from there to "out". All clients
 /// start on node 0, and the leaders on node 2.
 struct RabbitMqService : testing::Test {
-    static constexpr auto idle_timeout = 5'000ms;
+    /// The default outlasts the election that replaces a silent leader. RabbitMQ 4.2 takes a
+    /// minute to answer a link that attaches before its end.
+    static inline std::chrono::milliseconds const idle_timeout =
+        std::chrono::seconds{std::stoi(variable("IDLE_SECONDS", "15"))};
     static constexpr std::array queues{"in", "middle", "out"};
 
     static std::string url(std::string const& path = {})
