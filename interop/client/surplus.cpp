@@ -134,7 +134,7 @@ TEST_F(AnyBrokerSurplus, AConsumerKeepsTheOrderWhenItReleasesItsSurplus)
         opened.set_value(consuming);
         EXPECT_TRUE(eventually([&] {
             auto const now = consuming.counters();
-            return stuck && now.prefetch <= 1 && (now.released > 0 || !releases);
+            return stuck && now.prefetch <= 2 && (now.released > 0 || !releases);
         })) << queue;
         resume.set_value();
         EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 1'000; })) << queue;

@@ -196,8 +196,10 @@ private:
         std::erase(c.inbox, SIZE_MAX);
         released += ids.size();
         transmit([this, ids] {
-            ready_.insert(given_.returns_to_head ? ready_.begin() : ready_.end(), ids.begin(),
-                          ids.end());
+            // As on a quorum queue, they go behind those that were released earlier.
+            auto const head = std::ranges::find_if(
+                ready_, [&](std::size_t id) { return jobs[id].releases == 0; });
+            ready_.insert(given_.returns_to_head ? head : ready_.end(), ids.begin(), ids.end());
             deliver();
         });
         observe(c);
@@ -283,8 +285,7 @@ RC_GTEST_PROP(WorkSharing, AConsumerThatIsStuckKeepsOneMessageForEachWorker, ())
     it.produce(2'000, {1h});
     auto const& only = it.join();
     it.run_for(1min);
-    auto const is_first_delivery = [&](std::size_t id) { return it.jobs[id].releases == 0; };
-    RC_ASSERT(std::ranges::count_if(only.inbox, is_first_delivery) <= given.workers + 1);
+    RC_ASSERT(only.inbox.size() <= given.workers + 1);
 }
 
 RC_GTEST_PROP(WorkSharing, IdleCreditIsWithdrawn, ())
@@ -318,7 +319,7 @@ RC_GTEST_PROP(WorkSharing, AReleaseKeepsOrderGroupsAndPauses, ())
     market it{given};
     auto& only = it.join();
     for (int phase = 0; phase < 4; ++phase) {
-        auto const keeps = maybe() && maybe();
+        auto const keeps = *rc::gen::element(false, false, false, true);
         auto const before = it.released;
         only.policy.keep_messages(keeps);
         it.produce(some(1, 500), {some(1us, 1ms)});

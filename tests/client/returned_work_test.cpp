@@ -48,7 +48,7 @@ struct ReturnedWork : testing::Test, node_rig {
     {
         auto from = distant.open_receiver("q", options);
         while (from.counters().prefetch < 12) take_next(from);
-        eventually([&] { return from.counters().prefetch <= 1 && from.credit() <= 2; });
+        eventually([&] { return from.counters().prefetch <= 2 && from.credit() <= 2; });
         return from;
     }
 

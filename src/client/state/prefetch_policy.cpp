@@ -95,10 +95,10 @@ prefetch_policy::actions prefetch_policy::review(engine::prefetch_observation co
     }
     // Messages that have only just arrived do not show that the application is slow.
     auto const is_behind = queued_since_ && 2 * (o.now - *queued_since_) >= o.now - mark_->time;
-    controller_.shrink_to(need(o));
-    auto const has_candidates = o.arrived != examined_ || controller_.window() < kept_;
-    release_due_ = is_behind && o.queued > most && has_candidates && !keeps_
+    release_due_ = is_behind && o.queued > most && o.arrived != examined_ && !keeps_
                    && link_.releases != releasing::never;
+    // The surplus goes in one step: a quorum queue would put a second, older part behind the first.
+    controller_.shrink_to(release_due_ ? 0 : need(o));
     auto const room = controller_.window() - std::min(controller_.window(), o.queued);
     auto const withdraws = o.credit > room;
     if (link_.drains && (withdraws || release_due_)) {
@@ -127,14 +127,14 @@ bool prefetch_policy::claim_release(engine::prefetch_observation const& o, bool 
         || (link_.releases == releasing::in_order && !drained))
         return false;
     examined_ = o.arrived;
-    kept_ = controller_.window();
     return true;
 }
 
 std::vector<std::size_t> prefetch_policy::surplus(std::vector<bool> const& releasable) const
 {
     std::vector<std::size_t> chosen;
-    for (std::size_t i = controller_.window(); i < releasable.size(); ++i) {
+    for (std::size_t i = std::max(controller_.window(), controller_.workers());
+         i < releasable.size(); ++i) {
         if (releasable[i])
             chosen.push_back(i);
         else if (link_.releases == releasing::in_order)

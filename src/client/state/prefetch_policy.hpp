@@ -73,7 +73,6 @@ private:
     std::optional<mark> mark_;              // while the stock is above its minimum
     std::optional<duration> queued_since_;  // since when the queue has not been empty
     std::uint64_t examined_ = 0;            // arrivals at the last release
-    std::uint32_t kept_ = 0;                // the window at that time
     bool keeps_ = false;
     bool release_due_ = false;
 };
