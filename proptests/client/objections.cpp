@@ -6,6 +6,7 @@
 #include <sluice/client/client.hpp>
 
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 

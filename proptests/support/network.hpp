@@ -4,6 +4,7 @@
 
 #include <sluice/audit/checker.hpp>
 #include <sluice/client/listener.hpp>
+#include <sluice/net/tcp_listener.hpp>
 
 #include <algorithm>
 #include <deque>
