@@ -169,6 +169,8 @@ class RabbitMQ(Shell):
         self.sh("sluice rabbitmq delete $Q.empty --if-unused", 2, "does not count")
         self.sh("sluice rabbitmq delete $Q.empty --if-empty; sluice rabbitmq declare $Q.to")
         self.sh("sluice move $Q $Q.to --copy", says="copied 1 ")
+        self.assertNotIn("the source has", self.errors)
+        self.sh("sluice move $Q $Q.to", 2, "--offset first")
 
     def test_stream_options_are_refused_elsewhere(self):
         self.sh("sluice rabbitmq declare $Q; sluice send $Q -b kept")

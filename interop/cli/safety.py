@@ -510,9 +510,11 @@ class Embedded(Shell):
         self.assertLess(self.errors.count("drain"), 20)
 
     def test_move_requests_no_more_than_its_memory_limit_in_any_mode(self):
-        self.sh("sluice send $H/full -c 2")
-        movers = [self.start(f"sluice send $Q.{n} -s 10MiB -c 6 2>/dev/null; exec sluice move $Q.{n} $H/full {options}")
-            for n, options in enumerate(("", "-c 6", "--follow"))]
+        node = Node(*(f"--queue=full{n}:length_max=1,full=withhold" for n in range(3)))
+        self.addCleanup(node.kill)
+        self.environment.update(H=f"127.0.0.1:{node.port}", Q=node.url("q"))
+        movers = [self.start(f"sluice send $Q.{n} -s 10MiB -c 7 2>/dev/null; exec sluice move $Q.{n} $H/full{n} {options}")
+            for n, options in enumerate(("", "-c 7", "--follow"))]
         for n, mover in enumerate(movers):
             self.assertIn(b"waiting for the target", mover.stderr.readline())
             self.assertGreaterEqual(json.loads(self.sh(f"sluice node stat $Q.{n} --json"))["ready"], 2)
@@ -668,6 +670,10 @@ class ActiveMQ(Shell):
 
     def test_a_long_selector_works(self):
         self.check_long_selector()
+
+    def test_a_selector_warns_that_it_may_miss_messages(self):
+        for command in ("move $Q $Q.to", "recv $Q --drain"):
+            self.sh(f"sluice {command} --selector k=1", says="behind a backlog")
 
     def test_browsing_leaves_the_messages(self):
         self.sh("seq 3 | sluice send $Q -")

@@ -320,9 +320,15 @@ TEST(MovePlan, RequestsOnlyAsManyLargeMessagesAsFitTheByteLimit)
 {
     world const w{{.limits = {.count = 30},
                    .sizes = std::vector<std::size_t>(30, 10 << 20),
-                   .refused = 0,
+                   .refused = 1,
                    .target_delay = 5s}};
-    EXPECT_EQ(w.deliveries(), 4u);
+    EXPECT_EQ(w.deliveries(), 5u);
+}
+
+TEST(MovePlan, AFullTargetCostsOnlyOneMessageADeliveryAttempt)
+{
+    world const w{{.sizes = std::vector<std::size_t>(100, 1), .refused = 0, .target_delay = 1s}};
+    EXPECT_EQ(w.deliveries(), 1u);
 }
 
 TEST(MovePlan, FailsIfTheSourceNeverAnswers)

@@ -133,7 +133,7 @@ try {
 std::optional<std::uint64_t> ready_messages(client::connection const& on,
                                             std::string const& address)
 try {
-    if (auto const queue = find_rabbitmq_queue(on, address))
+    if (auto const queue = find_rabbitmq_queue(on, address); queue && queue->type != "stream")
         return confirm_counts(on, *queue, lookup_timeout).message_count;
     if (auto const reply = find_node_queue(on, address); reply && reply->status == 200)
         return number_in(reply->body, "ready");

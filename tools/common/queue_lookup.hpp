@@ -44,7 +44,7 @@ rabbitmq::queue_info confirm_counts(client::connection const& on, rabbitmq::queu
 std::optional<rabbitmq::queue_info> find_rabbitmq_queue(client::connection const& on,
                                                         std::string const& address);
 std::optional<node_reply> find_node_queue(client::connection const& on, std::string const& address);
-/// The messages that no consumer holds, on either broker.
+/// The messages that no consumer holds, on either broker. Nothing for a stream, whose count lags.
 std::optional<std::uint64_t> ready_messages(client::connection const& on,
                                             std::string const& address);
 

@@ -69,6 +69,8 @@ public:
         receive_all();
         explain_empty_stream();
         warn_of_skipped_messages();
+        if (s_.drain && !over())
+            note(s_.selection.paging_warning(broker_));
         finish();
         summary();
         return problem_.empty() && totals_.malformed == 0

@@ -32,6 +32,8 @@ struct source_selection {
     /// A frame size of at least `usual` that holds an attach with the filters, which the broker
     /// repeats in its answer.
     std::uint32_t frame_size(std::uint32_t usual) const;
+    /// A warning if matching messages may remain in a source that looks empty; otherwise empty.
+    std::string paging_warning(client::remote_open const& broker) const;
     /// `o` with the filters and the distribution mode for this broker.
     /// @throws std::invalid_argument if the broker would not apply a filter
     client::receiver_options apply(client::receiver_options o, client::connection const& on,

@@ -95,9 +95,12 @@ void move_plan::check_limits(time_point now)
         end(move_verdict::source_unavailable);
 }
 
-/// Credit is exact, because a surplus message would count as a delivery attempt.
+/// Credit is exact, because a surplus message would count as a delivery attempt. For the same
+/// reason, only one message is requested until the target has stored one.
 std::uint32_t move_plan::credit_due() const noexcept
 {
+    if (totals_.moved + totals_.in_both == 0)
+        return credit_ == 0 && in_flight_ == 0 ? 1 : 0;
     auto const fitting = (bytes_max - bytes_) / (expected_size_ + 1) + (in_flight_ == 0 ? 1 : 0);
     auto const target = std::min<std::uint64_t>({wanted(), limits_.window - in_flight_, fitting});
     if (target <= credit_ || target - credit_ < credit_ / 4)
@@ -126,7 +129,7 @@ move_plan::ticket move_plan::on_delivery(std::size_t size, std::uint64_t fingerp
     credit_ -= std::min<std::uint32_t>(credit_, 1);
     ++in_flight_;
     bytes_ += size;
-    expected_size_ = taken_ == 0 ? size : std::max(size, expected_size_ - expected_size_ / 8);
+    expected_size_ = std::max(size, expected_size_ - expected_size_ / 8);
     auto const is_distinct = std::exchange(last_fingerprint_, fingerprint) != fingerprint;
     marker_ = is_distinct && taken_ != 0 ? fingerprint : 0;
     if (lost_at_) {

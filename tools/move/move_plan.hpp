@@ -149,10 +149,10 @@ private:
 
     std::uint64_t taken_ = 0;
     std::size_t in_flight_ = 0;
-    std::size_t bytes_ = 0;                      // in flight
-    std::uint32_t credit_ = 0;                   // granted and not yet taken
-    std::size_t expected_size_ = bytes_max / 4;  // of the next messages
-    time_point progress_;                        // for the timeout
+    std::size_t bytes_ = 0;          // in flight
+    std::uint32_t credit_ = 0;       // granted and not yet taken
+    std::size_t expected_size_ = 0;  // of the next messages
+    time_point progress_;            // for the timeout
     time_point quiet_since_;
 
     std::optional<std::uint64_t> quota_;  // against loops: the most to move before a new count

@@ -145,6 +145,11 @@ private:
         if (s_.selection.browse && s_.source.reconnect && !rabbitmq::is_supported(source_.broker))
             throw std::invalid_argument{"move: --copy would start again after a reconnect; omit "
                                         "--reconnect, which can resume only a RabbitMQ stream"};
+        if (s_.limits.until_empty && !s_.selection.offset && !s_.selection.browse)
+            if (auto const queue = find_rabbitmq_queue(source_.connection, source_.address);
+                queue && queue->type == "stream")
+                throw std::invalid_argument{"move: the source is a stream, which is read from its "
+                                            "end; use --offset first, or --follow"};
         for (auto const* const end : {&source_, &target_})
             note(transient_queue_warning(end->broker, end->address));
         writer_.emplace(here_, target_.connection, target_.address, target_.capabilities, s_.edits);
@@ -266,6 +271,11 @@ private:
         remaining_ = pipeline_->remaining();
         if (answers && !remaining_)
             remaining_ = ready_messages(source_.connection, source_.address);
+        if (remaining_ && *remaining_ < plan().totals().returned)
+            note("warning: the source has fewer messages than were returned to it; another "
+                 "consumer has them, or they reached its delivery limit");
+        if (plan().totals().moved != s_.limits.count)
+            note(s_.selection.paging_warning(source_.broker));
         confirmed_ = (answers || !stop_->requested()) && !source_.connection.error()
                      && close(source_.connection);
         if (!confirmed_ && problem_.empty())
