@@ -136,6 +136,12 @@ class Shell(unittest.TestCase):
         relay.allow(float("inf"))
         return json.loads(self.finish(mover))["summary"]
 
+    def check_move_behind_a_group(self):
+        send = "sluice send $Q --capability queue --group-id g"
+        self.sh(f"{send} -s 90k")
+        self.start("exec sluice recv $Q --capability queue --credit 1").stdout.read(1)
+        self.sh(f"{send} -c 20; sluice move $Q $Q.to", 1, "does not deliver")
+
     def check_long_selector(self):
         self.environment["S"] = "tile IN ('x'," + ",".join(f"'{n:097}'" for n in range(1000)) + ")"
         self.sh("for tile in y x; do sluice send $Q.from -b $tile -P tile=$tile; done")
@@ -652,6 +658,9 @@ class StockArtemis(Shell):
         self.move_across_a_cut("-c 1000")
         self.assertEqual(sorted(self.values("--capability queue")), list(range(1, 1001)))
 
+    def test_move_fails_if_messages_wait_for_the_consumer_of_their_group(self):
+        self.check_move_behind_a_group()
+
     def test_sending_without_a_capability_warns(self):
         self.sh("sluice send $Q -b hello", says="--capability queue")
 
@@ -674,6 +683,9 @@ class ActiveMQ(Shell):
     def test_a_selector_warns_that_it_may_miss_messages(self):
         for command in ("move $Q $Q.to", "recv $Q --drain"):
             self.sh(f"sluice {command} --selector k=1", says="behind a backlog")
+
+    def test_move_fails_if_messages_wait_for_the_consumer_of_their_group(self):
+        self.check_move_behind_a_group()
 
     def test_browsing_leaves_the_messages(self):
         self.sh("seq 3 | sluice send $Q -")

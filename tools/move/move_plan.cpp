@@ -220,7 +220,8 @@ void move_plan::on_report(source_report const& report, time_point now)
         quota_ = report.ready;
         if (quota_)  // A count of 0 is confirmed by a drain.
             quota_ = totals_.moved + std::max<std::uint64_t>(*quota_, 1);
-    } else if (!at_quota && report.ready > 0u && !source_.keeps_messages && !source_.is_filtered) {
+    } else if (!at_quota && report.ready > 0u && !source_.keeps_messages
+               && (!source_.is_filtered || report.is_estimate)) {
         doubt(move_verdict::withheld, withheld_patience, now);
     } else {
         on_exhausted();

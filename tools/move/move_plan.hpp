@@ -35,7 +35,7 @@ struct source_report {
     bool answered = true;                            ///< if not, a later request may succeed
     std::optional<std::uint64_t> ready{};            ///< unset: this broker does not tell
     std::optional<std::uint64_t> other_consumers{};  ///< a lost link of ours is one
-    bool is_estimate = false;                        ///< `ready` may be too low
+    bool is_estimate = false;                        ///< browsed with the filter; may be too low
     bool loops = false;  ///< messages of an earlier estimate are back in the source
 };
 

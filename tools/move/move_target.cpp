@@ -44,6 +44,7 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
                          move_edits edits)
     : executor_{context.get_executor()},
       session_{on.begin()},
+      changes_{on.state_changes()},
       edits_{edits},
       drops_duplicates_{client::detail::profile_of(on.remote()).drops_duplicates_silently},
       release_cause_{cause_of_release(on.remote(), address)}
@@ -52,6 +53,7 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
     options.snd_settle_mode = sender_settle_mode::unsettled;
     options.target.capabilities = std::move(capabilities);
     sender_ = session_.open_sender(address, options);
+    detaches_ = sender_.detached();
     std::random_device random;
     id_prefix_ = fmt::format("{:08x}{:08x}{:08x}-", random(), random(), random());
 }
@@ -71,11 +73,27 @@ bytes move_target::copy_of(item const& message) const
     return content;
 }
 
+/// A broker can refuse a message by ending the link or the connection, which is then restored.
+std::string move_target::latest_refusal() const
+{
+    std::string text;
+    auto const keep = [&](client::failure_ptr const& why) {
+        if (why && !why->error.empty())
+            text = why->text;
+    };
+    while (auto const change = changes_.try_next()) keep(change->why);
+    while (auto const notice = detaches_->try_next()) keep(notice->why);
+    return text;
+}
+
 std::string move_target::fault_of(client::error_code code, client::outcome const& o,
                                   std::size_t size) const
 {
     if (code == make_error_code(error::message_size_exceeded))
         return oversize_text(sender_, size);
+    if (code == make_error_code(error::outcome_unknown) && !sender_.error())
+        if (auto const why = latest_refusal(); !why.empty())
+            return "a message got no outcome: " + why;
     if (code)
         return sender_.error() ? sender_.error()->text : code.message();
     if (o.accepted())

@@ -59,6 +59,7 @@ private:
 
     bytes copy_of(item const& message) const;
     std::string fault_of(client::error_code code, client::outcome const& o, std::size_t size) const;
+    std::string latest_refusal() const;
     void choose_batch();
     void post_batch(client::transaction const& in);
     void commit(client::transaction const& in);
@@ -67,6 +68,8 @@ private:
     boost::asio::io_context::executor_type executor_;
     client::session session_;
     client::sender sender_;
+    client::notifications<client::state_change> changes_;
+    std::optional<client::notifications<client::detach_notice>> detaches_;
     move_edits edits_;
     bool drops_duplicates_;
     std::string release_cause_;

@@ -90,7 +90,7 @@ char const* explain(move_verdict verdict)
     case move_verdict::target_stalled: return "target: no message was accepted within --timeout";
     case move_verdict::withheld:
         return "source: the broker does not deliver the remaining messages; another consumer may "
-               "be the only active one, or they may be too large";
+               "own them or their group, or they may be too large";
     case move_verdict::held_by_lost_link:
         return "source: the broker may still hold messages for the lost connection; run the "
                "command again";
@@ -202,12 +202,16 @@ private:
             browsing.browse = browsing.browse || !is_stream;
             return begin_session().open_receiver(source_.address, link_for(browsing));
         };
-        return source_inspector{{.connection = source_.connection,
-                                 .address = source_.address,
-                                 .is_browsed = s_.selection.browse,
-                                 .may_be_target = source_.queue_name() == target_.queue_name(),
-                                 .open_browser = open_browser,
-                                 .is_interrupted = [this] { return stop_->requested(); }}};
+        auto const is_topic = source_.address.starts_with("topic://")
+                              || std::ranges::count(source_.capabilities, "topic") != 0;
+        return source_inspector{
+            {.connection = source_.connection,
+             .address = source_.address,
+             .is_browsed = s_.selection.browse,
+             .may_be_target = source_.queue_name() == target_.queue_name(),
+             .can_peek = drains_prematurely(source_.broker) && !is_topic && !s_.selection.browse,
+             .open_browser = open_browser,
+             .is_interrupted = [this] { return stop_->requested(); }}};
     }
 
     void run()
@@ -276,6 +280,8 @@ private:
                  "consumer has them, or they reached its delivery limit");
         if (plan().totals().moved != s_.limits.count)
             note(s_.selection.paging_warning(source_.broker));
+        if (plan().totals().moved == 0 && problem_.empty() && drains_prematurely(source_.broker))
+            note("check the name of the source; this broker may create a missing queue");
         confirmed_ = (answers || !stop_->requested()) && !source_.connection.error()
                      && close(source_.connection);
         if (!confirmed_ && problem_.empty())

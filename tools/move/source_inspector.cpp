@@ -23,6 +23,8 @@ bool is_refusal(boost::system::system_error const& e)
 
 source_report source_inspector::report(bool must_count)
 {
+    if (!must_count && source_.can_peek)
+        return peek();
     auto is_stream = false;
     source_report out;
     try {
@@ -61,6 +63,18 @@ source_report source_inspector::ask(bool& is_stream) const
     if (reply.status != 200)
         return {};
     return counted(number_in(reply.body, "ready"), number_in(reply.body, "consumers"));
+}
+
+/// A drain does not bring messages that wait for another consumer, such as those of its group.
+source_report source_inspector::peek() const
+try {
+    auto const browser = source_.open_browser(false);
+    std::uint64_t found = 0;
+    for (int round = 0; round < 3 && found == 0; ++round) found = scan_source(browser, 1);
+    browser.close();
+    return {.ready = found, .is_estimate = true};
+} catch (boost::system::system_error const& e) {
+    return {.answered = is_refusal(e)};
 }
 
 /// A browser may see only the start of a long queue. So a loop shows only in a message that was

@@ -19,6 +19,7 @@ public:
         std::string address;
         bool is_browsed = false;     ///< by the move itself
         bool may_be_target = false;  ///< both have the same name
+        bool can_peek = false;       ///< it is a queue, and only a browser shows what is left in it
         /// Opens a receiver without credit that leaves the selected messages in the source.
         std::function<client::receiver(bool is_stream)> open_browser;
         std::function<bool()> is_interrupted;
@@ -33,6 +34,7 @@ public:
 
 private:
     source_report ask(bool& is_stream) const;
+    source_report peek() const;
     source_report browse(bool is_stream);
 
     source source_;
