@@ -282,10 +282,13 @@ RC_GTEST_PROP(WorkSharing, AConsumerThatIsStuckKeepsOneMessageForEachWorker, ())
     auto const quick = some(10, 2'000);
     market it{given};
     it.produce(quick, {some(1us, 200us)});
-    it.produce(2'000, {1h});
+    it.produce(given.workers, {2min});
+    it.produce(1'000, {1us});
     auto const& only = it.join();
     it.run_for(1min);
     RC_ASSERT(only.inbox.size() <= given.workers + 1);
+    it.finish();
+    RC_ASSERT(!given.link.drains || !given.returns_to_head || std::ranges::is_sorted(only.started));
 }
 
 RC_GTEST_PROP(WorkSharing, IdleCreditIsWithdrawn, ())
