@@ -343,6 +343,17 @@ TEST(Objections, BadMessagesAmongGoodOnesDoNotUseUpTheAttempts)
     }
 }
 
+TEST(Objections, ARunOfBadMessagesDoesNotStallTheConnection)
+{
+    scene s;
+    s.with.condition = "amqp:decode-error";
+    s.objects_to_message = [](std::string const& text) { return text == "bad"; };
+    for (int i = 0; i < 12; ++i) s.send(s.sender, "bad");
+    s.send(s.sender, "good");
+    EXPECT_TRUE(s.wait(20s, [&] { return s.accepted.size() == 1; }));
+    EXPECT_EQ(s.failed.size(), 12u);
+}
+
 TEST(Objections, AnOpenThatMakesThePeerCloseFailsAlone)
 {
     scene s;

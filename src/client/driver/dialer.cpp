@@ -103,6 +103,8 @@ failed_attempt const& dialer::decide(failure_ptr const& why, circumstances known
         schedule_.reset();
         redirects_ = 0;
     }
+    if (known.call_blamed)
+        schedule_.on_blame();
     decision_ = {.url = url().to_string(), .why = why};
     auto const proposed = propose(why, known);
     wanted_retry_ = proposed != retry_schedule::proposal::give_up;

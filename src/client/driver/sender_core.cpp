@@ -834,7 +834,9 @@ bool sender_core::on_objection(objection const& what, failure_ptr const& why)
     if (!recovery_.on_objection(what, sends))
         return false;
     auto& refused = *sends_.find(sends.first);
-    finish(refused, refused.call.is_written() ? as_unknown(why) : why);
+    auto const blamed = std::make_shared<failure>(*why);
+    blamed->text += " (in answer to this message, so a copy is likely to be refused too)";
+    finish(refused, refused.call.is_written() ? as_unknown(blamed) : blamed);
     return true;
 }
 

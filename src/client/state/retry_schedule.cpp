@@ -15,7 +15,13 @@ milliseconds retry_schedule::backoff(reconnect_options const& options, std::size
                              .max = std::min(options.max_delay, net::never),
                              .factor = options.factor,
                              .jitter = options.jitter};
-    return delays.delay(failures_ / std::max<std::size_t>(hosts, 1));
+    return delays.delay(steps_ / std::max<std::size_t>(hosts, 1));
+}
+
+void retry_schedule::on_blame() noexcept
+{
+    constexpr unsigned failures_per_call = 3;
+    steps_ = std::max(steps_ - std::min(steps_, failures_per_call), ++blames_ / 4);
 }
 
 failure_ptr after_retries(failure_ptr last, unsigned failures, char const* purpose)
@@ -34,6 +40,7 @@ void retry_schedule::decide(reconnect_options const& options, failed_attempt& at
     if (failures_ == 0)
         since_ = now;
     auto const delay = proposed == proposal::at_once ? milliseconds{0} : backoff(options, hosts);
+    ++steps_;
     attempt.number = ++failures_;
     attempt.elapsed = now - since_;
     auto const exhausted = (options.max_attempts != 0 && failures_ > options.max_attempts)

@@ -32,13 +32,18 @@ public:
     /// How long an attempt that begins `now` may take: `usual`, or the rest of the recovery.
     milliseconds time_for_attempt(reconnect_options const& options, clock_time now,
                                   milliseconds usual) const noexcept;
-    void reset() noexcept { failures_ = 0; }
+    void reset() noexcept { failures_ = steps_ = blames_ = 0; }
+    /// One call has caused the last failures, and is gone. They still count, but the backoff takes
+    /// them back. It keeps a step for every four such calls, in case the peer refuses everything.
+    void on_blame() noexcept;
     unsigned failures() const noexcept { return failures_; }
 
 private:
     milliseconds backoff(reconnect_options const& options, std::size_t hosts) const;
 
     unsigned failures_ = 0;
+    unsigned steps_ = 0;  // of the backoff
+    unsigned blames_ = 0;
     clock_time since_{0};
 };
 
