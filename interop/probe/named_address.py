@@ -122,6 +122,12 @@ class RabbitMq(unittest.TestCase):
         self.assertNotIn('may be left', done.stderr)
         return done.stderr
 
+    def test_a_length_limit_of_the_queue_in_the_url_is_not_blamed(self) -> None:
+        url = f'{sys.argv[2]}/queues/probe-limited'
+        sluice('rabbitmq', 'declare', url, '--argument', 'x-max-length=5')
+        done = probe(url, '--case', '1.1', '--case', '3.3', '--long-timeout', '5', '--json')
+        self.assertEqual((done.returncode, amqp.results(done.stdout)), (0, ['pass', 'unsupported']))
+
     def test_a_stream_is_refused(self) -> None:
         self.assertIn('is a stream', self.refusal(self.queue('stream')))
 

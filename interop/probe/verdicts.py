@@ -150,6 +150,22 @@ class Verdicts(WithNode):
                 [found] = records(probe(*kept, '--password', 'hush', '--json').stdout, 'failure')
                 self.assertEqual(shlex.split(found['replay'])[2:], kept)
 
+    def test_a_duplicate_of_the_last_message_has_credit_to_arrive(self) -> None:
+        grants = []
+
+        def watch(frame: bytes) -> bytes:
+            if has(frame, amqp.FLOW, 4, amqp.ZERO):
+                grants.append([int.from_bytes(field[1:], 'big') for field in fields_of(frame)[5:7]])
+            return frame
+        self.through('--replay', 'burst:3', '--timeout', '10', up=watch)
+        self.assertEqual(grants[-1], [3, 1])  # delivery-count and link-credit
+
+    def test_a_repeated_rejection_with_an_internal_error_fails(self) -> None:
+        rejected = amqp.described(b'\x00\x53\x25', amqp.error('amqp:internal-error', 'oops'))
+        found = self.failure('--replay', 'send:1',
+                             down=lambda f: changed(f, 4, rejected) if f[8:11] == amqp.DISPOSITION else f)
+        self.assertIn('rejected with amqp:internal-error (oops)', found['text'])
+
     def test_any_white_space_separates_steps(self) -> None:
         _, output = self.through('--replay', 'send:3000\r\n\tsync\n')
         self.assertEqual(records(output, 'result')[0]['title'], 'send:3000 sync')

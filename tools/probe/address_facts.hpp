@@ -16,6 +16,10 @@ struct address_facts {
     bool earlier_probe = false;  ///< or one of another run of the probe
     bool foreign_consumed = false;
     bool marker_lost = false;  ///< the probe's trial message did not come back
+
+    // These are no reasons to refuse.
+    bool may_drop = false;   ///< the queue has a length limit or a time to live
+    std::string spelling{};  ///< the address as the broker needs it; empty if unknown
 };
 
 /// Why the address must not be used, as the rest of a sentence about it. Any one fact is enough.

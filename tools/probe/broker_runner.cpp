@@ -44,6 +44,9 @@ void broker_runner::admit(std::function<address_facts(std::string const&)> const
     if (target_.capabilities.empty() && product_.find("artemis") != std::string::npos)
         target_.capabilities = {"queue"};
     auto const facts = look_up(product_);
+    may_drop_ = facts.may_drop;
+    if (!facts.spelling.empty())
+        target_.address = facts.spelling;
     // RabbitMQ cannot browse, and a delivery counts towards a quorum queue's delivery limit.
     if (!product_.starts_with("RabbitMQ") && facts.consumers == 0)
         visit(purpose::browse, [](conversation& broker) { receive_one(broker, empty_silence); });
@@ -73,6 +76,8 @@ outcome broker_runner::run(script const& plan, run_limits const& limits)
         throw;
     }
     stop_if_requested();
+    if (may_drop_ && result.faults.size() == 1 && result.find(checks::missing.name) != nullptr)
+        return {.otherwise = verdict::unsupported, .note = "the queue's limits may drop messages"};
     return result;
 }
 

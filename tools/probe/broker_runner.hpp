@@ -38,6 +38,7 @@ private:
     std::string product_;
     std::uint64_t runs_ = 0;
     std::uint64_t left_ = 0;
+    bool may_drop_ = false;
 };
 
 }  // namespace sluice::tools::probe

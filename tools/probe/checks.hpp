@@ -18,8 +18,8 @@ struct own_check {
 
 namespace checks {
 inline constexpr own_check content{"content", evidence::frames,
-                                   "a message's body is delivered unchanged", verdict::must_broken,
-                                   "3.2"};
+                                   "a message's id and body are delivered unchanged",
+                                   verdict::must_broken, "3.2"};
 inline constexpr own_check aborted{
     "aborted-delivered", evidence::frames,
     "a receiver discards a delivery that was abandoned before its last frame", verdict::must_broken,
@@ -60,7 +60,7 @@ inline constexpr own_check answer{"no-answer", evidence::silence,
                                   "a peer answers each begin, detach, end and close"};
 inline constexpr own_check refused{
     "legal-frames-refused", evidence::ending,
-    "legal frames do not make a peer end its link, session or connection"};
+    "legal frames do not make a peer fail, or end its link, session or connection"};
 inline constexpr own_check lost{"connection-lost", evidence::ending,
                                 "a peer keeps its connection until it has sent a close frame"};
 inline constexpr own_check illegal{

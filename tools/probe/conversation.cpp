@@ -347,8 +347,15 @@ void conversation::on_outcome(engine::event const& e)
     } else if (!e.code) {  // otherwise its link has ended, and that event follows
         if (state == engine::outcome_kind::rejected || state == engine::outcome_kind::released)
             m.is = sent_message::stage::refused;
-        excuse(verdict::inconclusive,
-               fmt::format("the broker did not accept message {}", m.index + 1));
+        auto text = fmt::format("the broker did not accept message {}", m.index + 1);
+        delivery_state stated;
+        auto const malformed = decode(e.outgoing->remote_state(), stated);
+        if (auto const* const r = std::get_if<rejected>(&stated); !malformed && r && r->error) {
+            text += ": rejected with " + peer_error_text(r->error);
+            if (!stopped_ && r->error->condition.text == sluice::condition::internal_error)
+                accuse(checks::refused, text);
+        }
+        excuse(verdict::inconclusive, text);
     }
 }
 
@@ -372,7 +379,7 @@ void conversation::on_delivery(engine::receiver& from, engine::incoming_delivery
         seen_.copies = true;
     last_receiver_ = &from;
     if (arrival.foreign)
-        accuse(checks::content, "the temporary node delivered a message that was not sent");
+        accuse(checks::content, "a delivery has a message-id that the probe did not send");
     else if (arrival.broken != nullptr)
         accuse(*arrival.broken, arrival.text);
     else if (arrival.message == nullptr && purpose_ == purpose::test)

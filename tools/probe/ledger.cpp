@@ -128,9 +128,4 @@ bool ledger::only_presettled_queued() const
                                [](auto const& m) { return m.is > stage::queued || m.presettled; });
 }
 
-bool ledger::any_abandoned() const
-{
-    return std::ranges::count(messages_, stage::abandoned, &sent_message::is) > 0;
-}
-
 }  // namespace sluice::tools::probe

@@ -60,7 +60,7 @@ public:
     /// @param settlements_arrived whether it has provably read the probe's dispositions
     std::uint32_t left_behind(bool settlements_arrived) const;
     bool only_presettled_queued() const;
-    bool any_abandoned() const;
+    bool empty() const noexcept { return messages_.empty(); }
 
 private:
     std::string token_;

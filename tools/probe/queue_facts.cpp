@@ -36,7 +36,10 @@ address_facts ask_management(client::connection const& on, std::string const& ad
             .get_queue(rabbitmq_queue_name(address));
     return {.messages = queue.message_count,
             .consumers = queue.consumer_count,
-            .copies = queue.type == "stream"};
+            .copies = queue.type == "stream",
+            .may_drop = queue.arguments.find("x-max-length") != nullptr
+                        || queue.arguments.find("x-max-length-bytes") != nullptr
+                        || queue.arguments.find("x-message-ttl") != nullptr};
 }
 
 }  // namespace
@@ -46,16 +49,17 @@ try {
     auto const is_rabbitmq = product.starts_with("RabbitMQ");
     if (!is_rabbitmq && !product.starts_with("sluice"))
         return {};
-    auto const address = peer.target();
-    if (is_rabbitmq && (address.starts_with("/exchange") || address.starts_with("/topic/")))
-        return {.copies = true};
     auto const container = peer.container();
     auto const connection = peer.connect(*container, management_timeout);
+    auto const address = peer.address_for(connection.remote(), peer.target());
+    if (is_rabbitmq && (address.starts_with("/exchange") || address.starts_with("/topic/")))
+        return {.copies = true};
     auto facts = ask_management(connection, address);
     if (facts.consumers > 0) {  // it may be that of a probe that has just ended
         std::this_thread::sleep_for(std::chrono::seconds{1});
         facts = ask_management(connection, address);
     }
+    facts.spelling = address;
     return facts;
 } catch (std::exception const& e) {
     out.note("sluice probe: cannot ask the broker about the queue: " + safe_text(plain_text(e)));

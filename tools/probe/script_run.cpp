@@ -254,8 +254,9 @@ void script_run::conclude()
         broker_.receiver().set_credit(broker_.messages().outstanding());
         receive();
     }
-    if (broker_.messages().any_abandoned()) {
-        broker_.receiver().set_credit(1);
+    if (!broker_.messages().empty()) {  // a duplicate or an abandoned message may follow
+        if (broker_.receiver().credit() == 0)
+            broker_.receiver().set_credit(1);
         broker_.wait([] { return false; }, pause_length);
     }
     broker_.settle_held(false);
