@@ -227,6 +227,15 @@ TEST(ConsumerDefaults, LetGoodMessagesPassAThousandBadOnes)
     EXPECT_EQ(count_good(s, seen, is_undone), 0u);
 }
 
+TEST(ConsumerDefaults, ReturnPoisonWhileAnotherMessageIsRetried)
+{
+    scenario s{.has_ids = true};
+    for (std::size_t n = 0; n < 50; ++n) s.jobs.push_back({.is_bad = n % 10 == 0});
+    auto const seen =
+        world{s}.run(10min, [](observations const& now) { return now.jobs[31].done; });
+    EXPECT_GT(seen.jobs.front().given_back, 0u);
+}
+
 TEST(ConsumerDefaults, DelayARejectedMessageThatComesAgain)
 {
     using action = consumer_policy::action;

@@ -1,5 +1,6 @@
 // A consumer among poison messages, outages, groups and other consumers.
 #include "client/state/failure_memory.hpp"
+#include "support/delay_relay.hpp"
 #include "support/node_rig.hpp"
 
 #include <gmock/gmock.h>
@@ -226,6 +227,20 @@ TEST_F(ConsumerFailures, APausedConsumerEndsWithItsLink)
     consuming.pause();
     std::ignore = broker.remove("q");
     EXPECT_EQ(consuming.ended().next(20s).value()->code, error::link_detached_by_peer);
+}
+
+TEST_F(ConsumerFailures, ABrokenInstanceLeavesUntriedMessagesToOthers)
+{
+    fill("q", 1'000);
+    delay_relay relay{broker.listen("127.0.0.1", 0).value(), 40ms};
+    auto const distant = container->connect("amqp://127.0.0.1:" + std::to_string(relay.port()));
+    auto const broken = distant.consume("q", [](delivery const& d) { fail_if(number(d) >= 500); },
+                                        {.concurrency = 2});
+    eventually([&] { return broken.status().failed_tries > 0; });
+    auto const healthy = connection.consume("q", [](delivery const&) {});
+    eventually([&] { return length("q") <= 30; });
+    EXPECT_EQ(broken.counters().modified, 0u);
+    distant.close();
 }
 
 TEST_F(ConsumerFailures, BusyConsumersLeaveAThreadToAnother)

@@ -201,14 +201,15 @@ void consumer_workers::let_others_pass(slot message)
         link_.exclude_from_window(held.handle);
 }
 
-/// A release can count towards a delivery limit, so a pause or an outage must not cause one.
+/// A release can count towards a delivery limit, so a pause or a stall causes none. While it
+/// probes, the fault may be local, and other instances should get the untried messages.
 void consumer_workers::update_prefetch()
 {
-    auto const keeps = policy_.is_paused() || policy_.is_stalled() || policy_.is_probing();
+    auto const keeps = policy_.is_paused() || policy_.is_stalled();
     if (std::exchange(keeps_prefetch_, keeps) != keeps)
         link_.keep_prefetch(keeps);
     auto const free = concurrency_ - policy_.running();
-    link_.set_free_workers(keeps ? 1 : static_cast<std::uint32_t>(free));
+    link_.set_free_workers(keeps || policy_.is_probing() ? 1 : static_cast<std::uint32_t>(free));
 }
 
 // ---- waiting and stopping

@@ -489,7 +489,7 @@ bool consumer_policy::is_spent(entry const& e) const noexcept
 bool consumer_policy::may_return(entry const& e) const noexcept
 {
     auto const is_poison = e.past.strikes >= strikes_of_poison || e.rounds >= rounds_for_return;
-    auto const is_outage = new_failures_ >= (is_full() ? failures_of_outage : 1);
+    auto const is_outage = is_full() ? new_failures_ >= failures_of_outage : is_probing();
     auto const would_lose_count = rules_.attempts_max != 0 && !e.identity.has_id;
     return is_poison && !is_outage && e.past.redeliverable && !is_ordered(e) && !would_lose_count;
 }
