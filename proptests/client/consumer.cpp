@@ -252,10 +252,14 @@ TEST(ConsumerDefaults, DelayARejectedMessageThatComesAgain)
 
 TEST(ConsumerDefaults, LetTheBrokerDeadLetterMorePoisonThanCanBeHeld)
 {
-    scenario s{.rules = {.concurrency = 8, .held_max = 64}, .has_ids = true, .delivery_limit = 3};
-    for (std::size_t n = 0; n < 3'000; ++n) s.jobs.push_back({.is_bad = n % 10 == 0});
-    auto const seen = world{s}.run(10min, [](observations const&) { return false; });
-    EXPECT_EQ(count_good(s, seen, is_undone), 0u);
+    for (auto const every : {10u, 2u}) {
+        scenario s{
+            .rules = {.concurrency = 8, .held_max = 128}, .has_ids = true, .delivery_limit = 3};
+        for (std::size_t n = 0; n < std::size_t{300} * every; ++n)
+            s.jobs.push_back({.is_bad = n % every == 0});
+        auto const seen = world{s}.run(30min, [](observations const&) { return false; });
+        EXPECT_EQ(count_good(s, seen, is_undone), 0u) << every;
+    }
 }
 
 }  // namespace

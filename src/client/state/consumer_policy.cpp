@@ -16,6 +16,9 @@ constexpr std::uint32_t rounds_for_return = 8;
 /// A full consumer cannot take a message to test for an outage. It assumes one after so many new
 /// failures in a row.
 constexpr std::size_t failures_of_outage = 16;
+/// Nor can it collect strikes. It takes a message for poison if that still fails after success and
+/// new failures have alternated so often.
+constexpr std::uint64_t alternations_of_poison = 32;
 /// While nothing succeeds, all set-aside messages share so many tries in one `backoff_max`.
 constexpr int set_aside_tries_per_backoff = 10;
 /// Ten deliveries last 24 minutes.
@@ -333,7 +336,7 @@ void consumer_policy::count_failure(entry& e, clock_time now)
     if (past.failures++ == 0) {
         past.suspect_since = e.round_since = events_;
         past.retry_until = now + rules_.retry_for;
-        ++new_failures_;
+        alternations_ += new_failures_++ == 0 ? 1 : 0;
         if (is_probing())
             next_take_ = now + backoff_.delay(probes_);
     }
@@ -345,6 +348,10 @@ void consumer_policy::count_failure(entry& e, clock_time now)
         ++e.rounds;
         e.round_since = events_;
     }
+    e.alternations = e.alternations.value_or(alternations_);
+    if (is_full() && new_failures_ < failures_of_outage
+        && alternations_ - *e.alternations >= alternations_of_poison)
+        past.strikes = strikes_of_poison;
     if (e.at == stage::set_aside)
         rest_until_ = std::max(rest_until_, now + (now - e.started_at));
     past.due = now < past.retry_until

@@ -152,7 +152,8 @@ private:
         std::optional<verdict> last_verdict{};
         std::uint32_t rounds = 0;  ///< failed tries with any success between them
         std::uint64_t round_since = 0;
-        std::uint64_t arrived = 0;  ///< event numbers
+        std::optional<std::uint64_t> alternations{};  ///< the count at its first failure
+        std::uint64_t arrived = 0;                    ///< event numbers
         std::uint64_t started = 0;
         clock_time started_at{};
         clock_time due{};  ///< its key in a timetable
@@ -207,6 +208,7 @@ private:
     bool groups_overlapped_ = false;
 
     std::uint64_t events_ = 0;
+    std::uint64_t alternations_ = 0;    // how often a new message has failed after a success
     std::uint64_t latest_success_ = 0;  // the event number of its start
     std::uint64_t unused_success_ = 0;  // the same, until a failure or a retry follows it
     std::optional<clock_time> idle_since_;
