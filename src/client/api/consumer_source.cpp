@@ -159,7 +159,10 @@ bool consumer_source::is_from_stream(message_view const& sections) const
 
 void consumer_source::give_back(delivery const& d) const
 {
-    std::ignore = modifies_ ? d.try_modify({.delivery_failed = true}) : d.try_release();
+    // Broker-J counts `modified` as it does `rejected`, though its source does not list it. A
+    // release would never reach its delivery limit.
+    std::ignore = modifies_ || redelivers_rejected() ? d.try_modify({.delivery_failed = true})
+                                                     : d.try_release();
 }
 
 /// Azure Service Bus takes `undeliverable-here` for "defer", and a deferred message does not
