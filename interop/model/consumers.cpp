@@ -75,6 +75,7 @@ struct AnyBrokerConsumer : testing::Test {
     client::connection connection =
         container.connect(url_at(broker_port()), {.sasl = client::sasl_choice::plain});
 };
+using BrokerJConsumer = AnyBrokerConsumer;
 using RabbitMq4Consumer = AnyBrokerConsumer;
 
 TEST_F(AnyBrokerConsumer, LosesNoGoodOrderToPoisonAndAnOutage)
@@ -105,6 +106,21 @@ TEST_F(AnyBrokerConsumer, CountsItsTriesAcrossRedeliveries)
     }));
     consuming.stop();
     EXPECT_EQ(consuming.status().failed_tries, 7u);
+}
+
+TEST_F(BrokerJConsumer, CommitsAnAcceptanceInATransactionOfAnotherSession)
+{
+    auto const session = connection.begin();
+    auto const handle = [&](delivery const& d) {
+        auto const work = session.begin_transaction();
+        work.accept(d);
+        work.commit();
+        record(d);
+    };
+    auto const consuming = connection.consume(orders(20, queue_type::classic), handle);
+    EXPECT_TRUE(handles(20));
+    consuming.stop();
+    EXPECT_EQ(handled.size(), 20u);
 }
 
 // Broker-J redelivers a rejected message at once.

@@ -55,6 +55,22 @@ struct ConsumerFailures : testing::Test, node_rig {
     std::atomic<bool> down{true};
 };
 
+TEST_F(ConsumerFailures, ADischargeFollowsTheDispositionsOfAnotherSession)
+{
+    fill_orders(60);
+    client::receiver_options options;
+    options.credit_window = 100;
+    auto const from = connection.begin().open_receiver("q", options);
+    for (auto const commits : {false, true}) {
+        std::vector<delivery> all;
+        while (all.size() < 60) all.push_back(from.receive(10s));
+        auto const work = session.begin_transaction();
+        for (std::size_t i = 0; i < 60; ++i) work.accept(all[i * 7 % 60]);  // a frame for each
+        commits ? work.commit() : work.rollback();
+        EXPECT_EQ(length("q"), commits ? 0u : 60u);
+    }
+}
+
 TEST_F(ConsumerFailures, GoodMessagesPassManyBadOnesWithAnyPrefetch)
 {
     limit_deliveries(3);

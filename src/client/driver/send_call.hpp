@@ -9,7 +9,7 @@
 namespace sluice::client::detail {
 
 /// What a send means to a transaction.
-enum class discharge : std::uint8_t { none, commit, held_commit, rollback };
+enum class discharge : std::uint8_t { none, commit, held_commit, rollback, held_rollback };
 
 /// The parts that most sends do without.
 struct send_extras {
@@ -52,6 +52,10 @@ struct send_call {
     stream_core* stream() const noexcept { return extras ? extras->stream.get() : nullptr; }
     bytes_view tag() const noexcept { return extras ? bytes_view{extras->tag} : bytes_view{}; }
     raw_value state() const noexcept { return extras ? raw_value{extras->state} : raw_value{}; }
+    bool is_held_discharge() const noexcept
+    {
+        return discharges() == discharge::held_commit || discharges() == discharge::held_rollback;
+    }
     discharge discharges() const noexcept { return extras ? extras->discharges : discharge::none; }
     /// The transaction that it is part of, or null.
     transaction_posts* posts() const noexcept

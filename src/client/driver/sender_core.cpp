@@ -728,7 +728,11 @@ bool sender_core::hold_discharge(send& s)
         posts.close(true);
         for (auto const& session : std::vector{core().sessions()})  // It may span them. [4.2]
             for (auto const& link : std::vector{session->links()}) link->withdraw(posts);
-        return false;
+        if (!waits_for_dispositions(posts))
+            return false;
+        s.call.extras->discharges = discharge::held_rollback;
+        start_timeout(s);
+        return true;
     }
     if (auto const why = posts.failed()) {
         finish(s,
@@ -737,9 +741,9 @@ bool sender_core::hold_discharge(send& s)
     }
     auto const waits =
         posts.when_none([self = std::static_pointer_cast<sender_core>(shared_from_this())] {
-            self->core().post([self](connection_core&) { self->release_commits(); });
+            self->core().post([self](connection_core&) { self->release_discharges(); });
         });
-    if (!waits) {
+    if (!waits && !waits_for_dispositions(posts)) {
         posts.close(false);
         return false;
     }
@@ -748,16 +752,31 @@ bool sender_core::hold_discharge(send& s)
     return true;
 }
 
-void sender_core::release_commits()
+/// Sessions take turns to write, so a discharge could overtake the transaction's dispositions on
+/// another session. The peer would then commit without them.
+bool sender_core::waits_for_dispositions(transaction_posts const& of)
+{
+    if (!engine() || !of.settles_outside(&*session()) || core().engine().answers_waiting() == 0)
+        return false;
+    core().disarm(discharge_due_);
+    core().arm(discharge_due_, milliseconds{1});
+    return true;
+}
+
+void sender_core::release_discharges()
 {
     sends_.for_each([&](send& s) {
-        if (s.call.discharges() != discharge::held_commit || s.call.extras->posts->waits())
+        if (!s.is_pending() || !s.call.is_held_discharge())
             return;
-        s.call.extras->discharges = discharge::commit;
-        if (auto const why = s.call.extras->posts->failed())
+        auto& posts = *s.call.extras->posts;
+        auto const commits = s.call.discharges() == discharge::held_commit;
+        if ((commits && posts.waits()) || waits_for_dispositions(posts))
+            return;
+        s.call.extras->discharges = commits ? discharge::commit : discharge::rollback;
+        if (auto const why = commits ? posts.failed() : nullptr)
             return finish(s, make_failure(error::transaction_rolled_back,
                                           "a send in it failed: " + why->text));
-        s.call.extras->posts->close(false);
+        posts.close(!commits);
         if (!is_paused())
             hand_over(s);
     });
@@ -834,7 +853,7 @@ bool sender_core::on_objection(objection const& what, failure_ptr const& why)
     if (!recovery_.on_objection(what, sends))
         return false;
     auto& refused = *sends_.find(sends.first);
-    auto const blamed = std::make_shared<failure>(*why);
+    auto const blamed = std::make_shared<client::failure>(*why);
     blamed->text += " (in answer to this message, so a copy is likely to be refused too)";
     finish(refused, refused.call.is_written() ? as_unknown(blamed) : blamed);
     return true;
@@ -939,7 +958,7 @@ void sender_core::resend(unsettled_reader const& theirs)
         core().arm(turn_, turn_period);
     }
     sends_.for_each([&](send& s) {
-        if (s.call.delivery || s.call.discharges() == discharge::held_commit)
+        if (s.call.delivery || s.call.is_held_discharge())
             return;
         auto const known = s.was_whole() ? theirs.find(s.call.tag()) : std::nullopt;
         auto const next = recovery_.plan_resend(s.was_whole(), knowledge_in(known));
@@ -1028,6 +1047,7 @@ void sender_core::free_sends()
 {
     core().trials().give_back(this);
     core().disarm(turn_);
+    core().disarm(discharge_due_);
     core().disarm(unseen_due_);
     sends_.for_each([&](send& s) { sends_.apply(s, send_event::released); });
     core().disarm(due_);

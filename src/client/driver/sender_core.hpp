@@ -110,7 +110,8 @@ private:
     void release(send& s);
 
     bool hold_discharge(send& s);
-    void release_commits();
+    bool waits_for_dispositions(transaction_posts const& of);
+    void release_discharges();
 
     failure_ptr why_not_replayable(send const& s) const;
     bytes unsettled_map(bool& incomplete);
@@ -145,6 +146,7 @@ private:
     call_list<> room_waiters_;
     send_recovery recovery_;
     timer turn_{[this] { continue_recovery(); }};  // runs while another sender has the trial_turn
+    timer discharge_due_{[this] { release_discharges(); }};
     timer unseen_due_{[this] { report_unseen(); }};
     std::uint64_t presettled_before_ = 0;  // the count at the latest attach
     std::uint32_t next_tag_ = 0;           // unique over the life of a link that may come back

@@ -42,6 +42,17 @@ public:
     /// Why a commit must roll back; null if all is well.
     failure_ptr failed() const;
 
+    /// Records the sessions whose deliveries it settles. These two run on the connection's strand.
+    void on_settlement(void const* session) noexcept
+    {
+        spans_sessions_ = settles_outside(session);
+        session_ = session;
+    }
+    bool settles_outside(void const* session) const noexcept
+    {
+        return spans_sessions_ || (session_ && session_ != session);
+    }
+
     /// Calls `then` after the discharge has completed or failed, which may be at once.
     void when_over(std::function<void()> then);
     void on_over();
@@ -54,6 +65,8 @@ private:
     failure_ptr failed_;
     std::list<failure_ptr> unseen_;
     std::vector<std::function<void()>> when_over_;
+    void const* session_ = nullptr;
+    bool spans_sessions_ = false;
     bool committing_ = false;
     std::atomic<bool> over_{false};
     enum class fate : std::uint8_t { open, committed, rolled_back };

@@ -243,6 +243,7 @@ void unsettled_deliveries::join(std::shared_ptr<transaction_posts> const& transa
     if (std::ranges::count(transactions_, transaction) > 0)
         return;
     transactions_.push_back(transaction);
+    transaction->on_settlement(&*link_.session());
     transaction->when_over([this, weak = link_.weak_from_this(), over = transaction.get()] {
         if (auto const link = weak.lock())
             link->core().post([this, link, over](connection_core&) {
