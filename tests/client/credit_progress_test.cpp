@@ -1,5 +1,6 @@
 // A consumer that holds unsettled deliveries receives more while its prefetch window has room.
 #include "support/client.hpp"
+
 #include <sluice/node/node.hpp>
 
 #include <gtest/gtest.h>
