@@ -21,7 +21,9 @@ milliseconds retry_schedule::backoff(reconnect_options const& options, std::size
 void retry_schedule::on_blame() noexcept
 {
     constexpr unsigned failures_per_call = 3;
-    steps_ = std::max(steps_ - std::min(steps_, failures_per_call), ++blames_ / 4);
+    constexpr unsigned calls_max = 12;
+    if (++blames_ <= calls_max)
+        steps_ -= std::min(steps_, failures_per_call);
 }
 
 failure_ptr after_retries(failure_ptr last, unsigned failures, char const* purpose)

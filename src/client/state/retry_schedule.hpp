@@ -34,7 +34,7 @@ public:
                                   milliseconds usual) const noexcept;
     void reset() noexcept { failures_ = steps_ = blames_ = 0; }
     /// One call has caused the last failures, and is gone. They still count, but the backoff takes
-    /// them back. It keeps a step for every four such calls, in case the peer refuses everything.
+    /// them back, until a long run of such calls suggests that the peer refuses everything.
     void on_blame() noexcept;
     unsigned failures() const noexcept { return failures_; }
 
