@@ -7,5 +7,7 @@
 #include <sluice/codec/message_writer.hpp>
 #include <sluice/engine/delivery.hpp>
 #include <sluice/net/sasl_users.hpp>
+#include <sluice/net/tcp.hpp>
+#include <sluice/net/tcp_listener.hpp>
 
 #include <boost/asio/use_future.hpp>
