@@ -60,7 +60,7 @@ double median_ratio(std::vector<double> const& all, std::vector<double> const& f
 /// Prints a table row.
 void report(char const* what, std::vector<double> const& all, std::vector<double> const& floor)
 {
-    std::printf("| %s | %.1f us | %.2f round trips |\n", what, median(all) * 1e6,
+    std::printf("| %s | %.1f µs | %.2f round trips |\n", what, median(all) * 1e6,
                 median_ratio(all, floor));
 }
 
@@ -247,7 +247,7 @@ void measure_node(unsigned count, int rounds)
         piped.push_back(pipelined(r.connect(), r.connect(), count));
     }
     std::printf("| On the node | Result | Ratio |\n|---|---|---|\n");
-    std::printf("| Echo through a queue | %.1f us | 1 round trip |\n", median(trip) * 1e6);
+    std::printf("| Echo through a queue | %.1f µs | 1 round trip |\n", median(trip) * 1e6);
     report("Send and receive, capacity 1", one, trip);
     report("Rendezvous", zero, trip);
     std::printf("| Plain sender and receiver | %.0f messages/s | 100 %% |\n", median(rate));
@@ -284,7 +284,7 @@ void measure_redis(unsigned count, int rounds)
         piped.push_back(1 / pipelined(first, second, 10 * serial));
     }
     std::printf("\n| On one Redis server, without persistence | Result | Ratio |\n|---|---|---|\n");
-    std::printf("| Blocking `PING` on the same connection | %.1f us | 1 round trip |\n",
+    std::printf("| Blocking `PING` on the same connection | %.1f µs | 1 round trip |\n",
                 median(ping) * 1e6);
     report("`PING` on a bare socket, with no I/O thread", bare, ping);
     report("Send and receive, capacity 1", one, ping);

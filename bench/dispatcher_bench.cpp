@@ -186,6 +186,6 @@ int main(int argc, char** argv)
     std::printf("| Two receivers with handlers | %.0f messages/s |\n", median(without));
     std::printf("| A dispatcher with two listeners | %.0f messages/s |\n", median(with));
     std::printf("| Receive %u messages | %.1f ms |\n", rolled_back, 1000 * median(receiving));
-    std::printf("| Roll them back | %.1f ms |\n", 1000 * median(rollbacks));
+    std::printf("| Roll back those messages | %.1f ms |\n", 1000 * median(rollbacks));
     return 0;
 }

@@ -1,5 +1,6 @@
 """Tests of the benchmark driver. SLUICE_BUILD names the build folder (default: build/release)."""
 
+import math
 import os
 import shutil
 import tempfile
@@ -9,19 +10,24 @@ from pathlib import Path
 from unittest import mock
 from xml.etree import ElementTree
 
-from driver import cases, chart, prefetch, tcp
+from driver import cases, chart, costs, micro, prefetch, tcp
 from driver.main import main
 from driver.parts import PARTS, Part
-from driver.peers import CLIENT, PROTON_37, PROTON_40, Timed, combine
+from driver.peers import BARE_LOOP, BLOCKING, CLIENT, ENGINE, PROTON_37, PROTON_40, Timed, combine
 from driver.process import BenchError, output_of
 from driver.publish import Record, publish
-from driver.rounds import ROOT, Context, interleave
+from driver.rounds import ROOT, Context, interleave, number, ratio_cell
 
 BUILD = Path(os.environ.get("SLUICE_BUILD", ROOT / "build/release"))
 
 
 def context(**settings):
     return Context(BUILD, BUILD / "tools/sluice", **settings)
+
+
+def with_system_proton(case):
+    peers = (replace(p, program=PROTON_37.program) if p.name == PROTON_40.name else p for p in case.peers)
+    return replace(case, peers=tuple(peers))
 
 
 class Measuring(unittest.TestCase):
@@ -49,18 +55,26 @@ class Measuring(unittest.TestCase):
         self.assertEqual(run()["count"], 500_000)
 
     def test_a_backlog_does_not_inflate_the_rate(self):
-        side = dict.fromkeys(["messages", "cpu_ns", "p50_us", "p99_us", "streamed_bytes"], 100)
+        side = dict.fromkeys(["messages", "cpu_ns", "p50_us", "p99_us", "streamed_bytes", "system_calls", "context_switches"], 100)
         self.assertEqual(combine(side | {"began": 0, "ended": 3}, side | {"began": 3, "ended": 4})["rate"], 25)
 
     def test_every_tcp_case_delivers_its_messages(self):
-        def with_system_proton(case):
-            peers = (replace(p, program=PROTON_37.program) if p.name == PROTON_40.name else p for p in case.peers)
-            return replace(case, peers=tuple(peers))
-
         settings = context(rounds=1, smoke=True)
         results = tcp.measure(list(map(with_system_proton, cases.RATES + cases.API + cases.LATENCY)), settings)
         self.assertEqual(settings.failures, [])
         self.assertNotIn("failed", tcp.render_rates(results))
+
+    def test_both_libraries_have_the_same_window_beside_bodies(self):
+        case = cases.BESIDE_BODIES
+        self.assertEqual(len({tcp.effective_settings(context(), case, peer)["window"] for peer in case.peers}), 1)
+
+    def test_a_lone_message_costs_the_engine_a_few_calls_and_thousands_of_instructions(self):
+        settings = context(rounds=1, smoke=True)
+        with mock.patch.object(costs, "COSTS", [replace(cases.ROUND_TRIP, peers=(ENGINE,))]):
+            [sample] = costs.measure(settings)[cases.ROUND_TRIP.name][ENGINE.name]
+        for side in "sender", "receiver":
+            self.assertTrue(500 < sample[f"{side}_instructions"] < 20_000, sample)
+            self.assertTrue(math.isnan(calls := sample[f"{side}_system_calls"]) or 2 <= calls < 10, sample)
 
     def test_every_prefetch_case_runs_and_is_drawn(self):
         settings = context(rounds=1, smoke=True)
@@ -73,6 +87,8 @@ class Measuring(unittest.TestCase):
 
 
 class Publishing(unittest.TestCase):
+    KEYS = "rate sender_ns receiver_ns p50_us p99_us streamed_mib window credit frame input output batch".split()
+
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.root / "docs/reference").mkdir(parents=True)
@@ -82,10 +98,9 @@ class Publishing(unittest.TestCase):
         for part in "rates", "api", "latency":
             self.save(part, "won", 1, 1, 1)
 
-    def save(self, part, case, *values, machine="one machine"):
-        keys = "rate sender_ns receiver_ns p50_us p99_us streamed_mib window credit frame input output batch"
+    def save(self, part, case, *values, machine="one machine", **ours):
         rounds = {
-            peer.name: [dict.fromkeys(keys.split(), value)] if value else []
+            peer.name: [dict.fromkeys(self.KEYS, value) | (ours if peer is CLIENT else {})] if value else []
             for peer, value in zip((CLIENT, PROTON_37, PROTON_40), values, strict=True)
         }
         Record(machine, "command", 0, {case: rounds}).save(self.root / f"{part}.json")
@@ -97,8 +112,36 @@ class Publishing(unittest.TestCase):
     def test_the_clearest_loss_is_shown_against_the_fastest_opponent(self):
         self.save("rates", "a minor case", 200, 100, 400)
         self.save("api", "a smaller loss", 300, 100, 400)
-        self.assertIn("| Client: a minor case | 200/s | 400/s (Proton-C 0.40) | 0.50, **slower** |", self.published())
+        row = "| Client: a minor case (the worst rate) | 200/s | 400/s (Proton-C 0.40) | 0.50, **slower** |"
+        self.assertIn(row, self.published())
         self.assertNotIn("a smaller loss", self.published())
+
+    def test_the_worst_latency_is_shown_even_if_it_is_a_tail(self):
+        self.save("latency", cases.BESIDE_BODIES.name, 100, 100, 100, p99_us=4700, streamed_mib=60)
+        self.assertIn("p99 latency, beside streamed 100 MiB bodies (the worst latency) | 4,700 µs |", self.published())
+        self.assertIn("streamed bodies beside round trips (the worst rate) | 60.0 MiB/s |", self.published())
+
+    def test_a_bare_socket_is_no_opponent_in_the_readme(self):
+        sample = dict.fromkeys(self.KEYS, 100)
+        rounds = {BLOCKING.name: [sample | {"rate": 1}], BARE_LOOP.name: [sample]}
+        Record("one machine", "command", 0, {cases.API[-1].name: rounds}).save(self.root / "api.json")
+        self.assertNotIn("waiting for each write", self.published())
+        self.assertIn(f"| {BLOCKING.name} | 1.00 | 0.010 |", self.published("docs/reference/performance.md"))
+
+    def test_a_range_says_something_or_is_left_out(self):
+        def cell(*rates):
+            return ratio_cell([{"rate": rate} for rate in rates], [{"rate": 1}] * len(rates))
+
+        self.assertEqual(cell(0.001, 1.5, 1.8, 2, 2.1, 2.4, 47), "2.00 (1.50–2.40)")
+        self.assertEqual(cell(0.001, 0.1, 1.8, 2, 2.1, 30, 47), "too noisy")
+        self.assertEqual(cell(2, 20, 47), "20.0 (2.00–47.0)")
+
+    def test_figures_are_rounded(self):
+        self.assertEqual([*map(number, (0, 0.00123, 0.996, 12.34, 999.9))], ["0.00", "0.0012", "1.00", "12.3", "1,000"])
+        self.assertEqual(
+            micro.rounded("| 10000 of 1,000 bytes | 949220 messages/s | 157.3 µs | 8.9 ms | 0.14 |"),
+            "| 10,000 of 1,000 bytes | 949,000 messages/s | 157 µs | 8.9 ms | 0.14 |",
+        )
 
     def test_higher_latency_is_slower(self):
         self.save("latency", cases.FIXED_RATE.name, 400, 100, 200)

@@ -144,7 +144,7 @@ def main():
                 if measure(o, users, *KINDS[kind])[0] <= 0:
                     sys.exit('flood_cost.py: no round trip completed during a flood of %s' % kind)
             return
-        print('| flood | another client, round trips/s | CPU share of the node |\n|---|---|---|')
+        print('| Flood of | Round trips/s of another client | Share of a CPU that the node uses |\n|---|---|---|')
         for kind in o.kinds or KINDS:
             beside, cost = measure(o, users, *KINDS[kind])
             print('| %s | %d | %.2f |' % (kind, beside, cost), flush=True)

@@ -126,10 +126,10 @@ def main():
              ('a receiver that reads 1 KiB/s', True, slow),
              ('a receiver with credit 2^31 that never settles', True, lambda n: [receiver(n, 2**31 - 1, True)]),
              ('a sender that ignores credit, 20,000 messages of 1,000 bytes', False, ignores_credit),
-             ('100 connections that attach and go silent', False, half_open),
+             ('100 connections that attach a receiver and then send nothing', False, half_open),
              ('a connection that sends a byte a second', False, drip),
              (f'{o.connections:,} connections that send nothing', False, lambda n: silent(n, o.connections)))
-    print('| peers | MiB before | MiB with them | others are served |\n|---|---|---|---|')
+    print('| Misbehaving peer | Resident MiB before | Resident MiB during | Another client is served |\n|---|---|---|---|')
     good = True
     for what, filled, come in cases:
         node = Node(o.sluice)

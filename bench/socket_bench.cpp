@@ -14,6 +14,8 @@ int main(int argc, char** argv)
     peer_roles const roles{
         {"bare receive", bare_receive},
         {"bare send", bare_send},
+        {"bare-loop receive", bare_receive},
+        {"bare-loop send", bare_send_each},
         {"engine receive", engine_receive},
         {"engine send", engine_send},
         {"sluice receive", sluice_receive},

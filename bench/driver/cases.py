@@ -4,10 +4,11 @@ To add a row, add a Case. To add a contender, add its two roles to bench/socket_
 to peers.py. Settings start from DEFAULTS; a case overrides them, and a tuned peer overrides the case.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from .peers import (
     BARE,
+    BARE_LOOP,
     BLOCKING,
     CLIENT,
     COROUTINE,
@@ -50,7 +51,9 @@ def clients(in_flight: int) -> tuple[Peer, ...]:
     return CLIENT.tuned(in_flight=in_flight), DIRECT.tuned(in_flight=in_flight)
 
 
-SMALL = Case("64 B", {"credit": 4000}, (ENGINE, *clients(4000), *protons(batch=500)))
+SMALL = Case("64 B, prefetch 4,000", {"credit": 4000}, (ENGINE, *clients(4000), *protons(batch=500)))
+SMALL_PREFETCH = Case("64 B, prefetch 1,000", {"credit": 1000}, (*clients(1000), *protons()))
+MANY_LINKS = Case("64 B, 8 links", {"links": 8, "credit": 500}, SMALL.peers)
 MEDIUM = Case(
     "1 KiB",
     {"size": KIB, "buffer": 256 * KIB},
@@ -72,47 +75,67 @@ MANY_CONNECTIONS = Case(
     "64 B, 256 connections", {"connections": 256, "credit": 50}, (CLIENT, *protons()), count_min=130_000
 )
 FIXED_RATE = Case("10,000 a second", {"rate": 10_000}, (ENGINE, CLIENT, PROTON_40, PROTON_CPP), count_min=1000)
+QUEUED_SENDS = Case(
+    "64 B message objects, presettled",
+    SMALL.options | {"message": True, "presettled": True},
+    (*PIPELINES, PROTON_CPP),
+    against="Proton C++",
+)
+ROUND_TRIP = Case("One at a time", {"serial": True}, (ENGINE, CLIENT, DIRECT, *protons()), count_min=1000)
+BLOCKING_ROUND_TRIP = Case(
+    "One at a time, from an application thread",
+    {"serial": True, "message": True},
+    (BLOCKING, COROUTINE, PROTON_CPP),
+    against="Proton C++",
+    count_min=1000,
+)
+BESIDE_BODIES = Case(
+    "Beside streamed 100 MiB bodies",
+    {"serial": True, "body": True, "window": 2048},  # Sluice's default window
+    (CLIENT, PROTON_40),
+    count_min=500,
+)
 
 RATES = (
     SMALL,
+    SMALL_PREFETCH,
     Case("64 B, presettled", SMALL.options | {"presettled": True}, SMALL.peers),
     MEDIUM,
     LARGE,
     HUGE,
     Case("64 B, TLS", SMALL.options, (CLIENT, *protons(batch=500)), tls=True),
     Case("64 KiB, TLS", LARGE.options, (CLIENT, *protons()), count_min=500, tls=True),
-    Case("64 B, 8 links", {"links": 8, "credit": 500}, SMALL.peers),
+    MANY_LINKS,
     MANY_CONNECTIONS,
 )
 
 API = (
     Case("64 B message objects", SMALL.options | {"message": True}, (*clients(4000), *protons(batch=500), PROTON_CPP)),
+    QUEUED_SENDS,
     Case(
-        "64 B message objects, presettled",
-        SMALL.options | {"message": True, "presettled": True},
-        (BLOCKING, COROUTINE, *PIPELINES, PROTON_CPP),
-        against="Proton C++",
+        "The same, waiting for each write",
+        QUEUED_SENDS.options,
+        (BLOCKING, COROUTINE, BARE_LOOP),
+        against=BARE_LOOP.name,
         count_min=2000,
     ),
 )
 
-LATENCY = (
-    Case("One at a time", {"serial": True}, (ENGINE, CLIENT, DIRECT, *protons()), count_min=1000),
-    Case(
-        "One at a time, from an application thread",
-        {"serial": True, "message": True},
-        (BLOCKING, COROUTINE, PROTON_CPP),
-        against="Proton C++",
-        count_min=1000,
-    ),
-    FIXED_RATE,
-    # With a window of a few frames the bodies take all of it, and Proton never sends the small message.
-    Case(
-        "Beside streamed 100 MiB bodies",
-        {"serial": True, "body": True},
-        (CLIENT, PROTON_40.tuned(window=32)),
-        count_min=500,
-    ),
-)
+LATENCY = (ROUND_TRIP, BLOCKING_ROUND_TRIP, FIXED_RATE, BESIDE_BODIES)
 
 TUNING = (SMALL, MEDIUM, LARGE, HUGE)
+
+
+def counted(case: Case, name: str, count: int, *peers: Peer) -> Case:
+    """The case with only these peers, tuned as they are there, and `count` messages under Callgrind."""
+    names = {peer.name for peer in peers}
+    return replace(case, name=name, peers=tuple(peer for peer in case.peers if peer.name in names), count_min=count)
+
+
+COSTS = (
+    counted(SMALL, "Batches", 40_000, ENGINE, CLIENT, DIRECT, PROTON_40),
+    counted(MANY_LINKS, "Batches on 8 links", 40_000, CLIENT, PROTON_40),
+    counted(MANY_CONNECTIONS, "Batches on 256 connections", 130_000, CLIENT, PROTON_40),
+    counted(ROUND_TRIP, "Lone message", 1000, ENGINE, CLIENT, DIRECT, PROTON_40),
+    counted(BLOCKING_ROUND_TRIP, "Lone message, from an application thread", 1000, BLOCKING, COROUTINE, PROTON_CPP),
+)

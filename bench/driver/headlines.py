@@ -1,20 +1,29 @@
-"""The README's table: a few main cases, and the case in which Sluice's rate loses most clearly."""
+"""The README's table: a few main cases, and the rate and the latency in which Sluice does worst."""
 
+import math
 import statistics
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from . import brokers, cases, tcp
-from .peers import CLIENT, COROUTINE, ENGINE
+from .peers import CLIENT, ENGINE, PIPELINES
 from .process import Sample
-from .rounds import Results, Rounds, best, median, number, ratio_cell, ratios, table
+from .rounds import RATE_KEYS, Results, Rounds, best, median, number, ratio_cell, ratios, spread, table, too_noisy
 
 MAIN_CASES = {
-    (cases.SMALL.name, ENGINE.name),
-    (cases.SMALL.name, CLIENT.name),
-    (cases.MANY_CONNECTIONS.name, CLIENT.name),
-    (cases.API[1].name, COROUTINE.name),
-    (cases.FIXED_RATE.name, CLIENT.name),
+    (cases.SMALL.name, ENGINE.name, "rate"),
+    (cases.SMALL.name, CLIENT.name, "rate"),
+    (cases.SMALL_PREFETCH.name, CLIENT.name, "rate"),
+    (cases.MANY_CONNECTIONS.name, CLIENT.name, "rate"),
+    (cases.QUEUED_SENDS.name, PIPELINES[0].name, "rate"),
+    (cases.FIXED_RATE.name, CLIENT.name, "p50_us"),
+}
+KEYS = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us", "streamed_mib"]}
+WORDING = {
+    "rate": ("{}", "/s"),
+    "p50_us": ("p50 latency, {}", " µs"),
+    "p99_us": ("p99 latency, {}", " µs"),
+    "streamed_mib": ("streamed bodies beside round trips", " MiB/s"),
 }
 
 
@@ -29,19 +38,30 @@ class Headline:
     def ratios(self) -> list[float]:
         return ratios(self.rounds[self.name], self.theirs, self.key)
 
-    def verdict(self) -> str:
-        above, below = min(self.ratios()) > 1, max(self.ratios()) < 1
-        if not above and not below:
-            return "no clear winner"
-        return "faster" if above == (self.key == "rate") else "**slower**"
+    def is_rate(self) -> bool:
+        return self.key in RATE_KEYS
 
-    def row(self) -> list[str]:
+    def is_conclusive(self) -> bool:
+        return not math.isnan(self.ratios()[0]) and not too_noisy(self.ratios())
+
+    def advantage(self) -> float:
+        """Orders rates among themselves, and latencies among themselves."""
+        return statistics.median(self.ratios()) * (1 if self.is_rate() else -1)
+
+    def verdict(self) -> str:
+        low, high = spread(self.ratios())
+        if not low > 1 and not high < 1:
+            return "no clear winner"
+        return "faster" if (low > 1) == self.is_rate() else "**slower**"
+
+    def row(self, *, worst: bool = False) -> list[str]:
         ours = self.rounds[self.name]
         who = self.name.removeprefix("Sluice ").removesuffix(", callbacks").removesuffix(", poll loop").capitalize()
-        what, unit = ("", "/s") if self.key == "rate" else ("p50 latency, ", " µs")
+        what, unit = WORDING[self.key]
+        note = f" (the worst {'rate' if self.is_rate() else 'latency'})" if worst else ""
         opponent = next((name.split(",")[0] for name, samples in self.rounds.items() if samples is self.theirs), "")
         return [
-            f"{who}: {what}{self.case}",
+            f"{who}: {what.format(self.case[0].lower() + self.case[1:])}{note}",
             number(median(ours, self.key)) + unit,
             f"{number(median(self.theirs, self.key))}{unit} ({opponent})",
             f"{ratio_cell(ours, self.theirs, self.key)}, {self.verdict()}",
@@ -49,19 +69,25 @@ class Headline:
 
 
 def tcp_cases(results: Mapping[str, Results]) -> Iterator[Headline]:
-    for part, key in ("rates", "rate"), ("api", "rate"), ("latency", "p50_us"):
+    """Every comparison with Proton. A bare socket is a floor, not an opponent."""
+    for part, keys in KEYS.items():
         for case, rounds in results[part].items():
             for name in rounds:
-                if name.startswith("Sluice"):
-                    yield Headline(case, name, rounds, tcp.opponent(case, rounds, key), key)
+                if name.startswith("Sluice") and tcp.against(case).startswith("Proton"):
+                    yield from (Headline(case, name, rounds, tcp.opponent(case, rounds, key), key) for key in keys)
 
 
 def markdown(results: Mapping[str, Results]) -> str:
     candidates = list(tcp_cases(results))
-    losses = [line for line in candidates if line.key == "rate" and max(line.ratios()) < 1]
-    clearest = min(losses, key=lambda line: statistics.median(line.ratios()), default=None)
-    lines = [line for line in candidates if (line.case, line.name) in MAIN_CASES or line is clearest]
+    ranked = sorted(filter(Headline.is_conclusive, candidates), key=Headline.advantage)
+    worst = [next((line for line in ranked if line.is_rate() == rate), None) for rate in (True, False)]
+    rows = [
+        line.row(worst=line in worst)
+        for line in candidates
+        if (line.case, line.name, line.key) in MAIN_CASES or line in worst
+    ]
     if "brokers" in results:
         rounds = results["brokers"][CLIENT.name]
-        lines.append(Headline("100 B through a queue", brokers.NODE, rounds, best(rounds, brokers.OTHERS, "rate"), "rate"))
-    return table(["Work", "Sluice", "Compared with", "Ratio (range)"], [line.row() for line in lines])
+        theirs = best(rounds, brokers.OTHERS, "rate")
+        rows.append(Headline("100 B through a queue", brokers.NODE, rounds, theirs, "rate").row())
+    return table(["Work", "Sluice", "Compared with", "Ratio (range)"], rows)

@@ -1,11 +1,12 @@
 """Benchmarks that run in one process, and instruction counts."""
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 
 from .process import BenchError, Command, Process, Sample, output_of
-from .rounds import ROOT, Context, Results, interleave, medians, ratio_cell, table
+from .rounds import ROOT, Context, Results, interleave, medians, number, ratio_cell, table
 
 ENGINE_CASES = {
     "settled/64": "64 B",
@@ -71,6 +72,15 @@ def render(results: Results) -> str:
     )
 
 
+def rounded(text: str) -> str:
+    """Rounds the figures that have more than three significant digits, as in the other tables."""
+
+    def figure(match: re.Match[str]) -> str:
+        return number(float(match[0])) if len(match[0].replace(".", "").lstrip("0")) > 3 else match[0]
+
+    return re.sub(r"(?<= )\d+(\.\d+)?(?= )", figure, text)
+
+
 def own_table(context: Context, command: Command) -> str:
     """The output of a program that prints Markdown. Exit status 1 with a table means that a client was not served."""
     with Process(command, 300) as process:
@@ -79,7 +89,7 @@ def own_table(context: Context, command: Command) -> str:
             raise process.failure()
         if status == 1 and not context.smoke:
             context.fail("a client was not served", process.failure())
-        return text.strip()
+        return rounded(text.strip())
 
 
 def program_table(program: str, smoke_arguments: Sequence[str], context: Context) -> str:

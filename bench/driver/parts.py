@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from . import brokers, cases, micro, prefetch, tcp
+from . import brokers, cases, costs, micro, prefetch, tcp
 from .rounds import Context, Results
 
 
@@ -22,13 +22,13 @@ class Part:
 PEERS = ("socket_bench", "proton_peer", "proton-0.40/proton_peer")
 ENGINES = ("engine_bench", "proton_peer", "proton-0.40/engine_bench")
 CODECS = ("codec_bench", "proton_peer", "proton-0.40/codec_bench")
-WITH_CASES = ("rates", "api", "latency", "tuning")
+WITH_CASES = ("rates", "api", "latency", "costs", "tuning")
 
 PARTS = {
     "rates": Part("throughput over TCP and TLS", PEERS, partial(tcp.measure, cases.RATES), tcp.render_rates),
     "api": Part("message objects and simple loops", PEERS, partial(tcp.measure, cases.API), tcp.render_rates),
     "latency": Part("round trips", PEERS, partial(tcp.measure, cases.LATENCY), tcp.render_latency),
-    "tuning": Part("Proton with window, buffers or credit quadrupled", PEERS, tcp.measure_tuning, tcp.render_tuning),
+    "costs": Part("instructions, system calls and context switches per message", PEERS, costs.measure, costs.render),
     "brokers": Part("the node beside Artemis and RabbitMQ", (*PEERS, "sluice"), brokers.measure, brokers.render),
     "node": Part("selectors, fan-out, idle connections", ("socket_bench", "sluice"), brokers.measure_node),
     "engine": Part("the engine in memory", ENGINES, partial(micro.measure, "engine_bench", micro.ENGINE_CASES)),
@@ -45,8 +45,11 @@ PARTS = {
     "prefetch": Part(
         "adaptive and fixed prefetch over a round trip", ("prefetch_bench", "sluice"), prefetch.measure, prefetch.render
     ),
+    "tuning": Part(
+        "Proton with window, buffers or credit quadrupled", PEERS, tcp.measure_tuning, tcp.render_tuning, default=False
+    ),
     "prefetch-brokers": Part(
-        "the same on Broker-J, Artemis and RabbitMQ",
+        "prefetch on Broker-J, Artemis and RabbitMQ",
         ("prefetch_bench",),
         prefetch.measure_brokers,
         prefetch.render_brokers,

@@ -1,6 +1,6 @@
 """One run over TCP: a receiving process, a sending process, and a message count that fits the time."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from .process import Command, Process, Sample
@@ -8,6 +8,8 @@ from .rounds import Context
 
 Options = Mapping[str, int | str]
 """Members of socket_work (bench/support/socket_work.hpp). True stands for a flag."""
+ROLES = "send", "receive"
+SIDES = "sender", "receiver"
 
 
 @dataclass(frozen=True)
@@ -26,8 +28,9 @@ class Peer:
             words += [f"--{name}"] if value is True else [f"--{name}", str(value)]
         return words
 
-    def start(self, context: Context, role: str, options: Options) -> Process:
-        return Process(self.command(context, role, options), 120 if context.smoke else 15 + 10 * context.seconds)
+    def start(self, context: Context, role: str, options: Options, wrapper: Sequence[str] = ()) -> Process:
+        command = [*wrapper, *self.command(context, role, options)]
+        return Process(command, 120 if context.smoke else 15 + 10 * context.seconds)
 
 
 ENGINE = Peer("Sluice engine, poll loop", "socket_bench", "engine")
@@ -40,6 +43,7 @@ PIPELINES = (
     Peer("Sluice client, co_await pipeline", "socket_bench", "coroutine-pipeline"),
 )
 BARE = Peer("Bare TCP stream", "socket_bench", "bare")
+BARE_LOOP = Peer("Bare loop of writes", "socket_bench", "bare-loop")
 PROACTOR = Peer("Proton-C 0.37, proactor", "proton_peer", "proactor")
 PROTON_37 = Peer("Proton-C 0.37, poll loop", "proton_peer", "poll")
 PROTON_40 = Peer("Proton-C 0.40, poll loop", "proton-0.40/proton_peer", "poll")
@@ -51,19 +55,28 @@ def combine(sent: Sample, received: Sample) -> Sample:
     seconds = max(sent["ended"], received["ended"]) - min(sent["began"], received["began"])
     return {
         "rate": received["messages"] / seconds,
+        "messages": received["messages"],
         "sender_ns": sent["cpu_ns"],
         "receiver_ns": received["cpu_ns"],
+        **{
+            f"{side}_{key}": figures[key]
+            for side, figures in zip(SIDES, (sent, received), strict=True)
+            for key in ("system_calls", "context_switches")
+        },
         "p50_us": sent["p50_us"],
         "p99_us": sent["p99_us"],
         "streamed_mib": received["streamed_bytes"] / seconds / 2**20,
     }
 
 
-def transfer(context: Context, peer: Peer, options: Options, count: int) -> Sample:
-    options = {**options, "count": count}
-    with peer.start(context, "receive", options) as receiver:
+def transfer(
+    context: Context, peer: Peer, options: Options, count: int, wrappers: Mapping[str, Sequence[str]] | None = None
+) -> Sample:
+    """`wrappers` has, by role, the command that runs the peer."""
+    options, wrappers = {**options, "count": count}, wrappers or {}
+    with peer.start(context, "receive", options, wrappers.get("receive", ())) as receiver:
         port = receiver.line().split()[1]
-        with peer.start(context, "send", {**options, "port": port}) as sender:
+        with peer.start(context, "send", {**options, "port": port}, wrappers.get("send", ())) as sender:
             sent, received = sender.sample(), receiver.sample()
     if options.get("presettled"):
         # Proton's senders count such a message when they queue it, which would start the clock early.

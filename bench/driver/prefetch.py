@@ -135,7 +135,7 @@ def measure(context: Context) -> Results:
         results |= changing(context, node.port)
         queue = Backlog(context, node.port, 100, BACKLOGS[NODE]["100 B"])
         handlers = {prefetch: partial(queue.empty, 0, prefetch) for prefetch in ("default", "adaptive", "consumer")}
-        results["consumer"] = interleave(context, "consumer", handlers)
+        results["consumer"] = interleave(replace(context, rounds=3 * context.rounds), "consumer", handlers)
         slowed = {f"{round_trip} ms": partial(queue.slow_down, round_trip) for round_trip in ROUND_TRIPS}
         results["slowdown"] = interleave(context, "slowdown", slowed)
     for round_trip in ROUND_TRIPS[1:]:
@@ -232,7 +232,10 @@ def render(results: Results) -> str:
         ]
         for name, samples in handlers.items()
     ]
-    held = [[case, *medians(samples, "held")] for case, samples in results["slowdown"].items()]
+    trips_by_held: dict[str, list[str]] = {}
+    for case, samples in results["slowdown"].items():
+        trips_by_held.setdefault(medians(samples, "held")[0], []).append(case)
+    held = [[", ".join(trips), count] for count, trips in trips_by_held.items()]
     loads = [
         [case, *(medians(samples, "time")[0] for samples in rounds.values())]
         for _, case, rounds in cases_of(results, "changing")
@@ -241,6 +244,6 @@ def render(results: Results) -> str:
         table(["`consume()` four times, 10 ms away, time / ideal", "Fixed 10", "Fixed 100", "Adaptive"], loads),
         table(["Filling the node, messages/s", "Credit 500", "Credit 65,536", "Adaptive", "Adaptive / 65,536"], fills),
         table(["Empty handler, no relay", "Messages/s", "Against default", "Against adaptive"], consumers),
-        table(["An empty handler suddenly takes 50 ms", "Messages prefetched"], held),
+        table(["Round trip", "Messages prefetched when an empty handler suddenly takes 50 ms"], held),
     )
     return "\n\n".join([render_brokers(results), *tables])

@@ -14,7 +14,7 @@ from .rounds import Results
 
 MANUAL, BENCH_PAGE = "docs/reference/performance.md", "bench/README.md"
 CHART = "docs/reference/prefetch.svg"
-ON_BENCH_PAGE = {"tuning", "engine", "codec", "audit", "dispatcher", "instructions", "hostile", "floods"}
+ON_BENCH_PAGE = {"costs", "tuning", "engine", "codec", "audit", "dispatcher", "instructions", "hostile", "floods"}
 COMPARED_BY = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us"]}
 
 

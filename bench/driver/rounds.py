@@ -11,6 +11,8 @@ from .process import BenchError, Sample
 
 ROOT = Path(__file__).resolve().parents[2]
 MEASUREMENT_ERRORS = (BenchError, OSError, ValueError)
+RATE_KEYS = {"rate", "streamed_mib"}
+"""For all other keys of a sample, lower is better."""
 
 Rounds = dict[str, list[Sample]]
 """By contender, one sample for each round. A contender that failed has none."""
@@ -64,21 +66,34 @@ def ratios(ours: Sequence[Sample], theirs: Sequence[Sample], key: str) -> list[f
     return [a[key] / b[key] for a, b in zip(ours, theirs, strict=False) if b[key]] or [math.nan]
 
 
+def spread(values: Sequence[float]) -> tuple[float, float]:
+    """The range without the lowest and highest fifth, so that one stalled run does not set it."""
+    ordered, dropped = sorted(values), len(values) // 5
+    return ordered[dropped], ordered[-1 - dropped]
+
+
+def too_noisy(each: Sequence[float]) -> bool:
+    """Whether these ratios show neither a winner nor an order of magnitude."""
+    low, high = spread(each)
+    return low <= 1 <= high and high > 10 * low
+
+
 def best(rounds: Rounds, names: Iterable[str], key: str) -> list[Sample]:
     """The samples with the highest rate or the lowest time. Empty if any candidate failed, since
     a comparison with the others could flatter Sluice."""
     candidates = [rounds[name] for name in names]
     if not candidates or not all(candidates):
         return []
-    return max(candidates, key=lambda samples: median(samples, key) * (1 if key == "rate" else -1))
+    return max(candidates, key=lambda samples: median(samples, key) * (1 if key in RATE_KEYS else -1))
 
 
 def number(value: float) -> str:
-    """Three significant digits, and at most two decimals."""
+    """Three significant digits; two below 1."""
     if math.isnan(value):
         return "failed"
-    value = float(f"{value:.3g}")
-    return f"{value:,.{0 if abs(value) >= 100 else 1 if abs(value) >= 10 else 2}f}"
+    value = float(f"{value:.{3 if abs(value) >= 1 else 2}g}")
+    magnitude = math.floor(math.log10(abs(value))) if value else 0
+    return f"{value:,.{max(0, (2 if magnitude >= 0 else 1) - magnitude)}f}"
 
 
 def medians(samples: Sequence[Sample], *keys: str) -> list[str]:
@@ -89,8 +104,10 @@ def ratio_cell(ours: Sequence[Sample], theirs: Sequence[Sample], key: str = "rat
     if ours and ours is theirs:
         return "1"
     each = ratios(ours, theirs, key)
-    spread = f" ({number(min(each))}–{number(max(each))})" if len(each) > 1 else ""
-    return number(statistics.median(each)) + spread
+    if too_noisy(each):
+        return "too noisy"
+    low, high = map(number, spread(each))
+    return number(statistics.median(each)) + (f" ({low}–{high})" if len(each) > 1 else "")
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

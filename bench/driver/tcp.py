@@ -7,9 +7,9 @@ from functools import partial
 
 from . import cases
 from .cases import KIB, Case
-from .peers import BARE, CLIENT, PROACTOR, PROTON_37, PROTON_40, PROTON_CPP, Peer, Timed, transfer
+from .peers import BARE, BARE_LOOP, CLIENT, PROACTOR, PROTON_37, PROTON_40, PROTON_CPP, Peer, Timed, transfer
 from .process import BenchError, Sample, output_of
-from .rounds import Context, Results, Rounds, best, interleave, median, medians, number, ratio_cell, table
+from .rounds import Context, Results, Rounds, best, interleave, median, medians, ratio_cell, table
 
 
 def make_certificate(folder: str) -> None:
@@ -90,7 +90,7 @@ def settings_cell(name: str, samples: Sequence[Sample]) -> str:
         return ""
     s = samples[0]
     sizes = "/".join(dict.fromkeys(f"{s[key] / KIB:g}" for key in ("frame", "input", "output"))) + " KiB"
-    if name == BARE.name:
+    if name in {BARE.name, BARE_LOOP.name}:
         return sizes
     window = f"{s['window']:g}" if s["window"] else "∞"
     return f"{window}, {s['credit']:g}, {sizes}" + (f", {s['batch']:g}" if s["batch"] else "")
@@ -116,14 +116,16 @@ def render_rates(results: Results) -> str:
 
 
 def render_latency(results: Results) -> str:
-    rows = []
+    rows, bodies = [], []
     for case, rounds in results.items():
         for name, samples in rounds.items():
-            streamed = median(samples, "streamed_mib")
-            label = f"{name} (bodies: {number(streamed)} MiB/s)" if streamed > 0 else name
             relative = [ratio_cell(samples, opponent(case, rounds, key), key) for key in ("p50_us", "p99_us")]
-            rows.append([case, label, *medians(samples, "p50_us", "p99_us"), *relative, settings_cell(name, samples)])
-    return table(["Case", "Contender", "p50 µs", "p99 µs", "p50 ratio", "p99 ratio", SETTINGS], rows)
+            rows.append([case, name, *medians(samples, "p50_us", "p99_us"), *relative, settings_cell(name, samples)])
+            if median(samples, "streamed_mib") > 0:
+                ratio = ratio_cell(samples, opponent(case, rounds, "streamed_mib"), "streamed_mib")
+                bodies.append([name, *medians(samples, "streamed_mib"), ratio])
+    text = table(["Case", "Contender", "p50 µs", "p99 µs", "p50 ratio", "p99 ratio", SETTINGS], rows)
+    return text + ("\n\n" + table(["The streamed bodies", "MiB/s", "Ratio (higher is better)"], bodies) if bodies else "")
 
 
 PUBLISHED = "Published settings"

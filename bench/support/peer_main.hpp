@@ -52,8 +52,10 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
         socket_work w;
         std::string peer;
         std::string role;
+        auto system_calls = false;
         parse_peer_options({argv + 1, argv + argc}, {{"--peer", &peer},
                                                      {"--role", &role},
+                                                     {"--system_calls", &system_calls},
                                                      {"--port", &w.port},
                                                      {"--through", &w.through},
                                                      {"--tls", &w.tls},
@@ -82,6 +84,8 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
         if (found == roles.end())
             throw std::runtime_error{"this build has no --peer '" + peer + "' with --role '" + role
                                      + "'; see ./dev bench --help"};
+        if (system_calls)
+            system_call_counter::start();
         found->second(w);
         return 0;
     } catch (std::exception const& e) {

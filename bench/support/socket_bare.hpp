@@ -27,7 +27,8 @@ inline void bare_receive(socket_work const& w)
     meter.report();
 }
 
-inline void bare_send(socket_work const& w)
+/// @param at_once messages in each write
+inline void bare_write(socket_work const& w, std::size_t at_once)
 {
     using boost::asio::ip::tcp;
     boost::asio::io_context io;
@@ -35,7 +36,6 @@ inline void bare_send(socket_work const& w)
     to.connect(
         {boost::asio::ip::address_v4::loopback(), static_cast<std::uint16_t>(std::stoi(w.port))});
     socket_meter meter{w};
-    auto const at_once = std::max<std::size_t>(w.buffer / frame_size(w), 1);
     std::vector<char> const buffer(at_once * frame_size(w));
     to.set_option(tcp::no_delay{true});
     for (std::uint64_t sent = 0; sent < w.count; sent += at_once) {
@@ -50,5 +50,12 @@ inline void bare_send(socket_work const& w)
     boost::system::error_code ec;
     to.read_some(boost::asio::buffer(&c, 1), ec);
 }
+
+inline void bare_send(socket_work const& w)
+{
+    bare_write(w, std::max<std::size_t>(w.buffer / frame_size(w), 1));
+}
+
+inline void bare_send_each(socket_work const& w) { bare_write(w, 1); }
 
 }  // namespace sluice::bench

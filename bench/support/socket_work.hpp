@@ -1,8 +1,9 @@
 // What the programs of the socket benchmark have to do, and what they say of it.
 #pragma once
 
+#include "process_usage.hpp"
+
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <time.h>
 
 #include <algorithm>
@@ -49,16 +50,6 @@ struct socket_work {
     std::uint64_t warm_up() const noexcept { return count / 10; }
 };
 
-inline double cpu_seconds()
-{
-    rusage used{};
-    getrusage(RUSAGE_SELF, &used);
-    auto const seconds = [](timeval t) {
-        return static_cast<double>(t.tv_sec) + static_cast<double>(t.tv_usec) * 1e-6;
-    };
-    return seconds(used.ru_utime) + seconds(used.ru_stime);
-}
-
 inline std::int64_t nanoseconds()
 {
     timespec t{};
@@ -74,7 +65,7 @@ inline void print_figures(std::initializer_list<std::pair<char const*, double>> 
         line.append(line.empty() ? "{\"" : ",\"")
             .append(name)
             .append("\":")
-            .append(std::to_string(value));
+            .append(std::isnan(value) ? "NaN" : std::to_string(value));
     std::printf("%s}\n", line.c_str());
     std::fflush(stdout);
 }
@@ -101,9 +92,9 @@ public:
     {
         std::uint64_t const now = ++counted_;
         if (now == work_.warm_up()) {
-            began_ = nanoseconds();
-            cpu_ = cpu_seconds();
+            before_ = usage_so_far();
             streamed_before_ = streamed_.load();
+            began_ = nanoseconds();  // publishes before_
         }
         return now == work_.count;
     }
@@ -120,7 +111,7 @@ public:
     {
         auto const ended = static_cast<double>(nanoseconds()) * 1e-9;
         auto const began = static_cast<double>(began_) * 1e-9;
-        auto const cpu = cpu_seconds() - cpu_;
+        auto const used = usage_so_far();
         auto const n = static_cast<double>(work_.count - work_.warm_up());
         std::sort(trips_.begin(), trips_.end());
         auto const at = [this](double p) {
@@ -132,7 +123,9 @@ public:
         print_figures({{"messages", n},
                        {"began", began},
                        {"ended", ended},
-                       {"cpu_ns", cpu / n * 1e9},
+                       {"cpu_ns", (used.cpu_seconds - before_.cpu_seconds) / n * 1e9},
+                       {"context_switches", (used.context_switches - before_.context_switches) / n},
+                       {"system_calls", (used.system_calls - before_.system_calls) / n},
                        {"p50_us", at(0.5)},
                        {"p99_us", at(0.99)},
                        {"streamed_bytes", static_cast<double>(streamed_ - streamed_before_)}});
@@ -142,7 +135,7 @@ private:
     socket_work const& work_;
     Counter counted_{0};
     std::atomic<std::int64_t> began_{0};
-    std::atomic<double> cpu_{0};
+    process_usage before_;
     std::atomic<std::uint64_t> streamed_{0};
     std::atomic<std::uint64_t> streamed_before_{0};
     std::vector<std::int64_t> trips_;
