@@ -51,6 +51,69 @@ TEST(HandlerTurns, ASlowHandlerLetsTheSessionsOtherHandlersRun)
     rig.connection.close();
 }
 
+TEST(HandlerTurns, ALongBacklogOfQuickMessagesLetsAnotherReceiverRun)
+{
+    std::atomic<int> busy_calls{0};
+    std::promise<int> when;
+    node_rig rig;
+    client::receiver_options deep;
+    deep.credit_window = 500;
+    auto const busy = rig.prefetched("busy", 500, deep);
+    auto const other = rig.prefetched("other", 1);
+    busy.on_message([&](client::delivery const& d) {
+        if (++busy_calls == 1)
+            other.on_message([&](client::delivery const& e) {
+                e.accept();
+                when.set_value(busy_calls);
+            });
+        d.accept();
+    });
+    EXPECT_LE(get(when.get_future()), 64);
+    rig.connection.close();
+}
+
+// A slice that the machine interrupts runs out of time and changes the order, so one round suffices.
+TEST(HandlerTurns, TheLinksOfASessionRunInTheOrderOfArrival)
+{
+    constexpr std::uint32_t links = 3;
+    constexpr std::uint32_t per_round = 4 * links;
+    std::vector<std::uint32_t> ids;
+    std::atomic<std::uint32_t> handled{0};
+    client_rig rig;
+    std::vector<client::receiver> receivers;
+    for (std::uint32_t i = 0; i < links; ++i) {
+        client::receiver_options options;
+        options.credit_window = 1'000;
+        auto opened = in_background([&] { return rig.session.open_receiver("q", options); });
+        rig.peer.attach_link();
+        receivers.push_back(get(opened).value.value());
+        rig.peer.expect<flow>();
+        receivers.back().on_message([&](client::delivery const& d) {
+            ids.push_back(d.id().value());
+            ++handled;
+        });
+    }
+    auto in_order = false;
+    for (std::uint32_t id = 0; id < 50 * per_round && !in_order;) {
+        ids.clear();
+        bytes burst;
+        for (auto const end = id + per_round; id < end; ++id) {
+            auto const tag = octets(std::to_string(id));
+            auto const frame = scripted_peer::encoded(transfer{.handle = handle{id % links},
+                                                               .delivery_id = delivery_number{id},
+                                                               .delivery_tag = bytes_view{tag},
+                                                               .message_format = 0,
+                                                               .settled = true},
+                                                      0, data_message("m"));
+            burst.insert(burst.end(), frame.begin(), frame.end());
+        }
+        rig.peer.send_octets(burst);
+        node_rig::eventually([&] { return handled == id; });
+        in_order = std::ranges::is_sorted(ids);
+    }
+    EXPECT_TRUE(in_order) << testing::PrintToString(ids);
+}
+
 TEST(HandlerTurns, ARequestIsAcceptedWhileTheNextOneIsServed)
 {
     std::latch checked{1};

@@ -115,6 +115,14 @@ void command_loop::answer(completion_queue& queue, owned_reply r)
         flush_after_turn(queue);
 }
 
+void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool& followed)
+{
+    if (!in_turn())
+        queue.push(std::move(r));
+    else if (queue.defer_in_group(std::move(r), followed))
+        flush_after_turn(queue);
+}
+
 [[gnu::noinline]] void command_loop::flush_after_turn(completion_queue& queue)
 {
     dirty_.push_back(queue.shared_from_this());

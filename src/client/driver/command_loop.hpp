@@ -79,6 +79,9 @@ public:
         answer(queue, std::move(r));
     }
 
+    /// As answer(). `followed` is set if the queue's next reply is given in this way too.
+    void answer_in_group(completion_queue& queue, owned_reply r, bool& followed);
+
     /// This thread runs handlers for the connection's messages, one after the other.
     class handling_scope {
     public:

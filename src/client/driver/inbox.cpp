@@ -37,18 +37,10 @@ bool inbox::swap_handler(handler& next)
     return handler_ && !deliveries_.empty() && !calls_wait_ && !std::exchange(dispatching_, true);
 }
 
-std::optional<inbox::taken> inbox::take_for_handler(handler& current, handler& replaced,
-                                                    bool may_take)
+delivery_number inbox::oldest()
 {
     std::lock_guard const lock{mutex_};
-    if (current != handler_)
-        replaced = std::exchange(current, handler_);
-    if (current && !deliveries_.empty())
-        return may_take ? pop() : taken{};
-    dispatching_ = false;
-    if (closed_)
-        handler_.reset();  // `current` keeps it
-    return std::nullopt;
+    return deliveries_.empty() ? delivery_number{} : deliveries_.front()->id;
 }
 
 inbox::handler inbox::stop_dispatch()

@@ -659,7 +659,8 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
     if (ready > 1)
         core().look_soon();
     if (ready > 0)
-        core().answer(*completions(), dispatcher_.for_queue(self()));
+        core().answer_in_group(*completions(), handler_entry_.for_queue(self()),
+                               handler_entry_.followed);
 }
 
 void receiver_core::set_handler(std::function<void(client::delivery)> handler)
@@ -667,50 +668,36 @@ void receiver_core::set_handler(std::function<void(client::delivery)> handler)
     auto next =
         handler ? std::make_shared<inbox::handler::element_type>(std::move(handler)) : nullptr;
     if (inbox_.swap_handler(next))
-        completions()->push(dispatcher_.for_queue(self()));
+        completions()->push(handler_entry_.for_queue(self()));
     else if (adaptive_ && (adaptive_->on_miss() || inbox_.has_handler()))
         request_refill();
 }
 
-owned_reply receiver_core::dispatcher::for_queue(std::shared_ptr<receiver_core> link) noexcept
+[[gnu::flatten]] std::optional<delivery_number> receiver_core::dispatch(
+    handler_slice& slice, std::optional<delivery_number> until)
 {
-    link_ = std::move(link);
-    return owned_reply{this};
-}
-
-/// Runs the handler until the inbox is empty, or the session's other handlers are due.
-[[gnu::flatten]] void receiver_core::dispatch()
-{
-    using clock = std::chrono::steady_clock;
-    constexpr int batch_max = 64;
-    constexpr std::chrono::milliseconds batch_time_max{1};
-    constexpr int clock_every = 8;  // Reading it costs as much as a short handler.
-    auto const continue_later = [&] { completions()->push(dispatcher_.for_queue(self())); };
     gate::entry const running{*gate_};
-    connection_core::handling_scope const scope{core()};
     inbox::handler handler;
-    auto const until = clock::now() + batch_time_max;
-    for (int i = 0; !gate_->is_closed(); ++i) {
-        auto const is_over =
-            i == batch_max || ((i == 1 || (i > 0 && i % clock_every == 0)) && clock::now() > until);
+    for (auto first = true; !gate_->is_closed(); first = false) {
         inbox::handler replaced;
-        auto next = inbox_.take_for_handler(handler, replaced, !is_over);
+        auto next = inbox_.take_for_handler(handler, replaced, [&](delivery_number id) {
+            return first || !(slice.is_over() || (until && precedes(*until, id)));
+        });
         replaced.reset();  // before the new one runs
-        if (!next)
-            return on_miss();
-        if (!next->delivery)
-            return continue_later();
-        if (taken_back_.load(std::memory_order_relaxed) && !next->delivery->settled) [[unlikely]]
-            continue;
-        next->delivery->on_drop = delivery_core::backoff::always;
-        try {
-            (*handler)(hand_out(std::move(*next)));
-        } catch (...) {
-            continue_later();
-            throw;
+        if (!next) {
+            on_miss();
+            return std::nullopt;
         }
+        if (!next->delivery)
+            return next->left;
+        if (!taken_back_.load(std::memory_order_relaxed) || next->delivery->settled) [[likely]] {
+            next->delivery->on_drop = delivery_core::backoff::always;
+            (*handler)(hand_out(std::move(*next)));
+        }
+        slice.count();
     }
     inbox_.stop_dispatch();
+    return std::nullopt;
 }
 
 // ---- loss and end

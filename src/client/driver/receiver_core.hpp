@@ -60,6 +60,14 @@ public:
     link_state_watch& link_state() noexcept { return link_state_; }
     receiver_core* as_receiver() noexcept override { return this; }
 
+    // ---- the session's executor
+
+    delivery_number next_for_handler() { return inbox_.oldest(); }
+    /// Runs the handler until the slice is over, or `until` is older than the next delivery.
+    /// @returns that delivery, or nothing if the handler has no more work
+    std::optional<delivery_number> dispatch(handler_slice& slice,
+                                            std::optional<delivery_number> until);
+
     // ---- strand
 
     /// A message has arrived or was settled.
@@ -82,20 +90,6 @@ private:
     };
     struct drain_call : call<> {
         std::shared_ptr<void> in_order{};
-    };
-
-    /// Runs the handler in a reply's place on the session's executor.
-    class dispatcher final : public reply_base {
-    public:
-        dispatcher() noexcept : reply_base{true} {}
-        /// It keeps `link` alive while it is queued. @pre it is not queued
-        owned_reply for_queue(std::shared_ptr<receiver_core> link) noexcept;
-        void run() override { std::exchange(link_, nullptr)->dispatch(); }
-        void deliver() noexcept override {}
-        void discard() noexcept override { link_.reset(); }
-
-    private:
-        std::shared_ptr<receiver_core> link_;
     };
 
     engine::receiver* engine() const noexcept
@@ -147,7 +141,6 @@ private:
     void give_up_receive(receive_call c, std::error_code why);
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();
-    void dispatch();
     void release_unseen();
     void release_and_drop_unseen();
     void suspend_deliveries();
@@ -167,7 +160,7 @@ private:
 
     [[maybe_unused]] cache_gap before_inbox_;
     inbox inbox_{options_.inbox_max};
-    dispatcher dispatcher_;
+    session_handlers::entry handler_entry_;
 
     // strand
     [[maybe_unused]] cache_gap after_inbox_;

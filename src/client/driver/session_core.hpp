@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/driver/connection_core.hpp"
+#include "client/driver/session_handlers.hpp"
 #include "client/state/session_recovery.hpp"
 
 namespace sluice::client::detail {
@@ -27,6 +28,7 @@ public:
 
     std::shared_ptr<connection_core> const& connection() const noexcept { return connection_; }
     std::shared_ptr<completion_queue> const& completions() const noexcept { return completions_; }
+    session_handlers& message_handlers() noexcept { return message_handlers_; }
     milliseconds timeout() const noexcept { return timeout_; }
     /// Whether neither its options nor the connection's change the timeout.
     bool has_default_timeout() const noexcept
@@ -142,6 +144,8 @@ private:
     session_recovery recovery_;
     failure_ptr last_end_;  // that was retried
     std::uint64_t attaches_ = 0;
+    [[maybe_unused]] cache_gap before_handlers_;
+    session_handlers message_handlers_;
 };
 
 }  // namespace sluice::client::detail

@@ -64,7 +64,18 @@ bool completion_queue::defer(owned_reply r)
     if (r->spent.capacity() > small_spent_max) [[unlikely]]
         limit_spent(r->spent);
     auto const is_first = deferred_.empty();
+    last_followed_ = nullptr;
     deferred_.push(std::move(r));
+    return is_first;
+}
+
+bool completion_queue::defer_in_group(owned_reply r, bool& followed)
+{
+    auto* const previous = last_followed_;
+    auto const is_first = defer(std::move(r));
+    if (previous && !is_first)
+        *previous = true;
+    last_followed_ = &followed;
     return is_first;
 }
 

@@ -80,6 +80,8 @@ public:
 
     /// Strand: keeps it until flush(). @returns true if it is the first since.
     bool defer(owned_reply r);
+    /// As defer(). `followed` is set if the next reply before the flush is deferred in this way too.
+    bool defer_in_group(owned_reply r, bool& followed);
     /// @param may_run_here no turn and no call is in progress on this thread
     void flush(bool may_run_here = false);
 
@@ -114,6 +116,7 @@ private:
     std::shared_ptr<gate> const gate_;
     std::shared_ptr<handler_pool> const pool_;
     handover_list<owned_reply> deferred_;
+    bool* last_followed_ = nullptr;  // of the last of them, if it is in a group
 
     std::mutex mutex_;  // of what follows
     handover_list<owned_reply> gathered_;

@@ -1,6 +1,8 @@
 // Knows whether an object may start handlers, and which of them are still running.
 #pragma once
 
+#include "client/threads/short_mutex.hpp"
+
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/strand.hpp>
 #include <boost/intrusive/list.hpp>
@@ -91,7 +93,7 @@ private:
     std::shared_ptr<gate> const parent_;
     std::atomic<bool> closed_{false};
     std::atomic<unsigned> queued_{0};
-    mutable std::mutex mutex_;  // guards the members below; a parent's is locked first
+    mutable short_mutex mutex_;  // guards the members below; a parent's is locked first
     boost::intrusive::list<entry> entries_;
     boost::intrusive::list<gate> children_;
     bool closes_children_ = false;

@@ -1,0 +1,83 @@
+// Slices of message handlers.
+#include "client/driver/session_handlers.hpp"
+
+#include "client/driver/receiver_core.hpp"
+
+namespace sluice::client::detail {
+
+owned_reply session_handlers::entry::for_queue(std::shared_ptr<receiver_core> receiver) noexcept
+{
+    receiver_ = std::move(receiver);
+    followed = false;
+    return owned_reply{this};
+}
+
+void session_handlers::entry::run()
+{
+    auto const session = receiver_->session();
+    auto& all = session->message_handlers();
+    all.order_.add(*this, receiver_->next_for_handler());
+    if (!followed)
+        all.run_slice(session);
+}
+
+void session_handlers::run()
+{
+    auto const session = std::exchange(queued_for_, nullptr);
+    if (!order_.empty())
+        run_slice(session);
+}
+
+void session_handlers::discard() noexcept
+{
+    auto const session = std::exchange(queued_for_, nullptr);  // owns this
+    order_.clear([](handler_order::link* l) { static_cast<entry*>(l)->discard(); });
+}
+
+void session_handlers::run_slice(std::shared_ptr<session_core> const& session)
+{
+    connection_core::handling_scope const scope{*session->connection()};
+    handler_slice slice;
+    order_.begin_slice();
+    try {
+        while (!slice.is_over()) {
+            auto const turn = order_.take();
+            if (!turn)
+                break;
+            run_turn(*turn, slice);
+        }
+    } catch (...) {
+        end_slice(session, true);
+        throw;
+    }
+    end_slice(session, slice.is_out_of_time());
+}
+
+void session_handlers::run_turn(handler_order::turn const& turn, handler_slice& slice)
+{
+    auto& of = static_cast<entry&>(turn.whose);
+    // Once the inbox is found empty, another thread may queue the entry again.
+    auto receiver = std::move(of.receiver_);
+    auto const put_back = [&](delivery_number next) {
+        of.receiver_ = std::move(receiver);
+        order_.put_back(of, next);
+    };
+    try {
+        if (auto const next = receiver->dispatch(slice, turn.until))
+            put_back(*next);
+    } catch (...) {
+        put_back(receiver->next_for_handler());
+        throw;
+    }
+}
+
+void session_handlers::end_slice(std::shared_ptr<session_core> const& session, bool out_of_time)
+{
+    order_.end_slice(out_of_time);
+    if (order_.empty() || queued_for_)
+        return;
+    queued_for_ = session;
+    session->completions()->push(owned_reply{this});
+}
+
+}  // namespace sluice::client::detail

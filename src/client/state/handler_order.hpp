@@ -1,0 +1,108 @@
+// Decides which of a session's receivers runs its handler next.
+#pragma once
+
+#include <sluice/codec/serial.hpp>
+
+#include <boost/intrusive/list.hpp>
+
+#include <cstdint>
+#include <optional>
+
+namespace sluice::client::detail {
+
+/// Handlers run in slices. A shared slice takes deliveries in the order of their arrival, whatever
+/// their link, so that neighbouring outcomes fit into one disposition frame.
+///
+/// Promise: no link waits for two shared slices. One that a shared slice has passed over gets a
+/// slice of its own first. So does every other link after a slice that ran out of time.
+class handler_order {
+public:
+    /// A receiver that has deliveries for its handler.
+    class link : public boost::intrusive::list_base_hook<> {
+        friend handler_order;
+        delivery_number next_{};
+        std::uint64_t served_in_ = 0;  // the number of a shared slice
+    };
+    struct turn {
+        link& whose;
+        std::optional<delivery_number> until;  ///< the oldest delivery of another link
+    };
+
+    bool empty() const noexcept { return oldest_first_.empty() && owed_.empty(); }
+
+    /// Between slices. @param next its oldest delivery
+    void add(link& l, delivery_number next) noexcept
+    {
+        l.next_ = next;
+        if (left_work_ && (was_slow_ || l.served_in_ != slice_))
+            owed_.push_back(l);
+        else
+            insert(l);
+    }
+
+    /// @pre !empty()
+    void begin_slice() noexcept
+    {
+        is_shared_ = owed_.empty();
+        slice_ += is_shared_ ? 1 : 0;
+        last_ = nullptr;
+    }
+    /// Removes the link that runs next. @returns nothing if the slice has no further link
+    std::optional<turn> take() noexcept
+    {
+        auto& from = is_shared_ ? oldest_first_ : owed_;
+        if (from.empty() || (!is_shared_ && last_))
+            return std::nullopt;
+        last_ = &from.front();
+        from.pop_front();
+        if (!is_shared_)
+            return turn{*last_, std::nullopt};
+        last_->served_in_ = slice_;
+        return turn{*last_, from.empty() ? std::nullopt : std::optional{from.front().next_}};
+    }
+    /// The link of the last turn has more deliveries.
+    void put_back(link& l, delivery_number next) noexcept
+    {
+        l.next_ = next;
+        insert(l);
+    }
+    void end_slice(bool out_of_time) noexcept
+    {
+        left_work_ = !empty();
+        if (!is_shared_)
+            return;
+        was_slow_ = out_of_time;
+        oldest_first_.remove_and_dispose_if(
+            [&](link const& l) { return out_of_time ? &l != last_ : l.served_in_ != slice_; },
+            [&](link* l) { owed_.push_back(*l); });
+    }
+
+    /// Removes every link, and calls `f(link*)` for it.
+    template <class F>
+    void clear(F f) noexcept
+    {
+        left_work_ = false;
+        oldest_first_.clear_and_dispose(f);
+        owed_.clear_and_dispose(f);
+    }
+
+private:
+    /// Searches from the end, where a link belongs when links take turns.
+    void insert(link& l) noexcept
+    {
+        auto at = oldest_first_.end();
+        while (at != oldest_first_.begin() && precedes(l.next_, std::prev(at)->next_)) --at;
+        oldest_first_.insert(at, l);
+    }
+
+    using list = boost::intrusive::list<link, boost::intrusive::constant_time_size<false>>;
+    list oldest_first_;
+    list owed_;             // a slice of their own
+    link* last_ = nullptr;  // of this slice; it may be gone
+    std::uint64_t slice_ = 0;
+    bool is_shared_ = true;
+    bool was_slow_ = false;
+    bool left_work_ = false;
+};
+
+}  // namespace sluice::client::detail
