@@ -28,6 +28,7 @@ public:
     /// Whether enough bytes have arrived since the last check. Counting visits every session.
     bool has_grown(std::uint64_t received) const noexcept { return received - checked_at_ >= step; }
     std::size_t held() const noexcept { return held_; }
+    bool holds_much() const noexcept { return held_ >= step; }
 
     /// Only a connection that has grown is blamed for the total, so that an idle one is not
     /// closed for another's excess.

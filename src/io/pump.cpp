@@ -53,7 +53,8 @@ pump::pump(io_thread& io, std::shared_ptr<owner> const& whose, settings const& s
       waiter_{whose},
       settings_{s},
       stream_{std::move(stream)},
-      plain_{dynamic_cast<net::plain_stream*>(stream_.get())},
+      shareable_{dynamic_cast<net::shareable_stream*>(stream_.get())},
+      plain_{dynamic_cast<net::plain_stream*>(shareable_)},
       engine_{std::move(options)},
       traces_{s.trace ? std::make_unique<traces>() : nullptr}
 {
@@ -80,18 +81,26 @@ void pump::on_ready(net::readiness which, net::error_code ec, clock_time now)
     if (!stream_ || ec == boost::asio::error::operation_aborted)
         return;
     (which == net::readiness::read ? waits_to_read_ : waits_to_write_) = false;
-    if (ec)
+    if (!ec && which == net::readiness::read)
+        ec = read(now);
+    if (stream_ && ec && !would_block(ec))
         owner_.on_stream_error(ec, net::readiness::read);
-    else if (which == net::readiness::read)
-        read(now);
+}
+
+bool pump::read_as_guest(clock_time now)
+{
+    if (!waits_to_read_ || held_ || now < brake_.rests_until())
+        return false;
+    read(now);
+    return shareable_ && !shareable_->may_have_input();
 }
 
 /// A turn reads one buffer, so that a busy peer leaves time for the thread's other connections and
 /// for the readers of its own streamed messages.
-void pump::read(clock_time now)
+net::error_code pump::read(clock_time now)
 {
     if (held_ || !unread_.empty())
-        return;
+        return {};
     auto const size = brake_.begin(settings_.input_buffer_size);
     auto const frames_before = engine_.counters().frames_received;
     auto buffer = io_.borrow(size);
@@ -104,8 +113,7 @@ void pump::read(clock_time now)
     io_.give_back(std::move(buffer), size);
     if (settings_.brakes_floods)
         brake_.end(engine_.counters().frames_received - frames_before, now);
-    if (stream_ && ec && !would_block(ec))
-        owner_.on_stream_error(ec, net::readiness::read);
+    return ec;
 }
 
 void pump::feed(bytes_view input, clock_time now)
@@ -114,7 +122,8 @@ void pump::feed(bytes_view input, clock_time now)
         auto const taken = must_write_first() ? 0 : engine_.receive(input, now);
         input = input.subspan(taken);
         owner_.poll_events();
-        if (stream_ && (taken == 0 || engine_.answers_waiting() > settings_.answers_max))
+        if (stream_
+            && (taken == 0 || put_back_ || engine_.answers_waiting() > settings_.answers_max))
             return unread_.assign(input.begin(), input.end());
     }
 }
@@ -178,7 +187,7 @@ bool pump::write(clock_time now)
     return n > 0;
 }
 
-void pump::write_without_waiting(clock_time now)
+void pump::write_as_guest(clock_time now)
 {
     if (net::error_code repeated_later; output_pending())
         send(now, repeated_later);
@@ -226,6 +235,7 @@ void pump::close() noexcept
 {
     if (auto const stream = std::move(stream_))
         stream->close();
+    shareable_ = nullptr;
     plain_ = nullptr;
     output_left_ = {};
     output_.reset();

@@ -46,7 +46,16 @@ public:
     engine::connection const& engine() const noexcept { return engine_; }
     /// Null once it is closed.
     net::byte_stream* stream() const noexcept { return stream_.get(); }
-    bool is_plain_tcp() const noexcept { return plain_ != nullptr; }
+    /// Whether another thread may read or write now, under the owner's lock.
+    bool is_free_for_guest() const noexcept
+    {
+        return shareable_ && !output_pending() && unread_.empty() && !put_back_;
+    }
+    void share_input(std::weak_ptr<net::input_reader> reader)
+    {
+        if (shareable_)
+            shareable_->share_input(std::move(reader));
+    }
     bool output_blocked() const noexcept { return waits_to_write_; }
     bool output_pending() const noexcept { return !output_left_.empty() || engine_.wants_write(); }
     /// No output waits, and no sent delivery is unsettled.
@@ -54,17 +63,28 @@ public:
 
     bool poll(engine::event& e)
     {
+        if (put_back_) [[unlikely]] {
+            e = *std::exchange(put_back_, std::nullopt);
+            return true;
+        }
         auto const any = engine_.poll_event(e);
         if (any && settings_.brakes_floods)
             brake_.count(e.kind);
         return any;
     }
+    /// The next poll() gives `e` again. Until then the engine gets no input, and must get no
+    /// command.
+    void put_back(engine::event const& e) noexcept { put_back_ = e; }
+    bool has_put_back() const noexcept { return put_back_.has_value(); }
     void on_ready(net::readiness which, net::error_code ec, clock_time now);
+    /// Reads one buffer off the strand, and leaves an error to it. @pre is_free_for_guest()
+    /// @returns false if the strand has to read on
+    bool read_as_guest(clock_time now);
     /// Writes one buffer. @returns true if bytes moved
     bool write(clock_time now);
-    /// As write(), but leaves an error or a full socket to the next write(). It may be called off
-    /// the strand, under the owner's lock, if is_plain_tcp().
-    void write_without_waiting(clock_time now);
+    /// As write() off the strand, but leaves an error or a full socket to the next write().
+    /// @pre is_free_for_guest() was true when the owner's lock was taken
+    void write_as_guest(clock_time now);
     /// Offers the engine input that it could not take before. @returns true if it took some
     bool feed_unread(clock_time now);
     /// Ends a turn: waits for input, and advances the engine's clock.
@@ -82,7 +102,7 @@ public:
 private:
     bool must_write_first() const noexcept { return write_first_ && engine_.wants_write(); }
     void wait_to_read(clock_time now);
-    void read(clock_time now);
+    net::error_code read(clock_time now);
     void feed(bytes_view input, clock_time now);
     std::size_t send(clock_time now, net::error_code& ec);
     std::size_t on_sent(std::size_t size) noexcept;
@@ -98,7 +118,8 @@ private:
     std::weak_ptr<owner> waiter_;
     settings const settings_;
     std::unique_ptr<net::byte_stream> stream_;
-    net::plain_stream* plain_;  // the stream, if it is one
+    net::shareable_stream* shareable_;  // these two: the stream, if it is one
+    net::plain_stream* plain_;
     engine::connection engine_;
     std::unique_ptr<traces> traces_;
     flood_brake brake_;
@@ -106,6 +127,7 @@ private:
     std::size_t output_size_ = 0;
     bytes_view output_left_;
     bytes unread_;
+    std::optional<engine::event> put_back_;
     bool waits_to_read_ = false;
     bool waits_to_write_ = false;
     bool held_ = false;

@@ -72,6 +72,8 @@ protected:
 
     /// Keeps the owner alive while a turn is scheduled.
     virtual std::shared_ptr<turn_loop> keep_alive() = 0;
+    /// Comes before any other step of the I/O thread.
+    virtual void continue_guest_turn() {}
     /// @returns true if it made progress
     virtual bool run_round() = 0;
     /// Whether another thread has queued work, which it follows with wake().
@@ -90,6 +92,7 @@ protected:
         scheduled_.store(true, std::memory_order_seq_cst);  // The turn takes what is queued now.
         turn_guard const guard{*this, lock_for_io_thread()};
         try {
+            continue_guest_turn();
             step();
         } catch (std::exception const& e) {
             on_exception(e);

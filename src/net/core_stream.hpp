@@ -9,8 +9,8 @@ namespace sluice::net {
 inline std::size_t index(readiness r) noexcept { return static_cast<std::size_t>(r); }
 
 /// Ends the core when it goes. `Core` has the same functions, and inner(), the stream underneath.
-template <class Core>
-class core_stream final : public byte_stream {
+template <class Core, class Base = byte_stream>
+class core_stream : public Base {
 public:
     explicit core_stream(std::shared_ptr<Core> core) : core_{std::move(core)} {}
     ~core_stream() override { core_->close(); }
@@ -36,6 +36,9 @@ public:
     std::string peer() const override { return core_->inner().peer(); }
     stream_security security() const override { return core_->security(); }
     std::string close_reason() const override { return core_->close_reason(); }
+
+protected:
+    Core& core() const noexcept { return *core_; }
 
 private:
     std::shared_ptr<Core> core_;

@@ -1,4 +1,4 @@
-// What the library's own TCP stream can do beyond a byte_stream.
+// What the library's own streams can do beyond a byte_stream.
 #pragma once
 
 #include <sluice/net/byte_stream.hpp>
@@ -7,8 +7,28 @@
 
 namespace sluice::net {
 
-/// Writing never waits and touches only the socket, so any thread may write, one at a time.
-class plain_stream : public byte_stream {
+/// The owner of a stream, as a thread sees it that has found input; see shared_input.
+class input_reader {
+public:
+    /// Any thread. @returns false if input may be left for the stream's executor
+    virtual bool try_read() noexcept = 0;
+
+protected:
+    ~input_reader() = default;
+};
+
+/// Reading and writing never wait and run no code of the application's, so any thread may do them,
+/// one at a time. All else belongs on the executor.
+class shareable_stream : public byte_stream {
+public:
+    /// Lets a waiting thread call `reader` in place of the waiter for input, where the system can.
+    virtual void share_input(std::weak_ptr<input_reader> /*reader*/) {}
+    /// Whether the last read may have left bytes, an error or the end.
+    virtual bool may_have_input() const noexcept { return true; }
+};
+
+/// TCP.
+class plain_stream : public shareable_stream {
 public:
     /// As write_some(), for several buffers in one system call.
     virtual std::size_t gather_write(std::span<boost::asio::const_buffer const> from,

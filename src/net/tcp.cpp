@@ -2,6 +2,7 @@
 #include "net/host_lookup.hpp"
 #include "net/plain_stream.hpp"
 #include "net/platform/platform.hpp"
+#include "net/shared_input.hpp"
 
 #include <sluice/codec/printable.hpp>
 #include <sluice/net/detail/tcp_addresses.hpp>
@@ -29,6 +30,13 @@ std::string to_text(tcp::endpoint const& where)
            + std::to_string(where.port());
 }
 
+bool is_loopback(asio::ip::address const& a)
+{
+    return a.is_loopback()
+           || (a.is_v6() && a.to_v6().is_v4_mapped()
+               && asio::ip::make_address_v4(asio::ip::v4_mapped, a.to_v6()).is_loopback());
+}
+
 /// Input that a wait has read. The wait shares it, because it may outlive the stream.
 struct early_input {
     std::array<std::byte, 512> storage;
@@ -39,19 +47,9 @@ struct early_input {
 
 class tcp_stream final : public plain_stream {
 public:
-    explicit tcp_stream(tcp::socket socket) : socket_{std::move(socket)}
+    tcp_stream(tcp::socket socket, std::string peer, bool loopback)
+        : socket_{std::move(socket)}, peer_{std::move(peer)}, loopback_{loopback}
     {
-        error_code ignored;
-        platform::prevent_inheritance(socket_.native_handle());
-        socket_.non_blocking(true, ignored);
-        if (auto const remote = socket_.remote_endpoint(ignored); !ignored) {
-            peer_ = to_text(remote);
-            auto const& a = remote.address();
-            loopback_ =
-                a.is_loopback()
-                || (a.is_v6() && a.to_v6().is_v4_mapped()
-                    && asio::ip::make_address_v4(asio::ip::v4_mapped, a.to_v6()).is_loopback());
-        }
     }
 
     asio::any_io_executor get_executor() override { return socket_.get_executor(); }
@@ -314,7 +312,15 @@ private:
 
 std::unique_ptr<byte_stream> make_tcp_stream(tcp::socket socket)
 {
-    return std::make_unique<tcp_stream>(std::move(socket));
+    error_code unknown;
+    platform::prevent_inheritance(socket.native_handle());
+    socket.non_blocking(true, unknown);
+    auto const remote = socket.remote_endpoint(unknown);
+    auto peer = unknown ? std::string{} : to_text(remote);
+    auto const loopback = !unknown && is_loopback(remote.address());
+    if (auto shared = shared_input::adopt(socket, peer, loopback))
+        return shared;
+    return std::make_unique<tcp_stream>(std::move(socket), std::move(peer), loopback);
 }
 
 std::shared_ptr<tcp_connect> connect_tcp(asio::any_io_executor executor, std::string host,

@@ -18,6 +18,9 @@ public:
 
     byte_stream& inner() noexcept { return *inner_; }
     bool server() const noexcept { return host_.empty(); }
+    tls_context const& context() const noexcept { return *context_; }
+    /// Whether the last read has taken all that has arrived.
+    bool needs_input() const noexcept { return dry_ && read_needs_ == readiness::read; }
 
     progress shake();
     /// After shake() has failed.

@@ -1,5 +1,6 @@
 // TLS's handshake, and the stream that comes of it.
 #include "net/core_stream.hpp"
+#include "net/plain_stream.hpp"
 #include "net/tls_core.hpp"
 
 #include <boost/asio/post.hpp>
@@ -12,6 +13,26 @@ namespace asio = boost::asio;
 
 constexpr std::chrono::milliseconds linger{1'000};  // for the peer to read our alert
 constexpr std::size_t linger_octets_max = std::size_t{64} * 1024;
+
+/// @pre the stream underneath is shareable too
+class shareable_tls_stream final : public core_stream<tls_core, shareable_stream> {
+public:
+    using core_stream::core_stream;
+
+    void share_input(std::weak_ptr<input_reader> reader) override
+    {
+        static_cast<shareable_stream&>(core().inner()).share_input(std::move(reader));
+    }
+    bool may_have_input() const noexcept override { return !core().needs_input(); }
+};
+
+/// The callbacks of an application's SSL_CTX run on I/O threads only.
+std::unique_ptr<byte_stream> stream_of(std::shared_ptr<tls_core> const& core)
+{
+    if (!core->context().from_caller() && dynamic_cast<shareable_stream*>(&core->inner()))
+        return std::make_unique<shareable_tls_stream>(core);
+    return std::make_unique<core_stream<tls_core>>(core);
+}
 
 class tls_handshake final : public tcp_connect,
                             public stream_waiter,
@@ -51,8 +72,7 @@ private:
         if (!done_)
             return;
         switch (core_->shake()) {
-        case tls_core::progress::done:
-            return finish({{}, {}, std::make_unique<core_stream<tls_core>>(core_)});
+        case tls_core::progress::done: return finish({{}, {}, stream_of(core_)});
         case tls_core::progress::wants_read:
             return core_->wait(readiness::read, readiness::read, shared_from_this());
         case tls_core::progress::wants_write:

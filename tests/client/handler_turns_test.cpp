@@ -72,7 +72,8 @@ TEST(HandlerTurns, ALongBacklogOfQuickMessagesLetsAnotherReceiverRun)
     rig.connection.close();
 }
 
-// A slice that the machine interrupts runs out of time and changes the order, so one round suffices.
+// A slice that the machine interrupts runs out of time and changes the order, so one round
+// suffices.
 TEST(HandlerTurns, TheLinksOfASessionRunInTheOrderOfArrival)
 {
     constexpr std::uint32_t links = 3;

@@ -6,6 +6,7 @@
 
 #include <netinet/in.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <sys/un.h>
@@ -149,6 +150,12 @@ int epoll_ctl(int poller, int operation, int descriptor, epoll_event* event) noe
 {
     static auto* const next = next_function<int(int, int, int, epoll_event*)>("epoll_ctl");
     return after_io(next(poller, operation, descriptor, event));
+}
+
+int eventfd_write(int descriptor, eventfd_t value)
+{
+    static auto* const next = next_function<int(int, eventfd_t)>("eventfd_write");
+    return after_io(next(descriptor, value));
 }
 
 int epoll_wait(int poller, epoll_event* events, int count_max, int timeout_ms)

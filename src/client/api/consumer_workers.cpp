@@ -109,7 +109,7 @@ void consumer_workers::work(lease const& alive)
     constexpr int batch_max = 64;
     auto const shares_thread = is_coroutine_ || link_.core().container().handler_threads_max() == 0;
     gate::entry const running{*link_.handlers()};
-    connection_core::handling_scope const together{link_.core()};
+    command_batch together;
     guard lock{mutex_};
     worker_queued_ = false;
     auto const began = read_clock();

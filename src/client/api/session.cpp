@@ -68,18 +68,9 @@ void session::start_end(amqp_error why, detail::reply_ptr<> r) const
         std::move(r));
 }
 
-struct answers_together::scope {
-    explicit scope(std::shared_ptr<detail::connection_core> of) : whose{std::move(of)}, now{*whose}
-    {
-    }
-    std::shared_ptr<detail::connection_core> const whose;
-    detail::connection_core::handling_scope const now;
-};
+struct answers_together::scope : detail::command_batch {};
 
-answers_together::answers_together(session const& of)
-    : scope_{std::make_unique<scope>(of.core_->connection())}
-{
-}
+answers_together::answers_together(session const&) : scope_{std::make_unique<scope>()} {}
 answers_together::~answers_together() = default;
 
 sender session::open_sender(std::string address, sender_options options) const

@@ -46,6 +46,7 @@ public:
 
     void feed(bool incoming, bytes_view octets, audit::time_point now);
 
+    bool has_fatal() const noexcept { return !fatal_.empty(); }
     /// The first violation's text, once, if the connection is to end for it; else empty.
     std::string take_fatal() noexcept { return std::exchange(fatal_, {}); }
 

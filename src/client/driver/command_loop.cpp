@@ -7,9 +7,6 @@
 namespace sluice::client::detail {
 namespace {
 
-/// The connection whose messages this thread's handlers have.
-constinit thread_local command_loop const* handling = nullptr;
-
 constexpr milliseconds look_after{1};
 constexpr int passes_max = 64;  // over the mailbox, before the results are written
 
@@ -40,18 +37,6 @@ command_loop::command_loop(std::shared_ptr<container_core> container,
 {
 }
 
-command_loop::handling_scope::handling_scope(command_loop& whose) noexcept
-    : whose_{whose}, before_{std::exchange(handling, &whose)}
-{
-}
-
-command_loop::handling_scope::~handling_scope()
-{
-    handling = before_;
-    if (whose_.mailbox_.has_commands())
-        whose_.wake();
-}
-
 // ---- any thread
 
 [[gnu::noinline]] bool command_loop::push(command c) noexcept
@@ -66,17 +51,21 @@ command_loop::handling_scope::~handling_scope()
 
 void command_loop::push_send(sender_core& link, send_call&& call) noexcept
 {
-    if (mailbox_.push(std::in_place_type<send_command>, link, std::move(call)))
-        wake();
-    else
+    // The handler of such a send runs on a session's executor, so no handler there can wait for it.
+    auto const can_wait = call.reply && call.reply->batched();
+    if (!mailbox_.push(std::in_place_type<send_command>, link, std::move(call)))
         link.refuse(std::move(call));  // NOLINT(bugprone-use-after-move): a refusal leaves it
+    else if (!can_wait || !can_wait_for_batch())
+        wake();
 }
 
-bool command_loop::push_outcome(delivery_ref d) noexcept
+bool command_loop::push_outcome(delivery_ref d, bool alone) noexcept
 {
     if (!mailbox_.push(std::in_place_type<delivery_ref>, std::move(d)))
         return false;
-    if (handling != this || !looks_soon_.load(std::memory_order_seq_cst))
+    if (alone)
+        run_here_or_wake(false);
+    else if (!can_wait_for_batch() && !(in_turn() && is_guest_))
         wake();
     return true;
 }
@@ -89,11 +78,57 @@ void command_loop::push_flow(flow_request& r) noexcept
     wake();
 }
 
-[[gnu::noinline]] void command_loop::end_turn_here()
+std::shared_ptr<command_batch::target> command_loop::keep_for_batch() noexcept
 {
-    auto const written = write_for_caller();
-    flush_completions();
-    if (!written || needs_timer())
+    return {shared_from_this(), static_cast<target*>(this)};
+}
+
+void command_loop::on_batch_end(bool is_idle) noexcept
+{
+    if (mailbox_.has_commands())
+        is_idle ? run_here_or_wake(true) : wake();
+}
+
+[[gnu::noinline]] void command_loop::run_here_or_wake(bool with_sends) noexcept
+{
+    if (!try_here([] { return true; }, with_sends))
+        wake();
+}
+
+/// Runs what a guest may from the front of the mailbox. @returns true if nothing else waits
+[[gnu::noinline]] bool command_loop::run_guest_commands(bool with_sends) noexcept
+{
+    if (!has_queued_work())
+        return true;
+    auto const is_for_guest = [&](command const& c) {
+        return std::holds_alternative<delivery_ref>(c)
+               || (with_sends && std::holds_alternative<send_command>(c));
+    };
+    auto taken = mailbox_.take_all();
+    // A flow that was requested before a command precedes it.
+    for (; flows_.empty() && !taken.empty() && is_for_guest(taken.front()); taken.pop_front()) {
+        try {
+            execute(taken.front());
+        } catch (std::exception const&) {
+            report_out_of_memory();
+        }
+    }
+    mailbox_.put_back(taken);
+    return !has_queued_work();
+}
+
+[[gnu::noinline]] void command_loop::end_guest_turn()
+{
+    poll_events();
+    if (!has_put_back_event()) {
+        flush_links();
+        run_guest_commands(false);  // the credit of presettled deliveries
+    }
+    auto const finished = !has_put_back_event() && write_as_guest();
+    if (!has_put_back_event())
+        flush_completions();
+    lone_.on_turn(std::exchange(sends_in_turn_, 0));
+    if (!finished || needs_timer() || has_queued_work())
         wake();
 }
 
@@ -113,6 +148,8 @@ void command_loop::answer(completion_queue& queue, owned_reply r)
         queue.complete(std::move(r));
     else if (queue.defer(std::move(r)))
         flush_after_turn(queue);
+    else
+        look_soon();
 }
 
 void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool& followed)
@@ -130,10 +167,8 @@ void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool&
 
 // ---- strand
 
-[[gnu::noinline]] void command_loop::look_soon()
+[[gnu::noinline]] void command_loop::arm_look()
 {
-    if (!in_turn() || look_.armed() || io().direct())
-        return;
     looks_soon_.store(true, std::memory_order_seq_cst);
     arm(look_, look_after);
 }

@@ -5,8 +5,10 @@
 #include "client/driver/container_core.hpp"
 #include "client/state/io_names.hpp"
 #include "client/state/lone_sends.hpp"
+#include "client/threads/command_batch.hpp"
 #include "client/threads/flow_request.hpp"
 #include "client/threads/mailbox.hpp"
+#include "client/threads/reply_flag.hpp"
 #include "io/turn_loop.hpp"
 
 namespace sluice::client::detail {
@@ -14,7 +16,9 @@ namespace sluice::client::detail {
 /// A turn runs commands, handles the engine's events, hands completions over and writes, until
 /// nothing is left. No handler runs in it, and it never blocks.
 /// The derived class supplies the protocol.
-class command_loop : public turn_loop, public std::enable_shared_from_this<connection_core> {
+class command_loop : public turn_loop,
+                     public std::enable_shared_from_this<connection_core>,
+                     private command_batch::target {
 public:
     // ---- any thread
 
@@ -23,31 +27,39 @@ public:
 
     /// Queues `c`, or refuses it here if the connection has ended. @returns whether it was queued
     bool push(command c) noexcept;
+    /// These two can wait for the end of a command_batch.
     void push_send(sender_core& link, send_call&& call) noexcept;
-    /// Queues a delivery's outcome. Within a handling_scope the strand is woken when the scope
-    /// ends, or looks by itself after a millisecond, because a wake-up costs more than a handler.
-    bool push_outcome(delivery_ref d) noexcept;
+    /// @param alone no other outcome is likely to follow, so this thread tries to write it
+    bool push_outcome(delivery_ref d, bool alone = false) noexcept;
     void push_flow(flow_request& r) noexcept;
-    /// Runs `step` and writes on this thread, which saves a wake-up. This needs an idle connection
-    /// over plain TCP. Reading, timers, errors and a full socket stay with the I/O thread.
+    /// Runs a guest turn on this thread, which saves a wake-up: the outcomes that wait,
+    /// then `step`, then one write. It needs an open connection whose I/O thread has no work for
+    /// it. Other commands and events, timers, errors and a full socket stay with the I/O thread, so
+    /// a guest runs no code of the application's.
     /// @param step returns false if it has done nothing, and has to be pushed
+    /// @param with_sends also runs the sends that wait. Their failure can run code of the library
+    ///     that takes locks, so the caller must hold none.
     /// @returns whether it was done
     template <class Step>
-    bool try_here(Step step) noexcept
+    bool try_here(Step step, bool with_sends = false) noexcept
     {
         auto lock = try_lock_if_idle();
-        if (!lock || has_queued_work() || !is_idle_on_plain_tcp())
+        if (!lock || !is_free_for_guest())
             return false;
         turn_guard const guard{*this, std::move(lock)};
+        is_guest_ = true;
+        auto done = run_guest_commands(with_sends);
         try {
-            if (!step())
-                return false;
-            end_turn_here();
+            done = done && step();
+            end_guest_turn();
         } catch (std::exception const&) {  // Only allocations can fail here.
             report_out_of_memory();
         }
-        return true;
+        is_guest_ = false;
+        return done;
     }
+    /// This thread is about to block on a call, and can read the response itself.
+    void expect_reply() const noexcept { expect_reply_from(container_->input()); }
     lone_sends& lone() noexcept { return lone_; }
     /// Calls `run(connection_core&, State)` in a turn, or `refuse(State)` anywhere after the end.
     template <class State, class Run, class Refuse>
@@ -82,25 +94,16 @@ public:
     /// As answer(). `followed` is set if the queue's next reply is given in this way too.
     void answer_in_group(completion_queue& queue, owned_reply r, bool& followed);
 
-    /// This thread runs handlers for the connection's messages, one after the other.
-    class handling_scope {
-    public:
-        explicit handling_scope(command_loop& whose) noexcept;
-        handling_scope(handling_scope const&) = delete;
-        handling_scope& operator=(handling_scope const&) = delete;
-        ~handling_scope();
-
-    private:
-        command_loop& whose_;
-        command_loop const* const before_;
-    };
-
     // ---- strand
 
     /// Calls link_core::on_events_done() once the events at hand are handled.
     void schedule_flush(std::shared_ptr<link_core> l) { flushing_.push_back(std::move(l)); }
-    /// Handlers start in this turn, so push_outcome() need not wake the strand for a while.
-    void look_soon();
+    /// Several handlers start in this turn. For a millisecond, their commands need no wake-up.
+    void look_soon()
+    {
+        if (!look_.armed() && !io().direct()) [[unlikely]]
+            arm_look();
+    }
     /// While writing: applies the flows that no earlier command is ahead of.
     void apply_flows()
     {
@@ -119,10 +122,13 @@ protected:
     virtual bool move_bytes() = 0;
     /// @returns when the next turn is due
     virtual clock_time wait_for_transport() = 0;
-    virtual bool is_idle_on_plain_tcp() const noexcept = 0;
-    /// @returns false if the I/O thread has to write the rest
-    virtual bool write_for_caller() = 0;
+    virtual bool is_free_for_guest() const noexcept = 0;
+    /// Whether poll_events() has met an event that a guest may not handle. That ends its turn.
+    virtual bool has_put_back_event() const noexcept = 0;
+    /// @returns false if the I/O thread has to continue
+    virtual bool write_as_guest() = 0;
 
+    bool is_guest() const noexcept { return is_guest_; }
     /// As enter(), for a step that reads from the socket. In direct mode the handlers of what it
     /// read run before the turn, so that their responses are written without another wake-up.
     template <class Step>
@@ -149,8 +155,18 @@ private:
     }
     clock_time end_turn() final;
 
-    void end_turn_here();
+    std::shared_ptr<target> keep_for_batch() noexcept final;
+    void on_batch_end(bool is_idle) noexcept final;
+
+    bool can_wait_for_batch() noexcept
+    {
+        return looks_soon_.load(std::memory_order_seq_cst) && command_batch::defer(*this);
+    }
+    void run_here_or_wake(bool with_sends) noexcept;
+    bool run_guest_commands(bool with_sends) noexcept;
+    void end_guest_turn();
     void report_out_of_memory() noexcept;
+    void arm_look();
     void flush_after_turn(completion_queue& queue);
     bool run_commands();
     void execute(command& c);
@@ -173,6 +189,7 @@ private:
     // strand
     [[maybe_unused]] cache_gap after_constants_;
     std::size_t sends_in_turn_ = 0;
+    bool is_guest_ = false;
     timer look_{[this] { looks_soon_.store(false, std::memory_order_seq_cst); }};
     std::vector<std::shared_ptr<completion_queue>> dirty_;
     std::vector<std::shared_ptr<link_core>> flushing_;

@@ -164,6 +164,7 @@ void connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
                                  .observed = audited,
                                  .brakes_floods = is_server()},
                   std::move(stream), std::move(options));
+    pump_->share_input(weak_from_this());
     if (audited)
         audit_ = std::make_unique<audit_watch>(options_, is_server(), where(), completions(),
                                                reports_.audit(), container().log());
@@ -255,10 +256,15 @@ bool connection_core::poll_events()
     auto any = false;
     while (pump_ && pump_->poll(e)) {
         any = true;
-        if (e.link && e.link->context && (e.outgoing || e.incoming)) [[likely]]
+        if (e.link && e.link->context
+            && (e.outgoing || e.incoming || e.kind == engine::event_kind::credit)) [[likely]] {
             static_cast<link_core*>(e.link->context)->on_event(e);
-        else
+        } else if (is_guest()) {
+            pump_->put_back(e);
+            break;
+        } else {
             handle(e);
+        }
     }
     return any;
 }
@@ -293,19 +299,32 @@ void connection_core::publish() noexcept
     for (auto const& s : sessions_) s->publish();
 }
 
-/// Other streams may be used only on their executor.
-bool connection_core::is_idle_on_plain_tcp() const noexcept
+bool connection_core::is_free_for_guest() const noexcept
 {
     return phase() == detail::phase::open && has_transport() && !ending_.lost
-           && pump_->is_plain_tcp() && !pump_->output_pending();
+           && pump_->is_free_for_guest();
 }
 
-bool connection_core::write_for_caller()
+bool connection_core::try_read() noexcept
 {
-    pump_->write_without_waiting(now());
+    auto all = false;
+    return try_here([&] {
+               all = pump_->read_as_guest(now());
+               return true;
+           })
+           && all;
+}
+
+bool connection_core::write_as_guest()
+{
+    pump_->write_as_guest(now());
     poll_events();
+    if (pump_->has_put_back())
+        return false;
     publish();
-    return !pump_->output_pending();
+    reports_.update_blocked(engine(), pump_->output_blocked());
+    return pump_->is_free_for_guest() && !(audit_ && audit_->has_fatal())
+           && !(server_ && server_->has_work_at_turn_end());
 }
 
 void connection_core::on_timer()

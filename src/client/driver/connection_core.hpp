@@ -22,6 +22,7 @@ namespace sluice::client::detail {
 class connection_core final : public command_loop,
                               public endpoint,
                               public pump::owner,
+                              public net::input_reader,
                               public contained_connection,
                               private connection_handle {
 public:
@@ -183,8 +184,15 @@ private:
     bool move_bytes() override;
     clock_time wait_for_transport() override;
     void on_timer() override;
-    bool is_idle_on_plain_tcp() const noexcept override;
-    bool write_for_caller() override;
+    bool is_free_for_guest() const noexcept override;
+    bool has_put_back_event() const noexcept override { return pump_ && pump_->has_put_back(); }
+    void continue_guest_turn() override
+    {
+        if (has_put_back_event()) [[unlikely]]
+            poll_events();
+    }
+    bool write_as_guest() override;
+    bool try_read() noexcept override;
     void on_exception(std::exception const& e) override;
 
     void on_ready(net::readiness which, error_code ec) override;

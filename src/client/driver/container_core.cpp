@@ -5,6 +5,7 @@
 #include "io/pump.hpp"
 #include "net/platform/platform.hpp"
 #include "net/random_hex.hpp"
+#include "net/shared_input.hpp"
 
 #include <boost/asio/steady_timer.hpp>
 
@@ -63,6 +64,18 @@ container_core::container_core(container_options options)
         }));
     if (options_.handler_executor)
         ++user_executors;
+    if (!options_.io_executor)
+        share_input();
+}
+
+void container_core::share_input()
+{
+    input_ = net::shared_input::make();
+    if (!input_)
+        return;
+    for (auto const& io : io_) input_->serve(io->context());
+    if (pool_)
+        pool_->read_while_idle(input_);
 }
 
 container_core::~container_core()

@@ -69,6 +69,8 @@ public:
     }
 
     std::shared_ptr<io_thread> next_io_thread() noexcept;
+    /// Null in direct mode, and where the system lacks it.
+    std::shared_ptr<net::shared_input> const& input() const noexcept { return input_; }
     /// @returns false if the container is going.
     bool add(std::shared_ptr<contained_connection> const& connection);
     bool add(std::shared_ptr<io::acceptor> const& listener);
@@ -81,6 +83,7 @@ public:
 
 private:
     void retry_threads_later();
+    void share_input();
     template <class T>
     bool add_to(std::vector<std::weak_ptr<T>>& list, std::shared_ptr<T> const& item);
 
@@ -91,6 +94,7 @@ private:
     std::shared_ptr<logger> const log_;
     exception_sink sink_;
     std::shared_ptr<gate> const gate_ = std::make_shared<gate>();
+    std::shared_ptr<net::shared_input> input_;
     std::shared_ptr<handler_pool> pool_;
     std::shared_ptr<handler_pool> const
         own_pool_;  // no handlers; no thread while it has nothing to do

@@ -86,8 +86,7 @@ std::error_code delivery_core::answer(outcome_kind kind)
 /// With other deliveries unsettled, more outcomes are likely to follow and to share one write.
 inline std::error_code delivery_core::queue_outcome() noexcept
 {
-    auto const alone = link->unsettled().count() == 1;
-    if ((alone && link->try_settle_here(*this)) || link->core().push_outcome(this))
+    if (link->core().push_outcome(this, link->unsettled().count() == 1))
         return {};
     return make_error_code(error::stale_delivery);
 }

@@ -37,6 +37,24 @@ bool inbox::swap_handler(handler& next)
     return handler_ && !deliveries_.empty() && !calls_wait_ && !std::exchange(dispatching_, true);
 }
 
+std::optional<inbox::taken> inbox::take_for_handler(handler& current, handler& replaced,
+                                                    bool may_take)
+{
+    std::lock_guard const lock{mutex_};
+    if (current != handler_)
+        replaced = std::exchange(current, handler_);
+    if (current && !deliveries_.empty()) {
+        auto out = may_take ? pop() : taken{};
+        if (!deliveries_.empty())
+            out.next = deliveries_.front()->id;
+        return out;
+    }
+    dispatching_ = false;
+    if (closed_)
+        handler_.reset();  // `current` keeps it
+    return std::nullopt;
+}
+
 delivery_number inbox::oldest()
 {
     std::lock_guard const lock{mutex_};

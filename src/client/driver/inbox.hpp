@@ -22,8 +22,8 @@ public:
     };
     struct taken {
         delivery_ref delivery{};
-        bool needs_refill = false;  ///< the strand has more, and there is room now
-        delivery_number left{};     ///< the delivery that a handler did not want yet
+        bool needs_refill = false;              ///< the strand has more, and there is room now
+        std::optional<delivery_number> next{};  ///< for a handler: the oldest that is left
     };
     enum class refusal : std::uint8_t { none, has_handler, closed };
 
@@ -36,23 +36,9 @@ public:
     /// dispatching
     bool swap_handler(handler& next);
     /// Updates `current` to the handler in force, which `replaced` receives the previous one from.
-    /// @param wanted says whether to take the next delivery, given its id
+    /// @param may_take false to check only whether dispatching goes on
     /// @returns nothing once dispatching has stopped
-    template <class Wanted>
-    std::optional<taken> take_for_handler(handler& current, handler& replaced, Wanted wanted)
-    {
-        std::lock_guard const lock{mutex_};
-        if (current != handler_)
-            replaced = std::exchange(current, handler_);
-        if (current && !deliveries_.empty()) {
-            auto const id = deliveries_.front()->id;
-            return wanted(id) ? pop() : taken{.left = id};
-        }
-        dispatching_ = false;
-        if (closed_)
-            handler_.reset();  // `current` keeps it
-        return std::nullopt;
-    }
+    std::optional<taken> take_for_handler(handler& current, handler& replaced, bool may_take);
     /// The id of the next delivery; any id if there is none.
     delivery_number oldest();
     /// Ends dispatching without another delivery. @returns the handler

@@ -581,13 +581,14 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
     auto const blocks = r->blocks();
     receive_call waiting{core().make_call(std::move(r)), timeout};
     auto const begin_here = [&] {
-        if (!is_plainly_open())
-            return false;
         begin_receive(std::move(waiting));
         return true;
     };
-    if (blocks && core().try_here(begin_here))
-        return;
+    if (blocks) {
+        core().expect_reply();
+        if (core().try_here(begin_here))
+            return;
+    }
     auto const link = self();
     core().submit(
         std::move(waiting),
@@ -597,22 +598,6 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
                 return link->complete(std::move(c.reply), {}, nullptr, std::move(last));
             link->fail_receive(std::move(c.reply), link->core().failure());
         });
-}
-
-bool receiver_core::is_plainly_open() const noexcept
-{
-    return phase() == detail::phase::open && engine() && !engine()->over() && !abandoned()
-           && !streamed() && backlog_.empty() && !occupies_window();
-}
-
-[[gnu::noinline]] bool receiver_core::try_settle_here(delivery_core& d) noexcept
-{
-    return core().try_here([&] {
-        if (!is_plainly_open() || d.is_transactional() || adaptive_)
-            return false;
-        unsettled_.on_outcome(&d);
-        return true;
-    });
 }
 
 void receiver_core::begin_receive(receive_call c)
@@ -656,7 +641,7 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
         complete(std::move(c->reply), {}, nullptr, std::move(d));
     }
     auto const ready = inbox_.claim_dispatch();
-    if (ready > 1)
+    if (ready > 1 && core().in_turn())
         core().look_soon();
     if (ready > 0)
         core().answer_in_group(*completions(), handler_entry_.for_queue(self()),
@@ -678,23 +663,24 @@ void receiver_core::set_handler(std::function<void(client::delivery)> handler)
 {
     gate::entry const running{*gate_};
     inbox::handler handler;
-    for (auto first = true; !gate_->is_closed(); first = false) {
+    for (auto may_take = true; !gate_->is_closed();) {
         inbox::handler replaced;
-        auto next = inbox_.take_for_handler(handler, replaced, [&](delivery_number id) {
-            return first || !(slice.is_over() || (until && precedes(*until, id)));
-        });
+        auto got = inbox_.take_for_handler(handler, replaced, may_take);
         replaced.reset();  // before the new one runs
-        if (!next) {
+        if (!got) {
             on_miss();
             return std::nullopt;
         }
-        if (!next->delivery)
-            return next->left;
-        if (!taken_back_.load(std::memory_order_relaxed) || next->delivery->settled) [[likely]] {
-            next->delivery->on_drop = delivery_core::backoff::always;
-            (*handler)(hand_out(std::move(*next)));
+        auto const next = got->next;
+        if (auto const& d = got->delivery) {
+            d->on_drop = delivery_core::backoff::always;
+            if (!taken_back_.load(std::memory_order_relaxed) || d->settled) [[likely]]
+                (*handler)(hand_out(std::move(*got)));
+            slice.count();
         }
-        slice.count();
+        if (next && !gate_->is_closed() && (slice.is_over() || (until && precedes(*until, *next))))
+            return next;
+        may_take = next.has_value();
     }
     inbox_.stop_dispatch();
     return std::nullopt;

@@ -26,8 +26,6 @@ public:
     void start_open(std::shared_ptr<receiver_core> user, reply_ptr<client::receiver> r);
     void start_receive(milliseconds timeout, reply_ptr<client::delivery> r);
     client::delivery try_receive();
-    /// @returns false if the outcome of `d` has to go through the mailbox
-    bool try_settle_here(delivery_core& d) noexcept;
     void set_handler(std::function<void(client::delivery)> handler);
     std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
     static std::shared_ptr<gate> handlers_of(client::receiver const& r) { return r.core_->gate_; }
@@ -136,7 +134,6 @@ private:
     void fill_inbox(bool beyond_limits = false);
     client::delivery hand_out(inbox::taken taken);
     void request_refill();
-    bool is_plainly_open() const noexcept;
     void begin_receive(receive_call c);
     void give_up_receive(receive_call c, std::error_code why);
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);

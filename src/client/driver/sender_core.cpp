@@ -125,6 +125,8 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
         !bytes_.add(call.counted_bytes, options_.outstanding_bytes_max) && reply && !blocks;
     if (too_many || too_much) [[unlikely]]
         return refuse_as_full(call, too_many);
+    if (blocks)
+        core().expect_reply();
     if (!(blocks || core().lone().allowed()) || !try_send_here(call, blocks))
         core().push_send(*this, std::move(call));
 }

@@ -36,7 +36,6 @@ void session_handlers::discard() noexcept
 
 void session_handlers::run_slice(std::shared_ptr<session_core> const& session)
 {
-    connection_core::handling_scope const scope{*session->connection()};
     handler_slice slice;
     order_.begin_slice();
     try {

@@ -173,6 +173,11 @@ void accepted_connection::on_turn_end()
         close_for_buffers(held, account.connection_max, "this connection");
 }
 
+bool accepted_connection::has_work_at_turn_end() const noexcept
+{
+    return buffers_.has_grown(owner_.engine().counters().bytes_received) || buffers_.holds_much();
+}
+
 void accepted_connection::hold_input(bool held)
 {
     constexpr milliseconds check_interval{10};

@@ -26,6 +26,7 @@ public:
 private:
     bool on_event(engine::event const& e) override;
     void on_turn_end() override;
+    bool has_work_at_turn_end() const noexcept override;
     void on_closed() override;
     std::atomic<std::size_t>& detached_bytes() noexcept override { return detached_bytes_; }
     std::shared_ptr<peer_asked> ask(engine::session& s, withdrawn_count withdrawn) override;

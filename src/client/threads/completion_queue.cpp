@@ -1,6 +1,8 @@
 // Runs gathered answers in batches.
 #include "client/threads/completion_queue.hpp"
 
+#include "client/threads/command_batch.hpp"
+
 #include <sluice/client/detail/notice_channel.hpp>
 
 #include <boost/asio/post.hpp>
@@ -123,12 +125,13 @@ void completion_queue::run()
     std::optional<gate::entry> running;  // The container joins its own threads instead.
     if (!pool_)
         running.emplace(*gate_, gate::code::completion);
+    command_batch batch;
     for (auto until = clock::time_point::max(); run_gathered();) {
         {
             std::lock_guard const lock{mutex_};
             if (gathered_.empty()) {
                 scheduled_ = false;
-                return;
+                return batch.set_idle();
             }
         }
         auto const now = clock::now();

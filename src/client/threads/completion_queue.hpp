@@ -80,7 +80,8 @@ public:
 
     /// Strand: keeps it until flush(). @returns true if it is the first since.
     bool defer(owned_reply r);
-    /// As defer(). `followed` is set if the next reply before the flush is deferred in this way too.
+    /// As defer(). `followed` is set if the next reply before the flush is deferred in this way
+    /// too.
     bool defer_in_group(owned_reply r, bool& followed);
     /// @param may_run_here no turn and no call is in progress on this thread
     void flush(bool may_run_here = false);

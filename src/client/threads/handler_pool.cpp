@@ -2,6 +2,7 @@
 #include "client/threads/handler_pool.hpp"
 
 #include "net/platform/thread_instance.hpp"
+#include "net/shared_input.hpp"
 
 #include <sluice/client/detail/reply.hpp>
 #include <sluice/net/detail/thread.hpp>
@@ -57,9 +58,12 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         ++waiting;
         note_load();
         auto const sleeps = idle >= waiting;
+        auto const for_leader = has_leader && waiting == 1;
         grow();
         lock.unlock();  // first: who is woken wants it
-        if (sleeps)
+        if (for_leader)
+            net::shared_input::interrupt(input->bell());
+        else if (sleeps)
             work_here.notify_one();
     }
 
@@ -156,13 +160,32 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
             drained.notify_all();
     }
 
+    /// Reads input, unless another thread does. @returns false after idle_max without any
+    bool lead(std::unique_lock<std::mutex>& lock)
+    {
+        if (has_leader || !tasks.empty())
+            return true;
+        net::shared_input::leader leader{input.get()};
+        auto in_time = true;
+        has_leader = leader.leads();
+        while (in_time && leader.leads() && tasks.empty() && !is_over()) {
+            lock.unlock();
+            in_time = leader.read(idle_max);
+            lock.lock();
+        }
+        has_leader = false;
+        return in_time;
+    }
+
     void work()
     {
         worker_of = this;
         std::unique_lock lock{mutex};
         while (true) {
             ++idle;
-            work_here.wait_for(lock, idle_max, [this] { return !tasks.empty() || is_over(); });
+            auto const is_called = [this] { return !tasks.empty() || is_over(); };
+            if (lead(lock) && !is_called())
+                work_here.wait_for(lock, idle_max, is_called);
             --idle;
             if (tasks.empty() || is_over())
                 break;
@@ -206,6 +229,8 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         now = stage::last_thread;
         work_here.notify_all();
         watch_here.notify_all();
+        if (has_leader)
+            net::shared_input::interrupt(input->bell());
         auto all = std::exchange(live, {});
         auto earlier = std::move(retired);
         lock.unlock();
@@ -239,6 +264,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     exception_sink const sink;
     unsigned const threads_max;
     unsigned const threads_usual;
+    std::shared_ptr<net::shared_input> input;
     std::mutex mutex;
     std::condition_variable work_here;
     std::condition_variable watch_here;
@@ -253,6 +279,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     unsigned busy = 0;
     unsigned pushed_from_outside = 0;    // since it began to stop
     std::atomic<bool> exhausted{false};  // read without the lock
+    bool has_leader = false;             // an idle thread that waits for input, not for work_here
     bool watching = false;
     bool watcher_sleeps = false;  // until there are more tasks than threads
     stage now = stage::running;
@@ -281,6 +308,11 @@ handler_pool::~handler_pool()
 }
 
 void handler_pool::push(std::unique_ptr<pool_task> t) { state_->push(std::move(t)); }
+
+void handler_pool::read_while_idle(std::shared_ptr<net::shared_input> input) noexcept
+{
+    state_->input = std::move(input);
+}
 
 void handler_pool::retry()
 {

@@ -12,6 +12,10 @@
 #include <memory>
 #include <utility>
 
+namespace sluice::net {
+class shared_input;
+}
+
 namespace sluice::client::detail {
 
 /// Something to run once.
@@ -71,6 +75,10 @@ public:
         if (!sealed_ || runs_here())
             post();
     }
+
+    /// From now on an idle thread reads `input`, and so finds its next task without a wake-up.
+    /// @pre no task has been posted
+    void read_while_idle(std::shared_ptr<net::shared_input> input) noexcept;
 
     /// Starts a thread if tasks wait for one.
     void retry();

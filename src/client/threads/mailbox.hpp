@@ -32,6 +32,16 @@ public:
     {
         return has_commands() ? take(state::empty) : handover_list<Command>{};
     }
+    /// Strand. Returns what was taken and not run. @pre it has not been closed since
+    void put_back(handover_list<Command>& rest) noexcept
+    {
+        if (rest.empty())
+            return;
+        std::lock_guard const lock{mutex_};
+        rest.splice(commands_);
+        commands_.splice(rest);
+        state_.store(state::filled, std::memory_order_seq_cst);
+    }
     /// Strand. Refuses all further commands. @returns what was left
     handover_list<Command> close() noexcept { return take(state::closed); }
 

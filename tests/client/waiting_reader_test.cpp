@@ -1,0 +1,152 @@
+// A thread that waits for a result reads the socket itself. The tests hold the I/O thread to see
+// it.
+#ifdef __linux__
+
+#include "support/certificates.hpp"
+#include "support/client_rig.hpp"
+#include "support/held_thread.hpp"
+
+#include <gtest/gtest.h>
+
+#include <future>
+#include <thread>
+
+namespace sluice::test::waiting_reader_test {
+namespace {
+
+using namespace std::chrono_literals;
+
+/// One link in each direction between a client and a listener, over TCP or TLS.
+struct WaitingReader : testing::TestWithParam<bool> {
+    WaitingReader()
+    {
+        client::listener_options listening;
+        client::connection_options connecting;
+        connecting.timeout = 60s;  // The default needs a timer each second.
+        if (GetParam()) {
+            authority const ca;
+            auto const id = ca.issue();
+            listening.tls = {.cert_file = id.certificate, .key_file = id.key};
+            connecting.tls.ca_file = ca.pem();
+        }
+        listener = server.listen("127.0.0.1", 0, listening,
+                                 {.on_link = [this](auto const& r) { accept(r); }});
+        connection =
+            user.connect((GetParam() ? "amqps://" : "amqp://") + listener.address(), connecting);
+        out = connection.open_sender("in");
+        in = connection.open_receiver("out");
+        servers_out = attached.get_future().get();
+        out.send("sets the timer").or_throw();
+    }
+    void accept(client::link_request const& request)
+    {
+        if (request.target().address != "in")
+            return attached.set_value(request.accept_sender());
+        servers_in = request.accept_receiver();
+        servers_in.on_message([](client::delivery const& d) { d.accept(); });
+    }
+
+    std::promise<client::sender> attached;
+    client::receiver servers_in;
+    client::container server;
+    client::container user;
+    client::listener listener;
+    client::connection connection;
+    client::sender out;
+    client::receiver in;
+    client::sender servers_out;
+};
+
+TEST_P(WaitingReader, ABlockedCallerReadsItsOutcome)
+{
+    held_thread held{user};
+    held.wait_until_held();
+    auto sent = in_background([&] { return out.send("m"); });
+    EXPECT_EQ(sent.wait_for(10s), std::future_status::ready);
+    held.go_on();
+    EXPECT_TRUE(get(sent).value.value().accepted());
+}
+
+TEST_P(WaitingReader, AnIdleHandlerThreadReadsTheNextMessage)
+{
+    in.on_message([](client::delivery const& d) { d.accept(); });
+    servers_out.send("starts a handler thread").or_throw();
+    // A thread that has not become the leader yet, or has given up, tries after its next handler.
+    auto read = false;
+    for (int i = 0; i < 20 && !read; ++i) {
+        held_thread held{user};
+        held.wait_until_held();
+        auto sent = servers_out.async_send("m", boost::asio::use_future);
+        read = sent.wait_for(500ms) == std::future_status::ready;
+        held.go_on();
+        EXPECT_TRUE(sent.get().accepted());
+    }
+    EXPECT_TRUE(read);
+    connection.close();
+}
+
+TEST_P(WaitingReader, WhatDoesNotFitIntoOneReadIsLeftToTheIoThread)
+{
+    for (std::size_t const size : {std::size_t{60'000}, std::size_t{5'000'000}, std::size_t{1}}) {
+        auto received = in_background([&] { return in.receive(60s); });
+        auto sent = servers_out.async_send(message{bytes(size)}, boost::asio::use_future);
+        auto const d = get(received).value.value();
+        EXPECT_EQ(std::get<data_body>(d.message().body).sections.at(0).size(), size);
+        d.accept();
+        EXPECT_TRUE(sent.get().accepted());
+    }
+}
+
+INSTANTIATE_TEST_SUITE_P(Transports, WaitingReader, testing::Bool(),
+                         [](auto const& p) { return p.param ? "Tls" : "Tcp"; });
+
+TEST(WaitingReaders, LeaveACloseAndItsCallbacksToTheIoThread)
+{
+    std::promise<std::thread::id> decided_on;
+    auto options = strict();
+    options.reconnect.emplace().policy = [&](auto const&) {
+        decided_on.set_value(std::this_thread::get_id());
+        return std::optional<std::chrono::milliseconds>{};
+    };
+    client_rig rig{{}, options};
+    auto const in = rig.receiver();
+    rig.peer.expect<flow>();
+    held_thread held{rig.container};
+    held.wait_until_held();
+    std::promise<std::thread::id> caller;
+    auto received = in_background([&] {
+        caller.set_value(std::this_thread::get_id());
+        return in.receive();
+    });
+    rig.peer.send(close{.error = error_view{.condition = symbol{"amqp:connection:forced"}}});
+    auto decision = decided_on.get_future();
+    EXPECT_EQ(decision.wait_for(200ms), std::future_status::timeout);
+    held.go_on();
+    EXPECT_NE(get(decision), caller.get_future().get());
+    EXPECT_EQ(get(received).code, error::connection_closed_by_peer);
+}
+
+TEST(WaitingReaders, DoNotHideTheEndOfTheStreamBehindAMessage)
+{
+    for (int round = 0; round < 20; ++round) {
+        client_rig rig;
+        auto const in = rig.receiver();
+        rig.peer.expect<flow>();
+        auto received = in_background([&] { return in.receive(); });
+        auto const tag = octets("t");
+        rig.peer.send(transfer{.handle = handle{0},
+                               .delivery_id = delivery_number{0},
+                               .delivery_tag = bytes_view{tag},
+                               .message_format = 0,
+                               .settled = true},
+                      0, data_message("last"));
+        rig.peer.shut();
+        EXPECT_TRUE(get(received).value);
+        EXPECT_EQ(get(in_background([&] { return in.receive(); })).code, error::connection_lost);
+    }
+}
+
+}  // namespace
+}  // namespace sluice::test::waiting_reader_test
+
+#endif
