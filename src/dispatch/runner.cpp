@@ -120,8 +120,10 @@ void runner::on_out_of_memory() noexcept
 
 void runner::start_thread()
 {
+    auto const& container = client::detail::session_core::of(session_).connection()->container();
     try {
-        thread_ = net::detail::start_thread([self = shared_from_this()] { self->thread_main(); });
+        thread_ = net::detail::start_thread([self = shared_from_this()] { self->thread_main(); },
+                                            container.signals());
     } catch (std::exception const& e) {
         net::throw_error(make_error_code(error::out_of_resources),
                          std::string{"cannot start the dispatcher's thread ("} + e.what() + ")");

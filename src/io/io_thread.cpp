@@ -99,7 +99,7 @@ void io_thread::leave_executor()
     closed_ = true;
 }
 
-io_thread::io_thread(exception_sink report)
+io_thread::io_thread(exception_sink report, net::detail::signal_mask signals)
     : context_{std::in_place, 1},
       threads_{context_->get_executor()},
       executor_{threads_},
@@ -107,7 +107,7 @@ io_thread::io_thread(exception_sink report)
       report_{std::move(report)}
 {
     spares_.reserve(spares_max);  // give_back() must not allocate
-    thread_ = net::detail::start_thread([this] { run(); });
+    thread_ = net::detail::start_thread([this] { run(); }, std::move(signals));
 }
 
 void io_thread::run()

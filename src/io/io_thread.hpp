@@ -1,6 +1,8 @@
 // Where connections run: a thread of the library's, or an executor of the user's.
 #pragma once
 
+#include <sluice/net/detail/thread.hpp>
+
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -23,7 +25,7 @@ public:
     using exception_sink = std::function<void(std::exception const&)>;
 
     /// @param report receives exceptions that belong to no connection
-    explicit io_thread(exception_sink report = {});
+    explicit io_thread(exception_sink report = {}, net::detail::signal_mask signals = {});
     /// Runs on `users` and starts no thread.
     explicit io_thread(boost::asio::any_io_executor users);
     ~io_thread();

@@ -30,7 +30,9 @@ node_core::node_core(node_options options)
     : options_{std::move(options)},
       memory_{options_},
       properties_{product()},
-      io_{std::make_shared<io::io_thread>()},
+      io_{std::make_shared<io::io_thread>(nullptr,
+                                          net::detail::signal_mask_for(options_.block_signals))},
+      callbacks_{nullptr, net::detail::signal_mask_for(options_.block_signals)},
       timer_{io_->context()},
       away_{options_.suspended_max}
 {

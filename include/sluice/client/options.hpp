@@ -67,6 +67,10 @@ struct container_options {
     /// run it. Its context must outlive the container and all handles. A blocking call on one of
     /// the context's threads throws error::invalid_state.
     std::optional<boost::asio::any_io_executor> io_executor{};
+    /// The container's threads and its dispatchers block asynchronous signals, and a child process
+    /// that a handler starts inherits that. If false, they have the signal mask of the thread that
+    /// constructs the container. No effect on Windows.
+    bool block_signals = true;
 };
 
 /// How a client logs in.

@@ -122,6 +122,9 @@ struct node_options {
     /// Receives warnings as printable lines, on the thread of check_password. Unset: they go to
     /// standard error.
     std::function<void(std::string const&)> on_warning{};
+    /// The node's threads block asynchronous signals, and a child process that a callback starts
+    /// inherits that. If false, they have the signal mask of the thread that constructs the node.
+    bool block_signals = true;
 };
 
 /// What a node has done, true at the moment of asking.

@@ -44,24 +44,24 @@ container_core::container_core(container_options options)
       log_{std::make_shared<logger>(std::move(options_.log), options_.log_threshold)},
       sink_{std::make_shared<std::function<void(std::exception_ptr)>>(
           options_.on_exception ? options_.on_exception : exceptions_to(log_))},
-      own_pool_{handler_pool::make(own_threads_max, sink_, [this] { retry_threads_later(); })},
+      own_pool_{make_pool(own_threads_max)},
       unique_prefix_{net::random_hex(12)}
 {
     log_->run_on(own_executor());
     if (!options_.handler_executor)
         options_.handler_executor = options_.io_executor;
     if (!options_.handler_executor)
-        pool_ = handler_pool::make(options_.handler_threads_max, sink_,
-                                   [this] { retry_threads_later(); });
+        pool_ = make_pool(options_.handler_threads_max);
     auto const handlers = pool_ ? pool_->get_executor() : *options_.handler_executor;
     completions_ =
         std::make_shared<completion_queue>(boost::asio::make_strand(handlers), sink_, gate_, pool_);
     if (options_.io_executor)
         io_.push_back(std::make_shared<io_thread>(*options_.io_executor));
+    auto const report = [log = log_](std::exception const& e) {
+        log->write(log_level::error, "I/O thread exceptions", e.what());
+    };
     while (io_.size() < std::max(options_.io_threads, 1u))
-        io_.push_back(std::make_shared<io_thread>([log = log_](std::exception const& e) {
-            log->write(log_level::error, "I/O thread exceptions", e.what());
-        }));
+        io_.push_back(std::make_shared<io_thread>(report, signals_));
     if (options_.handler_executor)
         ++user_executors;
     if (!options_.io_executor)
@@ -82,6 +82,12 @@ container_core::~container_core()
 {
     if (options_.handler_executor)
         --user_executors;
+}
+
+std::shared_ptr<handler_pool> container_core::make_pool(unsigned threads_max)
+{
+    auto const starved = [this] { retry_threads_later(); };
+    return handler_pool::make(threads_max, sink_, starved, signals_);
 }
 
 /// In direct mode the context may be destroyed without running the aborts that stop() posts.

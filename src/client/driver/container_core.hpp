@@ -46,6 +46,8 @@ public:
     bool has_generated_id() const noexcept { return options_.id.empty(); }
     std::shared_ptr<logger> const& log() const noexcept { return log_; }
     bool tracing() const noexcept { return tracing_; }
+    /// For every thread that runs code of this container's application.
+    net::detail::signal_mask const& signals() const noexcept { return signals_; }
     completion_queue& completions() noexcept { return *completions_; }
     std::shared_ptr<client::observer> const& observer() const noexcept { return options_.observer; }
     /// 0 if handlers run on an executor of the application's.
@@ -82,6 +84,7 @@ public:
     std::string unique_name(std::string_view prefix);
 
 private:
+    std::shared_ptr<handler_pool> make_pool(unsigned threads_max);
     void retry_threads_later();
     void share_input();
     template <class T>
@@ -90,6 +93,7 @@ private:
     std::string id_;
     int const process_;
     container_options options_;
+    net::detail::signal_mask const signals_ = net::detail::signal_mask_for(options_.block_signals);
     bool tracing_ = false;
     std::shared_ptr<logger> const log_;
     exception_sink sink_;

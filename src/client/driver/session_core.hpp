@@ -35,6 +35,7 @@ public:
     {
         return options_.timeout.count() == 0 && timeout_ == default_timeout;
     }
+    static session_core& of(client::session const& s) noexcept { return *s.core_; }
     /// What links hold, so that the connection stays open.
     std::shared_ptr<connection_core> user_connection() const { return weak_user_.lock(); }
     session_counters counters() const noexcept;

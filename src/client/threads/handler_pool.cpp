@@ -91,10 +91,11 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     {
         try {
             thread_list made(1);
-            made.front() = net::detail::start_thread([self = shared_from_this(), job] {
+            auto run = [self = shared_from_this(), job] {
                 ((*self).*job)();
                 self->retire();
-            });
+            };
+            made.front() = net::detail::start_thread(std::move(run), signals);
             live.splice(live.end(), made);
             return true;
         } catch (std::exception const&) {
@@ -261,6 +262,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
 
     std::weak_ptr<handler_pool> pool;
     std::function<void()> starved;
+    net::detail::signal_mask signals;
     exception_sink const sink;
     unsigned const threads_max;
     unsigned const threads_usual;
@@ -291,12 +293,14 @@ handler_pool::handler_pool(unsigned threads_max, exception_sink sink)
 }
 
 std::shared_ptr<handler_pool> handler_pool::make(unsigned threads_max, exception_sink sink,
-                                                 std::function<void()> starved)
+                                                 std::function<void()> starved,
+                                                 net::detail::signal_mask signals)
 {
     std::shared_ptr<handler_pool> made{new handler_pool{threads_max, std::move(sink)}};
     never_watch(*made);
     made->state_->pool = made;
     made->state_->starved = std::move(starved);
+    made->state_->signals = std::move(signals);
     return made;
 }
 

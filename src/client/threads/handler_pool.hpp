@@ -1,6 +1,8 @@
 // Threads for the users' handlers: few, and more while those are blocked.
 #pragma once
 
+#include <sluice/net/detail/thread.hpp>
+
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/execution.hpp>
 #include <boost/asio/execution_context.hpp>
@@ -49,7 +51,8 @@ public:
     /// @param starved called under the pool's lock, before stop(), when a thread cannot be started;
     /// arranges a later retry()
     static std::shared_ptr<handler_pool> make(unsigned threads_max, exception_sink sink,
-                                              std::function<void()> starved = {});
+                                              std::function<void()> starved = {},
+                                              net::detail::signal_mask signals = {});
     ~handler_pool();
 
     class executor_type;

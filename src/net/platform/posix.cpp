@@ -157,10 +157,31 @@ int close_file(int descriptor) noexcept { return ::close(descriptor); }
 
 }  // namespace sluice::platform
 
-std::thread sluice::net::detail::start_thread(std::function<void()> work)
+namespace sluice::net::detail {
+
+struct signal_set {
+    sigset_t blocked{};
+};
+
+signal_mask signal_mask_for(bool block_signals)
+{
+    if (block_signals)
+        return nullptr;
+    auto current = std::make_shared<signal_set>();
+    pthread_sigmask(SIG_BLOCK, nullptr, &current->blocked);
+    return current;
+}
+
+std::thread start_thread(std::function<void()> work, signal_mask mask)
 {
     platform::signal_blocker const blocker;  // a new thread inherits the mask of its creator
-    return std::thread(std::move(work));
+    return std::thread([work = std::move(work), mask = std::move(mask)] {
+        if (mask)
+            pthread_sigmask(SIG_SETMASK, &mask->blocked, nullptr);
+        work();
+    });
 }
+
+}  // namespace sluice::net::detail
 
 #endif

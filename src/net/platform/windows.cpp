@@ -237,7 +237,9 @@ int close_file(int descriptor) noexcept { return ::_close(descriptor); }
 }  // namespace sluice::platform
 
 // Windows runs signal handlers on a thread of their own, so there is nothing to block.
-std::thread sluice::net::detail::start_thread(std::function<void()> work)
+sluice::net::detail::signal_mask sluice::net::detail::signal_mask_for(bool) { return nullptr; }
+
+std::thread sluice::net::detail::start_thread(std::function<void()> work, signal_mask)
 {
     return std::thread(std::move(work));
 }
