@@ -131,6 +131,7 @@ def node():
         shown = ['--tls-cert', server, '--tls-key', server + '.key', '--tls-client-ca', ca]
         with serving(*shown) as (process, ports):
             each_scheme(folder, ca, process, ports)
+        with_only_a_common_name(folder)
         issue(folder, ca, 'server')
         users = os.path.join(folder, 'users')
         assert run('passwd', users, 'ann', '--no-password', '--write', 'q', '--read', 'q').returncode == 0
@@ -186,6 +187,14 @@ def each_scheme(folder, ca, process, ports):
     assert any('certificate again' in line for line in process.stderr), 'the node ended'
     refuses(amqps, *shown, says=['CN=other'])
     carries(amqps, 'q', '--tls-ca', other, *shown[2:])
+
+
+def with_only_a_common_name(folder):
+    own = authority(folder, 'localhost')
+    with serving('--tls-cert', own, '--tls-key', own + '.key') as (_, ports):
+        amqps = 'amqps://localhost:%d' % ports['amqps']
+        refuses(amqps, '--tls-ca', own, says=['--tls-allow-common-name'])
+        carries(amqps, 'q', '--tls-ca', own, '--tls-allow-common-name')
 
 
 def logging_in(folder, ca, where):

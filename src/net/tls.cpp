@@ -92,8 +92,7 @@ std::shared_ptr<tls_context> adopt_context(tls_client_options const& o)
                           "key_password; load them into the context"};
     if (!o.verify && SSL_CTX_get_verify_mode(o.context.get()) != SSL_VERIFY_NONE)
         throw setup_fault{"tls.verify is false, but tls.context requires verification"};
-    return std::make_shared<tls_context>(o.context, o.verify, o.server_name,
-                                         tls_context::origin::caller);
+    return std::make_shared<tls_context>(o.context, o);
 }
 
 std::shared_ptr<tls_context> adopt_context(tls_server_options const& o)
@@ -103,8 +102,7 @@ std::shared_ptr<tls_context> adopt_context(tls_server_options const& o)
         throw setup_fault{"tls.context cannot be combined with other TLS options; set certificates "
                           "and the verify mode on the context"};
     bool const verifies = (SSL_CTX_get_verify_mode(o.context.get()) & SSL_VERIFY_PEER) != 0;
-    return std::make_shared<tls_context>(o.context, verifies, std::string{},
-                                         tls_context::origin::caller);
+    return std::make_shared<tls_context>(o.context, verifies, tls_context::origin::caller);
 }
 
 template <class F>
@@ -156,6 +154,8 @@ bool has_certificate(tls_client_options const& options) noexcept
 result<tls_context_ptr> make_tls_client(tls_client_options const& o, std::string* fault)
 {
     return guarded(fault, [&] {
+        if (o.allow_common_name && !o.verify)
+            throw setup_fault{"tls.allow_common_name has no effect while tls.verify is false"};
         if (o.context)
             return adopt_context(o);
         auto raw = make_raw(TLS_client_method());
@@ -168,7 +168,7 @@ result<tls_context_ptr> make_tls_client(tls_client_options const& o, std::string
         else if (!o.key_file.empty())
             throw setup_fault{
                 "a key is set without a certificate; set tls.cert_file (--tls-cert) too"};
-        return std::make_shared<tls_context>(std::move(raw), o.verify, o.server_name);
+        return std::make_shared<tls_context>(std::move(raw), o);
     });
 }
 
@@ -194,7 +194,7 @@ result<tls_context_ptr> make_tls_server(tls_server_options const& o, std::string
                                nullptr);
         }
         load_own(raw.get(), o.cert_file, o.key_file, o.key_password);
-        return std::make_shared<tls_context>(std::move(raw), asks, std::string{});
+        return std::make_shared<tls_context>(std::move(raw), asks, tls_context::origin::options);
     });
 }
 

@@ -49,7 +49,8 @@ tls_core::tls_core(std::unique_ptr<byte_stream> inner, tls_context_ptr context, 
 }
 
 /// The name goes out in the clear (SNI), an address does not [RFC 6066, 3]; either is checked, and
-/// against the names that are made for that: a subject's common name is none [RFC 9525, 2].
+/// against the names that are made for that: a subject's common name is none [RFC 9525, 2],
+/// unless the options allow the older rule [RFC 6125, 6.4.4].
 void tls_core::want_host()
 {
     error_code no_address;
@@ -68,8 +69,9 @@ void tls_core::want_host()
     if (!context_->verifies())
         return SSL_set_verify(raw, SSL_VERIFY_NONE, nullptr);
     SSL_set_verify(raw, SSL_VERIFY_PEER, verified);
-    SSL_set_hostflags(raw,
-                      X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
+    unsigned const subject =
+        context_->allows_common_name() ? 0 : X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
+    SSL_set_hostflags(raw, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | subject);
     auto const set =
         no_address ? X509_VERIFY_PARAM_set1_host(SSL_get0_param(raw), name.c_str(), name.size())
                    : X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(raw), name.c_str());
@@ -143,6 +145,13 @@ int tls_core::verified(int good, X509_STORE_CTX* chain)
     auto* const ssl =
         static_cast<SSL*>(X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx()));
     auto& self = *static_cast<tls_core*>(BIO_get_data(SSL_get_rbio(ssl)));
+    // OpenSSL compares the common name with host names only.
+    if (good == 0 && X509_STORE_CTX_get_error(chain) == X509_V_ERR_IP_ADDRESS_MISMATCH
+        && self.context_->allows_common_name()
+        && has_only_common_name(X509_STORE_CTX_get0_cert(chain), self.host_)) {
+        X509_STORE_CTX_set_error(chain, X509_V_OK);
+        good = 1;
+    }
     if (auto const callback = SSL_CTX_get_verify_callback(self.context_->raw())) {
         good = callback(good, chain);
         if (good == 0 && X509_STORE_CTX_get_error(chain) == X509_V_OK)
@@ -185,6 +194,7 @@ handshake_fault tls_core::take_fault()
     out.peer = server() ? inner_->peer() : "'" + printable(host_) + "' (" + inner_->peer() + ")";
     out.wanted_name = printable(host_);
     out.invalid_name = host_rejected_;
+    out.allows_common_name = context_->allows_common_name();
     out.verify = std::exchange(fault_, std::nullopt);
     out.openssl = ERR_peek_last_error();
     out.first_octets = first_octets_;

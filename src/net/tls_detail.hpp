@@ -30,12 +30,18 @@ class tls_context {
 public:
     enum class origin : bool { options, caller };
 
-    tls_context(std::shared_ptr<SSL_CTX> raw, bool verifies, std::string server_name,
-                origin from = origin::options)
+    /// A server's.
+    tls_context(std::shared_ptr<SSL_CTX> raw, bool verifies, origin from)
+        : raw_{std::move(raw)}, verifies_{verifies}, origin_{from}
+    {
+    }
+    /// A client's.
+    tls_context(std::shared_ptr<SSL_CTX> raw, tls_client_options const& options)
         : raw_{std::move(raw)},
-          verifies_{verifies},
-          server_name_{std::move(server_name)},
-          origin_{from}
+          verifies_{options.verify},
+          allows_common_name_{options.allow_common_name},
+          server_name_{options.server_name},
+          origin_{options.context ? origin::caller : origin::options}
     {
     }
     /// A connection with the settings that Sluice needs on any context; null if out of memory.
@@ -43,11 +49,13 @@ public:
     bool from_caller() const noexcept { return origin_ == origin::caller; }
     SSL_CTX* raw() const noexcept { return raw_.get(); }
     bool verifies() const noexcept { return verifies_; }
+    bool allows_common_name() const noexcept { return allows_common_name_; }
     std::string const& server_name() const noexcept { return server_name_; }
 
 private:
     std::shared_ptr<SSL_CTX> raw_;
     bool verifies_;
+    bool allows_common_name_ = false;
     std::string server_name_;
     origin origin_;
 };
@@ -58,7 +66,8 @@ struct verify_fault {
     std::string subject;
     std::string issuer;
     std::string names;  // those that it is valid for
-    std::string from;   // its validity
+    std::string common_name;
+    std::string from;  // its validity
     std::string until;
 };
 
@@ -66,6 +75,8 @@ struct verify_fault {
 std::string name_text(X509_NAME const* name);
 /// The last common name; empty if there is none, or a NUL in it.
 std::string common_name(X509 const* certificate);
+/// Whether the certificate lists no name or address, and its common name is `address`.
+bool has_only_common_name(X509 const* certificate, std::string const& address);
 verify_fault make_fault(int code, X509* certificate);
 
 /// What is known when a handshake fails.
@@ -74,6 +85,7 @@ struct handshake_fault {
     std::string peer;         // as it is to be named
     std::string wanted_name;  // a client's: whose certificate it wanted
     bool invalid_name = false;
+    bool allows_common_name = false;
     std::optional<verify_fault> verify;
     unsigned long openssl = 0;  // the last of its error queue
     std::string first_octets;   // the peer's

@@ -70,20 +70,29 @@ std::string names_of(X509 const* certificate)
     return printable(out);
 }
 
-std::string check_text(verify_fault const& v, std::string const& wanted, bool server)
+std::string name_advice(verify_fault const& v, bool allows_common_name)
+{
+    std::string const or_set = ", or set tls.server_name (--tls-server-name)";
+    if (!v.names.empty())
+        return "it is for " + v.names + "; connect to one of these names" + or_set;
+    if (v.common_name.empty())
+        return "it lists no host name or address at all; the server needs a certificate with a "
+               "subjectAltName";
+    if (allows_common_name)
+        return "its common name is '" + v.common_name + "'; connect to that name" + or_set;
+    return "it has no subjectAltName with a host name or address; to verify its common name '"
+           + v.common_name + "' instead, set tls.allow_common_name (--tls-allow-common-name)";
+}
+
+std::string check_text(handshake_fault const& f, verify_fault const& v)
 {
     auto const whose = "the certificate \"" + v.subject + "\"";
-    auto const trust = server ? "client_ca_file (--tls-client-ca)" : "tls.ca_file (--tls-ca)";
+    auto const trust = f.server ? "client_ca_file (--tls-client-ca)" : "tls.ca_file (--tls-ca)";
     switch (v.code) {
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
-        return whose + " is not for '" + wanted + "'; "
-               + (v.names.empty()
-                      ? "it lists no host name or address at all (the common name is not used); "
-                        "the server needs a certificate with a subjectAltName"
-                      : "it is for " + v.names
-                            + "; connect to one of these names, or set tls.server_name "
-                              "(--tls-server-name)");
+        return whose + " is not for '" + f.wanted_name + "'; "
+               + name_advice(v, f.allows_common_name);
     case X509_V_ERR_CERT_REVOKED:
         return whose + " was revoked by the CA \"" + v.issuer + "\"; the peer needs a new one";
     case X509_V_ERR_CRL_HAS_EXPIRED:
@@ -224,6 +233,11 @@ std::string common_name(X509 const* certificate)
     return out.find('\0') == out.npos ? out : std::string{};
 }
 
+bool has_only_common_name(X509 const* certificate, std::string const& address)
+{
+    return names_of(certificate).empty() && common_name(certificate) == address;
+}
+
 verify_fault make_fault(int code, X509* certificate)
 {
     verify_fault out;
@@ -233,6 +247,7 @@ verify_fault make_fault(int code, X509* certificate)
     out.subject = printable(name_text(X509_get_subject_name(certificate)));
     out.issuer = printable(name_text(X509_get_issuer_name(certificate)));
     out.names = names_of(certificate);
+    out.common_name = printable(common_name(certificate));
     out.from = time_text(X509_get0_notBefore(certificate));
     out.until = time_text(X509_get0_notAfter(certificate));
     return out;
@@ -246,7 +261,7 @@ connect_result explain(handshake_fault const& f)
     if (f.invalid_name)
         return told(error::tls_verify_failed, "this is not a valid host name for a certificate");
     if (f.verify)
-        return told(error::tls_verify_failed, check_text(*f.verify, f.wanted_name, f.server));
+        return told(error::tls_verify_failed, check_text(f, *f.verify));
     auto const reason = ERR_GET_REASON(f.openssl);
     if (auto const alert = alert_of(f.openssl))
         return told(alert == SSL_AD_PROTOCOL_VERSION ? error::tls_handshake_failed

@@ -113,7 +113,8 @@ char const* conflict_in(settings const& s)
     auto const& t = s.tls;
     if (!s.encrypted
         && !(t.ca_file.empty() && t.cert_file.empty() && t.key_file.empty()
-             && t.key_password.empty() && t.server_name.empty() && t.verify && !t.context))
+             && t.key_password.empty() && t.server_name.empty() && t.verify && !t.context
+             && !t.allow_common_name))
         return "TLS options need a rediss:// URL";
     if (!t.verify && !t.ca_file.empty())
         return "a CA file has no effect when certificate verification is off";

@@ -47,6 +47,9 @@ TEST(ConnectConfig, ReadsEveryKey)
     EXPECT_EQ(o.tls.key_file, "ann.key");
     EXPECT_EQ(o.tls.ca_file, "C:\\ca.pem");
     EXPECT_FALSE(o.tls.verify);
+    EXPECT_FALSE(o.tls.allow_common_name);
+    EXPECT_TRUE(parse_connect_config(R"({"tls": {"allow_common_name": true}})")
+                    .options.tls.allow_common_name);
     EXPECT_EQ(parse_connect_config(R"({"sasl": {"enable": false}})").options.sasl,
               client::sasl_choice::none);
     EXPECT_THAT(parse_connect_config(R"({"sasl": {"mechanisms": "PLAIN ANONYMOUS"}})")
@@ -78,6 +81,7 @@ TEST(ConnectConfig, AnErrorNamesTheKeyOrLineAndNoSecret)
         {R"({"pasword": "hunter2"})", "'pasword' is unknown"},
         {R"({"tls": {"cacert": "ca.pem"}})", "'tls.cacert' is unknown"},
         {R"({"tls": {"verify": true, "verify": false}})", "'tls.verify' appears twice"},
+        {R"({"tls": {"verify": false, "allow_common_name": true}})", "has no effect"},
         {R"({"tls": true})", "tls must be an object"},
         {R"({"tls": {"verify": "false"}})", "tls.verify must be true or false"},
         {R"({"tls": {"key": "hunter2"}})", "without tls.cert"},

@@ -78,7 +78,52 @@ TEST(TlsVerify, ACommonNameIsNoHostName)
 {
     tls_rig r{{.common_name = "localhost", .names = ""}};
     EXPECT_THAT(refused_by_client(r),
-                AllOf(HasSubstr("subjectAltName"), Not(HasSubstr("server_name"))));
+                AllOf(HasSubstr("subjectAltName"), HasSubstr("tls.allow_common_name"),
+                      HasSubstr("--tls-allow-common-name"), Not(HasSubstr("server_name"))));
+}
+
+TEST(TlsVerify, AnAllowedCommonNameStandsInForMissingNames)
+{
+    for (auto const* const host : {"localhost", "127.0.0.1"}) {
+        tls_rig r;
+        auto const own = r.ca.issue({.common_name = host, .names = "", .self_signed = true});
+        r.use(own);
+        r.client = {.ca_file = own.certificate, .allow_common_name = true};
+        r.host = host;
+        r.shake();
+        ASSERT_TRUE(r.at_client.stream) << r.at_client.text;
+        EXPECT_EQ(r.at_client.stream->security().peer_common_name, host);
+    }
+}
+
+TEST(TlsVerify, AnAllowedCommonNameKeepsAllOtherChecks)
+{
+    struct refusal {
+        certificate_request certificate;
+        char const* host;
+        char const* text;
+    };
+    auto const* const ip = "127.0.0.1";
+    for (auto const& [certificate, host, text] : std::vector<refusal>{
+             {{.common_name = "other", .names = ""}, "localhost", "its common name is 'other'"},
+             {{.common_name = "127.0.0.2", .names = ""}, ip, "tls.server_name"},
+             {{.names = "DNS:other"}, "localhost", "it is for other"},
+             {{.common_name = ip, .names = "IP:127.0.0.2"}, ip, "it is for 127.0.0.2"},
+             {{.names = "", .self_signed = true}, "localhost", "not trusted"},
+             {{.common_name = ip, .names = "", .self_signed = true}, ip, "not trusted"},
+             {{.common_name = ip, .names = "", .from = -7200, .until = -3600}, ip, "expired"}}) {
+        tls_rig r{certificate};
+        r.client.allow_common_name = true;
+        r.host = host;
+        EXPECT_THAT(refused_by_client(r), HasSubstr(text));
+    }
+}
+
+TEST(TlsVerify, ACommonNameCannotBeAllowedWithoutVerification)
+{
+    std::string fault;
+    EXPECT_FALSE(make_tls_client({.verify = false, .allow_common_name = true}, &fault));
+    EXPECT_THAT(fault, HasSubstr("tls.allow_common_name"));
 }
 
 TEST(TlsVerify, AnExpiredCertificateIsNamedWithItsDate)

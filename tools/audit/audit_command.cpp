@@ -264,6 +264,10 @@ void add_tls(CLI::App& app, audit_arguments& s)
     add("--tls-cert", s.tls.cert_file, "client certificate for mutual TLS (PEM)");
     add("--tls-key", s.tls.key_file, "private key (PEM); default: read from --tls-cert");
     add("--tls-server-name", s.tls.server_name, "expected server name; default: the host");
+    app.add_flag("--tls-allow-common-name", s.tls.allow_common_name,
+                 "verify the common name of a certificate that has no subjectAltName")
+        ->needs(forward)
+        ->group(group);
     app.add_flag("--tls-insecure", s.tls_insecure, "do not verify the broker's certificate")
         ->needs(forward)
         ->group(group);

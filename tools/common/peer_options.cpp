@@ -49,11 +49,14 @@ void refuse_unused_protection(peer_options const& o, net::url const& where)
              {"{0}tls-key-password",
               is_on_command_line(o.tls.key_password, o.variable_prefix + "TLS_KEY_PASSWORD")},
              {"{0}tls-server-name", !o.tls.server_name.empty()},
+             {"{0}tls-allow-common-name", o.tls.allow_common_name},
              {"{0}tls-insecure", o.tls_insecure}})
         refuse(given && !where.tls,
                name + " needs an amqps:// or wss:// URL; this connection would not be encrypted");
     refuse(o.tls_insecure && !o.tls.ca_file.empty(),
            "{0}tls-insecure disables the check that {0}tls-ca asks for; use only one of them");
+    refuse(o.tls_insecure && o.tls.allow_common_name,
+           "{0}tls-allow-common-name has no effect with {0}tls-insecure; use only one of them");
     refuse(!o.tls.key_file.empty() && o.tls.cert_file.empty(), "{0}tls-key needs {0}tls-cert");
     auto const is_chosen = [&](std::string const& name) {
         return CLI::detail::to_lower(name) == o.sasl;
@@ -147,6 +150,9 @@ void peer_options::add_connection_options(CLI::App& app, std::string const& grou
         ->group(group);
     app.add_option(prefix + "tls-server-name", tls.server_name,
                    "expected server name (default: the host of the URL)")
+        ->group(group);
+    app.add_flag(prefix + "tls-allow-common-name", tls.allow_common_name,
+                 "verify the common name of a server certificate that has no subjectAltName")
         ->group(group);
     app.add_flag(prefix + "tls-insecure", tls_insecure,
                  "do not verify the server's certificate; anyone can then impersonate the server")

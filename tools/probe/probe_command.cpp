@@ -171,6 +171,7 @@ std::string replay_prefix(probe_arguments const& a, broker_target const& target)
     add("--tls-server-name", peer.tls.server_name);
     add("--container-id", peer.container_id);
     for (auto const& check : a.ignored) add("--ignore", check);
+    out += peer.tls.allow_common_name ? " --tls-allow-common-name" : "";
     out += peer.tls_insecure ? " --tls-insecure" : "";
     out += peer.allow_plain_unencrypted ? " --allow-plain-unencrypted" : "";
     out += a.zero_ids ? " --zero-ids" : "";

@@ -27,8 +27,11 @@ struct tls_client_options {
     /// and change everything.
     bool verify = true;
     std::string server_name{};  ///< asked for (SNI) and checked; empty: the host connected to
-    /// Your own `SSL_CTX`, instead of the files. `verify` and `server_name` still apply.
+    /// Your own `SSL_CTX`, instead of the files. The other members still apply.
     std::shared_ptr<ssl_ctx_st> context{};
+    /// If the server's certificate has no DNS name in its subjectAltName, verifies its common name
+    /// instead of refusing it. All other checks stay. It requires `verify`.
+    bool allow_common_name = false;
 };
 
 /// Whether the options provide a client certificate, which SASL EXTERNAL needs.

@@ -23,7 +23,7 @@ namespace {
 
 constexpr std::size_t connect_config_size_max = std::size_t{1} << 20;
 
-constexpr std::array<std::string_view, 14> connect_config_keys{"scheme",
+constexpr std::array<std::string_view, 15> connect_config_keys{"scheme",
                                                                "host",
                                                                "port",
                                                                "user",
@@ -36,7 +36,8 @@ constexpr std::array<std::string_view, 14> connect_config_keys{"scheme",
                                                                "tls.cert",
                                                                "tls.key",
                                                                "tls.ca",
-                                                               "tls.verify"};
+                                                               "tls.verify",
+                                                               "tls.allow_common_name"};
 
 /// Its text is for the person who edits the file, so it has no error number.
 class config_error final : public boost::system::system_error {
@@ -222,6 +223,9 @@ private:
         tls.key_file = string("tls.key").value_or("");
         tls.ca_file = string("tls.ca").value_or("");
         tls.verify = boolean("tls.verify", true);
+        tls.allow_common_name = boolean("tls.allow_common_name", false);
+        if (tls.allow_common_name && !tls.verify)
+            reject_config("tls.allow_common_name has no effect while tls.verify is false");
         if (tls.cert_file.empty() && !tls.key_file.empty())
             reject_config("tls.key is set without tls.cert");
     }

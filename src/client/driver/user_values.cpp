@@ -208,7 +208,7 @@ char const* tls_option_in(net::tls_client_options const& o)
                                     {"server_name", &o.server_name}})
         if (!set->empty())
             return name;
-    return o.context ? "context" : nullptr;
+    return o.context ? "context" : o.allow_common_name ? "allow_common_name" : nullptr;
 }
 
 bytes with_symbol_keys(bytes const& encoded_map)
