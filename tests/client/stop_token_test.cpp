@@ -3,6 +3,7 @@
 
 #include <sluice/client/requester.hpp>
 #include <sluice/client/responder.hpp>
+#include <sluice/client/send_pipeline.hpp>
 
 #include <gtest/gtest.h>
 
@@ -76,6 +77,41 @@ TEST(StopToken, LeavesTheOutcomeOfAWrittenSendUnknown)
     EXPECT_EQ(stopped([&](auto stop) { to.send("x", {.timeout = 1h}, stop); },
                       [&] { rig.peer.skip_to<transfer>(); }),
               error::outcome_unknown);
+}
+
+TEST(StopToken, EndsAPipelinesWaitAndLosesNoResult)
+{
+    client_rig rig;
+    client::send_pipeline const pipeline{rig.sender(1), {.messages_max = 1}};
+    EXPECT_EQ(stopped([&](auto stop) { pipeline.push("x", stop); },
+                      [&] { rig.peer.skip_to<transfer>(); }),
+              error::operation_aborted);
+    EXPECT_EQ(stopped([&](auto stop) { std::ignore = pipeline.flush(stop); }, [] {}),
+              error::operation_aborted);
+    rig.peer.shut();
+    EXPECT_EQ(pipeline.flush(std::stop_token{}).failures.size(), 1u);
+}
+
+TEST(StopToken, EndsABeginOfATransaction)
+{
+    client_rig rig;
+    EXPECT_EQ(stopped([&](auto stop) { rig.session.begin_transaction(stop); },
+                      [&] { rig.peer.skip_to<attach>(); }),
+              error::operation_aborted);
+}
+
+TEST(StopToken, ThatIsStoppedAlreadyLeavesATransactionOpen)
+{
+    node_rig rig;
+    auto const tx = rig.session.begin_transaction(std::stop_token{});
+    auto const to = rig.session.open_sender("q");
+    to.send("x", tx.posting()).or_throw();
+    std::stop_source source;
+    source.request_stop();
+    EXPECT_THROW(tx.rollback(source.get_token()), boost::system::system_error);
+    EXPECT_THROW(tx.commit(source.get_token()), boost::system::system_error);
+    tx.commit(std::stop_token{});
+    EXPECT_EQ(rig.length("q"), 1u);
 }
 
 TEST(StopToken, EndsARequest)

@@ -234,6 +234,92 @@ public:
 
     std::shared_ptr<detail::channel_core> const& core() const noexcept { return core_; }
 
+#ifdef __cpp_lib_jthread
+    // ---- blocking calls that a stop request cancels
+
+    template <detail::stop_token Stop>
+    static basic_channel open(store const& on, std::string name, options o, Stop request)
+    {
+        return async_open(on, std::move(name), std::move(o),
+                          detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    void send(T const& value, milliseconds timeout, Stop request) const
+    {
+        async_send(value, timeout, detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    void send(T const& value, Stop request) const
+    {
+        async_send(value, detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    bool try_send(T const& value, Stop request) const
+    {
+        return async_try_send(value, detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    std::optional<T> recv(milliseconds timeout, Stop request) const
+    {
+        return async_recv(timeout, detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    std::optional<T> recv(Stop request) const
+    {
+        return async_recv(detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    tried<T> try_recv(Stop request) const
+    {
+        return async_try_recv(detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    std::vector<T> recv_batch(std::uint32_t max, milliseconds timeout, Stop request) const
+    {
+        return async_recv_batch(max, timeout, detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    std::vector<T> recv_batch(std::uint32_t max, Stop request) const
+    {
+        return async_recv_batch(max, detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    std::optional<received<T>> recv_ack(milliseconds timeout, Stop request) const
+    {
+        return async_recv_ack(timeout, detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    std::optional<received<T>> recv_ack(Stop request) const
+    {
+        return async_recv_ack(detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    void close(Stop request) const
+    {
+        async_close(detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    void stop(Stop request) const
+    {
+        async_stop(detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    void destroy(Stop request) const
+    {
+        async_destroy(detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    channel_state state(Stop request) const
+    {
+        return async_state(detail::until_stopped{std::move(request)});
+    }
+    template <detail::stop_token Stop>
+    std::uint64_t size(Stop request) const
+    {
+        return state(std::move(request)).size;
+    }
+#endif
+
 private:
     using how = channel_protocol::ending;
 

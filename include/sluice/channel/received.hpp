@@ -58,6 +58,30 @@ public:
         return async_answer(verdict::rejected, std::move(why), std::forward<Token>(token));
     }
 
+#ifdef __cpp_lib_jthread
+    /// Blocking, until a stop is requested. A stop before the call leaves the value unsettled.
+    template <detail::stop_token Stop>
+    void ack(Stop stop)
+    {
+        answer(verdict::accepted, {}, std::move(stop));
+    }
+    template <detail::stop_token Stop>
+    void release(Stop stop)
+    {
+        answer(verdict::released, {}, std::move(stop));
+    }
+    template <detail::stop_token Stop>
+    void fail(Stop stop)
+    {
+        answer(verdict::failed, {}, std::move(stop));
+    }
+    template <detail::stop_token Stop>
+    void reject(std::string why, Stop stop)
+    {
+        answer(verdict::rejected, std::move(why), std::move(stop));
+    }
+#endif
+
 private:
     using verdict = channel_protocol::verdict;
 
@@ -73,6 +97,15 @@ private:
         detail::wait(starter(what, std::move(why)),
                      [](client::error_code&, detail::raw_answer&) {});
     }
+#ifdef __cpp_lib_jthread
+    void answer(verdict what, std::string why, std::stop_token stop)
+    {
+        detail::call(
+            held_.owner()->get_executor(), detail::until_stopped{std::move(stop)},
+            [&](detail::raw_reply r) { starter(what, std::move(why))(std::move(r)); },
+            [](client::error_code&, detail::raw_answer&) {});
+    }
+#endif
     template <class Token>
     auto async_answer(verdict what, std::string why, Token&& token)
     {

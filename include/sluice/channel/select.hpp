@@ -208,12 +208,26 @@ public:
     }
 
     /// Blocking. @throws boost::system::system_error, and what a handler throws
-    selected<Cases...> wait()
+    selected<Cases...> wait() { return wait_with(detail::blocking{}); }
+#ifdef __cpp_lib_jthread
+    /// A stop request cancels the select.
+    template <detail::stop_token Stop>
+    selected<Cases...> wait(Stop stop)
+    {
+        return wait_with(detail::until_stopped{std::move(stop)});
+    }
+#endif
+
+private:
+    using tuple = std::tuple<Cases...>;
+
+    template <class Token>
+    selected<Cases...> wait_with(Token token)
     {
         auto all = gather();
         auto const otherwise = all.otherwise;
         std::exception_ptr thrown;
-        auto out = detail::wait(starter(std::move(all)),
+        auto out = detail::call(executor(), std::move(token), starter(std::move(all)),
                                 [&](detail::error_code& code, detail::raw_answer& raw) {
                                     auto picked = finish(cases_, otherwise, code, raw);
                                     if ((thrown = picked.thrown))
@@ -224,9 +238,6 @@ public:
             std::rethrow_exception(thrown);
         return out;
     }
-
-private:
-    using tuple = std::tuple<Cases...>;
 
     client::executor executor() const
     {
@@ -342,22 +353,34 @@ public:
                                 return finish(cases, otherwise, code, raw, thrown);
                             });
     }
-    std::size_t wait()
+    std::size_t wait() { return wait_with(detail::blocking{}); }
+#ifdef __cpp_lib_jthread
+    template <detail::stop_token Stop>
+    std::size_t wait(Stop stop)
     {
+        return wait_with(detail::until_stopped{std::move(stop)});
+    }
+#endif
+
+private:
+    template <class Token>
+    std::size_t wait_with(Token token)
+    {
+        auto const ex = all_.requests.front().channel->get_executor();
         auto const otherwise = all_.otherwise;
         std::exception_ptr thrown;
-        auto out = detail::wait(starter(), [&](detail::error_code& code, detail::raw_answer& raw) {
-            auto const at = finish(cases_, otherwise, code, raw, thrown);
-            if (thrown)
-                code = {};
-            return at;
-        });
+        auto out = detail::call(ex, std::move(token), starter(),
+                                [&](detail::error_code& code, detail::raw_answer& raw) {
+                                    auto const at = finish(cases_, otherwise, code, raw, thrown);
+                                    if (thrown)
+                                        code = {};
+                                    return at;
+                                });
         if (thrown)
             std::rethrow_exception(thrown);
         return out;
     }
 
-private:
     std::vector<any_case> cases_;
     detail::all_cases all_;
     milliseconds timeout_ = no_timeout;

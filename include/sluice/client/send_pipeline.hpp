@@ -83,6 +83,21 @@ public:
     }
     [[nodiscard]] flush_result flush() const;
 
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request ends only the wait: the message stays queued, unless the stop was
+    /// requested before the call. flush() counts the messages that were queued.
+    template <class Message, detail::stop_token Stop>
+    void push(Message&& m, Stop stop) const
+    {
+        async_push(std::forward<Message>(m), detail::until_stopped{std::move(stop)});
+    }
+    template <detail::stop_token Stop>
+    [[nodiscard]] flush_result flush(Stop stop) const
+    {
+        return async_flush(detail::until_stopped{std::move(stop)});
+    }
+#endif
+
     executor const& get_executor() const noexcept;
 
 private:

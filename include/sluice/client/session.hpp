@@ -136,6 +136,14 @@ public:
                                              });
     }
     transaction begin_transaction() const;
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_begin_transaction().
+    template <detail::stop_token Stop>
+    transaction begin_transaction(Stop stop) const
+    {
+        return async_begin_transaction(detail::until_stopped{std::move(stop)});
+    }
+#endif
 
     /// Has a flow of the session sent; with `echo`, the peer answers it with one. Returns at once.
     void request_flow(bool echo = false) const;

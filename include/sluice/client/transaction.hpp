@@ -68,6 +68,14 @@ public:
             [self = *this](detail::reply_ptr<> r) { self.start_discharge(false, std::move(r)); });
     }
     void commit() const;
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_commit().
+    template <detail::stop_token Stop>
+    void commit(Stop stop) const
+    {
+        async_commit(detail::until_stopped{std::move(stop)});
+    }
+#endif
     /// Takes back sends that have not begun, and completes when the peer has undone it.
     template <detail::token Token = default_token>
     auto async_rollback(Token&& token = {}) const
@@ -77,6 +85,14 @@ public:
             [self = *this](detail::reply_ptr<> r) { self.start_discharge(true, std::move(r)); });
     }
     void rollback() const;
+#ifdef __cpp_lib_jthread
+    /// Blocking. A stop request has the effect of cancelling async_rollback().
+    template <detail::stop_token Stop>
+    void rollback(Stop stop) const
+    {
+        async_rollback(detail::until_stopped{std::move(stop)});
+    }
+#endif
 
     /// Why it was rolled back or is in doubt; null before.
     failure_ptr error() const;

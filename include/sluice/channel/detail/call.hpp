@@ -63,11 +63,10 @@ inline bytes octets_of(std::string const& text)
     return out;
 }
 
-/// The body of every blocking form. @throws boost::system::system_error
-template <class Start, class Convert>
-auto wait(Start start, Convert convert)
+/// The result of a blocking form. @throws undecodable_value
+template <class Convert>
+auto result_of(raw_answer raw, Convert convert)
 {
-    auto raw = client::detail::wait_for<raw_answer>(std::move(start));
     error_code code;
     if constexpr (std::is_void_v<decltype(convert(code, raw))>) {
         convert(code, raw);
@@ -78,6 +77,37 @@ auto wait(Start start, Convert convert)
         return out;
     }
 }
+
+/// The body of every blocking form. @throws boost::system::system_error
+template <class Start, class Convert>
+auto wait(Start start, Convert convert)
+{
+    return detail::result_of(client::detail::wait_for<raw_answer>(std::move(start)),
+                             std::move(convert));
+}
+
+/// With this token, an `async_x` blocks until it completes.
+struct blocking {};
+
+template <class Start, class Convert>
+auto call(client::executor const&, blocking, Start start, Convert convert)
+{
+    return detail::wait(std::move(start), std::move(convert));
+}
+
+#ifdef __cpp_lib_jthread
+using client::detail::stop_token;
+using client::detail::until_stopped;
+
+/// With this token, an `async_x` blocks until it completes or is stopped.
+template <class Start, class Convert>
+auto call(client::executor const& ex, until_stopped&& token, Start start, Convert convert)
+{
+    return detail::result_of(
+        client::detail::initiate<raw_answer>(ex, std::move(token), std::move(start)),
+        std::move(convert));
+}
+#endif
 
 /// Decodes the one at `i`. What the codec does not take is rejected and kept; `told` says that the
 /// caller learns of it now. Its octets are then in `raw.text`, for those who throw it.
