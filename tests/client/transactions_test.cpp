@@ -151,6 +151,40 @@ TEST(Transactions, ARollbackTakesBackWhatWaitsForCredit)
     rig.peer.shut();
 }
 
+TEST(Transactions, ARollbackThatIsCancelledFailsAndClosesTheControlLink)
+{
+    client_rig rig{from_zero()};
+    auto const in = begin_transaction(rig, 0);
+    boost::asio::cancellation_signal signal;
+    std::promise<error_code> done;
+    in.async_rollback(boost::asio::bind_cancellation_slot(
+        signal.slot(), [&](error_code why) { done.set_value(why); }));
+    rig.peer.skip_to<transfer>();
+    signal.emit(boost::asio::cancellation_type::terminal);
+    EXPECT_EQ(get(done.get_future()), error::operation_aborted);
+    EXPECT_TRUE(rig.peer.skip_to<detach>()->closed);
+    EXPECT_FALSE(in.active());
+    rig.peer.shut();
+}
+
+TEST(Transactions, ARollbackThatThePeerDoesNotConfirmTimesOut)
+{
+    client_rig rig{from_zero(milliseconds{500})};
+    auto const in = begin_transaction(rig, 0);
+    EXPECT_EQ(get(in_background([&] { in.rollback(); })).code, error::timed_out);
+    rig.peer.shut();
+}
+
+TEST(Transactions, ARollbackSucceedsIfTheConnectionIsLost)
+{
+    client_rig rig{from_zero()};
+    auto const in = begin_transaction(rig, 0);
+    auto rolled_back = in_background([&] { in.rollback(); });
+    rig.peer.skip_to<transfer>();
+    rig.peer.shut();
+    EXPECT_TRUE(get(rolled_back).value);
+}
+
 TEST(Transactions, ACommitThatIsGivenUpTakesBackWhatItWaitedFor)
 {
     client_rig rig{from_zero(milliseconds{200})};

@@ -76,7 +76,9 @@ public:
         async_commit(detail::until_stopped{std::move(stop)});
     }
 #endif
-    /// Takes back sends that have not begun, and completes when the peer has undone it.
+    /// Takes back sends that have not begun, and completes when the peer has undone it, or
+    /// the controller link has ended. The deadline and cancelling close that link, and fail the
+    /// call with error::timed_out or error::operation_aborted.
     template <detail::token Token = default_token>
     auto async_rollback(Token&& token = {}) const
     {

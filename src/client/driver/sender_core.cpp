@@ -589,7 +589,8 @@ void sender_core::cancel(key id, std::error_code why)
         std::ignore = engine()->cancel(*call.delivery);
     if (live && call.delivery->sent_bytes() >= call.payload.size())
         call.payload = bytes{};  // The send stays until the peer settles, if it ever does.
-    fail(*s, written ? make_error_code(error::outcome_unknown) : why, text);
+    auto const in_doubt = written && call.discharges() != discharge::rollback;
+    fail(*s, in_doubt ? make_error_code(error::outcome_unknown) : why, text);
 }
 
 // ---- results

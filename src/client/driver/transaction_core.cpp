@@ -118,9 +118,11 @@ void transaction_controller::discharge(std::shared_ptr<transaction_core> const& 
                                        reply_ptr<> r)
 {
     auto cancelling = step_canceller::of(r.get());
-    auto done = [of, fail, reply = std::move(r)](std::error_code code, failure_ptr why,
-                                                 outcome const& o) mutable {
-        of->on_discharged(fail, code, std::move(why), o, std::move(reply));
+    auto done = [of, fail, cancelling, reply = std::move(r)](std::error_code code, failure_ptr why,
+                                                             outcome const& o) mutable {
+        auto const cancelled = cancelling && cancelling->cancelled();
+        of->on_discharged({.fail = fail, .cancelled = cancelled}, code, std::move(why), o,
+                          std::move(reply));
     };
     of->link().core_->start_command(
         message_of(sluice::discharge{.txn_id = of->id(), .fail = fail}),
@@ -194,9 +196,10 @@ void transaction_core::abandon(std::shared_ptr<transaction_core> self)
         controller_->discharge(self, true, nullptr);
 }
 
-void transaction_core::on_discharged(bool fail, std::error_code code, failure_ptr why,
+void transaction_core::on_discharged(request asked, std::error_code code, failure_ptr why,
                                      outcome const& o, reply_ptr<> r)
 {
+    auto const fail = asked.fail;
     auto const unanswered = is_in_doubt(code) || code == error::operation_aborted;
     if (unanswered)
         controller_->close(link_);  // the peer rolls back what it has not committed
@@ -212,8 +215,12 @@ void transaction_core::on_discharged(bool fail, std::error_code code, failure_pt
         why = code ? make_failure(out, text + " (" + (why ? why->text : code.message()) + ")",
                                   why ? why->error : amqp_error{})
                    : make_failure(out, std::move(text), o.error());
-    } else if (fail && code == error::timed_out) {
+    } else if (fail
+               && (code == error::timed_out
+                   || (asked.cancelled && code == error::operation_aborted))) {
         out = code;
+        why = make_failure(out, "the peer has not confirmed the rollback; the control link is "
+                                "closed, which rolls back all transactions of the session");
     } else {
         why = nullptr;
     }

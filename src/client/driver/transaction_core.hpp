@@ -40,6 +40,10 @@ private:
 class transaction_core : public std::enable_shared_from_this<transaction_core> {
 public:
     enum class state : std::uint8_t { active, discharging, over };
+    struct request {
+        bool fail;       ///< a rollback
+        bool cancelled;  ///< by its caller
+    };
 
     transaction_core(std::shared_ptr<transaction_controller> controller,
                      transaction_controller::place at, bytes id);
@@ -56,7 +60,7 @@ public:
     void start_discharge(bool fail, reply_ptr<> r);
     void abandon(std::shared_ptr<transaction_core> self);
     /// The peer has answered, or will not any more.
-    void on_discharged(bool fail, std::error_code code, failure_ptr why, outcome const& o,
+    void on_discharged(request asked, std::error_code code, failure_ptr why, outcome const& o,
                        reply_ptr<> r);
 
 private:
