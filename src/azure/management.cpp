@@ -2,6 +2,7 @@
 #include "azure/management.hpp"
 
 #include "azure/values.hpp"
+#include "codec/never_destroyed.hpp"
 
 #include <sluice/codec/printable.hpp>
 
@@ -85,9 +86,9 @@ void require_success(message const& reply, std::string const& what, std::string_
 
 value const& reply_entry(message const& reply, std::string_view key)
 {
-    static value_map const none;
+    static never_destroyed<value_map const> const none;
     auto const* const map = reply.body_value() ? reply.body_value()->get_if<value_map>() : nullptr;
-    return entry(map ? *map : none, key);
+    return entry(map ? *map : *none, key);
 }
 
 std::vector<value> const& reply_items(message const& reply, std::string_view key)

@@ -1,6 +1,7 @@
 // Shared access signatures: HMAC-SHA256 over the resource and the expiry.
 #include "azure/values.hpp"
 #include "codec/text_encoding.hpp"
+#include "net/openssl_lifetime.hpp"
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -17,6 +18,7 @@ constexpr std::string_view signature_prefix = "SharedAccessSignature ";
 
 std::string base64_hmac(std::string const& key, std::string const& text)
 {
+    net::require_openssl();
     // The calling thread may end after OpenSSL's exit handler has run, as those of Asio's system
     // pool do. OpenSSL would then never free its state for that thread.
     auto const stop = [](void const*) { OPENSSL_thread_stop(); };

@@ -1,7 +1,9 @@
 // Conversions between the service's values and the library's.
 #include "azure/values.hpp"
 
+#include "codec/never_destroyed.hpp"
 #include "codec/text_encoding.hpp"
+#include "net/openssl_lifetime.hpp"
 
 #include <sluice/codec/validation.hpp>
 #include <sluice/net/error.hpp>
@@ -25,6 +27,7 @@ std::string lower_case(std::string_view text)
 
 std::string random_id()
 {
+    net::require_openssl();
     std::array<unsigned char, 32> random{};
     if (RAND_bytes(random.data(), static_cast<int>(random.size())) != 1)
         fail(error::out_of_resources, "OpenSSL could not generate a random id");
@@ -67,9 +70,9 @@ value_map decode_map(bytes_view encoded)
 
 value const& entry(value_map const& map, std::string_view key)
 {
-    static value const null;
+    static never_destroyed<value const> const null;
     auto const* const found = map.find(key);
-    return found ? *found : null;
+    return found ? *found : *null;
 }
 
 std::optional<time_point> time_entry(value_map const& map, std::string_view key)

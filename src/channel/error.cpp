@@ -1,4 +1,6 @@
 // The texts of the errors of channels: what was wrong, and what to do.
+#include "codec/never_destroyed.hpp"
+
 #include <sluice/channel/error.hpp>
 
 namespace sluice::channels {
@@ -56,8 +58,8 @@ public:
 
 std::error_category const& category() noexcept
 {
-    static channel_category const instance;
-    return instance;
+    static never_destroyed<channel_category const> const instance;
+    return *instance;
 }
 
 undecodable_value::undecodable_value(bytes octets, std::string const& what)

@@ -1,4 +1,6 @@
 // The texts of the errors: what was wrong, and what to do.
+#include "codec/never_destroyed.hpp"
+
 #include <sluice/error.hpp>
 
 #include <optional>
@@ -261,8 +263,8 @@ public:
 
 std::error_category const& sluice_category() noexcept
 {
-    static category const instance;
-    return instance;
+    static never_destroyed<category const> const instance;
+    return *instance;
 }
 
 }  // namespace sluice

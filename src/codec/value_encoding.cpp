@@ -1,4 +1,5 @@
 // The dynamic value: encoding.
+#include "codec/never_destroyed.hpp"
 #include "detail/scalar_value.hpp"
 
 #include <algorithm>
@@ -66,9 +67,9 @@ std::byte* write_list(std::byte* at, value_list const& items) noexcept
 template <class T>
 T const& item_as(value const& item) noexcept
 {
-    static T const nothing{};
+    static never_destroyed<T const> const nothing;
     auto const* const v = item.get_if<T>();
-    return v ? *v : nothing;
+    return v ? *v : *nothing;
 }
 
 template <class T>

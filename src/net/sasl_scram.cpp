@@ -1,4 +1,5 @@
 // The client's half of SCRAM. [RFC 5802, 3]
+#include "net/openssl_lifetime.hpp"
 #include "net/scram_messages.hpp"
 
 #include <sluice/net/sasl_scram.hpp>
@@ -219,6 +220,7 @@ result<scram_keys> derive_scram_keys(scram_hash hash, std::string_view password,
 
 bytes sasl_random(std::size_t size)
 {
+    require_openssl();
     bytes out(size);
     if (RAND_bytes(reinterpret_cast<unsigned char*>(out.data()), static_cast<int>(size)) != 1)
         throw std::runtime_error{"the system's random number generator failed"};

@@ -1,6 +1,8 @@
 // Digests by OpenSSL, and attributes.
 #include "net/scram_messages.hpp"
 
+#include "net/openssl_lifetime.hpp"
+
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -12,8 +14,9 @@
 namespace sluice::net::detail {
 namespace {
 
-EVP_MD const* method_of(scram_hash hash) noexcept
+EVP_MD const* method_of(scram_hash hash)
 {
+    require_openssl();
     switch (hash) {
     case scram_hash::sha1: return EVP_sha1();
     case scram_hash::sha256: return EVP_sha256();

@@ -109,6 +109,8 @@ template <class F>
 result<tls_context_ptr> guarded(std::string* fault, F make)
 {
     try {
+        if (!keep_openssl())
+            throw setup_fault{openssl_gone};
         return tls_context_ptr{make()};
     } catch (setup_fault const& f) {
         ERR_clear_error();
@@ -138,6 +140,7 @@ ssl_ptr tls_context::new_connection() const
 
 std::shared_ptr<SSL_CTX> share_ssl_context(SSL_CTX* context)
 {
+    require_openssl();
     if (!context || SSL_CTX_up_ref(context) != 1)
         throw_error(make_error_code(error::invalid_argument),
                     "share_ssl_context needs a valid SSL_CTX");

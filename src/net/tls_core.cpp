@@ -26,11 +26,11 @@ bool would_block(error_code ec) noexcept
 }  // namespace
 
 tls_core::tls_core(std::unique_ptr<byte_stream> inner, tls_context_ptr context, std::string host)
-    : inner_{std::move(inner)},
-      context_{std::move(context)},
-      host_{std::move(host)},
-      ssl_{context_->new_connection()}
+    : inner_{std::move(inner)}, context_{std::move(context)}, host_{std::move(host)}
 {
+    if (!keep_openssl())
+        return;  // shake() fails
+    ssl_ = context_->new_connection();
     auto* const bio = ssl_ ? BIO_new(method()) : nullptr;
     if (!bio)
         throw std::bad_alloc{};
@@ -82,16 +82,16 @@ void tls_core::want_host()
 
 BIO_METHOD const* tls_core::method()
 {
-    static auto const made = [] {
+    static auto const* const made = [] {  // never freed: a global container can outlive a static
         auto* const m = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "sluice stream");
         if (m) {
             BIO_meth_set_read(m, bio_read);
             BIO_meth_set_write(m, bio_write);
             BIO_meth_set_ctrl(m, bio_control);
         }
-        return std::unique_ptr<BIO_METHOD, openssl_free<BIO_meth_free>>{m};
+        return m;
     }();
-    return made.get();
+    return made;
 }
 
 int tls_core::bio_read(BIO* b, char* into, int size)
@@ -171,6 +171,8 @@ int tls_core::verified(int good, X509_STORE_CTX* chain)
 
 tls_core::progress tls_core::shake()
 {
+    if (!keep_openssl())
+        return progress::failed;
     if (host_rejected_)  // without an expected name, any certificate would do
         return progress::failed;
     ERR_clear_error();
@@ -193,6 +195,7 @@ handshake_fault tls_core::take_fault()
     out.server = server();
     out.peer = server() ? inner_->peer() : "'" + printable(host_) + "' (" + inner_->peer() + ")";
     out.wanted_name = printable(host_);
+    out.without_openssl = !keep_openssl();
     out.invalid_name = host_rejected_;
     out.allows_common_name = context_->allows_common_name();
     out.verify = std::exchange(fault_, std::nullopt);
@@ -208,6 +211,8 @@ stream_security tls_core::security() const
 {
     auto out = inner_->security();
     out.encrypted = true;
+    if (!keep_openssl())
+        return out;
     out.protocol = SSL_get_version(ssl_.get());
     out.cipher = SSL_get_cipher_name(ssl_.get());
     x509_ptr const peer{SSL_get1_peer_certificate(ssl_.get())};
@@ -249,6 +254,8 @@ std::size_t tls_core::read_some(asio::mutable_buffer into, error_code& ec)
     std::size_t all = 0;
     auto* const to = static_cast<char*>(into.data());
     dry_ = false;
+    if (!keep_openssl())
+        read_end_ = tls_without_openssl();
     while (all < into.size() && !read_end_ && !closed_) {
         ERR_clear_error();
         std::size_t n = 0;
@@ -273,6 +280,8 @@ std::size_t tls_core::read_some(asio::mutable_buffer into, error_code& ec)
 
 std::size_t tls_core::write_some(asio::const_buffer from, error_code& ec)
 {
+    if (!keep_openssl())
+        write_end_ = tls_without_openssl();
     ec = closed_ ? error_code{asio::error::operation_aborted} : write_end_;
     std::size_t all = 0;
     auto const* const data = static_cast<char const*>(from.data());
@@ -361,7 +370,7 @@ void tls_core::shutdown_write() noexcept
 void tls_core::flush_end() noexcept
 {
     flushing_ = false;
-    auto const broken = read_end_ && read_end_ != asio::error::eof;
+    auto const broken = (read_end_ && read_end_ != asio::error::eof) || !keep_openssl();
     ERR_clear_error();
     auto const returned = broken ? 0 : SSL_shutdown(ssl_.get());
     if (returned < 0 && SSL_get_error(ssl_.get(), returned) == SSL_ERROR_WANT_WRITE) {

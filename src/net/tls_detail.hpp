@@ -1,6 +1,8 @@
 // What the sources of TLS share: OpenSSL's objects as owners, contexts, and the texts of faults.
 #pragma once
 
+#include "net/openssl_lifetime.hpp"
+
 #include <sluice/net/tls.hpp>
 
 #include <openssl/err.h>
@@ -17,7 +19,8 @@ struct openssl_free {
     template <class T>
     void operator()(T* what) const noexcept
     {
-        Free(what);
+        if (keep_openssl())
+            Free(what);
     }
 };
 using ssl_context_ptr = std::unique_ptr<SSL_CTX, openssl_free<SSL_CTX_free>>;
@@ -84,6 +87,7 @@ struct handshake_fault {
     bool server = false;      // we are
     std::string peer;         // as it is to be named
     std::string wanted_name;  // a client's: whose certificate it wanted
+    bool without_openssl = false;
     bool invalid_name = false;
     bool allows_common_name = false;
     std::optional<verify_fault> verify;
@@ -96,6 +100,7 @@ connect_result explain(handshake_fault const& f);
 
 /// For tls_category(): an alert received, or one of OpenSSL's reasons, as a value.
 error_code tls_error(unsigned long openssl) noexcept;
+error_code tls_without_openssl() noexcept;
 error_code tls_truncated() noexcept;
 error_code tls_dropped_at_once() noexcept;  ///< the same, before the server's first octet
 

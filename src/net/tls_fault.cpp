@@ -8,6 +8,7 @@ namespace {
 
 constexpr int value_truncated = 1;
 constexpr int value_dropped_at_once = 2;
+constexpr int value_without_openssl = 3;
 constexpr int value_alert = 0x100;     // and the alert's number
 constexpr int value_reason = 0x10000;  // and OpenSSL's
 
@@ -201,6 +202,8 @@ public:
             return "the peer disconnected right after the TLS handshake (no close_notify); it may "
                    "require a client certificate, or a different one "
                    "(tls.cert_file); see the peer's log";
+        if (value == value_without_openssl)
+            return openssl_gone;
         if (value >= value_reason) {
             auto const* const text = ERR_reason_error_string(
                 ERR_PACK(ERR_LIB_SSL, 0, static_cast<unsigned long>(value - value_reason)));
@@ -258,6 +261,8 @@ connect_result explain(handshake_fault const& f)
     auto const told = [&](error code, std::string const& text) {
         return connect_result{to_boost(code), "TLS with " + f.peer + ": " + text, nullptr};
     };
+    if (f.without_openssl)
+        return told(error::tls_setup_failed, openssl_gone);
     if (f.invalid_name)
         return told(error::tls_verify_failed, "this is not a valid host name for a certificate");
     if (f.verify)
@@ -304,6 +309,8 @@ error_code tls_error(unsigned long openssl) noexcept
         return tls_truncated();
     return {value_reason + reason, tls_category()};
 }
+
+error_code tls_without_openssl() noexcept { return {value_without_openssl, tls_category()}; }
 
 error_code tls_truncated() noexcept { return {value_truncated, tls_category()}; }
 

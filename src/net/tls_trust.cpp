@@ -1,6 +1,7 @@
 // Which certificates a TLS context trusts, and which are revoked.
 #include "net/tls_trust.hpp"
 
+#include "codec/never_destroyed.hpp"
 #include "net/platform/platform.hpp"
 #include "net/small_file.hpp"
 
@@ -14,6 +15,12 @@ namespace sluice::net {
 namespace {
 
 using store_ptr = std::unique_ptr<X509_STORE, openssl_free<X509_STORE_free>>;
+
+struct store_cache {
+    std::mutex mutex;
+    std::string stamp;
+    store_ptr store;
+};
 
 constexpr unsigned long check_revocation = X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL;
 
@@ -147,9 +154,8 @@ void trust_system(SSL_CTX* context)
     auto const roots = native ? platform::native_root_certificates() : std::vector<std::string>{};
     for (auto const& root : roots) stamp += root;
 
-    static std::mutex mutex;
-    static std::string cached_stamp;
-    static store_ptr cached;
+    static never_destroyed<store_cache> const cache;
+    auto& [mutex, cached_stamp, cached] = *cache;
     std::lock_guard const lock{mutex};
     if (stamp != cached_stamp) {
         cached = native ? load_native_store(roots) : load_system_store(bundle);

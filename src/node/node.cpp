@@ -9,7 +9,7 @@ namespace {
 
 using detail::address_kind;
 
-auto const stopped = make_error_code(error::operation_aborted);
+std::error_code stopped() noexcept { return make_error_code(error::operation_aborted); }
 
 }  // namespace
 
@@ -47,7 +47,7 @@ std::error_code node::declare(std::string const& name, queue_options options)
         [&](detail::node_core& c) {
             return c.addresses().declare(address_kind::queue, name, options);
         },
-        stopped);
+        stopped());
 }
 
 std::error_code node::declare(std::string const& name)
@@ -56,14 +56,14 @@ std::error_code node::declare(std::string const& name)
         [&](detail::node_core& c) {
             return c.addresses().declare(address_kind::queue, name, c.options().queue);
         },
-        stopped);
+        stopped());
 }
 
 std::error_code node::remove(std::string const& name)
 {
     return core_->ask(
         [&](detail::node_core& c) { return c.addresses().remove(address_kind::queue, name); },
-        stopped);
+        stopped());
 }
 
 result<std::uint64_t> node::purge(std::string const& name)
@@ -76,7 +76,7 @@ result<std::uint64_t> node::purge(std::string const& name)
                 return unexpected{error::not_found};
             return q->purge();
         },
-        answer{unexpected{stopped}});
+        answer{unexpected{stopped()}});
 }
 
 std::optional<queue_info> node::read(std::string const& name) const
@@ -102,7 +102,7 @@ std::error_code node::declare_topic(std::string const& name, queue_options optio
         [&](detail::node_core& c) {
             return c.addresses().declare(address_kind::topic, name, options);
         },
-        stopped);
+        stopped());
 }
 
 std::error_code node::declare_topic(std::string const& name)
@@ -114,7 +114,7 @@ std::error_code node::remove_topic(std::string const& name)
 {
     return core_->ask(
         [&](detail::node_core& c) { return c.addresses().remove(address_kind::topic, name); },
-        stopped);
+        stopped());
 }
 
 std::error_code node::reload_users(std::string* fault)
@@ -138,7 +138,7 @@ std::error_code node::set_users(std::shared_ptr<net::sasl_users const> users)
             c.set_users(std::move(users));
             return std::error_code{};
         },
-        stopped);
+        stopped());
 }
 
 node_stats node::stats() const { return core_->stats(); }

@@ -1,6 +1,7 @@
 // The messages of RabbitMQ's management protocol.
 #include "rabbitmq/http.hpp"
 
+#include "codec/never_destroyed.hpp"
 #include "rabbitmq/names.hpp"
 
 #include <sluice/codec/printable.hpp>
@@ -99,10 +100,10 @@ void check_binding(binding const& b)
 
 value const& member(value const& body, std::string_view name)
 {
-    static value const absent;
+    static never_destroyed<value const> const absent;
     auto const* const map = body.get_if<value_map>();
     auto const* const found = map ? map->find(name) : nullptr;
-    return found ? *found : absent;
+    return found ? *found : *absent;
 }
 
 std::string text_of(value const& v) { return std::string{v.text().value_or("")}; }

@@ -4,8 +4,8 @@
 #include "redis/script_texts.hpp"
 
 #include <boost/algorithm/hex.hpp>
+#include <boost/beast/core/detail/sha1.hpp>
 #include <boost/crc.hpp>
-#include <openssl/sha.h>
 
 #include <algorithm>
 #include <array>
@@ -29,8 +29,12 @@ std::string hash_tag(std::string_view name)
 script make_script(std::string const& body, char const* shebang = "#!lua flags=allow-oom\n")
 {
     script out{shebang + (prelude_lua + body), {}};
-    std::array<unsigned char, SHA_DIGEST_LENGTH> digest{};
-    SHA1(reinterpret_cast<unsigned char const*>(out.text.data()), out.text.size(), digest.data());
+    namespace sha1 = boost::beast::detail;  // OpenSSL's may have shut down
+    sha1::sha1_context context{};
+    std::array<unsigned char, sha1::sha1_context::digest_size> digest{};
+    sha1::init(context);
+    sha1::update(context, out.text.data(), out.text.size());
+    sha1::finish(context, digest.data());
     boost::algorithm::hex_lower(digest.begin(), digest.end(), std::back_inserter(out.sha1));
     return out;
 }

@@ -1,4 +1,6 @@
 // Outcomes from the encoded states that a peer sends. [3.4]
+#include "codec/never_destroyed.hpp"
+
 #include <sluice/client/outcome.hpp>
 #include <sluice/codec/codec.hpp>
 
@@ -41,8 +43,8 @@ outcome outcome::from(outcome_kind kind, bool settled, raw_value state)
 
 amqp_error const& outcome::error() const noexcept
 {
-    static amqp_error const nothing;
-    return details_ ? details_->error : nothing;
+    static never_destroyed<amqp_error const> const nothing;
+    return details_ ? details_->error : *nothing;
 }
 
 bool outcome::delivery_failed() const noexcept { return details_ && details_->delivery_failed; }

@@ -1,6 +1,10 @@
 // The links to a broker's management node.
 #include "client/composed/management_links.hpp"
 
+#include "codec/never_destroyed.hpp"
+
+#include <boost/asio/io_context.hpp>
+
 #include <cassert>
 
 namespace sluice::client::detail {
@@ -102,7 +106,9 @@ composed<requester> management_session::opened()
     if (!done_) {
         lock.unlock();
         // No coroutine runs on this executor, so the reply is not one for a completion queue.
-        executor const unused{boost::asio::system_executor{}};
+        // Asio's system executor would start threads, and is destroyed at exit.
+        static never_destroyed<boost::asio::io_context> const never_run;
+        executor const unused{(*never_run).get_executor()};
         auto const add = [this](reply_ptr<> r) { wait(std::move(r)); };
         co_await initiate<>(unused, default_token{}, add);
         lock.lock();

@@ -3,6 +3,7 @@
 
 #include "client/threads/handler_wait.hpp"
 #include "io/pump.hpp"
+#include "net/openssl_lifetime.hpp"
 #include "net/platform/platform.hpp"
 #include "net/random_hex.hpp"
 #include "net/shared_input.hpp"
@@ -47,6 +48,7 @@ container_core::container_core(container_options options)
       own_pool_{make_pool(own_threads_max)},
       unique_prefix_{net::random_hex(12)}
 {
+    net::keep_openssl();  // before the application uses it, for example for its own SSL_CTX
     log_->run_on(own_executor());
     if (!options_.handler_executor)
         options_.handler_executor = options_.io_executor;
