@@ -31,10 +31,10 @@ direct_loops& the_direct_loops()
 template <class Inner>
 std::optional<boost::asio::any_io_executor> under_strand_of(boost::asio::any_io_executor const& e)
 {
-    using strand = boost::asio::strand<Inner>;
-    if (e.target_type() != typeid(strand))
+    auto const* const strand = e.target<boost::asio::strand<Inner>>();
+    if (!strand)
         return std::nullopt;
-    return e.target<strand>()->get_inner_executor();
+    return strand->get_inner_executor();
 }
 
 /// @returns `e` itself unless it is one of Asio's usual strands
@@ -73,9 +73,8 @@ io_thread::io_thread(boost::asio::any_io_executor users)
 
 bool io_thread::runs_here() const
 {
-    using plain = boost::asio::io_context::executor_type;
-    if (threads_.target_type() == typeid(plain))
-        return threads_.target<plain>()->running_in_this_thread();
+    if (auto const* const plain = threads_.target<boost::asio::io_context::executor_type>())
+        return plain->running_in_this_thread();
     // Any executor runs a dispatched function inline only on one of its own threads.
     auto const ran_on = std::make_shared<std::atomic<std::thread::id>>();
     boost::asio::dispatch(threads_, [ran_on] { *ran_on = std::this_thread::get_id(); });

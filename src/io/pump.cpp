@@ -53,8 +53,8 @@ pump::pump(io_thread& io, std::shared_ptr<owner> const& whose, settings const& s
       waiter_{whose},
       settings_{s},
       stream_{std::move(stream)},
-      shareable_{dynamic_cast<net::shareable_stream*>(stream_.get())},
-      plain_{dynamic_cast<net::plain_stream*>(shareable_)},
+      shareable_{net::shareable_stream::of(stream_.get())},
+      plain_{shareable_ ? shareable_->as_plain() : nullptr},
       engine_{std::move(options)},
       traces_{s.trace ? std::make_unique<traces>() : nullptr}
 {

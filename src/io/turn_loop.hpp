@@ -8,6 +8,12 @@
 
 namespace sluice::io {
 
+/// Compares the texts, so that the library also builds with -fno-rtti.
+inline bool is_bad_alloc(std::exception const& e) noexcept
+{
+    return std::string_view{e.what()} == std::bad_alloc{}.what();
+}
+
 /// A turn repeats run_round() until nothing is left to do, and then sets one timer for all
 /// deadlines. It never blocks. The owner derives from this class and supplies the protocol.
 class turn_loop {

@@ -7,6 +7,8 @@
 
 namespace sluice::net {
 
+class plain_stream;
+
 /// The owner of a stream, as a thread sees it that has found input; see shared_input.
 class input_reader {
 public:
@@ -21,15 +23,27 @@ protected:
 /// one at a time. All else belongs on the executor.
 class shareable_stream : public byte_stream {
 public:
+    /// @returns null for any other kind of stream
+    static shareable_stream* of(byte_stream* stream) noexcept
+    {
+        return stream ? stream->as_shareable() : nullptr;
+    }
+    virtual plain_stream* as_plain() noexcept { return nullptr; }
+
     /// Lets a waiting thread call `reader` in place of the waiter for input, where the system can.
     virtual void share_input(std::weak_ptr<input_reader> /*reader*/) {}
     /// Whether the last read may have left bytes, an error or the end.
     virtual bool may_have_input() const noexcept { return true; }
+
+private:
+    shareable_stream* as_shareable() noexcept final { return this; }
 };
 
 /// TCP.
 class plain_stream : public shareable_stream {
 public:
+    plain_stream* as_plain() noexcept final { return this; }
+
     /// As write_some(), for several buffers in one system call.
     virtual std::size_t gather_write(std::span<boost::asio::const_buffer const> from,
                                      error_code& ec) = 0;

@@ -29,7 +29,7 @@ public:
 /// The callbacks of an application's SSL_CTX run on I/O threads only.
 std::unique_ptr<byte_stream> stream_of(std::shared_ptr<tls_core> const& core)
 {
-    if (!core->context().from_caller() && dynamic_cast<shareable_stream*>(&core->inner()))
+    if (!core->context().from_caller() && shareable_stream::of(&core->inner()))
         return std::make_unique<shareable_tls_stream>(core);
     return std::make_unique<core_stream<tls_core>>(core);
 }

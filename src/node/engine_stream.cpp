@@ -93,7 +93,7 @@ void engine_stream::on_exception(std::exception const& e)
 {
     in_events_ = false;
     try {
-        if (dynamic_cast<std::bad_alloc const*>(&e)) {
+        if (io::is_bad_alloc(e)) {
             on_out_of_memory();
             write();
         }

@@ -207,6 +207,8 @@ def check_code(path, text):
             wrong = check_include(path, *include.groups())
             if wrong:
                 yield number, wrong
+        elif layer != 'tools' and re.search(r'\b(typeid|dynamic_cast|dynamic_pointer_cast)\b', line):
+            yield number, "the library must build with -fno-rtti; use a virtual function or an executor's target<T>()"
         elif layer == 'client' and re.search(r'\bdelete\s+(this\b|&)', line):
             yield number, 'the client frees nothing by hand; give it an owner'
         elif layer in PURE:

@@ -121,6 +121,10 @@ class Tidy(unittest.TestCase):
     def test_built_files_are_not_looked_at(self):
         self.expect_clean('build/src/a.cpp', '// TO' 'DO\n')
 
+    def test_the_library_uses_no_rtti(self):
+        self.expect('src/net/a.cpp', 'auto* p = dynamic_cast<b*>(a);\n', 1, '-fno-rtti')
+        self.expect_clean('tools/a/b.cpp', 'auto* p = dynamic_cast<b*>(a);\n')
+
 
 if __name__ == '__main__':
     unittest.main()

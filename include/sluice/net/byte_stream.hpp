@@ -13,6 +13,8 @@
 
 namespace sluice::net {
 
+class shareable_stream;
+
 enum class readiness : bool { read, write };
 
 /// Somebody who waits for a stream; kept alive by the stream while a wait is under way.
@@ -72,6 +74,11 @@ public:
     /// The reason that the peer gave for ending the stream, as a printable sentence: the code and
     /// text of a WebSocket close frame. Empty if it gave none.
     virtual std::string close_reason() const { return {}; }
+
+private:
+    friend class shareable_stream;
+    /// Replaces a dynamic_cast, so that the library also builds with -fno-rtti.
+    virtual shareable_stream* as_shareable() noexcept { return nullptr; }
 };
 
 }  // namespace sluice::net

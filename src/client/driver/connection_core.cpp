@@ -337,8 +337,8 @@ void connection_core::on_timer()
 void connection_core::on_exception(std::exception const& e)
 {
     auto const code = make_error_code(error::out_of_resources);
-    auto const text = "connection to " + where() + " ended: "
-                      + (dynamic_cast<std::bad_alloc const*>(&e) ? "out of memory" : e.what());
+    auto const text = "connection to " + where()
+                      + " ended: " + (io::is_bad_alloc(e) ? "out of memory" : e.what());
     container().log()->write(log_level::error, "I/O thread exceptions", text);
     lose(code, text);
     if (!pump_)

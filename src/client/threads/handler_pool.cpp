@@ -351,7 +351,7 @@ unsigned handler_pool::threads() const
 executor make_sibling_strand(executor const& sibling)
 {
     auto const inner = sibling.get_inner_executor();
-    if (inner.target_type() != typeid(handler_pool::executor_type))
+    if (!inner.target<handler_pool::executor_type>())
         return boost::asio::make_strand(inner);
     auto made = sibling;
     static_cast<handler_pool&>(boost::asio::query(inner, boost::asio::execution::context))
@@ -380,7 +380,7 @@ struct latest_work : std::weak_ptr<shared_work const> {
     if (auto held = latest.lock(); held && held->strand == handlers)
         return held;
     auto const inner = handlers.get_inner_executor();
-    if (inner.target_type() == typeid(handler_pool::executor_type))
+    if (inner.target<handler_pool::executor_type>())
         return nullptr;
     auto made = std::make_shared<shared_work const>(shared_work{
         handlers, boost::asio::prefer(inner, boost::asio::execution::outstanding_work.tracked)});

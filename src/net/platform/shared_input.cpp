@@ -352,7 +352,7 @@ std::unique_ptr<byte_stream> shared_input::adopt(boost::asio::ip::tcp::socket& g
 {
     auto const executor = given.get_executor();
     using plain = boost::asio::io_context::executor_type;
-    if (executor.target_type() != typeid(plain) || !given.is_open())
+    if (!executor.target<plain>() || !given.is_open())
         return nullptr;
     boost::asio::execution_context& context = executor.target<plain>()->context();
     if (!boost::asio::has_service<poller>(context))
