@@ -9,6 +9,11 @@
 
 namespace sluice {
 
+namespace detail {
+/// Out of line, so that this header compiles with -fno-exceptions.
+[[noreturn]] SLUICE_EXPORT void throw_system_error(std::error_code code);
+}  // namespace detail
+
 /// Marks an error on its way into a `result`.
 class unexpected {
 public:
@@ -41,13 +46,13 @@ public:
     T& value() &
     {
         if (!has_value())
-            throw std::system_error{error()};
+            detail::throw_system_error(error());
         return **this;
     }
     T&& value() &&
     {
         if (!has_value())
-            throw std::system_error{error()};
+            detail::throw_system_error(error());
         return std::move(**this);
     }
 

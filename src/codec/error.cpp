@@ -2,6 +2,7 @@
 #include "codec/never_destroyed.hpp"
 
 #include <sluice/error.hpp>
+#include <sluice/result.hpp>
 
 #include <optional>
 
@@ -266,5 +267,7 @@ std::error_category const& sluice_category() noexcept
     static never_destroyed<category const> const instance;
     return *instance;
 }
+
+void detail::throw_system_error(std::error_code code) { throw std::system_error{code}; }
 
 }  // namespace sluice

@@ -80,4 +80,9 @@ std::byte* encode(delivery_state const& value, std::byte* out) noexcept
         value);
 }
 
+void detail::throw_ttl_out_of_range()
+{
+    throw std::out_of_range{"header.ttl must be from 0 to 4294967295 ms (49.7 days)"};
+}
+
 }  // namespace sluice

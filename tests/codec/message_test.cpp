@@ -159,6 +159,17 @@ TEST(MessageBody, TextAndBytesAreGivenWhereTheyMakeSense)
     EXPECT_EQ(message{}.body_value(), nullptr);
 }
 
+TEST(MessageBody, UnsignedBytesAreADataSection)
+{
+    std::vector<std::uint8_t> const vector{0x00, 0xff};
+    message const expected{codec_from_hex("00ff")};
+    EXPECT_EQ(message{vector}, expected);
+    EXPECT_EQ(message{std::span{vector}}, expected);
+    EXPECT_EQ((message{std::array<std::uint8_t, 2>{0x00, 0xff}}), expected);
+    EXPECT_EQ(message{std::vector<std::uint8_t>{}}, message{bytes{}});
+    static_assert(!std::is_constructible_v<message, std::vector<std::uint16_t>>);
+}
+
 TEST(MessageBody, AnEmptyOneStillHasASection)
 {
     message m;

@@ -41,7 +41,8 @@ LIBRARIES = {
 # The folders of src/client/. A file may include its own folder and those to the right of it.
 CLIENT_FOLDERS = ('composed', 'api', 'server', 'driver', 'threads', 'state')
 # Private headers that the layers above their own may include.
-SHARED_INTERNALS = {'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/wire.hpp', 'sluice/net/detail/thread.hpp'}
+SHARED_INTERNALS = {'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/cxx20.hpp', 'sluice/codec/detail/wire.hpp',
+                    'sluice/net/detail/thread.hpp'}
 # The layers that know no socket, thread, lock, clock, randomness, stream or log.
 PURE = ('codec', 'engine', 'audit')
 # The standard headers that they may use: the others bring in one of these things.
@@ -78,6 +79,9 @@ OUTSIDE = [(re.compile(pattern), what) for pattern, what in (
     (r'(?i)\bissue[ -]#?\d+', 'a number that says nothing to a reader; say what it is about'),
     (r'\bR[0-4]\d\b', 'a number that says nothing to a reader; say what it is about'),
 )]
+# Asio's private names and headers, which any Boost version may change under an installed header.
+ASIO_PRIVATE = re.compile(r'\basio\s*::\s*(\w+\s*::\s*)*detail\b|boost/asio/(\w+/)*(detail|impl)/'
+                          r'|namespace\s+(boost\s*::\s*)?asio\s*\{[^}]*\bnamespace\s+detail\b')
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 
 
@@ -196,6 +200,10 @@ def check_code(path, text):
             yield number, 'a function of %d lines, more than %d; split it' % (length, FUNCTION_LINES_MAX)
     if path.suffix == '.hpp' and not re.search(r'^#pragma once$', text, re.M):
         yield 1, 'a header without #pragma once'
+    if path.parts[0] == 'include':
+        code = without_comments(text)
+        for found in ASIO_PRIVATE.finditer(code):
+            yield code.count('\n', 0, found.start()) + 1, "an installed header may use only Asio's public names"
     if layer is None:
         return
     if layer not in USES:

@@ -29,6 +29,13 @@ class Tidy(unittest.TestCase):
     def expect_clean(self, name, text):
         self.assertEqual(self.breaches({name: text}), [])
 
+    def test_an_installed_header_uses_only_public_names_of_asio(self):
+        for text in ('using a = boost::asio::detail::detached_handler;\n', 'using b = asio::execution::detail::x;\n',
+                     '#include <boost/asio/detail/config.hpp>\n',
+                     'namespace boost::asio {\nclass a;\nnamespace detail {\nclass b;\n}\n}\n'):
+            self.expect('include/sluice/client/detail/a.hpp', HEADER + text, 2, "Asio's public names")
+        self.expect_clean('include/sluice/client/a.hpp', HEADER + 'namespace boost::asio {\nclass a;\n}\nnamespace detail {}\n')
+
     def test_a_layer_may_use_what_its_row_names_and_what_those_use(self):
         self.expect_clean('src/client/a.cpp', '#include <sluice/client/a.hpp>\n#include <sluice/codec/b.hpp>\n'
                                               '#include <sluice/error.hpp>\n#include <boost/asio.hpp>\n#include <mutex>\n')

@@ -1,6 +1,7 @@
 // The rules that the checker knows: a stable short name, a section of the standard, how grave.
 #pragma once
 
+#include <sluice/codec/detail/cxx20.hpp>
 #include <sluice/export.hpp>
 
 #include <cstddef>

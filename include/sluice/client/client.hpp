@@ -1,4 +1,7 @@
-// All of the client.
+// The client: the container, connections, sessions, links, transactions, pipelines and listeners.
+//
+// Include these from <sluice/client/...> if you need them: connect_config.hpp, requester.hpp,
+// responder.hpp, source_filters.hpp (selectors) and trace_context.hpp.
 #pragma once
 
 #include <sluice/client/body_stream.hpp>

@@ -17,15 +17,18 @@ namespace sluice::client {
 /// Destroyed in the child of a fork(), by exit() say, it does nothing, and its connections stay the
 /// parent's: docs/guides/calls.md.
 ///
+/// Its constructor logs an error if the program was compiled with an option that does not fit the
+/// library: docs/guides/install.md.
+///
 /// `SLUICE_TRACE=frames` in the environment prints every frame to standard error, one line each.
 class SLUICE_EXPORT container {
 public:
     /// @throws boost::system::system_error with error::invalid_argument: an id that is not UTF-8
-    explicit container(container_options options = {});
-    explicit container(std::string id);
+    SLUICE_DETAIL_ABI_TAG explicit container(container_options options = {});
+    SLUICE_DETAIL_ABI_TAG explicit container(std::string id);
     /// For `container c{{.io_executor = e}}`, which g++ 12 otherwise finds ambiguous.
     /// @throws boost::system::system_error with error::invalid_argument unless there is one element
-    explicit container(std::initializer_list<container_options> one);
+    SLUICE_DETAIL_ABI_TAG explicit container(std::initializer_list<container_options> one);
     ~container();
     container(container const&) = delete;
     container& operator=(container const&) = delete;

@@ -32,7 +32,7 @@ public:
     // NOLINTEND(google-explicit-constructor,bugprone-forwarding-reference-overload)
 
 private:
-    static bytes encode(value_map const& map);
+    SLUICE_DETAIL_ABI_TAG static bytes encode(value_map const& map);
 };
 
 }  // namespace sluice

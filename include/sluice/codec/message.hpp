@@ -68,26 +68,35 @@ struct SLUICE_EXPORT message {
         std::get<data_body>(body).sections.front().swap(data);
     }
     explicit message(bytes_view data) : message{bytes(data.begin(), data.end())} {}
+    /// The same for a vector, array or span of `std::uint8_t`.
+    template <class Bytes>
+        requires std::convertible_to<Bytes const&, std::span<std::uint8_t const>>
+                 && (!std::convertible_to<Bytes, value>) && (!std::convertible_to<Bytes, bytes>)
+                 && (!std::convertible_to<Bytes, bytes_view>)
+    explicit message(Bytes const& data)
+        : message{std::as_bytes(std::span<std::uint8_t const>{data})}
+    {
+    }
 
     body_kind kind() const noexcept { return static_cast<body_kind>(body.index()); }
     /// The body if it is one string, or the octets of its data sections if they are UTF-8 together.
-    std::optional<std::string> body_text() const;
+    SLUICE_DETAIL_ABI_TAG std::optional<std::string> body_text() const;
     /// The octets of all data sections together, or the body if it is one binary.
-    std::optional<bytes> body_bytes() const;
+    SLUICE_DETAIL_ABI_TAG std::optional<bytes> body_bytes() const;
     /// The body if it is one value; nullptr if it is of another kind.
     value const* body_value() const noexcept { return std::get_if<value>(&body); }
 
-    friend SLUICE_EXPORT bool operator==(message const& a, message const& b);
+    friend SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT bool operator==(message const& a, message const& b);
 };
 
 /// Decodes all of `encoded` as one message. Memory stays in proportion to the input.
 /// @returns a codec error of error.hpp as for message_view, also for a content that its type does
 ///     not allow; then `out` is unspecified, and `fault` (if given) says where.
-SLUICE_EXPORT std::error_code decode(bytes_view encoded, message& out,
-                                     decode_fault* fault = nullptr);
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::error_code decode(bytes_view encoded, message& out,
+                                                           decode_fault* fault = nullptr);
 
 /// An upper bound of what encode(m, out) writes.
-SLUICE_EXPORT std::size_t encoded_size_bound(message const& m) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::size_t encoded_size_bound(message const& m) noexcept;
 
 /// Writes the shortest encoding; sections in which nothing is set are left out. Annotations whose
 /// keys are strings are written with symbols as keys, and a message-id or correlation-id that is a
@@ -95,14 +104,14 @@ SLUICE_EXPORT std::size_t encoded_size_bound(message const& m) noexcept;
 /// see find_violation().
 /// @pre `out` has encoded_size_bound(m) bytes of room.
 /// @returns the end of what was written.
-SLUICE_EXPORT std::byte* encode(message const& m, std::byte* out) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::byte* encode(message const& m, std::byte* out) noexcept;
 
 /// Appends the encoding to a buffer.
-SLUICE_EXPORT void encode(message const& m, bytes& to);
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT void encode(message const& m, bytes& to);
 inline void append(bytes& to, message const& m) { encode(m, to); }
 
 /// Readable text for traces: sections that are set, one after the other.
-SLUICE_EXPORT std::string to_string(message const& m);
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::string to_string(message const& m);
 
 /// Prints a message as to_string() does.
 template <class Traits, std::same_as<message> Message>
@@ -114,6 +123,6 @@ std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& o
 
 /// The text of a message-id or correlation-id, for use as a key: a string as it is, a number in
 /// decimal, a uuid with hyphens, a binary in hexadecimal. Empty if the id is unset.
-SLUICE_EXPORT std::string id_text(value const& id);
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::string id_text(value const& id);
 
 }  // namespace sluice

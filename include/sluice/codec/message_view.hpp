@@ -29,7 +29,7 @@ struct SLUICE_EXPORT message_view {
     /// The octets of the data sections together.
     std::size_t data_size() const noexcept;
     /// Appends the content of all data sections.
-    void append_data(bytes& to) const;
+    SLUICE_DETAIL_VECTOR_TAG void append_data(bytes& to) const;
     /// The content of the i-th data section; empty if there is none. To visit many sections, use a
     /// body_reader: this one starts at the first each time.
     bytes_view data(std::size_t i = 0) const noexcept { return i == 0 ? first_data : later(i); }

@@ -119,7 +119,7 @@ private:
         if (static_cast<std::size_t>(end_ - at_) < size)
             grow(size);
     }
-    void grow(std::size_t size);
+    SLUICE_DETAIL_VECTOR_TAG void grow(std::size_t size);
 
     /// Fills in the header of the map that is open, if one is.
     void close_map() noexcept

@@ -72,6 +72,11 @@ using delivery_state = std::variant<std::monostate, received, accepted, rejected
 inline constexpr std::array<std::byte, 4> encoded_accepted{std::byte{0x00}, std::byte{0x53},
                                                            std::byte{0x24}, std::byte{0x45}};
 
+namespace detail {
+/// Out of line, so that this header compiles with -fno-exceptions.
+[[noreturn]] SLUICE_EXPORT void throw_ttl_out_of_range();
+}  // namespace detail
+
 /// Section `header`. Unset fields are not sent; the accessors give what the standard says they
 /// mean. [3.2.1]
 struct header {
@@ -85,7 +90,7 @@ struct header {
     void set_ttl(std::chrono::milliseconds lifetime)
     {
         if (!std::in_range<std::uint32_t>(lifetime.count()))
-            throw std::out_of_range{"header.ttl must be from 0 to 4294967295 ms (49.7 days)"};
+            detail::throw_ttl_out_of_range();
         ttl = static_cast<std::uint32_t>(lifetime.count());
     }
 

@@ -1,6 +1,8 @@
 // Serial numbers that wrap: transfer-ids, delivery-ids, delivery-counts. [2.8.10, RFC 1982]
 #pragma once
 
+#include <sluice/codec/detail/cxx20.hpp>
+
 #include <cstdint>
 
 namespace sluice {

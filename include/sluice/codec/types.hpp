@@ -1,6 +1,7 @@
 // The primitive AMQP types as C++ sees them, and views of encoded values. [1.6]
 #pragma once
 
+#include <sluice/codec/detail/cxx20.hpp>
 #include <sluice/export.hpp>
 
 #include <array>

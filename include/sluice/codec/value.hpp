@@ -58,31 +58,32 @@ public:
 
     /// The value of the entry whose key is this string or symbol, made (null, with a string as its
     /// key) if there is none.
-    value& operator[](std::string_view key);
+    SLUICE_DETAIL_ABI_TAG value& operator[](std::string_view key);
     /// The same; the key that is made is a symbol.
-    value& operator[](symbol key);
+    SLUICE_DETAIL_ABI_TAG value& operator[](symbol key);
     value& operator[](char const* key);
 
     /// The value of the first entry whose key is this string or symbol; nullptr if there is none.
-    value const* find(std::string_view key) const noexcept;
+    SLUICE_DETAIL_ABI_TAG value const* find(std::string_view key) const noexcept;
     /// As find(). @throws std::out_of_range, which names the key, if there is no such entry
-    value const& at(std::string_view key) const;
+    SLUICE_DETAIL_ABI_TAG value const& at(std::string_view key) const;
     value& at(std::string_view key) { return const_cast<value&>(std::as_const(*this).at(key)); }
     /// As find(), for a key of any type, which must be equal.
-    value const* find_key(value const& key) const noexcept;
+    SLUICE_DETAIL_ABI_TAG value const* find_key(value const& key) const noexcept;
     bool contains(std::string_view key) const noexcept { return find(key) != nullptr; }
 
     /// Appends an entry, whether or not its key is there already.
     void add(value key, value content);
 
     /// Removes the entries whose key is this string or symbol. @returns how many there were.
-    std::size_t erase(std::string_view key);
+    SLUICE_DETAIL_ABI_TAG std::size_t erase(std::string_view key);
 
     /// Appends an entry of two nulls, to be filled in.
     entry& add_null();
 
     /// Same entries in the same order.
-    friend SLUICE_EXPORT bool operator==(value_map const& a, value_map const& b) noexcept;
+    friend SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT bool operator==(value_map const& a,
+                                                               value_map const& b) noexcept;
 
 private:
     std::vector<entry> entries_;
@@ -162,10 +163,10 @@ public:
     value(described_value v);
     // NOLINTEND(google-explicit-constructor)
 
-    value(value const&);
-    value(value&&) noexcept;
-    value& operator=(value const&);
-    value& operator=(value&&) noexcept;
+    SLUICE_DETAIL_ABI_TAG value(value const&);
+    SLUICE_DETAIL_ABI_TAG value(value&&) noexcept;
+    SLUICE_DETAIL_ABI_TAG value& operator=(value const&);
+    SLUICE_DETAIL_ABI_TAG value& operator=(value&&) noexcept;
     /// Assigns a number or a text in place.
     template <scalar T>
         requires(!std::same_as<T, bytes_view> && !std::same_as<T, symbol>)
@@ -206,10 +207,11 @@ public:
     /// The text of a string or a symbol; nullopt for any other type.
     std::optional<std::string_view> text() const noexcept;
     /// An integer of any width, signed or not, if it fits.
-    std::optional<std::int64_t> integer() const noexcept;
+    SLUICE_DETAIL_ABI_TAG std::optional<std::int64_t> integer() const noexcept;
 
     /// Same type and same content; floating-point numbers are the same if their bits are.
-    friend SLUICE_EXPORT bool operator==(value const& a, value const& b) noexcept;
+    friend SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT bool operator==(value const& a,
+                                                               value const& b) noexcept;
 
 private:
     // In the order of value_type.
@@ -220,7 +222,7 @@ private:
                      std::string, symbol_string, value_list, value_map, detail::box<value_array>,
                      detail::box<described_value>>;
 
-    void assign_text(std::string_view text);
+    SLUICE_DETAIL_ABI_TAG void assign_text(std::string_view text);
     /// Ends the lifetime of `held_`. The types before binary own no memory.
     void destroy() noexcept
     {
@@ -292,29 +294,30 @@ inline void value_map::add(value key, value content)
 /// @returns a codec error of error.hpp; then `in` is unchanged and `out` null. Arrays of elements
 ///     without octets may hold `zero_width_elements_max` elements, or as many as the input has
 ///     octets, in all; more are too_many_elements.
-SLUICE_EXPORT std::error_code decode(bytes_view& in, value& out);
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::error_code decode(bytes_view& in, value& out);
 
 /// An upper bound of what encode(v, out) writes.
-SLUICE_EXPORT std::size_t encoded_size_bound(value const& v) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::size_t encoded_size_bound(value const& v) noexcept;
 
 /// Writes the shortest encoding. In an array, integers, lists, maps and arrays have their wide
 /// form, because RabbitMQ reads no other. An item of another type than the array's is written as
 /// that type's zero.
 /// @pre `out` has encoded_size_bound(v) bytes of room; nesting is at most decode_depth_max.
 /// @returns the end of what was written.
-SLUICE_EXPORT std::byte* encode(value const& v, std::byte* out) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::byte* encode(value const& v, std::byte* out) noexcept;
 
 // The same for a list or a map alone.
-SLUICE_EXPORT std::size_t encoded_size_bound(value_list const& v) noexcept;
-SLUICE_EXPORT std::byte* encode(value_list const& v, std::byte* out) noexcept;
-SLUICE_EXPORT std::size_t encoded_size_bound(value_map const& v) noexcept;
-SLUICE_EXPORT std::byte* encode(value_map const& v, std::byte* out) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::size_t encoded_size_bound(value_list const& v) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::byte* encode(value_list const& v, std::byte* out) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::size_t encoded_size_bound(value_map const& v) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::byte* encode(value_map const& v, std::byte* out) noexcept;
 /// A map of annotations: keys that are strings are written as symbols, which they have to be
 /// [3.2.10]; one with other than ASCII, which no symbol can have [1.6.21], stays a string.
-SLUICE_EXPORT std::byte* encode_annotations(value_map const& v, std::byte* out) noexcept;
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::byte* encode_annotations(value_map const& v,
+                                                                  std::byte* out) noexcept;
 
 /// Readable text for traces, such as `{"a": 1, :b: [true, 0x00ff]}`.
-SLUICE_EXPORT std::string to_string(value const& v);
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::string to_string(value const& v);
 /// The same for an encoded value; says so if it is malformed.
 SLUICE_EXPORT std::string to_string(raw_value raw);
 

@@ -9,7 +9,7 @@ namespace sluice {
 namespace detail {
 
 /// Reserves the header of a list or map at the end of `to`. @returns where it is.
-SLUICE_EXPORT std::size_t begin_compound(bytes& to);
+SLUICE_DETAIL_VECTOR_TAG SLUICE_EXPORT std::size_t begin_compound(bytes& to);
 /// Fills it in, in its short form if that is possible. `code8` is list8's or map8's format code.
 SLUICE_EXPORT void end_compound(bytes& to, std::size_t at, std::uint8_t code8, std::size_t count);
 

@@ -1,6 +1,7 @@
 // Where the payload of a streamed delivery comes from: the only thing that the engine calls.
 #pragma once
 
+#include <sluice/codec/detail/cxx20.hpp>
 #include <sluice/export.hpp>
 
 #include <cstddef>

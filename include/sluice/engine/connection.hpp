@@ -45,7 +45,7 @@ struct payload_gaps {
 /// Distinct objects: safe to use concurrently. Shared object: unsafe. Throws only std::bad_alloc.
 class SLUICE_EXPORT connection {
 public:
-    explicit connection(connection_options options);
+    SLUICE_DETAIL_ABI_TAG explicit connection(connection_options options);
     ~connection();
     connection(connection const&) = delete;
     connection& operator=(connection const&) = delete;

@@ -19,7 +19,7 @@ namespace sluice::engine {
 class SLUICE_EXPORT frame_trace {
 public:
     /// @param prefix starts each line, such as "-> "
-    explicit frame_trace(std::string prefix);
+    SLUICE_DETAIL_ABI_TAG explicit frame_trace(std::string prefix);
 
     /// Takes octets cut anywhere and appends a line, ending in '\n', to `out` for each frame that
     /// is complete.

@@ -48,6 +48,7 @@ struct SLUICE_EXPORT url {
 /// @param fault if given and reading fails: what is wrong, at which character, and what to do.
 /// Credentials in `text` are not repeated in it.
 /// @returns error::invalid_url
-SLUICE_EXPORT result<url> parse_url(std::string_view text, std::string* fault = nullptr);
+SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT result<url> parse_url(std::string_view text,
+                                                          std::string* fault = nullptr);
 
 }  // namespace sluice::net

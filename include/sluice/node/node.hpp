@@ -26,7 +26,7 @@ class SLUICE_EXPORT node {
 public:
     /// @throws boost::system::system_error that says what and where if users_file cannot be read
     /// or the options contradict each other
-    explicit node(node_options options = {});
+    SLUICE_DETAIL_ABI_TAG explicit node(node_options options = {});
     ~node();
     node(node const&) = delete;
     node& operator=(node const&) = delete;

@@ -6,12 +6,49 @@
 #include <sluice/client/container.hpp>
 
 #include <algorithm>
+#include <cstdio>
 
 namespace sluice::client {
 namespace {
 
+bool differs_in_program(std::size_t option)
+{
+    return (detail::build_options_seen.at(option) & ~detail::build_options.at(option).bit()) != 0;
+}
+
+/// Logs on the caller's thread, because the container's first use of Asio may already crash.
+void report_build_options(container_options const* options)
+{
+    std::string names;
+    for (std::size_t i = 0; i < detail::build_options.size(); ++i)
+        if (differs_in_program(i))
+            names.append(names.empty() ? "" : ", ").append(detail::build_options.at(i).name);
+    if (names.empty() || (options && options->log_threshold == log_level::off))
+        return;
+    auto const text =
+        "this program and the Sluice library were compiled with different settings of " + names
+        + ", so it can crash or hang; compile both with the same settings";
+    if (!options || !options->log) {
+        std::fprintf(stderr, "sluice: error: %s\n", text.c_str());
+        return;
+    }
+    try {
+        options->log(log_level::error, text);
+    } catch (...) {  // As for every log line.
+    }
+}
+
+/// With Asio's old executors, the program's container_options have another layout.
+bool options_are_readable()
+{
+    static_assert(detail::build_options[0].name == "BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT");
+    return !differs_in_program(0);
+}
+
 container_options only_one(std::initializer_list<container_options> given)
 {
+    if (!options_are_readable())
+        report_build_options(nullptr);
     if (given.size() != 1)
         detail::require_none("a container takes one set of options");
     return *given.begin();
@@ -21,6 +58,7 @@ container_options only_one(std::initializer_list<container_options> given)
 
 container::container(container_options options)
 {
+    report_build_options(options_are_readable() ? &options : nullptr);
     detail::require_none(detail::fault_in(options));
     core_ = std::make_shared<detail::container_core>(std::move(options));
     core_->watch_io_executor();

@@ -1,6 +1,7 @@
 // One-shot replies: how the answer to a call finds its way back, whatever the completion token.
 #pragma once
 
+#include <sluice/client/detail/build_options.hpp>
 #include <sluice/client/detail/context_watch.hpp>
 #include <sluice/client/detail/recycle.hpp>
 #include <sluice/client/error.hpp>
@@ -38,10 +39,6 @@
 namespace boost::asio {
 template <class Allocator>
 class use_future_t;
-namespace detail {
-template <class Signature, class Allocator>
-class promise_handler;
-}
 }  // namespace boost::asio
 #endif
 
@@ -169,13 +166,31 @@ using reply_ptr = std::unique_ptr<reply<Results...>, reply_deleter>;
 /// fulfils a std::promise, say.
 template <class Handler>
 inline constexpr bool is_promise = false;
-template <class Signature, class Allocator>
-inline constexpr bool is_promise<boost::asio::detail::promise_handler<Signature, Allocator>> = true;
+
+/// Whether Asio makes this handler from `Token`.
+template <class Handler, class Token, class Signature>
+concept made_from =
+    std::same_as<Handler,
+                 typename boost::asio::async_result<Token, Signature>::completion_handler_type>;
+
+/// is_promise, or the handler of use_future, whose type lean.hpp leaves incomplete.
+template <class Handler, class Signature>
+inline constexpr bool runs_anywhere = is_promise<Handler> || requires {
+    sizeof(boost::asio::use_future_t<typename Handler::allocator_type>);
+    requires made_from<Handler, boost::asio::use_future_t<typename Handler::allocator_type>,
+                       Signature>;
+};
 
 /// @tparam Error what the handler takes first: error_code or std::exception_ptr
 template <class Error, class Handler, class... Results>
 class basic_handler_reply final : public reply<Results...>, private watched_handler {
+#ifdef BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT
+    static_assert(sizeof(Handler) == 0,
+                  "Sluice's asynchronous calls need Asio's standard executors: "
+                  "remove BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT");
+#endif
     using handler_reply = basic_handler_reply;
+    using signature = void(Error, Results...);
     /// Reads and writes, the calls with a size as their result, use the caller's buffer.
     static constexpr bool uses_buffer = (std::is_same_v<Results, std::size_t> || ...);
     using own_executor = boost::asio::associated_executor_t<Handler, executor>;
@@ -207,7 +222,7 @@ public:
 
     void deliver() noexcept override
     {
-        if constexpr (is_promise<Handler>) {
+        if constexpr (runs_anywhere<Handler, signature>) {
             run();
         } else if constexpr (!has_none) {
             claim const context{*this};
@@ -229,9 +244,9 @@ public:
 
     bool is_detached() const noexcept override
     {
-        return std::is_same_v<Handler, boost::asio::detail::detached_handler>;
+        return made_from<Handler, boost::asio::detached_t, signature>;
     }
-    bool is_future() const noexcept override { return is_promise<Handler>; }
+    bool is_future() const noexcept override { return runs_anywhere<Handler, signature>; }
     bool cancellable() const noexcept override
     {
         return (uses_buffer && !this->batched())
@@ -284,7 +299,7 @@ private:
         namespace execution = boost::asio::execution;
         if (this->batched()) {
             work_ = work_on(fallback);
-        } else if constexpr (is_promise<Handler>) {
+        } else if constexpr (runs_anywhere<Handler, signature>) {
             work_ = mark_waiting();
         } else if constexpr (!has_none) {
             executor_.emplace(
@@ -406,13 +421,16 @@ class sync_reply final : public blocking_reply<Results...> {};
 
 struct until_stopped;
 
+/// A specialisation of async_result declares its own get(); the primary template inherits it.
+template <class Result>
+concept inherits_get = std::is_void_v<typename Result::return_type>
+                       && !std::same_as<decltype(&Result::get), void (Result::*)()>;
+
 /// A token that is its own handler: Asio has no special async_result for it.
 template <class Token, class... Results>
 concept is_callback =
-    !std::is_same_v<Token, until_stopped>
-    && std::is_base_of_v<
-        boost::asio::detail::completion_handler_async_result<Token, void(error_code, Results...)>,
-        boost::asio::async_result<Token, void(error_code, Results...)>>;
+    !std::is_same_v<Token, until_stopped> && made_from<Token, Token, void(error_code, Results...)>
+    && inherits_get<boost::asio::async_result<Token, void(error_code, Results...)>>;
 
 /// The body of every `async_x`: `start` gets the reply.
 template <class... Results, class Token, class Start>

@@ -83,7 +83,8 @@ template <class T, class Token>
 auto spawn(executor fallback, composed<T> work, Token&& token)
 {
     namespace asio = boost::asio;
-    return asio::async_initiate<Token, typename completion_of<T>::signature>(
+    using signature = typename completion_of<T>::signature;
+    return asio::async_initiate<Token, signature>(
         []<class Handler>(Handler&& handler, executor const& other, composed<T> run) {
             asio::any_io_executor on;
             using own = asio::associated_executor_t<std::decay_t<Handler>, executor>;
@@ -91,7 +92,8 @@ auto spawn(executor fallback, composed<T> work, Token&& token)
                 on = asio::get_associated_executor(handler, other);
             else
                 on = asio::make_strand(asio::system_executor{});
-            auto waiting = is_promise<std::decay_t<Handler>> ? mark_waiting() : nullptr;
+            auto waiting =
+                runs_anywhere<std::decay_t<Handler>, signature> ? mark_waiting() : nullptr;
             asio::co_spawn(
                 asio::any_io_executor{eager_executor::over(std::move(on), std::move(waiting))},
                 std::move(run), std::forward<Handler>(handler));
