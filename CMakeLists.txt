@@ -16,6 +16,7 @@ set(SLUICE_ABI_VERSION 5)
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(GNUInstallDirs)
 include(SluiceLayer)
+include(SluiceExportOnly)
 
 option(BUILD_SHARED_LIBS "sluice::<layer> is the shared library, not the layer's archive" OFF)
 option(SLUICE_SHARED "Build libsluice.so as well as the archives" ${BUILD_SHARED_LIBS})

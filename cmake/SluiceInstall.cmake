@@ -39,6 +39,7 @@ install(FILES
     ${PROJECT_BINARY_DIR}/sluiceConfig.cmake
     ${PROJECT_BINARY_DIR}/sluiceConfigVersion.cmake
     ${PROJECT_SOURCE_DIR}/cmake/SluiceBoost.cmake
+    ${PROJECT_SOURCE_DIR}/cmake/SluiceExportOnly.cmake
     DESTINATION ${config_dir} COMPONENT dev)
 
 # Headers of all layers; with the shared library alone there is no archive to install them with.

@@ -28,3 +28,7 @@ if(TARGET example_recovery)
     set_tests_properties(example.recovery PROPERTIES LABELS example TIMEOUT 60
         PASS_REGULAR_EXPRESSION "worker 7 is back")
 endif()
+if(TARGET example_libuv_loop)
+    add_test(NAME example.libuv_loop COMMAND example_libuv_loop)
+    set_tests_properties(example.libuv_loop PROPERTIES LABELS example TIMEOUT 60)
+endif()

@@ -65,7 +65,7 @@ def build(folder, cmake, compiler, *objects):
     linker = ['-fuse-ld=gold'] if shutil.which('ld.gold') else []
 
     def packages_of(name, option):
-        package = {'logging_spdlog': 'spdlog', 'connecting': 'openssl'}.get(name.rpartition('.')[2])
+        package = {'logging_spdlog': 'spdlog', 'connecting': 'openssl', 'libuv_loop': 'libuv'}.get(name.rpartition('.')[2])
         return pkg_config(option, package) if package else []
 
     def link(file, name):

@@ -106,6 +106,23 @@ if(layers)
     set_tests_properties(house.install_consumer house.subdirectory_consumer
         PROPERTIES LABELS install TIMEOUT 600 SKIP_RETURN_CODE 77
             ENVIRONMENT SLUICE_ABI_VERSION=${SLUICE_ABI_VERSION})
+    # Programs with compiler options or a Boost of their own.
+    if(TARGET sluice_shared AND TARGET sluice_command AND SLUICE_INSTALL AND NOT BUILD_SHARED_LIBS)
+        set(guest Python3::Interpreter -B ${house}/other_programs.py ${CMAKE_COMMAND} ${PROJECT_BINARY_DIR}
+            ${CMAKE_CXX_COMPILER} $<TARGET_FILE:sluice_command>)
+        foreach(name IN ITEMS compiler_options plugin)
+            add_test(NAME house.${name} COMMAND ${guest} ${name})
+            set_tests_properties(house.${name} PROPERTIES LABELS install TIMEOUT 600 SKIP_RETURN_CODE 77)
+        endforeach()
+        foreach(name IN ITEMS rare_compiler_options library_without_rtti)
+            add_test(NAME soak.${name} COMMAND ${guest} ${name})
+            set_tests_properties(soak.${name} PROPERTIES LABELS soak TIMEOUT 3600 SKIP_RETURN_CODE 77)
+        endforeach()
+    else()
+        foreach(name IN ITEMS compiler_options plugin)
+            sluice_skip_test(house.${name} install "both libraries and the command (preset release)")
+        endforeach()
+    endif()
     # CPack asks the one what a package depends on, and the other what is a program.
     find_program(SLUICE_DPKG_SHLIBDEPS dpkg-shlibdeps)
     find_program(SLUICE_FILE file)

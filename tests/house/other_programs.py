@@ -1,0 +1,199 @@
+"""Installs Sluice outside the checkout, and uses it from programs with compiler options or a Boost of their own.
+
+    other_programs.py CMAKE BUILD_FOLDER COMPILER SLUICE_COMMAND TEST
+
+TEST is the name of a function in TESTS.
+"""
+import os
+import re
+import resource
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT / 'tests/compat'))
+from processes import Server, node, run  # noqa: E402
+
+SOURCES = ROOT / 'tests/house/other_programs'
+OLD_BOOST = Path(os.environ.get('XDG_CACHE_HOME') or Path.home() / '.cache', 'sluice/boost-1.74')
+LINKAGES = ('static', 'shared')
+WARNINGS = ('-Wall', '-Wextra', '-Wpedantic', '-Wconversion', '-Werror')
+CMAKE, BUILD, COMPILER, SLUICE, TEST = sys.argv[1:]
+
+
+def skip(requirement):
+    print(f'skipped: requires {requirement}')
+    sys.exit(77)
+
+
+def errors_of(*command):
+    done = subprocess.run([str(word) for word in command], capture_output=True, text=True)
+    assert done.returncode != 0, f'succeeded: {command}'
+    return done.stderr
+
+
+class Installed:
+    def __init__(self, build, url):
+        self.prefix = Path(tempfile.mkdtemp(dir='.')).resolve()
+        self.url = url
+        for component in ('dev', 'runtime'):
+            run(CMAKE, '--install', build, '--prefix', self.prefix, '--component', component)
+        packages = next(self.prefix.rglob('sluice.pc')).parent
+        flags = ('pkg-config', f'--with-path={packages}')
+        self.cflags = run(*flags, '--cflags', 'sluice').split()
+        self.libraries = {'static': run(*flags, '--libs', 'sluice-node').split(),
+                          'shared': [*run(*flags, '--libs', 'sluice').split(), f'-Wl,-rpath,{packages.parent}']}
+
+    def compile(self, name, options, compiler=COMPILER):
+        print(name, options, flush=True)
+        run(compiler, '-std=c++20', *WARNINGS, *options.split(), *self.cflags, '-c', SOURCES / f'{name}.cpp',
+            '-o', 'program.o', timeout=600)
+
+    def link_command(self, linkage, options, compiler=COMPILER):
+        return compiler, 'program.o', *self.libraries[linkage], *options.split(), '-o', linkage
+
+    def build(self, name, options, compiler=COMPILER):
+        self.compile(name, options, compiler)
+        for linkage in LINKAGES:
+            run(*self.link_command(linkage, options, compiler))
+
+    def works(self, options):
+        self.build('send_receive', options)
+        for linkage in LINKAGES:
+            for mode in ('blocking', 'direct'):
+                done = subprocess.run([f'./{linkage}', self.url, mode], capture_output=True, text=True, timeout=60)
+                assert (done.returncode, done.stdout, done.stderr) == (0, 'received hello\n', ''), done
+
+    def is_logged(self, options, name, own_log=True):
+        """The program may crash or hang after the line. Blocking calls into the shared library still work."""
+        self.build('send_receive', options)
+        for linkage in LINKAGES:
+            for mode in ('blocking', 'direct', 'logged'):
+                with Server(f'./{linkage}', self.url, mode) as program:
+                    sink = 'own log' if mode == 'logged' and own_log else 'sluice'
+                    program.wait_for(f'{sink}: error: .*{name}')
+        assert run('./shared', self.url, 'blocking') == 'received hello\n'
+
+    def stops_the_compiler(self, options, header, text):
+        print(header, options, flush=True)
+        errors = errors_of(COMPILER, '-std=c++20', *options.split(), *self.cflags, '-E', '-o', os.devnull,
+                           self.prefix / 'include/sluice' / header)
+        assert text in re.search('error: .*', errors)[0], errors
+
+    def stops_the_linker(self, options, name, functions=(), compiler=COMPILER):
+        """Programs that pass no strings or vectors still work."""
+        objects = ('connection::connection', 'node::node', 'parse_url', 'encoded_size_bound', 'value::integer',
+                   'operator==', *functions)
+        for source, named in (('send_receive', ['container::container']), ('objects', objects)):
+            self.compile(source, options, compiler)
+            for linkage in LINKAGES:
+                errors = errors_of(*self.link_command(linkage, options, compiler))
+                for function in named:
+                    assert f'{function}[abi:needs_Sluice_built_with{name}]' in errors, errors
+        self.views_work(options, compiler)
+
+    def views_work(self, options, compiler=COMPILER):
+        self.build('views', options, compiler)
+        for linkage in LINKAGES:
+            run(f'./{linkage}')
+
+
+def compiler_options(sluice):
+    sluice.is_logged('-fno-rtti', '-fno-rtti')
+    sluice.is_logged('-DBOOST_ASIO_ENABLE_HANDLER_TRACKING', 'BOOST_ASIO_ENABLE_HANDLER_TRACKING')
+    sluice.stops_the_linker('-D_GLIBCXX_DEBUG', '_GLIBCXX_DEBUG', ['message_writer::grow'])
+    sluice.works('-DBOOST_ASIO_NO_DEPRECATED -D_GLIBCXX_ASSERTIONS -fvisibility=hidden')
+    sluice.views_work('-fno-exceptions -fno-rtti')
+    sluice.stops_the_compiler('-fno-exceptions', 'client/lean.hpp', '-fno-exceptions')
+    for header in ('client/lean.hpp', 'engine/connection.hpp', 'node/node.hpp', 'audit/finding.hpp'):
+        sluice.stops_the_compiler('-std=c++17', header, 'Sluice needs C++20')
+    run(COMPILER, '-std=c++17', *sluice.cflags, '-fsyntax-only', ROOT / 'tests/house/consumer/main.cpp')
+
+
+def rare_compiler_options(sluice):
+    for macro in ('DISABLE_THREADS', 'DISABLE_EPOLL', 'DISABLE_EVENTFD', 'DISABLE_THREAD_KEYWORD_EXTENSION',
+                  'ENABLE_BUFFER_DEBUGGING', 'DISABLE_SMALL_BLOCK_RECYCLING', 'RECYCLING_ALLOCATOR_CACHE_SIZE=8'):
+        sluice.is_logged(f'-DBOOST_ASIO_{macro}', 'BOOST_ASIO_' + macro.partition('=')[0])
+    sluice.stops_the_compiler('-DBOOST_ASIO_DISABLE_CO_AWAIT', 'client/lean.hpp', 'BOOST_ASIO_DISABLE_CO_AWAIT')
+    old_executors = 'BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT'
+    sluice.is_logged(f'-D{old_executors} -DONLY_BLOCKING', old_executors, own_log=False)
+    errors = errors_of(COMPILER, '-std=c++20', f'-D{old_executors}', *sluice.cflags, '-fsyntax-only',
+                       SOURCES / 'send_receive.cpp')
+    assert old_executors in re.search(' error: .*', errors)[0], errors
+    sluice.stops_the_linker('-D_GLIBCXX_USE_CXX11_ABI=0', '_GLIBCXX_USE_CXX11_ABI_0')
+    sluice.works('-O2 -DBOOST_ASIO_NO_TS_EXECUTORS -DBOOST_ASIO_DISABLE_KQUEUE')
+    if not (shutil.which('clang++-16') and Path('/usr/include/liburing.h').exists()):
+        skip('clang-16, libc++-16-dev and liburing-dev')
+    sluice.is_logged('-DBOOST_ASIO_HAS_IO_URING -luring', 'BOOST_ASIO_HAS_IO_URING')
+    sluice.stops_the_linker('-stdlib=libc++', '_libcxx', compiler='clang++-16')
+
+
+def library_without_rtti(sluice):
+    run(CMAKE, '-S', ROOT, '-B', 'build', '-G', 'Ninja', f'-DCMAKE_CXX_COMPILER={COMPILER}', '-DCMAKE_BUILD_TYPE=',
+        '-DCMAKE_CXX_FLAGS=-fno-rtti', '-DSLUICE_SHARED=ON', '-DSLUICE_WERROR=ON')
+    run(CMAKE, '--build', 'build', '-j', '2', timeout=3000)
+    without = Installed('build', sluice.url)
+    without.works('-fno-rtti')
+    without.is_logged('', '-fno-rtti')
+
+
+def plugin(sluice):
+    example = ROOT / 'examples/plugin'
+    configure = (CMAKE, '-G', 'Ninja', f'-DCMAKE_CXX_COMPILER={COMPILER}', f'-DCMAKE_PREFIX_PATH={sluice.prefix}')
+    run(*configure, '-S', example, '-B', 'plugin', f'-DCMAKE_CXX_FLAGS={" ".join(WARNINGS)}')
+    run(CMAKE, '--build', 'plugin', timeout=600)
+    library = Path('plugin/libmetrics.so').resolve()
+    exported = run('nm', '--dynamic', '--defined-only', '--format=just-symbols', library).split()
+    assert exported == ['metrics_close', 'metrics_open', 'metrics_pending', 'metrics_put'], exported
+
+    shutil.copytree(example, 'shared')
+    lists = Path('shared/CMakeLists.txt')
+    lists.write_text(lists.read_text().replace('SLUICE_USE_SHARED OFF', 'SLUICE_USE_SHARED ON'))
+    assert "needs Sluice's static libraries" in errors_of(*configure, '-S', 'shared', '-B', 'shared/build')
+
+    from_c(example, library)
+    beside_old_boost(library, sluice.url)
+
+
+def from_c(example, library):
+    """The broker starts after the values were put, and gets the newest three."""
+    run(COMPILER, '-x', 'c', '-std=gnu11', '-Wall', '-Werror', f'-I{example}', SOURCES / 'host.c', '-ldl',
+        '-Wl,--as-needed', '-o', 'host')
+    with socket.socket() as reserved:  # It refuses connections, and the node can bind beside it.
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(('127.0.0.1', 0))
+        address = f'127.0.0.1:{reserved.getsockname()[1]}'
+        with Server('./host', library, f'amqp://{address}') as host:
+            host.wait_for('pending 3\n')
+            host.wait_for('cannot connect')
+            with Server(SLUICE, 'node', '--listen', address):
+                host.wait_for('unloaded 0\n')
+                assert host.process.wait(60) == 0
+                assert run(SLUICE, 'recv', f'{address}/metrics', '--drain', '--format', 'raw') == '998;999;1000;'
+
+
+def beside_old_boost(library, url):
+    """The program's Asio is in its own object file or in a shared library, before or after the plugin."""
+    if not (OLD_BOOST / 'boost/version.hpp').exists():
+        skip(f'the headers of Boost 1.74 in {OLD_BOOST}, which ./dev setup unpacks')
+    for name in ('old_boost', 'old_boost_host'):
+        run(COMPILER, '-std=c++17', '-fPIC', '-isystem', OLD_BOOST, '-c', SOURCES / f'{name}.cpp', timeout=600)
+    run(COMPILER, '-shared', 'old_boost.o', '-o', 'libold_boost.so')
+    for own in ('old_boost.o', Path('libold_boost.so').resolve()):
+        for order in ((own, library), (library, own)):
+            run(COMPILER, 'old_boost_host.o', *order, '-pthread', f'-Wl,-rpath,{library.parent}', '-o', 'host')
+            assert run('./host', url) == '107400\n', order
+            assert run(SLUICE, 'recv', f'{url}/metrics', '--drain', '--format', 'raw') == 'hello', order
+
+
+TESTS = (compiler_options, rare_compiler_options, library_without_rtti, plugin)
+
+if __name__ == '__main__':
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    with tempfile.TemporaryDirectory(prefix='sluice-programs.') as scratch, node(SLUICE) as server:
+        os.chdir(scratch)
+        {test.__name__: test for test in TESTS}[TEST](Installed(BUILD, f'amqp://127.0.0.1:{server.port()}'))
