@@ -143,6 +143,24 @@ TEST_F(AnyBrokerSurplus, AConsumerKeepsTheOrderWhenItReleasesItsSurplus)
     }
 }
 
+TEST_F(AnyBrokerSurplus, AStopAndAnEndAreAnsweredWhileMessagesArrive)
+{
+    auto const queue = queues().front();
+    for (int round = 0; round < 5; ++round) {
+        fill(queue, 400);
+        std::atomic<int> handled{0};
+        auto const consuming =
+            connection.consume(queue, [&](client::delivery const&) { ++handled; });
+        while (handled < 200 && !consuming.error()) std::this_thread::yield();
+        EXPECT_NO_THROW(consuming.stop());
+        fill(queue, 1);
+        auto const session = connection.begin();
+        auto const from = session.open_receiver(queue);
+        from.receive(30s).accept();
+        EXPECT_NO_THROW(session.end());
+    }
+}
+
 TEST_F(AnyBrokerSurplus, AnIdleReceiverLeavesNewMessagesToOthers)
 {
     client::receiver_options adaptive;

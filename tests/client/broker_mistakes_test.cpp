@@ -18,10 +18,11 @@ using testing::HasSubstr;
 
 /// A connection without `reconnect` to a peer that names this product.
 struct product_rig {
-    explicit product_rig(std::string_view product, client::session_options options = {})
+    explicit product_rig(std::string_view product, client::session_options options = {},
+                         std::string_view version = "4.3.0")
     {
         auto const properties =
-            encoded(value{value_map{{symbol{"product"}, product}, {symbol{"version"}, "4.3.0"}}});
+            encoded(value{value_map{{symbol{"product"}, product}, {symbol{"version"}, version}}});
         auto connecting = in_background([&] {
             return container.connect(peer.url(),
                                      {.outgoing_frame_max = 512, .audit = client::audit_mode::off});
@@ -204,6 +205,21 @@ TEST(PeerThatMishandlesLoweredCredit, HasItsMessageWithoutCreditDelivered)
     rig.peer.deliver(0, octets("extra"));
     EXPECT_EQ(text_of(from.receive(10s).body()), "extra");
     EXPECT_EQ(rig.peer.skip_to<flow>()->delivery_count, sequence_number{1});
+}
+
+TEST(PeerThatDropsFramesAtAnEnd, GetsTheEndOnlyAfterItHasAnsweredEachDetach)
+{
+    product_rig rig{"RabbitMQ", {}, "3.10.8"};
+    auto const from = rig.receiver();
+    rig.peer.skip_to<flow>();
+    auto ending = in_background([&] { rig.session.end(); });
+    ASSERT_EQ(rig.peer.next().descriptor(), descriptor_of<detach>);
+    rig.peer.send(flow{.incoming_window = 2048, .outgoing_window = 2048, .echo = true});
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<flow>);
+    rig.peer.send(detach{});
+    rig.peer.skip_to<end>();
+    rig.peer.send(end{});
+    EXPECT_TRUE(get(ending).value);
 }
 
 TEST(PeerThatOverrunsTheWindow, HasItsMessageDelivered)

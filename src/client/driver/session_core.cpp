@@ -233,6 +233,10 @@ void session_core::remove(link_core& l)
 {
     connection_->retire(l.shared_from_this());
     std::erase_if(links_, [&](auto const& held) { return held.get() == &l; });
+    if (end_is_deferred_ && !ended() && engine_ && !awaits_detach()) {
+        end_is_deferred_ = false;
+        std::ignore = engine_->end();
+    }
 }
 
 void session_core::handle(engine::event const& e)
@@ -305,7 +309,16 @@ void session_core::begin_end(amqp_error why, bool overtake)
         return;
     end_links(!overtake);
     advance(life_event::close_requested);
-    std::ignore = engine_->end(std::move(why), overtake);
+    end_is_deferred_ = !overtake && awaits_detach();
+    if (!end_is_deferred_)
+        std::ignore = engine_->end(std::move(why), overtake);
+}
+
+/// Once such a peer has answered each detach, it has nothing left to write ahead of its end.
+bool session_core::awaits_detach() const noexcept
+{
+    return connection_->profile().drops_frames_at_end
+           && std::ranges::any_of(links_, [](auto const& l) { return l->closing(); });
 }
 
 void session_core::end_links(bool orderly)

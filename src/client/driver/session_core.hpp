@@ -101,6 +101,7 @@ private:
     void report_stall();
     failure_ptr why_ended(std::error_code code) const;
     void begin(call<> c);
+    bool awaits_detach() const noexcept;
     void give_up_end(call<> c, std::error_code why);
     void give_up(std::error_code why, char const* what);
     void fail(failure_ptr const& why);
@@ -145,6 +146,7 @@ private:
     session_recovery recovery_;
     failure_ptr last_end_;  // that was retried
     std::uint64_t attaches_ = 0;
+    bool end_is_deferred_ = false;  // while awaits_detach()
     [[maybe_unused]] cache_gap before_handlers_;
     session_handlers message_handlers_;
 };

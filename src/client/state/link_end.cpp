@@ -47,13 +47,15 @@ end_plan plan_close(end_facts const& link, bool orderly) noexcept
     return plan;
 }
 
-/// The end of a session needs no detach, unless the peer would mistreat the unsettled messages.
+/// The end of a session needs no detach, unless the peer would mistreat the unsettled messages,
+/// or could lose its answer behind deliveries.
 end_plan plan_session_end(end_facts const& link, bool orderly, peer_profile const& peer) noexcept
 {
     auto plan = plan_last_frames(link, orderly);
     if (!link.is_receiver || !link.has_engine_link)
         return plan;
-    if (orderly && peer.fails_prefetch_without_detach && link.phase == phase::open) {
+    auto const needs_detach = peer.fails_prefetch_without_detach || peer.drops_frames_at_end;
+    if (orderly && needs_detach && link.phase == phase::open) {
         plan.detach = detach_frame(link, false);
         plan.link = end_plan::result::awaits_peer;
         return plan;

@@ -21,6 +21,8 @@ struct peer_profile {
     bool has_management_node = false;
     /// It repeats an attach in its answer even if that exceeds this side's max-frame-size.
     bool overruns_frame_size = false;
+    /// At the end of a session it drops the frames that it has yet to write, also its answers.
+    bool drops_frames_at_end = false;
 
     // ---- sources
 
