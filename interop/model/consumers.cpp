@@ -123,6 +123,34 @@ TEST_F(BrokerJConsumer, CommitsAnAcceptanceInATransactionOfAnotherSession)
     EXPECT_EQ(handled.size(), 20u);
 }
 
+TEST_F(AnyBrokerConsumer, KeepsTheOrderOfOneWorkerAcrossRollbacks)
+{
+    auto const session = connection.begin();
+    int tries = 0;
+    auto const handle = [&](delivery const& d) {
+        auto const fails = ++tries % 20 == 3;  // The last message is among them.
+        if (peer.admin()) {                    // RabbitMQ has no transactions.
+            fails ? d.release() : record(d);
+            return fail_if(fails);
+        }
+        auto const work = session.begin_transaction();
+        work.accept(d);
+        fail_if(fails);
+        work.commit();
+        record(d);
+    };
+    for (auto const adaptive : {true, false}) {
+        auto const consuming = connection.consume(orders(60, queue_type::classic), handle,
+                                                  {.adaptive_prefetch = adaptive});
+        EXPECT_TRUE(handles(60));
+        consuming.stop();
+        EXPECT_TRUE(std::ranges::is_sorted(handled)) << testing::PrintToString(handled);
+        tries = 0;
+        handled.clear();
+        distinct.clear();
+    }
+}
+
 // Broker-J redelivers a rejected message at once.
 TEST_F(AnyBrokerConsumer, IsNotKeptBusyByMessagesThatItHasRejected)
 {

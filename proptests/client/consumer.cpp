@@ -203,6 +203,34 @@ RC_GTEST_PROP(ConsumerPromise, AGroupRunsOneAtATimeAndInOrder, ())
         RC_ASSERT(count_good(s, seen, is_pending) == 0u);
 }
 
+RC_GTEST_PROP(ConsumerPromise, OneWorkerKeepsTheOrderAcrossRetriesAndRollbacks, ())
+{
+    auto s = any_setting();
+    s.rules = {.ordered_groups = one_in(2)};
+    s.consumers = 1;
+    s.rolls_back = !one_in(4);
+    s.returns_to_tail = false;
+    s.delivery_limit = 0;
+    for (auto& pause : s.pauses) pause.to = std::min(pause.to, pause.from + 5s);
+    add_jobs(s, 0);
+    auto const every = any_of({1u, 3u, 20u});
+    for (auto& j : s.jobs) j.fails = one_in(every) ? any_of({1u, 3u}) : 0;
+    auto const seen = play(s);
+    RC_ASSERT(seen.passed == 0u);
+    RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+}
+
+RC_GTEST_PROP(ConsumerPromise, ARollbackThatDoesNotComeBackStopsNoOtherMessage, ())
+{
+    auto s = any_setting();
+    s.rules.concurrency = 1;
+    s.rolls_back = true;
+    s.reconnects.clear();
+    s.delivery_limit = 1;
+    add_jobs(s, 30);
+    RC_ASSERT(count_good(s, play(s), is_undone) == 0u);
+}
+
 RC_GTEST_PROP(ConsumerPromise, HeldMessagesAreBoundedInNumberAndBytes, ())
 {
     auto s = any_setting();
@@ -234,6 +262,15 @@ TEST(ConsumerDefaults, ReturnPoisonWhileAnotherMessageIsRetried)
     auto const seen =
         world{s}.run(10min, [](observations const& now) { return now.jobs[31].done; });
     EXPECT_GT(seen.jobs.front().given_back, 0u);
+}
+
+TEST(ConsumerDefaults, TakeFewMessagesInSearchOfRollbacksThatGoElsewhere)
+{
+    scenario s{.fixed_window = 10, .rolls_back = true, .has_ids = true, .delivery_limit = 1};
+    for (std::size_t n = 0; n < 600; ++n) s.jobs.push_back({.is_bad = n % 2 == 0});
+    auto const seen = world{s}.run(10s, [](observations const&) { return false; });
+    EXPECT_EQ(count_good(s, seen, is_undone), 0u);
+    EXPECT_LE(seen.taken_most, 20u);
 }
 
 TEST(ConsumerDefaults, DelayARejectedMessageThatComesAgain)

@@ -26,6 +26,7 @@ struct job {
     std::size_t content = 0;  ///< jobs without ids can have the same
     std::size_t size = 1;
     clock_time takes{1};
+    std::uint32_t fails = 0;  ///< so many of its first tries
 };
 struct interval {
     clock_time from{};
@@ -66,6 +67,7 @@ struct observations {
     std::size_t taken_bytes_most = 0;
     std::size_t passed_in_stream = 0;
     std::size_t passed_in_group = 0;
+    std::size_t passed = 0;
     std::size_t steps_in_pause = 0;
     std::size_t takes_without_backoff = 0;
     bool was_full = false;
@@ -207,6 +209,9 @@ private:
         for (; step.what != action::wait && (step.what != action::take || !c.inbox.empty());
              step = c.policy.next(now_)) {
             seen_.steps_in_pause += paused_ ? 1 : 0;
+            if (step.what == action::run && !plan_.rules.ordered_groups
+                && !c.policy.has_failed(step.message))
+                note_probe(c);
             carry_out(c, step.what == action::take ? take(c) : step);
         }
         if (auto const due = c.policy.deadline(now_); due && (c.timer <= now_ || *due < c.timer))
@@ -239,15 +244,21 @@ private:
         }
         seen_.taken_most = std::max(seen_.taken_most, c.taken.size());
         seen_.taken_bytes_most = std::max(seen_.taken_bytes_most, bytes);
-        if (step.what == action::run && c.first_failures_in_a_row > 1
+        if (step.what == action::run)
+            note_probe(c);
+        return step;
+    }
+
+    void note_probe(consumer& c)
+    {
+        if (c.first_failures_in_a_row > 1
             && now_ - std::exchange(c.last_probe, now_) < std::min(50ms, plan_.rules.backoff_max))
             ++seen_.takes_without_backoff;
-        return step;
     }
 
     void carry_out(consumer& c, consumer_policy::step step)
     {
-        if (step.what == action::wait)
+        if (step.what == action::wait || step.what == action::hold)
             return;
         auto const n = c.taken.at(step.message).job;
         if (step.what == action::run)
@@ -267,6 +278,7 @@ private:
         for (std::size_t earlier = 0; j.group != 0 && earlier < n; ++earlier)
             if (plan_.jobs[earlier].group == j.group && !seen_.jobs[earlier].has_left())
                 ++seen_.passed_in_group;
+        seen_.passed += n > 0 && !seen_.jobs[n - 1].has_left() ? 1 : 0;
         if (auto& blocked = seen_.jobs[n].blocked; c.policy.blocks_others(message))
             blocked = interval{blocked ? blocked->from : now_, now_};
         seen_.running_most = std::max(seen_.running_most, c.policy.running());
@@ -278,7 +290,8 @@ private:
         auto const d = c.taken.at(message);
         auto const is_down = std::ranges::any_of(
             plan_.outages, [&](interval const& o) { return o.from <= now_ && now_ < o.to; });
-        if (is_down || plan_.jobs[d.job].is_bad)
+        if (is_down || plan_.jobs[d.job].is_bad
+            || seen_.jobs[d.job].tries <= plan_.jobs[d.job].fails)
             return fail(c, message, d);
         if (!d.stale)
             leave(seen_.jobs[d.job].done);
@@ -297,7 +310,8 @@ private:
                                               : custody::here;
         c.taken.at(message).failed = true;
         c.first_failures_in_a_row += c.policy.has_failed(message) ? 0 : 1;
-        auto const what = c.policy.on_failure(message, identify(d), where, now_).what;
+        auto const prefetched = c.inbox.size() + c.link.credit + c.prefetch.window();
+        auto const what = c.policy.on_failure(message, identify(d), where, now_, prefetched).what;
         if (where == custody::rolled_back)
             requeue(d.job, plan_.returns_to_tail);
         if (what == verdict::reject)

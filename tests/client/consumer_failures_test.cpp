@@ -153,6 +153,27 @@ TEST_F(ConsumerFailures, ARollbackIsFollowedByABackoff)
     EXPECT_EQ(length("dead"), 0u);
 }
 
+TEST_F(ConsumerFailures, OneWorkerKeepsTheOrderAcrossRollbacksWithAnyPrefetch)
+{
+    for (auto const window : {0u, 1u, 10u}) {
+        fill_orders(40);
+        client::consumer_options options{.adaptive_prefetch = window == 0};
+        options.receiver.credit_window = window;
+        std::vector<int> handled;
+        int tries = 0;
+        auto const handle = [&](delivery const& d) {
+            auto const transaction = session.begin_transaction();
+            transaction.accept(d);
+            fail_if(++tries % 15 == 3 || tries == 5);
+            transaction.commit();
+            handled.push_back(number(d));
+        };
+        finish(connection.consume("q", handle, options));
+        EXPECT_EQ(handled.size(), 40u);
+        EXPECT_TRUE(std::ranges::is_sorted(handled)) << window << testing::PrintToString(handled);
+    }
+}
+
 TEST_F(ConsumerFailures, AFailedMessageIsNotPassedIfItsSourceDoesNotRedeliver)
 {
     fill_orders(5);

@@ -25,6 +25,7 @@ public:
 
     message_identity identify(delivery const& d, message_view const& sections) const;
     bool redelivers_rejected() const noexcept { return peer_.redelivers_rejected; }
+    bool withholds_rolled_back() const noexcept { return peer_.withholds_rolled_back; }
     /// After the handler has thrown.
     consumer_policy::custody custody_of(delivery const& d, message_view const& sections) const;
     /// Returns it as a failed delivery.

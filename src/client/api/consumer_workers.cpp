@@ -32,6 +32,7 @@ consumer_workers::consumer_workers(receiver_core& link, consumer_handler handler
       handler_{std::move(handler)},
       is_coroutine_{std::holds_alternative<consumer_coroutine>(handler_)},
       concurrency_{options.concurrency},
+      fixed_prefetch_{options.adaptive_prefetch ? 0 : options.receiver.credit_window},
       skips_expired_{options.skip_expired},
       source_{link, options.receiver},
       policy_{rules_of(options)},
@@ -123,6 +124,8 @@ void consumer_workers::work(lease const& alive)
             return rest(lock, alive, step.what == action::take, now);
         if (step.what == action::run)
             run(lock, alive, step.message);
+        else if (step.what == action::hold)
+            let_others_pass(step.message);
         else if (step.what == action::give_back)
             give_back(lock, step.message);
         else
@@ -201,6 +204,34 @@ void consumer_workers::let_others_pass(slot message)
         link_.exclude_from_window(held.handle);
 }
 
+/// One at a time, because each credit that the redelivery does not use lengthens the line.
+void consumer_workers::make_room_for_redelivery()
+{
+    for (auto const& [arrived, message] : policy_.line())
+        if (auto& held = messages_[message]; !std::exchange(held.is_outside_window, true))
+            return link_.exclude_from_window(held.handle);
+}
+
+/// A drain turns a fixed prefetch off, and an adaptive one until a receive waits.
+void consumer_workers::request_redelivery(guard& lock)
+{
+    lock.unlock();
+    link_.start_drain(nullptr);
+    if (fixed_prefetch_ != 0)
+        link_.request_credit(flow_request::window | fixed_prefetch_);
+    lock.lock();
+}
+
+/// At most so many messages have been requested and not taken, or are requested next.
+std::size_t consumer_workers::prefetched() const noexcept
+{
+    if (fixed_prefetch_ != 0)
+        return fixed_prefetch_;
+    auto const link = link_.counters();
+    auto const held = std::min<std::size_t>(link.unsettled, policy_.held().size());
+    return link.unsettled - held + link.credit + link.prefetch;
+}
+
 /// A release can count towards a delivery limit, so a pause or a stall causes none. While it
 /// probes, the fault may be local, and other instances should get the untried messages.
 void consumer_workers::update_prefetch()
@@ -226,8 +257,13 @@ void consumer_workers::rest(guard& lock, lease const& alive, bool wants_message,
     auto due = std::min(policy_.deadline(now).value_or(never), log_.deadline().value_or(never));
     if (!wants_message && policy_.running() == 0)
         due = std::min(due, now + link_check_interval);
-    if (wants_message && !receiving_)
+    if (wants_message && !receiving_) {
+        if (policy_.seeks_redelivery())
+            make_room_for_redelivery();
         await_message(lock, alive);
+    }
+    if (wants_message && !stopped_ && std::exchange(redelivery_is_withheld_, false))
+        request_redelivery(lock);
     if (due != never && !has_ended && !stopped_ && (!timer_ || due < timer_due_))
         await_time(lock, alive, due, now);
 }
@@ -390,8 +426,10 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
     auto const now = read_clock();
     ++failed_tries_;
     messages_[message].label = label;
-    auto const ruling = policy_.on_failure(message, identity, where, now);
+    auto const ruling = policy_.on_failure(message, identity, where, now, prefetched());
     log_.on_failure(label, cause, ruling, where);
+    if (where == consumer_policy::custody::rolled_back && source_.withholds_rolled_back())
+        redelivery_is_withheld_ = true;
     if (where == consumer_policy::custody::consumed && outcome_given(d) == outcome_kind::rejected)
         note_rejection(d, 0, rejection_by_handler(d));
     if (ruling.what == verdict::reject)

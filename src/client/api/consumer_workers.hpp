@@ -51,6 +51,9 @@ private:
     consumer_policy::step admit(delivery d, clock_time now);
     void drop_lost(clock_time now);
     void let_others_pass(slot message);
+    void make_room_for_redelivery();
+    void request_redelivery(guard& lock);
+    std::size_t prefetched() const noexcept;
     void update_prefetch();
     void rest(guard& lock, lease const& alive, bool wants_message, clock_time now);
     void await_message(guard& lock, lease const& alive);
@@ -70,6 +73,7 @@ private:
     consumer_handler handler_;
     bool const is_coroutine_;
     std::size_t const concurrency_;
+    std::uint32_t const fixed_prefetch_;  // 0: adaptive
     bool const skips_expired_;
     consumer_source const source_;
     std::weak_ptr<void> lease_;
@@ -86,6 +90,7 @@ private:
     bool source_ended_ = false;
     bool stopped_ = false;
     bool keeps_prefetch_ = false;
+    bool redelivery_is_withheld_ = false;
     std::uint64_t failed_tries_ = 0;
     std::optional<std::chrono::system_clock::time_point> last_success_;
 };

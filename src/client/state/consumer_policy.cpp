@@ -25,6 +25,8 @@ constexpr int set_aside_tries_per_backoff = 10;
 constexpr backoff rollback_backoff{
     .first = first_retry_delay, .max = std::chrono::minutes{10}, .factor = 4};
 constexpr clock_time redelivery_wait_min{1'000};
+/// A broker may send so many messages beyond the prefetch before a rollback takes effect.
+constexpr std::size_t arrivals_during_rollback = 8;
 
 consumer_rules with_finite_times(consumer_rules rules) noexcept
 {
@@ -40,6 +42,13 @@ consumer_policy::consumer_policy(consumer_rules rules)
       backoff_{.first = first_retry_delay, .max = rules_.backoff_max},
       memory_{rules.remembered_max}
 {
+}
+
+void consumer_policy::set_paused(bool paused) noexcept
+{
+    paused_ = paused;
+    if (paused && gap_)
+        gap_->sought_since.reset();
 }
 
 // ---- choosing the next step
@@ -59,6 +68,11 @@ consumer_policy::step consumer_policy::next(clock_time now)
         }
         move_to(*message, stage::set_aside, now);
     }
+    review_gap(now);
+    if (!gap_ && !line_.empty() && may_start() && blockers_ == 0 && now >= next_take_) {
+        auto const first = begin(line_.begin()->second, now);
+        return first.what == action::run ? first : step{action::hold, first.message};
+    }
     auto const may_take = may_start() && !is_stalled() && now >= next_take_;
     if (!may_take)
         idle_since_.reset();
@@ -70,7 +84,25 @@ consumer_policy::step consumer_policy::next(clock_time now)
     if (!may_take)
         return {};
     idle_since_ = idle_since_.value_or(now);
+    if (gap_)
+        gap_->sought_since = gap_->sought_since.value_or(now);
     return {action::take};
+}
+
+clock_time consumer_policy::gap::end() const noexcept
+{
+    return sought_since ? std::min(retry_until, *sought_since + redelivery_wait_min) : retry_until;
+}
+
+/// A message that does not come back may have gone to another consumer, or to the end of the queue.
+/// Seeking the next one would then only lengthen the line, which no other consumer can help with.
+void consumer_policy::review_gap(clock_time now)
+{
+    if (gap_ && (gap_->arrivals_left == 0 || now >= gap_->end() || is_full())) {
+        gap_.reset();
+        missed_gap_ = true;
+    }
+    missed_gap_ = missed_gap_ && !line_.empty();
 }
 
 /// Returned messages come back first, and could use up a small prefetch. Each return therefore
@@ -141,6 +173,8 @@ std::optional<clock_time> consumer_policy::deadline(clock_time now) const
             consider(set_aside_, std::max(next_set_aside_, rest_until_));
         if (next_take_ > now)
             first = std::min(first, next_take_);
+        if (gap_)
+            first = std::min(first, gap_->end());
     }
     return first == clock_time::max() ? std::nullopt : std::optional{first};
 }
@@ -177,6 +211,8 @@ consumer_policy::step consumer_policy::on_arrival(arrival const& message, clock_
     auto& e = entries_[made];
     if (message.identity)
         recognise(e, *message.identity, now);
+    if (gap_ && message.identity && message.identity->fingerprint == gap_->fingerprint)
+        gap_.reset();
     last_arrival_ = now;
     if (e.past.failures == 0 && !e.past.expired)
         returns_allowed_ = std::min(returns_allowed_ + 1, rules_.held_max);
@@ -190,13 +226,23 @@ consumer_policy::step consumer_policy::on_arrival(arrival const& message, clock_
         remove(made, now);
         return rejection;
     }
-    if (is_ordered(e) && (*e.group)->second.front() != made)
-        move_to(made, stage::behind_group);
-    else if (e.past.failures > 0)
-        schedule(made, now);
-    else
-        return start(made, now);
+    if (!gap_)
+        return begin(made, now);
+    --gap_->arrivals_left;
+    move_to(made, stage::in_line);
     return {action::wait, made};
+}
+
+consumer_policy::step consumer_policy::begin(slot message, clock_time now)
+{
+    auto const& e = entries_[message];
+    if (is_ordered(e) && (*e.group)->second.front() != message)
+        move_to(message, stage::behind_group);
+    else if (e.past.failures > 0)
+        schedule(message, now);
+    else
+        return start(message, now);
+    return {action::wait, message};
 }
 
 void consumer_policy::recognise(entry& e, message_identity const& identity, clock_time now)
@@ -305,7 +351,8 @@ void consumer_policy::expect_rejected(message_identity const& identity, std::uin
 }
 
 consumer_policy::ruling consumer_policy::on_failure(slot message, message_identity const& identity,
-                                                    custody where, clock_time now)
+                                                    custody where, clock_time now,
+                                                    std::size_t prefetched)
 {
     auto& e = entries_[message];
     end_try(e);
@@ -316,7 +363,7 @@ consumer_policy::ruling consumer_policy::on_failure(slot message, message_identi
     if (where == custody::lost) {
         on_lost(message, now);
     } else if (where == custody::rolled_back) {
-        on_rollback(message, now);
+        on_rollback(message, now, prefetched);
     } else if (where == custody::consumed || is_spent(e)) {
         out.what = where == custody::consumed ? verdict::gone : verdict::reject;
         remove(message, std::max(now, next_take_));
@@ -359,7 +406,7 @@ void consumer_policy::count_failure(entry& e, clock_time now)
                    : now + rules_.backoff_max;
 }
 
-void consumer_policy::on_rollback(slot message, clock_time now)
+void consumer_policy::on_rollback(slot message, clock_time now, std::size_t prefetched)
 {
     auto& e = entries_[message];
     rolls_back_ = true;
@@ -369,6 +416,12 @@ void consumer_policy::on_rollback(slot message, clock_time now)
     e.past.due = std::max(e.past.due, now + (is_poison ? return_delay() : delay));
     next_take_ = std::max(next_take_, now + backoff_.delay(probes_));
     memory_.remember(e.identity, e.past);
+    if (e.past.due > e.past.retry_until && e.at == stage::retrying && new_failures_ > 0)
+        outlasted_retry_ = true;
+    if (rules_.concurrency == 1 && may_retry(e, e.past.due) && !gap_ && !missed_gap_)
+        gap_ = gap{.fingerprint = e.identity.fingerprint,
+                   .arrivals_left = prefetched + arrivals_during_rollback,
+                   .retry_until = e.past.retry_until};
     if (is_ordered(e))
         move_to(message, stage::awaited, now + redelivery_wait_min);
     else
@@ -398,10 +451,7 @@ void consumer_policy::schedule(slot message, clock_time earliest)
 {
     auto const& e = entries_[message];
     auto const due = std::max(e.past.due, earliest);
-    // Only set-aside messages collect strikes quickly, which must happen before it is full.
-    auto const is_crowded = rules_.concurrency > 1 && exceeds_share(2);
-    auto const retries =
-        due <= e.past.retry_until && e.at != stage::set_aside && !outlasted_retry_ && !is_crowded;
+    auto const retries = may_retry(e, due);
     move_to(message,
             e.past.failures == 0               ? stage::ready
             : retries || !e.past.redeliverable ? stage::retrying
@@ -419,6 +469,8 @@ void consumer_policy::move_to(slot message, stage to, clock_time due)
     e.due = due;
     if (auto* const table = timetable_of(to))
         table->emplace(due, message);
+    if (to == stage::in_line)
+        line_.emplace(e.arrived, message);
     // A try without a backoff must not use up an attempt.
     if (to == stage::set_aside && e.past.strikes < strikes_of_poison && rules_.attempts_max == 0)
         suspects_.emplace(e.past.suspect_since, message);
@@ -433,6 +485,8 @@ void consumer_policy::unlist(slot message)
     if (auto* const table = timetable_of(e.at)) {
         table->erase({e.due, message});
         suspects_.erase({e.past.suspect_since, message});
+    } else if (e.at == stage::in_line) {
+        line_.erase(e.arrived);
     }
 }
 
@@ -491,6 +545,14 @@ bool consumer_policy::exceeds_share(std::size_t divisor) const noexcept
 bool consumer_policy::is_spent(entry const& e) const noexcept
 {
     return rules_.attempts_max != 0 && e.past.attempts >= rules_.attempts_max;
+}
+
+bool consumer_policy::may_retry(entry const& e, clock_time due) const noexcept
+{
+    // Only set-aside messages collect strikes quickly, which must happen before it is full.
+    auto const is_crowded = rules_.concurrency > 1 && exceeds_share(2);
+    return due <= e.past.retry_until && e.at != stage::set_aside && !outlasted_retry_
+           && !is_crowded;
 }
 
 bool consumer_policy::may_return(entry const& e) const noexcept

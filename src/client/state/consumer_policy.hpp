@@ -24,12 +24,14 @@ struct consumer_rules {
 };
 
 /// A state machine without threads, clock or link. A message is *held* once it has failed or has
-/// had to wait for its group. Promises, tested in proptests/client/consumer.cpp:
+/// had to wait for another. Promises, tested in proptests/client/consumer.cpp:
 ///  1. Only a message that fails while others succeed is returned, so an outage uses no deliveries.
 ///     A failed message that the source would not redeliver is never passed.
 ///  2. New messages pass failed ones, after one `retry_for` at most, until the limits are reached.
 ///  3. With `ordered_groups`, a group's messages run one at a time, in the order of arrival.
 ///  4. No message is taken while the held ones are at a limit.
+///  5. One worker keeps the order until a message is set aside. After a rollback that needs a
+///     prompt redelivery from the head of the queue.
 ///
 /// A *strike* is a failed try that directly follows the success of a try which began after the
 /// message's previous strike or first failure. One outage causes no strike, and the start of each
@@ -48,6 +50,7 @@ public:
         wait,       ///< for an event or deadline()
         take,       ///< call on_arrival() if there is a message
         run,        ///< try the message, and report the result
+        hold,       ///< it has left the line, and waits for its group or its retry
         give_back,  ///< return it as a failed delivery; it has left
         reject,     ///< it has left
     };
@@ -95,8 +98,9 @@ public:
     void on_success(slot message, clock_time now);
     /// It was rejected or returned on purpose, which says nothing about an outage.
     void on_declined(slot message, clock_time now);
-    ruling on_failure(slot message, message_identity const& identity, custody where,
-                      clock_time now);
+    /// @param prefetched how many messages may arrive before one that was rolled back
+    ruling on_failure(slot message, message_identity const& identity, custody where, clock_time now,
+                      std::size_t prefetched = 0);
     /// @returns true to return it now; false if it has come back before, and is held for a backoff
     bool on_expired(slot message, message_identity const& identity, clock_time now);
     /// The broker has taken it back. Also for a held message that is not running.
@@ -105,14 +109,14 @@ public:
     /// and then rejected again if `attempts` have reached the limit, or else tried again.
     void expect_rejected(message_identity const& identity, std::uint64_t attempts);
 
-    void set_paused(bool paused) noexcept { paused_ = paused; }
+    void set_paused(bool paused) noexcept;
 
     /// When next() has more to do without an event. @pre next(now) returned `wait` or `take`
     std::optional<clock_time> deadline(clock_time now) const;
     bool needs_group() const noexcept;
     bool needs_identity() const noexcept
     {
-        return memory_.size() > 0 || rolls_back_ || !awaited_.empty();
+        return memory_.size() > 0 || rolls_back_ || !awaited_.empty() || gap_;
     }
     /// Whether two messages of one group were in progress at once.
     bool groups_overlapped() const noexcept { return groups_overlapped_; }
@@ -128,12 +132,21 @@ public:
     std::map<std::uint64_t, slot> const& held() const noexcept { return held_; }
     bool is_running(slot message) const { return entries_[message].running; }
     bool has_failed(slot message) const { return entries_[message].past.failures > 0; }
-    bool blocks_others(slot message) const { return entries_[message].blocks; }
+    /// Such a message keeps its place in a fixed prefetch.
+    bool blocks_others(slot message) const
+    {
+        return entries_[message].blocks || entries_[message].at == stage::in_line;
+    }
+    /// Whether it takes messages only to reach one that was rolled back, which needs credit.
+    bool seeks_redelivery() const noexcept { return gap_.has_value(); }
+    /// The messages that it took meanwhile, in the order of arrival.
+    std::map<std::uint64_t, slot> const& line() const noexcept { return line_; }
     census count() const noexcept;
 
 private:
     enum class stage : std::uint8_t {
         fresh,
+        in_line,  ///< it arrived ahead of an older message that was rolled back
         behind_group,
         ready,  ///< it has become the first of its group
         retrying,
@@ -162,8 +175,19 @@ private:
         message_identity identity{};
         failure_history past{};
     };
+    /// The place in the order of a single worker that a rollback has left open.
+    struct gap {
+        std::uint64_t fingerprint = 0;
+        std::size_t arrivals_left = 0;
+        clock_time retry_until{};
+        std::optional<clock_time> sought_since{};
+
+        clock_time end() const noexcept;
+    };
 
     slot admit(arrival const& message);
+    step begin(slot message, clock_time now);
+    void review_gap(clock_time now);
     void recognise(entry& e, message_identity const& identity, clock_time now);
     std::optional<slot> next_return(clock_time now);
     std::optional<slot> next_retry(clock_time now);
@@ -171,7 +195,7 @@ private:
     step start(slot message, clock_time now);
     void end_try(entry& e) noexcept;
     void count_failure(entry& e, clock_time now);
-    void on_rollback(slot message, clock_time now);
+    void on_rollback(slot message, clock_time now, std::size_t prefetched);
     verdict keep_failed(slot message, clock_time now);
     void schedule(slot message, clock_time earliest);
     void move_to(slot message, stage to, clock_time due = {});
@@ -183,6 +207,7 @@ private:
     bool exceeds_share(std::size_t divisor) const noexcept;
     bool is_ordered(entry const& e) const noexcept { return rules_.ordered_groups && e.group; }
     bool is_spent(entry const& e) const noexcept;
+    bool may_retry(entry const& e, clock_time due) const noexcept;
     bool may_return(entry const& e) const noexcept;
     bool may_start() const noexcept { return !paused_ && running_ < rules_.concurrency; }
     bool may_start_set_aside() const noexcept;
@@ -195,7 +220,10 @@ private:
     std::vector<slot> free_slots_;
     group_map groups_;
     std::map<std::uint64_t, slot> held_;
-    timetable retries_;  // `ready` and `retrying`
+    std::map<std::uint64_t, slot> line_;
+    std::optional<gap> gap_;
+    bool missed_gap_ = false;  // until the line is empty
+    timetable retries_;        // `ready` and `retrying`
     timetable set_aside_;
     timetable returns_;
     timetable awaited_;

@@ -64,6 +64,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.attach_can_stall_session = rabbitmq4;
     p.fails_prefetch_without_detach = classic;
     p.drops_transactional_outcomes_on_detach = classic;
+    p.withholds_rolled_back = classic;
     p.silence_needs_new_connection = broker_j;
     return p;
 }

@@ -82,6 +82,9 @@ struct peer_profile {
     bool fails_prefetch_without_detach = false;
     /// A commit leaves out the outcomes that were given on a link that has detached since.
     bool drops_transactional_outcomes_on_detach = false;
+    /// After a rollback on another session, it redelivers only with the link's next delivery,
+    /// outcome or drain.
+    bool withholds_rolled_back = false;
 
     // ---- link recovery
 
