@@ -40,6 +40,8 @@ amqp_error fault_of_either(Terminus const& t, std::string const& which)
 template <class Good>
 bool all_of(raw_value map, Good good) noexcept
 {
+    if (map.empty())  // Most sections are absent.
+        return true;
     for (map_reader entries{map}; auto const e = entries.next();)
         if (!good(*e))
             return false;

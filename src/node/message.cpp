@@ -3,6 +3,7 @@
 
 #include "node/checks.hpp"
 
+#include <sluice/codec/codec.hpp>
 #include <sluice/codec/value.hpp>
 #include <sluice/codec/writer.hpp>
 
@@ -12,15 +13,11 @@ namespace {
 constexpr std::size_t comparisons_max = 1'000'000;  // of keys, when annotations are combined
 
 /// Moves `at` past the section if it is this one. @pre the message is well-formed
-void pass(bytes_view octets, std::uint32_t& at, std::uint64_t code, std::string_view name)
+void pass(bytes_view octets, std::uint32_t& at, std::uint64_t code)
 {
     auto rest = octets.subspan(at);
-    if (skip_value(rest))
-        return;
-    auto const end = octets.size() - rest.size();
-    auto const section = as_described({octets.subspan(at, end - at)});
-    if (section && section->is(code, name))
-        at = static_cast<std::uint32_t>(end);
+    if (peek_descriptor(rest) == code && !skip_value(rest))
+        at = static_cast<std::uint32_t>(octets.size() - rest.size());
 }
 
 }  // namespace
@@ -58,11 +55,11 @@ std::error_code message::look_into(clock_time now, std::int64_t wall)
         if (left < distant)
             expires_at_ = std::min(expires_at_, now + clock_time{left});
     }
-    pass(octets_, header_end_, 0x70, "amqp:header:list");
+    pass(octets_, header_end_, 0x70);
     deliveries_end_ = header_end_;
-    pass(octets_, deliveries_end_, 0x71, "amqp:delivery-annotations:map");
+    pass(octets_, deliveries_end_, 0x71);
     annotations_end_ = deliveries_end_;
-    pass(octets_, annotations_end_, 0x72, "amqp:message-annotations:map");
+    pass(octets_, annotations_end_, 0x72);
     return {};
 }
 
