@@ -35,13 +35,13 @@ void send_window::send(client::sender const& to, bytes message, client::send_opt
         std::lock_guard const lock{mutex_};
         index = totals_.sent++;
         bytes_ += size;
-        limits_.on_queued(index, {in_flight(), bytes_}, std::chrono::steady_clock::now);
+        limits_.on_queued(index, {in_flight(), bytes_}, now_);
     }
     to.async_send(client::encoded_message{std::move(message)}, std::move(options),
                   [this, to, size, lines, index](client::error_code ec, client::outcome o) {
                       std::lock_guard const lock{mutex_};
                       bytes_ -= size;
-                      limits_.on_outcome(index, std::chrono::steady_clock::now);
+                      limits_.on_outcome(index, now_);
                       auto const good = totals_.accepted + totals_.settled;
                       if (ec == make_error_code(error::message_size_exceeded)) {
                           totals_.count(ec, oversize_text(to, size));

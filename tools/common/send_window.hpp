@@ -46,12 +46,16 @@ struct input_lines {
 /// Thread-safe. Has to outlive the container of its sender, whose threads call it.
 class send_window {
 public:
+    using clock_function = std::chrono::steady_clock::time_point (*)();
+
     /// No send starts while this many bytes are in flight.
     static constexpr std::size_t bytes_max = std::size_t{64} << 20;
 
     /// @param in_flight_max unset: the limit grows while it is less than two round trips
-    explicit send_window(std::optional<std::size_t> in_flight_max)
-        : limits_{{in_flight_max.value_or(1000), bytes_max},
+    explicit send_window(std::optional<std::size_t> in_flight_max,
+                         clock_function now = std::chrono::steady_clock::now)
+        : now_{now},
+          limits_{{in_flight_max.value_or(1000), bytes_max},
                   {in_flight_max.value_or(64'000), bytes_max}}
     {
     }
@@ -85,6 +89,7 @@ private:
 
     bool has_room() const noexcept { return !limits_.is_full({in_flight(), bytes_}); }
 
+    clock_function now_;        // times round trips
     mutable std::mutex mutex_;  // of what follows
     std::condition_variable changed_;
     client::detail::pipeline_limits limits_;
