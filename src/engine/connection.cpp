@@ -306,6 +306,7 @@ void connection::recycle(bytes spent) noexcept
 
 [[gnu::noinline]] void connection::discard_large_body(incoming_delivery& d) noexcept
 {
+    d.later_parts_.clear();
     if (bodies_)
         bodies_->discard(d);
     else

@@ -82,10 +82,11 @@ std::size_t connection::receive(bytes_view in, time_point now)
         start_output();
     std::size_t taken = 0;
     auto const between = options_.writes_between;
+    auto const before = std::exchange(last_received_, now);  // Sessions time their frames by it.
     while (taken < in.size() && events_.size() < options_.events_max && !(between && must_wait()))
         taken += reader_.empty() ? take(in.subspan(taken)) : take_any(in.subspan(taken));
-    if (taken > 0)
-        last_received_ = now;
+    if (taken == 0)
+        last_received_ = before;
     counters_.bytes_received += taken;
     return taken;
 }

@@ -1,5 +1,6 @@
 // Counting, checking and putting together what a session receives.
 #include "detail/body_assembler.hpp"
+#include "detail/stream_window.hpp"
 #include "detail/transition.hpp"
 
 #include <sluice/engine/connection.hpp>
@@ -16,6 +17,8 @@ delivery_inbox::delivery_inbox(session& owner, session_options const& options) n
 {
 }
 
+delivery_inbox::~delivery_inbox() = default;
+
 void delivery_inbox::on_begin(transfer_id first) noexcept
 {
     next_incoming_id_ = first;
@@ -31,14 +34,25 @@ std::optional<transfer_id> delivery_inbox::next_incoming_id() const noexcept
     return next_incoming_id_;
 }
 
+std::uint32_t delivery_inbox::free_frames() const noexcept
+{
+    return capacity_
+           - static_cast<std::uint32_t>(std::min<std::size_t>(waiting_.size(), capacity_));
+}
+
 /// The free room, counted from next-incoming-id; an edge that was promised is kept even if the room
 /// is gone, or if a tolerated flow of the peer moved next-incoming-id.
 std::uint32_t delivery_inbox::window_to_write() noexcept
 {
     if (!begun_)
         return capacity_;
-    auto const free =
-        capacity_ - static_cast<std::uint32_t>(std::min<std::size_t>(waiting_.size(), capacity_));
+    auto free = free_frames();
+    if (narrow_) [[unlikely]] {
+        auto const left = distance(counted_, promised_edge_);
+        free = std::min(free, narrow_->frames(left, capacity_));
+        if (static_cast<std::int32_t>(free) > left)
+            narrow_->on_extended(promised_edge_, session_.connection_.last_received_);
+    }
     auto const edge = counted_ + free;
     if (precedes(promised_edge_, edge))
         promised_edge_ = edge;
@@ -57,7 +71,7 @@ std::uint32_t delivery_inbox::promised_window() const noexcept
 inline bool delivery_inbox::count_frame(receiver const* link, transfer const& t)
 {
     if (!precedes(counted_, promised_edge_)) [[unlikely]]
-        if (!is_within_tolerance(link, t))
+        if (!tolerate_overstep(link, t))
             return refuse_beyond_window(t), false;
     ++counted_;
     ++next_incoming_id_;
@@ -68,12 +82,58 @@ inline bool delivery_inbox::count_frame(receiver const* link, transfer const& t)
 /// Half of the window is used: the peer hears of the other half before it runs dry. [2.5.6]
 void delivery_inbox::request_window_if_due()
 {
+    if (narrow_) [[unlikely]]
+        return request_narrow_window_if_due();
     auto const left = distance(counted_, promised_edge_);
     if (left > static_cast<std::int32_t>(capacity_ / 2)) [[likely]]
         return;
-    auto const free = capacity_ - std::min(capacity_, static_cast<std::uint32_t>(waiting_.size()));
+    auto const free = free_frames();
     if (static_cast<std::int32_t>(free) > std::max(left, 0))
         session_.queue_.request_flow(nullptr, false);
+}
+
+[[gnu::noinline]] void delivery_inbox::count_streamed(std::size_t size)
+{
+    auto const bytes_min = session_.options_.stream_window_bytes;
+    if (bytes_min == 0 || !may_narrow_)
+        return;
+    auto const now = session_.connection_.last_received_;
+    if (!narrow_ || narrow_->is_idle(now))
+        narrow_ = std::make_unique<detail::stream_window>(bytes_min, counted_, now);
+    narrow_->on_streamed(size, now);
+}
+
+[[gnu::noinline]] void delivery_inbox::request_narrow_window_if_due()
+{
+    auto const now = session_.connection_.last_received_;
+    narrow_->on_frame(counted_, now);
+    auto const left = distance(counted_, promised_edge_);
+    auto const idle = narrow_->is_idle(now);
+    auto const due = idle || left <= narrow_->renewed_at(capacity_);
+    if (idle)
+        narrow_.reset();
+    if (due && static_cast<std::int32_t>(free_frames()) > std::max(left, 0))
+        session_.queue_.request_flow(nullptr, false);
+}
+
+/// A narrow window would stall a peer that counts differently, and slow down one that oversteps it.
+void delivery_inbox::stop_narrowing()
+{
+    may_narrow_ = false;
+    if (std::exchange(narrow_, nullptr))
+        session_.queue_.request_flow(nullptr, false);
+}
+
+/// A tolerant session also takes what the full window would have allowed.
+bool delivery_inbox::tolerate_overstep(receiver const* link, transfer const& t)
+{
+    auto const widens = narrow_ && session_.options_.policy == flow_policy::tolerant;
+    stop_narrowing();
+    if (is_within_tolerance(link, t))
+        return true;
+    if (widens)
+        window_to_write();
+    return precedes(counted_, promised_edge_);
 }
 
 // Not inlined: each transfer that is none would pay for it.
@@ -115,12 +175,14 @@ void delivery_inbox::on_transfer(receiver& link, transfer& t, bytes_view payload
     auto const first = !link.is_mid_delivery();
     if (first ? !check_first(link, t) : !check_continuation(link, t))
         return;
+    if (t.more && link.options_.streamed) [[unlikely]]
+        count_streamed(payload.size());
     if (must_wait(link, first, payload.size())) [[unlikely]] {
         if (!first && link.waiting_frames_ == 0)
             link.half_id_ = link.partial_->id_;
         wait(link, t, payload, first);
     } else if (!first || !admit_whole(link, t, payload))
-        admit(link, t, payload, first);
+        admit(link, t, payload, first, nullptr);
     request_window_if_due();
 }
 
@@ -253,11 +315,13 @@ inline bool delivery_inbox::must_wait(receiver const& link, bool first,
 }
 
 inline void delivery_inbox::append(receiver& link, incoming_delivery& d, bytes_view payload,
-                                   bool whole, bool more)
+                                   bool whole, bool more, bytes* holder)
 {
     auto const* const from = payload.data();
     if (whole && payload.size() <= detail::small_body_max) [[likely]]
         d.body_.assign(from, from + payload.size());
+    else if (link.options_.streamed && link.options_.streams_in_parts)
+        session_.connection_.bodies().append_part(d, payload, holder);
     else
         session_.connection_.bodies().append(d, payload, more);
     link.unread_ += payload.size();
@@ -275,7 +339,7 @@ inline void delivery_inbox::append(receiver& link, incoming_delivery& d, bytes_v
     d.received_ = payload.size();
     if (link.minds_settled_ && !check_settled(link, d, t)) [[unlikely]]
         return true;
-    append(link, d, payload, true, false);
+    append(link, d, payload, true, false, nullptr);
     detail::enter(incoming_table, d.state_, incoming_event::frame_last, incoming_state::complete);
     d.complete_ = true;
     ++session_.counters_.deliveries_received;
@@ -283,7 +347,8 @@ inline void delivery_inbox::append(receiver& link, incoming_delivery& d, bytes_v
     return true;
 }
 
-void delivery_inbox::admit(receiver& link, transfer const& t, bytes_view payload, bool first)
+void delivery_inbox::admit(receiver& link, transfer const& t, bytes_view payload, bool first,
+                           bytes* holder)
 {
     if (first) {
         link.partial_ = &begin_delivery(link, t);
@@ -308,7 +373,7 @@ void delivery_inbox::admit(receiver& link, transfer const& t, bytes_view payload
     if (limit != 0 && d.received_ > limit) [[unlikely]]
         return refuse_too_large(link, d);
     if (!d.dropped_)
-        append(link, d, payload, first && !t.more, t.more);
+        append(link, d, payload, first && !t.more, t.more, holder);
     if (!t.more)
         return finish(link, d);
     d.state_ = *incoming_table.next(d.state_, incoming_event::frame_more);

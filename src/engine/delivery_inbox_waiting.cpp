@@ -27,7 +27,7 @@ void delivery_inbox::wait(receiver& link, transfer const& t, bytes_view payload,
     }
     f.state.assign(t.state.encoded.begin(), t.state.encoded.end());
     if (auto& c = session_.connection_; payload.size() > detail::small_body_max)
-        f.payload = c.bodies().copy(payload, c.options_.max_frame_size);
+        f.payload = c.bodies().keep(payload, c.options_.max_frame_size);
     else
         f.payload.assign(payload.begin(), payload.end());
     waiting_.push_back(std::move(f));
@@ -138,7 +138,7 @@ void delivery_inbox::admit_waiting(std::size_t at)
     }
     if (link.waiting_frames_ == 0)
         link.half_waits_ = false;
-    admit(link, t, f.payload, f.first);
+    admit(link, t, f.payload, f.first, &f.payload);
     session_.connection_.recycle(std::move(f.payload));
     if (f.settled_since) [[unlikely]]
         session_.settle_incoming({.role = role::sender, .first = f.id, .settled = true});

@@ -324,6 +324,12 @@ bool says_outcome(raw_value state) noexcept
     return !state.empty() && kind_of(state) != outcome_kind::received;
 }
 
+[[gnu::noinline]] void join_parts(bytes& body, std::list<bytes>& later)
+{
+    for (; !later.empty(); later.pop_front())
+        body.insert(body.end(), later.front().begin(), later.front().end());
+}
+
 }  // namespace
 
 /// A disposition is one frame.
@@ -392,6 +398,8 @@ bytes receiver::take_body(incoming_delivery& d)
 {
     if (!d.complete_) [[unlikely]]
         session_->connection_.unstage(d);
+    if (!d.later_parts_.empty()) [[unlikely]]
+        join_parts(d.body_, d.later_parts_);
     auto const size = d.body_.size() - d.consumed_;
     if (d.consumed_ > 0)
         d.body_.erase(d.body_.begin(), d.body_.begin() + static_cast<std::ptrdiff_t>(d.consumed_));
@@ -414,10 +422,24 @@ void receiver::recycle_body(incoming_delivery& d, bytes spent) noexcept
         d.body_ = std::move(spent);
 }
 
+/// Moves the read position, from one part to the next. @returns by how much
+[[gnu::noinline]] std::size_t receiver::consume_parts(incoming_delivery& d,
+                                                      std::size_t count) noexcept
+{
+    std::size_t passed = 0;
+    for (; !d.later_parts_.empty() && count - passed >= d.body().size(); d.consumed_ = 0) {
+        passed += d.body().size();
+        session_->connection_.recycle(std::exchange(d.body_, std::move(d.later_parts_.front())));
+        d.later_parts_.pop_front();
+    }
+    auto const rest = std::min(count - passed, d.body().size());
+    d.consumed_ += rest;
+    return passed + rest;
+}
+
 void receiver::consume(incoming_delivery& d, std::size_t count)
 {
-    count = std::min(count, d.body().size());
-    d.consumed_ += count;
+    count = consume_parts(d, count);
     d.announced_ = false;
     unread_ -= count;
     session_->inbox_.buffered_ -= count;
@@ -425,7 +447,7 @@ void receiver::consume(incoming_delivery& d, std::size_t count)
     if (d.consumed_ == d.body_.size()) {
         d.body_.clear();
         d.consumed_ = 0;
-    } else if (d.consumed_ > d.body_.size() / 2) {
+    } else if (!options_.streams_in_parts && d.consumed_ > d.body_.size() / 2) {
         d.body_.erase(d.body_.begin(), d.body_.begin() + static_cast<std::ptrdiff_t>(d.consumed_));
         d.consumed_ = 0;
     }

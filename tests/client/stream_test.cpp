@@ -173,6 +173,43 @@ TEST(Stream, ADeliveryIsReadWhileItComes)
     EXPECT_TRUE(rig.peer.skip_to<disposition>()->settled);
 }
 
+TEST(Stream, OneReadTakesAllTheFramesThatHaveCome)
+{
+    client_rig rig;
+    auto const receiver = rig.receiver({.streamed = true});
+    std::string sent;
+    for (auto const c : {'a', 'b', 'c'}) {
+        sent.append(5000, c);
+        rig.peer.deliver(0, octets(std::string(5000, c)), false, {}, c != 'c');
+    }
+    rig.peer.deliver(1, octets("next"));
+    auto const d = get(in_background([&] { return receiver.receive(); })).value.value();
+    auto const next = get(in_background([&] { return receiver.receive(); }));
+    bytes into(12'000);
+    EXPECT_EQ(get(in_background([&] { return d.read_some(into); })).value, 12'000u);
+    EXPECT_EQ(text_of(into), sent.substr(0, 12'000));
+    EXPECT_EQ(get(in_background([&] { return d.read_some(into); })).value, 3000u);
+    EXPECT_EQ(get(in_background([&] { return d.read_some(into); })).code, boost::asio::error::eof);
+}
+
+TEST(Stream, NarrowsOnlyTheDefaultSessionWindow)
+{
+    for (auto const window : {2048u, 2047u}) {
+        client_rig rig{{.incoming_window = window}};
+        auto const receiver = rig.receiver({.streamed = true, .stream_buffer_max = 16u << 20});
+        rig.peer.skip_to<flow>();
+        auto const began = std::chrono::steady_clock::now();
+        bytes const part(4096);
+        for (auto i = 0u; i < window; ++i) rig.peer.deliver(0, part, false, {}, true);
+        auto const renewed = rig.peer.skip_to<flow>()->incoming_window;
+        // A pause of a second would end the narrowing.
+        auto const paused = std::chrono::steady_clock::now() - began >= std::chrono::seconds{1};
+        if (window != 2048 || !paused) {
+            EXPECT_EQ(renewed, window == 2048 ? (1u << 20) / part.size() : window);
+        }
+    }
+}
+
 TEST(Stream, AnAbortedDeliveryEndsItsReader)
 {
     client_rig rig;

@@ -386,7 +386,7 @@ inline void session::release(outgoing_delivery& d) noexcept
 inline void session::release(incoming_delivery& d) noexcept
 {
     d.context = nullptr;
-    if (d.body_.capacity() > detail::small_body_max) [[unlikely]]
+    if (d.body_.capacity() > detail::small_body_max || !d.later_parts_.empty()) [[unlikely]]
         connection_.discard_large_body(d);
     d.body_.clear();
     d.consumed_ = 0;
@@ -406,7 +406,8 @@ inline void receiver::discard_body(incoming_delivery& d)
 {
     if (d.staged_ != 0) [[unlikely]]
         session_->connection_.unstage(d);
-    auto const size = d.body_.size() - d.consumed_;
+    auto const size =
+        d.later_parts_.empty() ? d.body_.size() - d.consumed_ : consume_parts(d, SIZE_MAX);
     d.body_.clear();  // keeps its capacity for the next delivery
     d.consumed_ = 0;
     if (size == 0)

@@ -12,6 +12,7 @@
 
 #include <array>
 #include <cstring>
+#include <list>
 
 namespace sluice::engine {
 
@@ -149,7 +150,8 @@ public:
         return kind == outcome_kind::released || kind == outcome_kind::modified;
     }
 
-    /// The encoded message, or what of a streamed one has come and is not consumed.
+    /// The encoded message, or what of a streamed one has come and is not consumed. With
+    /// link_options::streams_in_parts, the first part of that; empty only if nothing is unread.
     bytes_view body() const noexcept
     {
         return {body_.data() + consumed_, body_.size() - consumed_ - staged_};
@@ -184,6 +186,7 @@ private:
     receiver_settle_mode mode_ = receiver_settle_mode::first;
     delivery_tag tag_;
     bytes remote_state_;
+    std::list<bytes> later_parts_;  // that follow body_, with link_options::streams_in_parts
 
 public:
     using list = detail::intrusive_list<incoming_delivery, &incoming_delivery::hook_>;

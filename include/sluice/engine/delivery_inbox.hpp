@@ -7,7 +7,13 @@
 #include <sluice/engine/sender.hpp>
 #include <sluice/export.hpp>
 
+#include <memory>
+
 namespace sluice::engine {
+
+namespace detail {
+class stream_window;
+}
 
 /// The incoming window is the free room of this inbox. A frame leaves it at once for its link's
 /// delivery, unless what the user has not read exceeds `buffered_bytes_max`: then first frames of a
@@ -25,6 +31,7 @@ public:
     static constexpr std::uint64_t overrun_bytes_max = 128u << 20;
 
     delivery_inbox(session& owner, session_options const& options) noexcept;
+    ~delivery_inbox();
 
     void on_begin(transfer_id first) noexcept;
     /// A transfer that was counted before our begin was made.
@@ -102,7 +109,8 @@ private:
     [[gnu::cold]] void refuse_too_large(receiver& link, incoming_delivery const& d);
     bool must_wait(receiver const& link, bool first, std::size_t size) const noexcept;
     void wait(receiver& link, transfer const& t, bytes_view payload, bool first);
-    void admit(receiver& link, transfer const& t, bytes_view payload, bool first);
+    /// @param holder null, or a buffer with just the payload, which may be taken
+    void admit(receiver& link, transfer const& t, bytes_view payload, bool first, bytes* holder);
     void admit_waiting(std::size_t at);
     void admit_oldest();
     void admit_drained(receiver& link);
@@ -111,12 +119,18 @@ private:
     bool over(waiting_frame const& f) const noexcept;
     incoming_delivery& begin_delivery(receiver& link, transfer const& t);
     bool admit_whole(receiver& link, transfer const& t, bytes_view payload);
-    void append(receiver& link, incoming_delivery& d, bytes_view payload, bool whole, bool more);
+    void append(receiver& link, incoming_delivery& d, bytes_view payload, bool whole, bool more,
+                bytes* holder);
     void finish(receiver& link, incoming_delivery& d);
     void abort(receiver& link, incoming_delivery& d);
     void on_room_while_waiting(receiver& link);
     void move_waiting();
     void request_window_if_due();
+    std::uint32_t free_frames() const noexcept;
+    void count_streamed(std::size_t size);
+    void request_narrow_window_if_due();
+    [[gnu::cold]] void stop_narrowing();
+    [[gnu::cold]] bool tolerate_overstep(receiver const* link, transfer const& t);
 
     session& session_;
     transfer_id next_incoming_id_;  // as [2.5.6] has it: follows the peer's flows
@@ -134,6 +148,8 @@ private:
     std::uint64_t pass_ = 0;
     std::uint64_t overrun_bytes_ = 0;  // that have come to wait since the inbox was last not full
     bool moving_ = false;
+    bool may_narrow_ = true;                         // the peer has counted and kept to the window
+    std::unique_ptr<detail::stream_window> narrow_;  // while streamed deliveries arrive
 };
 
 }  // namespace sluice::engine

@@ -73,6 +73,11 @@ struct session_options {
     std::vector<std::string> offered_capabilities{};
     std::vector<std::string> desired_capabilities{};
     encoded_map properties{};
+    /// Not 0: while streamed deliveries arrive, the window is narrowed to this many bytes plus
+    /// three round trips of traffic, so that other links do not wait behind them in socket buffers.
+    /// As many frames as before may wait unread. Not for a peer that miscounts or oversteps the
+    /// window.
+    std::size_t stream_window_bytes = 0;
 };
 
 struct link_options {
@@ -116,6 +121,11 @@ struct link_options {
     // sender only
     /// Writes a flow between a presettled delivery and an unsettled one, in either order.
     bool separates_presettled = false;
+
+    // receiver only
+    /// With `streamed`: frames are kept apart instead of being joined, which saves copying them.
+    /// body() is then only the first unread part, and receiver::consume() brings up the next.
+    bool streams_in_parts = false;
 };
 
 }  // namespace sluice::engine

@@ -62,7 +62,8 @@ public:
     /// Gives the memory of take_body() back before settle(), so that a later delivery needs none.
     /// Any size may be given; see also connection::recycle().
     void recycle_body(incoming_delivery& delivery, bytes spent) noexcept;
-    /// Streamed: drops the first `count` octets of body(); the room they took is free again.
+    /// Streamed: drops up to `count` unread octets from the front; the room they took is free
+    /// again.
     void consume(incoming_delivery& delivery, std::size_t count);
 
     std::uint32_t credit() const noexcept { return credit_; }
@@ -128,6 +129,7 @@ private:
     void let_go(incoming_delivery& delivery);
     void part_with(incoming_delivery& delivery);
     void discard_body(incoming_delivery& delivery);
+    std::size_t consume_parts(incoming_delivery& delivery, std::size_t count) noexcept;
 
     incoming_delivery::list here_;
     incoming_delivery* partial_ = nullptr;

@@ -113,6 +113,7 @@ engine::link_options receiver_core::to_engine()
 {
     auto o = engine_options(options_, source_.current());
     o.streamed = options_.streamed;
+    o.streams_in_parts = options_.streamed;
     o.stream_buffer_max = options_.stream_buffer_max;
     o.repeats_drain = core().profile().answers_drain_early;
     o.reports_sender_state = true;

@@ -19,6 +19,8 @@ constexpr std::uint32_t first_id = 4294967040;
 #endif
 
 constexpr milliseconds stall_reported_after{5'000};
+/// In flight on a short line, where more only delays the other messages.
+constexpr std::size_t stream_window_bytes = 1u << 20;
 
 }  // namespace
 
@@ -29,6 +31,8 @@ engine::session_options session_core::to_engine() const
     out.next_outgoing_id = o.next_outgoing_id.value_or(transfer_id{first_id});
     out.next_delivery_id = o.next_delivery_id.value_or(delivery_number{first_id});
     out.incoming_window = o.incoming_window;
+    if (o.incoming_window == session_options{}.incoming_window)
+        out.stream_window_bytes = stream_window_bytes;
     out.handle_max = o.handle_max;
     out.buffered_bytes_max = o.buffered_bytes_max;
     out.policy = o.policy;

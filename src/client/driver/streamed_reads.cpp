@@ -14,6 +14,20 @@ std::error_code end_if(bool at_end) noexcept
                   : std::error_code{};
 }
 
+/// Takes what is unread now, and not the frames that this makes room for. @returns its size
+std::size_t read_parts(engine::incoming_delivery& from, std::span<std::byte> into)
+{
+    auto const wanted = std::min(into.size(), from.link().unread_bytes());
+    std::size_t done = 0;
+    do {  // Even an empty read asks for the next event.
+        auto const part = from.body().first(std::min(from.body().size(), wanted - done));
+        std::copy_n(part.data(), part.size(), into.data() + done);
+        from.link().consume(from, part.size());
+        done += part.size();
+    } while (done < wanted && !from.body().empty());
+    return done;
+}
+
 }  // namespace
 
 streamed_reads::streamed_reads(receiver_core& link)
@@ -30,9 +44,18 @@ void streamed_reads::complete(read_call c, std::error_code code, failure_ptr why
 
 void streamed_reads::start(delivery_ref d, std::span<std::byte> into, reply_ptr<std::size_t> r)
 {
+    read_call read{link_.core().make_call(std::move(r)), std::move(d), into};
+    auto const copy_here = [&] {
+        auto const* const incoming = read.delivery->incoming;
+        if (!incoming || incoming->body().empty())
+            return false;
+        begin(std::move(read));
+        return true;
+    };
+    if (link_.core().try_here(copy_here))
+        return;
     link_.core().submit(
-        read_call{link_.core().make_call(std::move(r)), std::move(d), into},
-        [this](connection_core&, read_call c) { begin(std::move(c)); },
+        std::move(read), [this](connection_core&, read_call c) { begin(std::move(c)); },
         [this](read_call c) {
             auto const why = link_.core().failure();
             if (c.delivery->remainder)
@@ -57,8 +80,8 @@ void streamed_reads::serve(delivery_ref const& d)
     if (waiting_.empty())
         return;
     auto* const incoming = d->incoming;
-    auto const part = incoming ? incoming->body() : bytes_view{};
-    auto const nothing = !incoming || (part.empty() && !incoming->complete());
+    auto const empty = !incoming || incoming->body().empty();
+    auto const nothing = !incoming || (empty && !incoming->complete());
     if (nothing && incoming && !link_.ended())
         return;
     auto c = waiting_.pop_first([&](read_call const& other) { return other.delivery == d; });
@@ -72,15 +95,13 @@ void streamed_reads::serve(delivery_ref const& d)
             d->answered && !d->stale ? error::already_settled : error::stale_delivery;
         return complete(std::move(*c), code_of(why, otherwise), why);
     }
-    auto const n = std::min(part.size(), c->into.size());
-    std::copy_n(part.data(), n, c->into.data());
-    incoming->link().consume(*incoming, n);
+    auto const n = read_parts(*incoming, c->into);
     link_.counted().add(tally::got_octets, n);
     if (d->settled && incoming->complete() && incoming->body().empty()) {
         d->remainder = std::make_unique<stream_remainder>();
         link_.unsettled().settle(d);  // No outcome will free its credit.
     }
-    complete(std::move(*c), end_if(part.empty()), nullptr, n);
+    complete(std::move(*c), end_if(empty), nullptr, n);
 }
 
 void streamed_reads::keep_remainder(delivery_core& d)

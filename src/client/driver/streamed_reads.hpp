@@ -11,7 +11,7 @@ class streamed_reads {
 public:
     explicit streamed_reads(receiver_core& link);
 
-    /// Any thread.
+    /// Any thread. If bytes are there and the connection is idle, the caller copies them itself.
     void start(delivery_ref d, std::span<std::byte> into, reply_ptr<std::size_t> r);
 
     // ---- strand

@@ -441,7 +441,7 @@ void unsettled_deliveries::on_resumed(engine::incoming_delivery& incoming)
     }
     d->incoming = &incoming;
     incoming.context = to_context(d->key);
-    incoming.link().consume(incoming, incoming.body().size());
+    incoming.link().consume(incoming, SIZE_MAX);
     if (d->excluded)
         incoming.link().exclude_from_window(incoming);
     apply(d, delivery_event::resumed);

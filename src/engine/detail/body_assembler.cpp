@@ -129,8 +129,7 @@ void body_assembler::append(incoming_delivery& d, bytes_view payload, bool more)
         assert(payload.data() == staged().data());
         continued_ = nullptr;
         d.staged_ = 0;
-    } else if (d.body_.empty() && !own_.empty() && payload.data() == own_.data()
-               && payload.size() == own_.size()) {
+    } else if (d.body_.empty() && is_own(payload)) {
         d.body_.swap(own_);
     } else {
         if (d.body_.empty() && more && !streamed)
@@ -142,6 +141,35 @@ void body_assembler::append(incoming_delivery& d, bytes_view payload, bool more)
     last_size_ = d.body_.size();
     largest_size_ = std::max(largest_size_, last_size_);
     end_loan(d.body_);
+}
+
+void body_assembler::append_part(incoming_delivery& d, bytes_view payload, bytes* holder)
+{
+    auto const small = payload.size() <= small_body_max;
+    auto& last = d.later_parts_.empty() ? d.body_ : d.later_parts_.back();
+    if (small && last.capacity() - last.size() >= payload.size()) {
+        last.insert(last.end(), payload.begin(), payload.end());
+        return;
+    }
+    bytes part;
+    if (small) {  // Small frames share a part, so that their overhead stays bounded.
+        part.reserve(small_body_max);
+        part.assign(payload.begin(), payload.end());
+    } else {
+        part = holder ? std::move(*holder) : keep(payload, SIZE_MAX);
+    }
+    if (d.body_.empty())
+        spare_.give(std::exchange(d.body_, std::move(part)));
+    else
+        d.later_parts_.push_back(std::move(part));
+}
+
+bytes body_assembler::keep(bytes_view payload, std::size_t capacity_max)
+{
+    if (!is_own(payload) || own_.capacity() > std::min(2 * payload.size(), capacity_max))
+        return copy(payload, capacity_max);
+    spare_.end_loan(own_);
+    return std::exchange(own_, {});
 }
 
 bytes body_assembler::copy(bytes_view payload, std::size_t capacity_max)

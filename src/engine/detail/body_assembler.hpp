@@ -33,8 +33,12 @@ public:
 
     /// Adds the payload of a frame to a body. @param more whether further frames follow
     void append(incoming_delivery& d, bytes_view payload, bool more);
-    /// A copy of a payload that has to wait, with a capacity of at most `capacity_max`.
-    bytes copy(bytes_view payload, std::size_t capacity_max);
+    /// As append(), for link_options::streams_in_parts. No byte that is in the body moves.
+    /// @param holder null, or a buffer with just the payload, which may be taken
+    void append_part(incoming_delivery& d, bytes_view payload, bytes* holder);
+    /// A buffer with the payload and a capacity of at most `capacity_max`: the one in which it was
+    /// staged, or a copy.
+    bytes keep(bytes_view payload, std::size_t capacity_max);
     /// Makes the buffer of an incomplete delivery hold its body() only.
     void separate(incoming_delivery& d);
     /// Takes the buffer of a delivery whose body is not needed any more.
@@ -49,6 +53,11 @@ public:
 private:
     bytes& target() noexcept { return continued_ ? continued_->body_ : own_; }
     bytes const& target() const noexcept { return continued_ ? continued_->body_ : own_; }
+    bool is_own(bytes_view payload) const noexcept
+    {
+        return !own_.empty() && payload.data() == own_.data() && payload.size() == own_.size();
+    }
+    bytes copy(bytes_view payload, std::size_t capacity_max);
     std::size_t guess_size(bytes_view start) const noexcept;
     void borrow(bytes& body, std::size_t size);
     void extend(bytes& body, bytes_view piece, std::size_t expected);

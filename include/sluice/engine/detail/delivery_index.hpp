@@ -16,7 +16,7 @@ namespace sluice::engine::detail {
 template <class T>
 class delivery_index {
 public:
-    void push(delivery_number id, T& item)
+    [[gnu::always_inline]] void push(delivery_number id, T& item)
     {
         auto const in_order = entries_.empty() || precedes(entries_.back().id, id);
         entries_.push_back({id, &item});
