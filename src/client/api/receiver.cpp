@@ -116,6 +116,8 @@ void receiver::start_batch(std::size_t count_max, milliseconds timeout,
     if (count_max == 0)
         return detail::refuse(*core_->completions(), std::move(r),
                               detail::refusal("count_max is 0"));
+    if (r->blocks())
+        core_->core().expect_reply();
     auto cancelling = detail::step_canceller::of(r.get(), true);
     auto fill = [link = core_->shared_from_this(), count_max,
                  r = std::move(r)](std::error_code code, failure_ptr why, delivery next) mutable {
