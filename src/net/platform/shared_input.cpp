@@ -69,7 +69,8 @@ public:
     } catch (std::exception const&) {
         return false;
     }
-    int set() noexcept { return set_->native_handle(); }
+    /// -1 once the context shuts down.
+    int set() noexcept { return set_ ? set_->native_handle() : -1; }
     boost::asio::io_context::executor_type executor() noexcept
     {
         return static_cast<boost::asio::io_context&>(context()).get_executor();
