@@ -176,7 +176,9 @@ TEST(Stream, ADeliveryIsReadWhileItComes)
 TEST(Stream, OneReadTakesAllTheFramesThatHaveCome)
 {
     client_rig rig;
-    auto const receiver = rig.receiver({.streamed = true});
+    client::receiver_options o;
+    o.streamed = true;
+    auto const receiver = rig.receiver(o);
     std::string sent;
     for (auto const c : {'a', 'b', 'c'}) {
         sent.append(5000, c);
@@ -196,7 +198,10 @@ TEST(Stream, NarrowsOnlyTheDefaultSessionWindow)
 {
     for (auto const window : {2048u, 2047u}) {
         client_rig rig{{.incoming_window = window}};
-        auto const receiver = rig.receiver({.streamed = true, .stream_buffer_max = 16u << 20});
+        client::receiver_options o;
+        o.streamed = true;
+        o.stream_buffer_max = 16u << 20;
+        auto const receiver = rig.receiver(o);
         rig.peer.skip_to<flow>();
         auto const began = std::chrono::steady_clock::now();
         bytes const part(4096);
