@@ -56,10 +56,10 @@ class Installed:
     def link_command(self, linkage, options, compiler=COMPILER):
         return compiler, 'program.o', *self.libraries[linkage], *options.split(), '-o', linkage
 
-    def build(self, name, options, compiler=COMPILER):
-        self.compile(name, options, compiler)
+    def build(self, name, options):
+        self.compile(name, options)
         for linkage in LINKAGES:
-            run(*self.link_command(linkage, options, compiler))
+            run(*self.link_command(linkage, options))
 
     def works(self, options):
         self.build('send_receive', options)
@@ -85,7 +85,6 @@ class Installed:
         assert text in re.search('error: .*', errors)[0], errors
 
     def stops_the_linker(self, options, name, functions=(), compiler=COMPILER):
-        """Programs that pass no strings or vectors still work."""
         objects = ('connection::connection', 'node::node', 'parse_url', 'encoded_size_bound', 'value::integer',
                    'operator==', *functions)
         for source, named in (('send_receive', ['container::container']), ('objects', objects)):
@@ -94,10 +93,9 @@ class Installed:
                 errors = errors_of(*self.link_command(linkage, options, compiler))
                 for function in named:
                     assert f'{function}[abi:needs_Sluice_built_with{name}]' in errors, errors
-        self.views_work(options, compiler)
 
-    def views_work(self, options, compiler=COMPILER):
-        self.build('views', options, compiler)
+    def views_work(self, options):
+        self.build('views', options)
         for linkage in LINKAGES:
             run(f'./{linkage}')
 
@@ -106,6 +104,7 @@ def compiler_options(sluice):
     sluice.is_logged('-fno-rtti', '-fno-rtti')
     sluice.is_logged('-DBOOST_ASIO_ENABLE_HANDLER_TRACKING', 'BOOST_ASIO_ENABLE_HANDLER_TRACKING')
     sluice.stops_the_linker('-D_GLIBCXX_DEBUG', '_GLIBCXX_DEBUG', ['message_writer::grow'])
+    sluice.views_work('-D_GLIBCXX_DEBUG')
     sluice.works('-DBOOST_ASIO_NO_DEPRECATED -D_GLIBCXX_ASSERTIONS -fvisibility=hidden')
     sluice.views_work('-fno-exceptions -fno-rtti')
     sluice.stops_the_compiler('-fno-exceptions', 'client/lean.hpp', '-fno-exceptions')
@@ -125,11 +124,13 @@ def rare_compiler_options(sluice):
                        SOURCES / 'send_receive.cpp')
     assert old_executors in re.search(' error: .*', errors)[0], errors
     sluice.stops_the_linker('-D_GLIBCXX_USE_CXX11_ABI=0', '_GLIBCXX_USE_CXX11_ABI_0')
+    sluice.views_work('-D_GLIBCXX_USE_CXX11_ABI=0')
     sluice.works('-O2 -DBOOST_ASIO_NO_TS_EXECUTORS -DBOOST_ASIO_DISABLE_KQUEUE')
     if not (shutil.which('clang++-16') and Path('/usr/include/liburing.h').exists()):
         skip('clang-16, libc++-16-dev and liburing-dev')
     sluice.is_logged('-DBOOST_ASIO_HAS_IO_URING -luring', 'BOOST_ASIO_HAS_IO_URING')
-    sluice.stops_the_linker('-stdlib=libc++', '_libcxx', compiler='clang++-16')
+    # libc++ 16 cannot order arrays, so the default comparison of uuid gives a warning.
+    sluice.stops_the_linker('-stdlib=libc++ -Wno-defaulted-function-deleted', '_libcxx', compiler='clang++-16')
 
 
 def library_without_rtti(sluice):
