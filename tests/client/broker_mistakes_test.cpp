@@ -351,5 +351,19 @@ TEST(WithdrawnDeliveries, CostNoManualCredit)
     EXPECT_FALSE(from.try_receive());
 }
 
+TEST(StreamsFromRabbitMq3, KeepTheWholeWindowSoThatNoTransferWaitsBehindADetach)
+{
+    product_rig rig{"RabbitMQ", {}, "3.10.8"};
+    client::receiver_options streamed;
+    streamed.streamed = true;
+    streamed.stream_buffer_max = 16U << 20;
+    auto const receiver = rig.receiver(streamed);
+    rig.peer.skip_to<flow>();
+    auto const window = client::session_options{}.incoming_window;
+    bytes const part(4096);
+    for (std::uint32_t i = 0; i < window; ++i) rig.peer.deliver(0, part, false, {}, true);
+    EXPECT_EQ(rig.peer.skip_to<flow>()->incoming_window, window);
+}
+
 }  // namespace
 }  // namespace sluice::test::broker_mistakes_test

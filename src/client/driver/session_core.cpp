@@ -31,7 +31,8 @@ engine::session_options session_core::to_engine() const
     out.next_outgoing_id = o.next_outgoing_id.value_or(transfer_id{first_id});
     out.next_delivery_id = o.next_delivery_id.value_or(delivery_number{first_id});
     out.incoming_window = o.incoming_window;
-    if (o.incoming_window == session_options{}.incoming_window)
+    if (o.incoming_window == session_options{}.incoming_window
+        && !connection_->profile().sends_transfers_after_detach)
         out.stream_window_bytes = stream_window_bytes;
     out.handle_max = o.handle_max;
     out.buffered_bytes_max = o.buffered_bytes_max;

@@ -39,6 +39,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.has_management_node = rabbitmq4;
     p.overruns_frame_size = classic;
     p.drops_frames_at_end = rabbitmq3;
+    p.sends_transfers_after_detach = rabbitmq3;
     p.offers_shared_subscriptions = peer.offers("SHARED-SUBS");
     p.consumes_when_browsing = rabbitmq;
     p.needs_temporary_queue_capability = rabbitmq4;

@@ -23,6 +23,8 @@ struct peer_profile {
     bool overruns_frame_size = false;
     /// At the end of a session it drops the frames that it has yet to write, also its answers.
     bool drops_frames_at_end = false;
+    /// Transfers that wait for the session window follow their link's detach. [2.6.6]
+    bool sends_transfers_after_detach = false;
 
     // ---- sources
 
