@@ -75,7 +75,7 @@ void tls_core::want_host()
     auto const set =
         no_address ? X509_VERIFY_PARAM_set1_host(SSL_get0_param(raw), name.c_str(), name.size())
                    : X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(raw), name.c_str());
-    host_rejected_ = set != 1;
+    host_rejected_ = set != 1 || name.starts_with('.');  // OpenSSL would accept any subdomain.
 }
 
 // ---- for OpenSSL

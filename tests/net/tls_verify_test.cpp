@@ -67,6 +67,14 @@ TEST(TlsVerify, ADotAloneIsNoNameThatAnyCertificateHas)
                 testing::AnyOf(HasSubstr("is not for '.'"), HasSubstr("not a valid host name")));
 }
 
+TEST(TlsVerify, ALeadingDotDoesNotMatchSubdomains)
+{
+    tls_rig r{{.names = "DNS:broker.example.test"}};
+    r.client.server_name = ".example.test";
+    r.shake();
+    EXPECT_THAT(r.at_client.text, HasSubstr("not a valid host name"));
+}
+
 TEST(TlsVerify, AnAddressIsHeldAgainstAddressesAndNeverAgainstNames)
 {
     tls_rig r{{.common_name = "127.0.0.1", .names = "DNS:127.0.0.1,IP:127.0.0.2"}};
