@@ -99,7 +99,7 @@ void io_thread::leave_executor()
 }
 
 io_thread::io_thread(exception_sink report, net::detail::signal_mask signals)
-    : context_{std::in_place, 1},
+    : context_{std::make_unique<boost::asio::io_context>(1)},
       threads_{context_->get_executor()},
       executor_{threads_},
       work_{context_->get_executor()},
@@ -132,6 +132,10 @@ io_thread::~io_thread()
     if (direct())
         leave_executor();
     stop();
+    // A handler has called exit(). Asio still counts this thread as running the context, and would
+    // take a later context at the same address for it.
+    if (!direct() && runs_here())
+        std::ignore = context_.release();
 }
 
 void io_thread::stop()

@@ -72,7 +72,7 @@ private:
         std::size_t size;
         std::unique_ptr<std::byte[]> buffer;
     };
-    std::optional<boost::asio::io_context> context_;
+    std::unique_ptr<boost::asio::io_context> context_;
     boost::asio::any_io_executor const threads_;  // what executor_ runs on, without any strand
     boost::asio::any_io_executor const executor_;
     std::optional<boost::asio::executor_work_guard<boost::asio::io_context::executor_type>> work_;

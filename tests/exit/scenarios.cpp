@@ -10,6 +10,7 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <thread>
 
 namespace sluice::test {
 namespace {
@@ -108,6 +109,10 @@ struct global_user {
     {
         if (scenario_is("AGlobalsDestructorSends"))
             use_everything();
+        if (scenario_is("ANodesCallbackExits")) {
+            exiting.reset();
+            use_everything();
+        }
         if (scenario_is("AGlobalContainerKeepsItsConnection"))
             send_on(connection);
         if (scenario_is("CallsFailOnceOpenSslHasShutDown"))
@@ -121,6 +126,18 @@ struct global_user {
         connection = peer->connect(*container, true);
         send_on(connection);
     }
+    void exit_from_callback()
+    {
+        node::node_options options;
+        options.check_password = [](auto const&, auto const&) -> bool {
+            std::exit(0);  // NOLINT(concurrency-mt-unsafe)
+        };
+        exiting = std::make_unique<node::node>(options);
+        auto const port = exiting->listen("127.0.0.1", 0).value();
+        client::container own;
+        check_fails([&] { own.connect("amqp://a:b@127.0.0.1:" + std::to_string(port)); }, "");
+        while (true) std::this_thread::sleep_for(std::chrono::seconds{1});
+    }
     void use_without_openssl() const
     {
         OPENSSL_cleanup();  // Some builds of OpenSSL do not do this at exit.
@@ -133,6 +150,7 @@ struct global_user {
         send_on(container->connect("amqp://127.0.0.1:" + std::to_string(port)));
     }
 
+    std::unique_ptr<node::node> exiting;
     std::unique_ptr<secure_node> peer;
     client::connection connection;
     std::unique_ptr<client::container> container;  // destroyed while it has a connection
@@ -146,6 +164,8 @@ int run_main()
         use_everything();
     } else if (scenario_is("AGlobalContainerKeepsItsConnection")) {
         global.connect();
+    } else if (scenario_is("ANodesCallbackExits")) {
+        global.exit_from_callback();
     } else if (scenario_is("CallsFailOnceOpenSslHasShutDown")) {
         OPENSSL_init_crypto(OPENSSL_INIT_LOAD_CRYPTO_STRINGS, nullptr);  // registers its cleanup
         global.connect();
