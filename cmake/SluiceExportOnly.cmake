@@ -20,7 +20,13 @@ function(sluice_export_only target)
 
     # C++ patterns match demangled names, and also the names of C functions.
     set(script ${CMAKE_CURRENT_BINARY_DIR}/${target}.exports)
-    list(JOIN ARGN "; " patterns)
+    set(patterns ${ARGN})
+    foreach(pattern IN LISTS ARGN)
+        if(pattern MATCHES "::")  # A pattern cannot contain spaces.
+            list(APPEND patterns "typeinfo?for?${pattern}" "typeinfo?name?for?${pattern}" "vtable?for?${pattern}")
+        endif()
+    endforeach()
+    list(JOIN patterns "; " patterns)
     file(CONFIGURE OUTPUT ${script} @ONLY CONTENT "{\n    global: extern \"C++\" { @patterns@; };\n    local: *;\n};\n")
     # nodelete: dlclose() must not unmap code that a thread's destructors or a pending name lookup still use.
     target_link_options(${target} PRIVATE "LINKER:--version-script=${script}" LINKER:-z,nodelete)

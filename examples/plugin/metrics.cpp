@@ -3,6 +3,7 @@
 #include "metrics.h"
 
 #include <sluice/client/lean.hpp>
+#include <sluice/net/url.hpp>
 
 #include <condition_variable>
 #include <cstdio>
@@ -36,6 +37,7 @@ private:
     {
         values_.pop_front();
         ++oldest_;
+        tries_ = 0;
     }
 
     /// It does not use `reconnect`, which would resend a value that newer ones have replaced.
@@ -54,11 +56,19 @@ private:
         }
     }
 
-    /// A value stays queued until the broker settles it, so a lost connection can repeat it.
+    /// A value stays queued until the broker settles it, so a lost connection can repeat it. One
+    /// that fails on three connections, because it is too large for example, is dropped.
     void send_values(sluice::client::sender const& sender, std::stop_token const& stop)
     {
         std::unique_lock lock{mutex_};
         while (changed_.wait(lock, stop, [this] { return !values_.empty(); })) {
+            if (++tries_ > 3) {
+                drop_oldest();
+                lock.unlock();
+                std::fputs("metrics: dropped a value: it failed three times\n", stderr);
+                lock.lock();
+                continue;
+            }
             sluice::message const message{values_.front()};
             auto const number = oldest_;
             lock.unlock();
@@ -77,6 +87,7 @@ private:
     std::condition_variable_any changed_;
     std::deque<sluice::bytes> values_;
     std::uint64_t oldest_ = 0;  // the serial number of values_.front()
+    int tries_ = 0;             // of that value
     sluice::client::container container_;
     std::jthread thread_{[this](std::stop_token const& stop) { run(stop); }};  // destroyed first
 };
@@ -85,7 +96,9 @@ private:
 
 metrics* metrics_open(char const* url, char const* address, size_t values_max)
 try {
-    return values_max == 0 ? nullptr : new metrics{url, address, values_max};
+    if (values_max == 0 || !sluice::net::parse_url(url))
+        return nullptr;
+    return new metrics{url, address, values_max};
 } catch (std::exception const&) {
     return nullptr;
 }

@@ -1,7 +1,10 @@
 // The node as its users see it.
+#include "client/api/build_check.hpp"
 #include "node/node_core.hpp"
 
 #include <sluice/node/node.hpp>
+
+#include <cstdio>
 
 namespace sluice::node {
 
@@ -13,7 +16,14 @@ std::error_code stopped() noexcept { return make_error_code(error::operation_abo
 
 }  // namespace
 
-node::node(node_options options) : core_{std::make_unique<detail::node_core>(std::move(options))} {}
+node::node(node_options options)
+{
+    if (auto const text = client::detail::build_mismatch(); !text.empty() && options.on_warning)
+        options.on_warning(text);
+    else if (!text.empty())
+        std::fprintf(stderr, "sluice node: error: %s\n", text.c_str());
+    core_ = std::make_unique<detail::node_core>(std::move(options));
+}
 
 node::~node() = default;
 

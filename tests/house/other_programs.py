@@ -72,9 +72,9 @@ class Installed:
         """The program may crash or hang after the line. Blocking calls into the shared library still work."""
         self.build('send_receive', options)
         for linkage in LINKAGES:
-            for mode in ('blocking', 'direct', 'logged'):
+            for mode in ('blocking', 'direct', 'logged', 'node'):
                 with Server(f'./{linkage}', self.url, mode) as program:
-                    sink = 'own log' if mode == 'logged' and own_log else 'sluice'
+                    sink = {'logged': 'own log' if own_log else 'sluice', 'node': 'sluice node'}.get(mode, 'sluice')
                     program.wait_for(f'{sink}: error: .*{name}')
         assert run('./shared', self.url, 'blocking') == 'received hello\n'
 
@@ -86,7 +86,7 @@ class Installed:
 
     def stops_the_linker(self, options, name, functions=(), compiler=COMPILER):
         objects = ('connection::connection', 'node::node', 'parse_url', 'encoded_size_bound', 'value::integer',
-                   'operator==', *functions)
+                   'operator==', 'checker::checker', *functions)
         for source, named in (('send_receive', ['container::container']), ('objects', objects)):
             self.compile(source, options, compiler)
             for linkage in LINKAGES:
@@ -175,6 +175,11 @@ def from_c(example, library):
                 host.wait_for('unloaded 0\n')
                 assert host.process.wait(60) == 0
                 assert run(SLUICE, 'recv', f'{address}/metrics', '--drain', '--format', 'raw') == '998;999;1000;'
+    # With the five bytes of its section, the last value is too large. The host ends all the same.
+    with node(SLUICE, '--message-size-max', '9') as server:
+        url = f'amqp://127.0.0.1:{server.port()}'
+        assert 'unloaded 0' in run('./host', library, url)
+        assert run(SLUICE, 'recv', f'{url}/metrics', '--drain', '--format', 'raw').endswith('998;999;')
 
 
 def beside_old_boost(library, url):

@@ -84,7 +84,7 @@ struct counters {
 /// Distinct objects: safe to use concurrently. Shared object: unsafe. Throws only std::bad_alloc.
 class SLUICE_EXPORT checker {
 public:
-    explicit checker(options const& o = {});
+    SLUICE_DETAIL_ABI_TAG explicit checker(options const& o = {});
     ~checker();
     checker(checker&&) noexcept;
     checker& operator=(checker&&) noexcept;

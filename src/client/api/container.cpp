@@ -1,4 +1,5 @@
 // The container: URLs become connections.
+#include "client/api/build_check.hpp"
 #include "client/api/connect_plan.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/user_values.hpp"
@@ -11,23 +12,12 @@
 namespace sluice::client {
 namespace {
 
-bool differs_in_program(std::size_t option)
-{
-    return (detail::build_options_seen.at(option) & ~detail::build_options.at(option).bit()) != 0;
-}
-
 /// Logs on the caller's thread, because the container's first use of Asio may already crash.
 void report_build_options(container_options const* options)
 {
-    std::string names;
-    for (std::size_t i = 0; i < detail::build_options.size(); ++i)
-        if (differs_in_program(i))
-            names.append(names.empty() ? "" : ", ").append(detail::build_options.at(i).name);
-    if (names.empty() || (options && options->log_threshold == log_level::off))
+    auto const text = detail::build_mismatch();
+    if (text.empty() || (options && options->log_threshold == log_level::off))
         return;
-    auto const text =
-        "this program and the Sluice library were compiled with different settings of " + names
-        + ", so it can crash or hang; compile both with the same settings";
     if (!options || !options->log) {
         std::fprintf(stderr, "sluice: error: %s\n", text.c_str());
         return;
@@ -42,7 +32,7 @@ void report_build_options(container_options const* options)
 bool options_are_readable()
 {
     static_assert(detail::build_options[0].name == "BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT");
-    return !differs_in_program(0);
+    return !detail::differs_in_program(0);
 }
 
 container_options only_one(std::initializer_list<container_options> given)

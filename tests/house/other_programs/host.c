@@ -15,6 +15,8 @@ int main(int argc, char** argv)
         return 1;
     }
     setvbuf(stdout, NULL, _IOLBF, 0);
+    if (FUNCTION(metrics_open)("ftp://127.0.0.1", "unused", 1))
+        return 1;
     struct metrics* const unused = FUNCTION(metrics_open)(argv[2], "unused", 1);
     FUNCTION(metrics_put)(unused, "x", 1);
     FUNCTION(metrics_close)(unused);

@@ -1,4 +1,5 @@
 // Each function passes an object with strings or vectors to the library.
+#include <sluice/audit/checker.hpp>
 #include <sluice/codec/message.hpp>
 #include <sluice/codec/message_writer.hpp>
 #include <sluice/engine/connection.hpp>
@@ -6,6 +7,8 @@
 #include <sluice/node/node.hpp>
 
 void uses_engine() { sluice::engine::connection const connection{{}}; }
+
+void uses_auditor() { sluice::audit::checker const checker; }
 
 void uses_node() { sluice::node::node const node; }
 

@@ -1,5 +1,6 @@
-// Sends and receives one message: send_receive URL blocking|direct|logged
+// Sends and receives one message: send_receive URL blocking|direct|logged|node
 #include <sluice/client/lean.hpp>
+#include <sluice/node/node.hpp>
 
 #include <boost/asio/io_context.hpp>
 
@@ -66,6 +67,8 @@ try {
     } else if (std::string_view{argv[2]} == "blocking") {
         client::container container{"blocking"};
         use_blocking_calls(argv[1], container);
+    } else if (std::string_view{argv[2]} == "node") {
+        sluice::node::node const node;
     } else {
         client::container_options options;
         options.log = [](client::log_level level, std::string_view text) {

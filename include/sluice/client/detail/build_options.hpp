@@ -79,6 +79,13 @@ inline bool note_build_options(std::span<build_option const> options) noexcept
     for (std::size_t i = 0; i < options.size(); ++i) build_options_seen[i] |= options[i].bit();
     return true;
 }
+#ifdef __clang__
+#pragma clang diagnostic push
+#pragma clang diagnostic ignored "-Wglobal-constructors"
+#endif
 [[maybe_unused]] bool const build_options_noted = note_build_options(build_options);
+#ifdef __clang__
+#pragma clang diagnostic pop
+#endif
 
 }  // namespace sluice::client::detail
