@@ -2,6 +2,7 @@
 // interop/with-broker.
 #include "client/state/peer_profile.hpp"
 #include "support/delay_relay.hpp"
+#include "support/held_thread.hpp"
 
 #include <sluice/client/client.hpp>
 #include <sluice/rabbitmq/management.hpp>
@@ -65,8 +66,8 @@ struct AnyBrokerSurplus : testing::Test {
         for (int i = 0; i < count; ++i) to.push(std::to_string(i));
         to.flush().or_throw();
     }
-    /// Receives the first 40 of 60 messages, and releases them.
-    client::receiver after_releases(std::string const& queue) const
+    /// Receives the first 40 of 60 messages, and releases them in one frame, as a surplus is.
+    client::receiver after_releases(std::string const& queue)
     {
         fill(queue, 60);
         client::receiver_options manual;
@@ -75,7 +76,9 @@ struct AnyBrokerSurplus : testing::Test {
         from.add_credit(40);
         std::vector<client::delivery> held;
         while (held.size() < 40) held.push_back(from.receive(30s));
-        for (auto const& d : held) d.release();
+        all_at_once(container, [&] {
+            for (auto const& d : held) d.release();
+        });
         return from;
     }
 
