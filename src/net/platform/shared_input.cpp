@@ -152,11 +152,13 @@ public:
     }
 
     /// Any thread. The leader has left input, of which the I/O thread's set may know nothing.
-    /// @param owner keeps the stream and its context
-    void hand_back(std::shared_ptr<input_reader> owner)
+    /// @param owner keeps the stream and its context. The posted function must not: the I/O thread
+    ///     may have ended, and the context would then keep the function for good.
+    void hand_back(std::shared_ptr<input_reader> const& owner)
     {
-        boost::asio::post(on_.executor(), [self = shared_from_this(), owner = std::move(owner)] {
-            if (self->descriptor_ < 0)
+        boost::asio::post(on_.executor(), [self = shared_from_this(), of = std::weak_ptr{owner}] {
+            auto const alive = of.lock();
+            if (!alive || self->descriptor_ < 0)
                 return;
             self->select_or_fail(self->events_);
             self->on_events(EPOLLIN);
@@ -380,11 +382,11 @@ shared_input::member shared_input::find(int descriptor)
 void shared_input::read_for_leader(int descriptor, bool failed) noexcept
 try {
     auto const found = find(descriptor);
-    auto reader = found.reader.lock();
+    auto const reader = found.reader.lock();
     if (!reader || (!failed && reader->try_read()))
         return;
     if (auto const waits = found.of.lock())
-        waits->hand_back(std::move(reader));
+        waits->hand_back(reader);
 } catch (std::bad_alloc const&) {
 }
 
