@@ -160,7 +160,7 @@ private:
 
     bool can_wait_for_batch() noexcept
     {
-        return looks_soon_.load(std::memory_order_seq_cst) && command_batch::defer(*this);
+        return command_batch::defer(*this, looks_soon_.load(std::memory_order_seq_cst));
     }
     void run_here_or_wake(bool with_sends) noexcept;
     bool run_guest_commands(bool with_sends) noexcept;

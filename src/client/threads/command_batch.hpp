@@ -35,19 +35,28 @@ public:
         if (auto* const kept = std::exchange(state.owed, nullptr)) {
             auto const owed = std::move(*kept);
             std::destroy_at(kept);
-            owed->on_batch_end(is_idle_ && state.batches == 0);
+            owed->on_batch_end(is_idle_ && state.batches == 0 && state.commands <= light_max);
         }
     }
 
     /// See target::on_batch_end().
     void set_idle() noexcept { is_idle_ = true; }
 
+    /// Whether this thread's handlers have queued many commands since the last call. Under such a
+    /// load the I/O is better left to the I/O thread, whose cache holds the engine's state.
+    static bool take_heavy_load() noexcept
+    {
+        return std::exchange(of_thread().load, 0) > light_max;
+    }
+
     /// This thread has queued a command for `to`. @returns false if it has to wake `to` now
-    static bool defer(target& to) noexcept
+    /// @param looks_soon `to` will find the command by itself
+    static bool defer(target& to, bool looks_soon) noexcept
     {
         constexpr unsigned commands_max = 64;  // so that the I/O thread can work meanwhile
         auto& state = of_thread();
-        if (state.batches == 0)
+        ++state.load;
+        if (state.batches == 0 || !looks_soon)
             return false;
         if (!state.owed) [[unlikely]] {
             state.owed = ::new (&state.storage) std::shared_ptr<target>{to.keep_for_batch()};
@@ -57,6 +66,8 @@ public:
     }
 
 private:
+    static constexpr unsigned light_max = 256;  // commands
+
     /// It has no destructor, so that it can be used while the thread ends.
     struct thread_state {
         alignas(
@@ -64,6 +75,7 @@ private:
         std::shared_ptr<target>* owed;  // null, or in `storage`
         int batches;
         unsigned commands;
+        unsigned load;
     };
 
     static thread_state& of_thread() noexcept

@@ -1,6 +1,7 @@
 // The pool's threads, and the one that watches whether they are blocked.
 #include "client/threads/handler_pool.hpp"
 
+#include "client/threads/command_batch.hpp"
 #include "net/platform/thread_instance.hpp"
 #include "net/shared_input.hpp"
 
@@ -164,7 +165,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     /// Reads input, unless another thread does. @returns false after idle_max without any
     bool lead(std::unique_lock<std::mutex>& lock)
     {
-        if (has_leader || !tasks.empty())
+        if (!tasks.empty() || command_batch::take_heavy_load() || has_leader)
             return true;
         net::shared_input::leader leader{input.get()};
         auto in_time = true;
