@@ -63,6 +63,14 @@ TEST_P(SignalMasks, OfAHandler)
     expect_noted();
 }
 
+TEST_P(SignalMasks, OfAFuturesFunction)
+{
+    asio::post(asio::use_future).get();  // Asio's own threads start with another mask.
+    get(rig.connection.async_sleep(std::chrono::milliseconds{1},
+                                   asio::use_future([this](client::error_code) { note(); })));
+    expect_noted();
+}
+
 TEST_P(SignalMasks, OfAConsumer)
 {
     rig.fill("q", 1);

@@ -2,10 +2,13 @@
 // or an exception ends the process with a signal.
 #include "support/certificates.hpp"
 
+#include <sluice/channel/channel.hpp>
 #include <sluice/client/lean.hpp>
 #include <sluice/net/sasl_users.hpp>
 #include <sluice/node/node.hpp>
+#include <sluice/rabbitmq/management.hpp>
 
+#include <boost/asio/as_tuple.hpp>
 #include <openssl/crypto.h>
 
 #include <cstdio>
@@ -81,8 +84,30 @@ void send_on(client::connection const& connection)
     check(outcome.accepted() && outcome.error().condition.empty(), "the message is accepted");
 }
 
+/// By default Asio completes these futures on its system executor, which ends at exit.
+void use_futures()
+{
+    using boost::asio::use_future;
+    node::node broker;
+    auto const port = broker.listen("127.0.0.1", 0).value();
+    client::container container;
+    auto const connection = container.connect("amqp://127.0.0.1:" + std::to_string(port));
+
+    auto const sender = connection.open_sender("q");
+    auto const [code, outcome] = sender.async_send("x", boost::asio::as_tuple(use_future)).get();
+    check(!code && outcome.accepted(), "an adapted future has the outcome");
+
+    auto const words = channel<std::string>::open(connection, "words", {.capacity = 1});
+    words.async_send("last", use_future).get();
+    check(words.async_recv(use_future).get() == "last", "a channel's future has the value");
+
+    check_fails([&] { rabbitmq::management::async_open(connection, {}, use_future).get(); },
+                "RabbitMQ 4");
+}
+
 void use_everything()
 {
+    use_futures();
     secure_node peer;
     client::container container;
     for (auto const tls : {false, true}) send_on(peer.connect(container, tls));

@@ -3,7 +3,7 @@ if(NOT "client" IN_LIST tested_layers OR NOT TARGET sluice_node OR WIN32)
     return()
 endif()
 sluice_add_program(sluice_exit_tests NAME sluice_exit_tests FOLDER tests SOURCES ${CMAKE_CURRENT_LIST_DIR}/scenarios.cpp
-    LIBRARIES sluice_client sluice_node)
+    LIBRARIES sluice_client sluice_node sluice_channel sluice_rabbitmq)
 target_include_directories(sluice_exit_tests PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 sluice_compile_quickly(sluice_exit_tests)
 foreach(scenario IN ITEMS AGlobalsConstructorSends AGlobalsDestructorSends TheLastAtexitHandlerSends

@@ -51,6 +51,7 @@ container::container(container_options options)
     report_build_options(options_are_readable() ? &options : nullptr);
     detail::require_none(detail::fault_in(options));
     core_ = std::make_shared<detail::container_core>(std::move(options));
+    core_->serve_futures();
     core_->watch_io_executor();
 }
 

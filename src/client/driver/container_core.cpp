@@ -1,6 +1,7 @@
 // I/O threads, the handler pool, and the end of both.
 #include "client/driver/container_core.hpp"
 
+#include "client/threads/future_pool.hpp"
 #include "client/threads/handler_wait.hpp"
 #include "io/pump.hpp"
 #include "net/openssl_lifetime.hpp"
@@ -92,6 +93,22 @@ std::shared_ptr<handler_pool> container_core::make_pool(unsigned threads_max)
     return handler_pool::make(threads_max, sink_, starved, signals_);
 }
 
+void container_core::serve_futures()
+{
+    auto const weak = weak_from_this();  // The pool can outlive this object.
+    auto const thrown = [weak](std::exception_ptr const& what) {
+        if (auto const self = weak.lock())
+            self->report(what);
+    };
+    auto const starved = [weak] {
+        if (auto const self = weak.lock())
+            self->retry_threads_later();
+    };
+    future_pool_ = handler_pool::make(
+        own_threads_max, std::make_shared<exception_sink::element_type>(thrown), starved, signals_);
+    set_future_pool(completions_->get_executor().get_inner_executor(), future_pool_);
+}
+
 /// In direct mode the context may be destroyed without running the aborts that stop() posts.
 void container_core::watch_io_executor()
 {
@@ -125,6 +142,7 @@ void container_core::retry_threads_later()
                 return;
             retries_threads_ = false;
             own_pool_->retry();
+            future_pool_->retry();
             if (pool_)
                 pool_->retry();
         });

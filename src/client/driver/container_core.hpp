@@ -40,6 +40,7 @@ public:
     explicit container_core(container_options options);
     ~container_core();
     void watch_io_executor();
+    void serve_futures();
     void stop();
 
     std::string const& id() const noexcept { return id_; }
@@ -102,6 +103,7 @@ private:
     std::shared_ptr<handler_pool> pool_;
     std::shared_ptr<handler_pool> const
         own_pool_;  // no handlers; no thread while it has nothing to do
+    std::shared_ptr<handler_pool> future_pool_;  // not stopped: it ends with its last user
     executor const own_strand_{own_executor()};
     std::shared_ptr<completion_queue> completions_;
     std::vector<std::shared_ptr<io_thread>> io_;

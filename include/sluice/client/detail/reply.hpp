@@ -76,6 +76,9 @@ SLUICE_EXPORT std::exception_ptr exception_of(std::error_code code,
                                               failure_ptr const& why) noexcept;
 /// Counts as work on the user's executor under `handlers`; null for the library's own.
 SLUICE_EXPORT std::shared_ptr<void const> work_on(executor const& handlers);
+/// A new strand for code that must run before a future is ready. It does not depend on `handlers`,
+/// where the caller may be waiting, nor on Asio's system executor, which ends at exit.
+SLUICE_EXPORT executor future_strand(executor const& handlers);
 /// @throws boost::system::system_error with error::invalid_state on a container's io_executor
 SLUICE_EXPORT void require_blocking_allowed();
 /// While the result exists, a handler that runs on this thread counts as blocked in a Sluice call,
@@ -181,6 +184,23 @@ inline constexpr bool runs_anywhere = is_promise<Handler> || requires {
                        Signature>;
 };
 
+/// Whether the handler that Asio makes from `Token` has this executor. `Token` may be incomplete.
+template <class Executor, class Token>
+concept executor_of_token =
+    sizeof(Token) > 0
+    && std::same_as<Executor, typename boost::asio::async_result<
+                                  Token, void()>::completion_handler_type::executor_type>;
+
+/// The executor of use_future's handler, and so of every adapter around that handler. A post to it
+/// goes to Asio's system executor; execute() runs a function at once.
+template <class Executor>
+inline constexpr bool is_future_executor = false;
+template <template <class, class> class Executor, class T,
+          std::same_as<boost::asio::execution::blocking_t::possibly_t> Blocking>
+inline constexpr bool is_future_executor<Executor<T, Blocking>> =
+    executor_of_token<Executor<void, Blocking>,
+                      boost::asio::use_future_t<std::allocator<Blocking>>>;
+
 /// @tparam Error what the handler takes first: error_code or std::exception_ptr
 template <class Error, class Handler, class... Results>
 class basic_handler_reply final : public reply<Results...>, private watched_handler {
@@ -195,8 +215,13 @@ class basic_handler_reply final : public reply<Results...>, private watched_hand
     static constexpr bool uses_buffer = (std::is_same_v<Results, std::size_t> || ...);
     using own_executor = boost::asio::associated_executor_t<Handler, executor>;
     static constexpr bool has_own = !std::is_same_v<own_executor, executor>;
-    using tracked_executor = std::decay_t<decltype(boost::asio::prefer(
-        std::declval<own_executor>(), boost::asio::execution::outstanding_work.tracked))>;
+    /// A future behind an adapter, which may run the application's code.
+    static constexpr bool adapts_future =
+        is_future_executor<own_executor> && !runs_anywhere<Handler, signature>;
+    using tracked_executor = std::conditional_t<
+        adapts_future, executor,
+        std::decay_t<decltype(boost::asio::prefer(
+            std::declval<own_executor>(), boost::asio::execution::outstanding_work.tracked))>>;
     /// It takes whichever executor it is offered, as a plain lambda does.
     static constexpr bool has_none =
         !has_own
@@ -224,6 +249,12 @@ public:
     {
         if constexpr (runs_anywhere<Handler, signature>) {
             run();
+        } else if constexpr (adapts_future) {
+            auto const strand = std::move(*executor_);
+            own_executor const own = boost::asio::get_associated_executor(*handler_, strand);
+            boost::asio::post(strand, [own, call = release()]() mutable {
+                own.execute(std::move(call));  // stores an exception in the future
+            });
         } else if constexpr (!has_none) {
             claim const context{*this};
             if (!handler_)
@@ -301,6 +332,8 @@ private:
             work_ = work_on(fallback);
         } else if constexpr (runs_anywhere<Handler, signature>) {
             work_ = mark_waiting();
+        } else if constexpr (adapts_future) {
+            executor_.emplace(future_strand(fallback));
         } else if constexpr (!has_none) {
             executor_.emplace(
                 boost::asio::prefer(boost::asio::get_associated_executor(*handler_, fallback),

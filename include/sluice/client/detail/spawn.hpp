@@ -88,10 +88,11 @@ auto spawn(executor fallback, composed<T> work, Token&& token)
         []<class Handler>(Handler&& handler, executor const& other, composed<T> run) {
             asio::any_io_executor on;
             using own = asio::associated_executor_t<std::decay_t<Handler>, executor>;
-            if constexpr (std::is_convertible_v<own, asio::any_io_executor>)
+            if constexpr (std::is_convertible_v<own, asio::any_io_executor>
+                          && !is_future_executor<own>)
                 on = asio::get_associated_executor(handler, other);
             else
-                on = asio::make_strand(asio::system_executor{});
+                on = future_strand(other);
             auto waiting =
                 runs_anywhere<std::decay_t<Handler>, signature> ? mark_waiting() : nullptr;
             asio::co_spawn(
