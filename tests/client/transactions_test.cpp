@@ -164,6 +164,7 @@ TEST(Transactions, ARollbackThatIsCancelledFailsAndClosesTheControlLink)
     EXPECT_EQ(get(done.get_future()), error::operation_aborted);
     EXPECT_TRUE(rig.peer.skip_to<detach>()->closed);
     EXPECT_FALSE(in.active());
+    EXPECT_EQ(get(in_background([&] { in.commit(); })).code, error::invalid_state);
     rig.peer.shut();
 }
 
@@ -172,6 +173,7 @@ TEST(Transactions, ARollbackThatThePeerDoesNotConfirmTimesOut)
     client_rig rig{from_zero(milliseconds{500})};
     auto const in = begin_transaction(rig, 0);
     EXPECT_EQ(get(in_background([&] { in.rollback(); })).code, error::timed_out);
+    EXPECT_EQ(get(in_background([&] { in.commit(); })).code, error::invalid_state);
     rig.peer.shut();
 }
 

@@ -183,7 +183,8 @@ void transaction_core::start_discharge(bool fail, reply_ptr<> r)
     if (fail)
         return answer(std::move(r), {}, nullptr);
     auto why = failure();
-    if (!why)
+    // A failed commit repeats its error. A rollback's timeout or cancellation is not this call's.
+    if (!why || why->code == error::timed_out || why->code == error::operation_aborted)
         why = make_failure(make_error_code(error::invalid_state),
                            "the transaction was committed or rolled back before");
     answer(std::move(r), why->code, why);
