@@ -23,7 +23,10 @@ function(sluice_export_only target)
     set(patterns ${ARGN})
     foreach(pattern IN LISTS ARGN)
         if(pattern MATCHES "::")  # A pattern cannot contain spaces.
-            list(APPEND patterns "typeinfo?for?${pattern}" "typeinfo?name?for?${pattern}" "vtable?for?${pattern}")
+            foreach(generated IN ITEMS typeinfo?for typeinfo?name?for vtable?for VTT?for virtual?thunk?to
+                    non-virtual?thunk?to covariant?return?thunk?to guard?variable?for TLS?init?function?for)
+                list(APPEND patterns "${generated}?${pattern}")
+            endforeach()
         endif()
     endforeach()
     list(JOIN patterns "; " patterns)

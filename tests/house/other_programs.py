@@ -156,8 +156,24 @@ def plugin(sluice):
     lists.write_text(lists.read_text().replace('SLUICE_USE_SHARED OFF', 'SLUICE_USE_SHARED ON'))
     assert "needs Sluice's static libraries" in errors_of(*configure, '-S', 'shared', '-B', 'shared/build')
 
+    with_cxx_interface(configure, example)
     from_c(example, library)
     beside_old_boost(library, sluice.url)
+
+
+def with_cxx_interface(configure, example):
+    """A pattern for a namespace exports all that a program needs to derive from its classes."""
+    folder = Path(shutil.copytree(example, 'classes'))
+    shutil.copy(SOURCES / 'classes.cpp', folder / 'metrics.cpp')
+    lists = folder / 'CMakeLists.txt'
+    lists.write_text(lists.read_text().replace('metrics_*', 'metrics::*'))
+    run(*configure, '-S', folder, '-B', folder / 'build')
+    run(CMAKE, '--build', folder / 'build', timeout=600)
+    library = (folder / 'build/libmetrics.so').resolve()
+    exported = run('nm', '--dynamic', '--defined-only', '--demangle', '--format=just-symbols', library).splitlines()
+    assert all('metrics::' in name for name in exported), exported
+    run(COMPILER, '-DAS_PROGRAM', SOURCES / 'classes.cpp', library, f'-Wl,-rpath,{library.parent}', '-o', 'derived')
+    run('./derived')
 
 
 def from_c(example, library):
