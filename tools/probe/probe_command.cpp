@@ -322,7 +322,8 @@ void add_broker_options(CLI::App& app, probe_arguments& a)
         ->check(CLI::Range(0.01, 3600.0))
         ->group(group);
     app.add_option("--long-timeout", a.long_timeout,
-                   "silence before the first stall of each kind is reported (default: 10)")
+                   "silence before the first stall of each kind is reported "
+                   "(default: 10, or twice --timeout if that is longer)")
         ->check(CLI::Range(0.01, 3600.0))
         ->group(group);
 }
