@@ -165,7 +165,9 @@ struct global_user {
     }
     void use_without_openssl() const
     {
-        OPENSSL_cleanup();  // Some builds of OpenSSL do not do this at exit.
+        OPENSSL_cleanup();                 // Some builds of OpenSSL do not do this at exit.
+        if (OPENSSL_version_major() >= 4)  // It defers the cleanup until it is unloaded.
+            return send_on(connection);
         std::string const cause = "OpenSSL has shut down";
         check_fails([&] { send_on(connection); }, cause);
         for (auto const tls : {false, true})
