@@ -28,7 +28,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 RESULTS = ROOT / 'build' / 'mutants' / 'results.json'
 # The properties that drive an engine directly.
-ENGINE_PROPERTIES = '*-Codec*:Channel*:Dispatcher*:ClientSimulation*'
+ENGINE_PROPERTIES = ('*-Codec*:Channel*:Dispatcher*:ClientSimulation*:Consumer*:HandlerOrder*:Objections*:OtherHosts*'
+                     ':ReconnectSteps*:WorkSharing*')
 
 
 def say(text):
@@ -46,66 +47,50 @@ def keep_result(section, name, result):
     RESULTS.write_text(json.dumps(everything, indent=1, sort_keys=True))
 
 
-def expect_clean(shop, programs, cases, seed, mutants=()):
-    """Without a mutant nothing may fail, or a failure would prove nothing."""
-    for program in programs:
-        # Of the slow programs only what is named is ever run.
-        named = {tests for one in mutants for of, tests in one.catchers if of == program}
-        tests = ':'.join(named) if program in ('net', 'client', 'node') else '*'
-        run = shop.run(program, tests, seed, cases, seconds=600)
+def expect_clean(shop, runs, cases, seed):
+    """Without a mutant nothing may fail, or a failure would prove nothing. This also times each run."""
+    for program, tests in runs:
+        run = shop.run_clean(program, tests, seed, cases)
         if run.failed or run.ended != 'well':
             raise BuildFailed('without any mutant %s of %s fails (%s); see %s/%s.log'
                               % (', '.join(run.failed[:5]), program, run.ended, shop.build_folder, program))
 
 
-def try_mutant(shop, mutant, cases, seed):
-    """What the tests say to one mutant, as a dictionary for the results."""
-    programs = list(dict.fromkeys(program for program, _ in mutant.catchers))
-    if mutant.seeded and 'property' not in programs:
-        programs.append('property')
+def required_runs(mutant: mutants_of.Mutant) -> list[tuple[str, str]]:
+    """The programs and filters that must each catch the mutant."""
+    return [(program, pattern) for program, patterns in mutant.catchers for pattern in patterns.split(':')]
+
+
+def report_runs(mutant: mutants_of.Mutant) -> list[tuple[str, str]]:
+    """Further runs that show the report what else catches it. Those of the other layers would take too long."""
+    runs = [('property', ENGINE_PROPERTIES)] if mutant.seeded else []
+    return runs + [(layer, '*') for layer in ('codec', 'engine') if layer == mutant.layer()]
+
+
+def try_mutant(shop, mutant, further, cases, seed):
+    """What the required and the `further` runs say to one mutant, as a dictionary for the results."""
+    required = required_runs(mutant)
     shop.change(mutant.apply(shop.tree))
     try:
-        shop.build(programs)
-        result = {'digest': mutant.digest, 'caught': {}, 'missed': [], 'also': {}, 'ended': {}}
-        for program, patterns in mutant.catchers:
-            tests = ENGINE_PROPERTIES if program == 'property' and mutant.seeded else patterns
+        shop.build(sorted({program for program, _ in required + further}))
+        result = {'digest': mutant.digest, 'caught': {}, 'missed': [], 'also': {}, 'ended': {},
+                  'seed': seed, 'cases': cases}
+        for program, tests in required:
             run = shop.run(program, tests, seed, cases)
             result['ended'][program] = run.ended
-            if program == 'property':
-                result.update(properties=run.failed, seed=seed, cases=cases)
-            # Each pattern is a promise of its own.
-            for pattern in patterns.split(':'):
-                hits = [one for one in run.failed if mutants_of.matches(pattern, *split_name(one))]
-                if hits:
-                    result['caught'].setdefault(program, []).extend(hits)
-                elif run.ended == 'well':
-                    result['missed'].append('%s %s' % (program, pattern))
-                else:  # the program ended before it came to this one
-                    alone = shop.run(program, pattern, seed, cases)
-                    if alone.failed:
-                        result['caught'].setdefault(program, []).extend(alone.failed)
-                    else:
-                        result['missed'].append('%s %s' % (program, pattern))
-        if mutant.seeded and 'properties' not in result:
-            run = shop.run('property', ENGINE_PROPERTIES, seed, cases)
-            result.update(properties=run.failed, seed=seed, cases=cases)
-        layer = mutant.layer()
-        if layer in programs and layer in ('codec', 'engine'):  # what else notices; the others take long
-            run = shop.run(layer)
-            result['also'][layer] = [one for one in run.failed if one not in result['caught'].get(layer, [])]
-        for program in result['caught']:
-            result['caught'][program] = sorted(set(result['caught'][program]))
+            result['caught'].setdefault(program, []).extend(run.failed)
+            if not run.failed:
+                result['missed'].append('%s %s' % (program, tests))
+        for program, tests in further:
+            failed = shop.run(program, tests, seed, cases).failed
+            result['also'][program] = [one for one in failed if one not in result['caught'].get(program, [])]
+        result['properties'] = result['caught'].get('property', []) + result['also'].pop('property', [])
         return result
     finally:
         shop.restore()
 
 
-def split_name(full):
-    suite, _, test = full.partition('.')
-    return suite.split('/')[-1] if suite.count('/') else suite, test.split('/')[0]
-
-
-def run_seeded(names, cases, seed, jobs):
+def run_seeded(names, cases, seed, jobs, for_report):
     all_mutants = mutants_of.load(HERE)
     for name in names:
         if name not in all_mutants:
@@ -114,19 +99,19 @@ def run_seeded(names, cases, seed, jobs):
     wrong = mutants_of.check(ROOT, {one.name: one for one in chosen})
     if wrong:
         raise Unusable('\n'.join(wrong))
-    programs = sorted({program for one in chosen for program, _ in one.catchers}
-                      | ({'property'} if any(one.seeded for one in chosen) else set()))
+    further = {one.name: report_runs(one) if for_report else [] for one in chosen}
+    runs = sorted({run for one in chosen for run in required_runs(one) + further[one.name]})
     shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'tree', jobs)
-    say('building the copy, and testing it without a mutant')
+    say('building the copy, and testing it without a mutant; seed %d' % seed)
     shop.prepare({change.file for one in all_mutants.values() for change in one.changes})
-    shop.build(programs)
-    expect_clean(shop, programs, min(cases, 100), seed, chosen)
+    shop.build(sorted({program for program, _ in runs}))
+    expect_clean(shop, runs, cases, seed)
 
     survivors = []
     for number, one in enumerate(chosen, 1):
         begin = time.monotonic()
         try:
-            result = try_mutant(shop, one, cases, seed)
+            result = try_mutant(shop, one, further[one.name], cases, seed)
         except BuildFailed as reason:
             say('%s: %s' % (one.name, reason))
             survivors.append(one.name)
@@ -136,13 +121,10 @@ def run_seeded(names, cases, seed, jobs):
         others = sum(len(found) for found in result['caught'].values()) + sum(map(len, result['also'].values())) - 1
         text = 'SURVIVED: not noticed by ' + ', '.join(result['missed']) if result['missed'] else \
             'caught by %s%s' % (first, ' and %d more' % others if others > 0 else '')
-        if one.seeded:
-            text += '; ' + ('property %s, seed %d' % (result['properties'][0], seed) if result['properties']
-                            else 'no property in %d cases' % cases)
+        text += ''.join('; %s: %s' % end for end in result['ended'].items() if end[1] != 'well')
         say('[%d/%d] %-44s %s  (%.0f s)' % (number, len(chosen), one.name, text, time.monotonic() - begin))
         if result['missed']:
             survivors.append(one.name)
-    shop.build(programs)
     say('%d mutants, %d survived%s' % (len(chosen), len(survivors), ': ' + ' '.join(survivors) if survivors else ''))
     return 1 if survivors else 0
 
@@ -156,7 +138,7 @@ def run_mechanical(files, cases, seed, jobs):
     switches = mechanical.plant(shop.tree, files or mechanical.FILES)
     shop.build(['engine'])
     say('%d mutants; testing without one first' % len(switches))
-    expect_clean(shop, ['engine'], cases, seed)
+    expect_clean(shop, [('engine', '*')], cases, seed)
     known = mechanical.read_survivors(HERE / 'survivors.txt')
     begin = time.monotonic()
 
@@ -174,7 +156,7 @@ def run_mechanical(files, cases, seed, jobs):
         say('%d left for the property tests' % len(left))
         del shop.environment['SLUICE_MUTANT']
         shop.build(['property'])
-        expect_clean(shop, ['property'], cases, seed)
+        expect_clean(shop, [('property', ENGINE_PROPERTIES)], cases, seed)
         after = [one for one in left if one.key() in known or not run(one, 'property', ENGINE_PROPERTIES, 120)]
         counts['property'] = len(left) - len(after)
         left = after
@@ -216,8 +198,8 @@ def main():
                 parser.error('--probe takes only names and --jobs')
             shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'probe', options.jobs)
             return on_the_wire.run(shop, mutants_of.load(HERE), options.names)
-        run = run_mechanical if options.mechanical else run_seeded
-        status = run(options.names, options.cases, seed, options.jobs)
+        settings = (options.names, options.cases, seed, options.jobs)
+        status = run_mechanical(*settings) if options.mechanical else run_seeded(*settings, options.write_docs)
         if options.write_docs:
             docs.write(ROOT, HERE, read_results())
         return status

@@ -13,7 +13,9 @@ from mutant import PROGRAMS, layer_of
 COPIED = ('CMakeLists.txt', 'CMakePresets.json', 'LICENSE', 'bench', 'cmake', 'include', 'interop', 'src', 'tests',
           'proptests', 'tools')
 MEMORY_MAX = 3 << 30  # a mutant may ask for memory without end
+# A run counts as a hang after these seconds plus this multiple of its time without a mutant.
 TEST_SECONDS_MAX = 30
+SLOWDOWN_MAX = 4
 
 
 class BuildFailed(Exception):
@@ -43,6 +45,7 @@ class Workshop:
         self.build_folder = self.tree / 'build' / 'release'
         self.jobs = jobs
         self.changed = []
+        self.clean_seconds: dict[tuple[str, str], float] = {}
         # Objects are found again in other copies, and in the next run.
         self.environment = dict(os.environ, CCACHE_BASEDIR=str(self.tree), CCACHE_NOHASHDIR='1')
 
@@ -70,7 +73,8 @@ class Workshop:
                 if path.relative_to(self.tree) not in wanted:
                     path.unlink()
         alone = self.tree / 'mutated.cmake'
-        alone.write_text(''.join(
+        # A mutant in one of the client's headers recompiles that whole layer.
+        alone.write_text('cmake_language(DEFER CALL target_compile_options sluice_client PRIVATE -O0 -g0)\n' + ''.join(
             'set_source_files_properties(%s PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS "%s;-g0;-w")\n'
             % (file, '-O1' if layer_of(file) in ('codec', 'engine') else '-O0') for file in sorted(mutated)))
         # As `release`: ccache has most of it, and there are no assertions, so that a test has to notice.
@@ -102,7 +106,15 @@ class Workshop:
             path, text = self.changed.pop()
             path.write_text(text, encoding='utf-8')
 
+    def run_clean(self, program: str, tests: str, seed: int, cases: int) -> Run:
+        """Runs without a mutant and keeps the time, so that a slow test does not pass for one that hangs."""
+        began = time.monotonic()
+        run = self.run(program, tests, seed, cases, seconds=1200)
+        self.clean_seconds[program, tests] = time.monotonic() - began
+        return run
+
     def run(self, program, tests='*', seed=None, cases=None, seconds=TEST_SECONDS_MAX):
+        seconds += SLOWDOWN_MAX * self.clean_seconds.get((program, tests), 0)
         binary = self.build_folder / PROGRAMS[program][1]
         report = self.build_folder / ('%s.json' % program)
         report.unlink(missing_ok=True)
