@@ -1,12 +1,11 @@
 // A consumer among poison messages, outages, groups and other consumers.
 #include "client/state/failure_memory.hpp"
 #include "support/delay_relay.hpp"
+#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-
-#include <latch>
 
 namespace sluice::test::consumer_failures_test {
 namespace {
@@ -229,7 +228,7 @@ TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
 TEST_F(ConsumerFailures, WarnsOnceThatMessagesOfAGroupOverlap)
 {
     fill_orders(24);
-    std::latch both{2};
+    latch both{2};
     auto const handle = [&](delivery const& d) {
         if (number(d) < 2)
             both.arrive_and_wait();

@@ -1,11 +1,10 @@
 // A consumer's workers, retries and shutdown.
+#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <boost/asio/steady_timer.hpp>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-
-#include <latch>
 
 namespace sluice::test::consumer_test {
 namespace {
@@ -72,7 +71,7 @@ TEST_F(Consumer, RunsSoManyFunctionsAtOnceAndBlocksNoOtherHandler)
 {
     fill("q", 30);
     overlap calls;
-    std::latch go{1};
+    latch go{1};
     auto const blocked = [&](delivery const&) {
         calls.enter();
         go.wait();

@@ -1,4 +1,5 @@
 // Closing stops handlers from starting, and waits for those that are running.
+#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <sluice/client/requester.hpp>
@@ -9,8 +10,6 @@
 #include <boost/asio/cancellation_signal.hpp>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-
-#include <latch>
 
 namespace sluice::test::shutdown_test {
 namespace {
@@ -86,7 +85,7 @@ TEST(Shutdown, ARunningHandlerFinishesAndSettlesAndNoOtherStarts)
 
 TEST(Shutdown, AHandlerThatIsQueuedBehindAnotherDoesNotStart)
 {
-    std::latch closed{1};
+    latch closed{1};
     worker work;
     node_rig rig;
     auto const from = rig.prefetched("q", 1);
@@ -136,7 +135,7 @@ TEST(Shutdown, AHandlerThatStartsAnAsynchronousCloseCanStillSettle)
 
 TEST(Shutdown, DestroyingTheLastHandleStopsTheHandler)
 {
-    std::latch dropped{1};
+    latch dropped{1};
     std::atomic<int> calls{0};
     node_rig rig;
     auto from = rig.prefetched("q", 50);
@@ -181,8 +180,8 @@ TEST(Shutdown, AHandlerOfSeveralSecondsIsWaitedFor)
 
 TEST(Shutdown, TheTimeoutEndsTheWaitWithAnErrorInTheLog)
 {
-    std::latch started{1};
-    std::latch closed{1};
+    latch started{1};
+    latch closed{1};
     node_rig rig;
     client::receiver_options brief;
     brief.timeout = 2s;
@@ -201,7 +200,7 @@ TEST(Shutdown, TheTimeoutEndsTheWaitWithAnErrorInTheLog)
 
 TEST(Shutdown, StopWaitsForAHandlerThatHasSettledAlready)
 {
-    std::latch settled{1};
+    latch settled{1};
     std::atomic<bool> returned{false};
     node_rig rig;
     auto const from = rig.prefetched("q", 1);
@@ -223,7 +222,7 @@ TEST(Shutdown, AHandlerThatIsBlockedInACallIsAbortedAfterAMoment)
          std::vector<call>{[](auto const& empty) { empty.receive(); },
                            [](auto const& empty) { empty.async_receive(asio::use_future).get(); },
                            [](auto const& empty) { std::ignore = empty.detached().next(); }}) {
-        std::latch started{1};
+        latch started{1};
         std::atomic<bool> returned{false};
         node_rig rig;
         auto const empty = rig.session.open_receiver("empty");
@@ -244,7 +243,7 @@ TEST(Shutdown, AHandlerThatIsBlockedInACallIsAbortedAfterAMoment)
 
 TEST(Shutdown, ACallThatTheCloseDoesNotAbortGoesOnAndIsLogged)
 {
-    std::latch started{1};
+    latch started{1};
     std::promise<std::string> received;
     node_rig rig;
     auto const other = rig.session.open_receiver("other");
@@ -262,8 +261,8 @@ TEST(Shutdown, ACallThatTheCloseDoesNotAbortGoesOnAndIsLogged)
 
 TEST(Shutdown, CancellingACloseEndsItsWaitForAHandler)
 {
-    std::latch started{1};
-    std::latch done{1};
+    latch started{1};
+    latch done{1};
     node_rig rig;
     auto const from = rig.prefetched("q", 1);
     from.on_message([&](client::delivery const&) {
@@ -331,7 +330,7 @@ TEST(Shutdown, AStoppedListenerStartsNoHandlerForARequest)
 
 TEST(Shutdown, AResponderServesNothingAfterItsLastHandle)
 {
-    std::latch dropped{1};
+    latch dropped{1};
     std::atomic<int> calls{0};
     node_rig rig;
     auto const asking = client::requester::open(rig.connection.begin(), "prices");
@@ -385,7 +384,7 @@ TEST(Shutdown, AnOrderlyCloseReleasesTheMessagesThatNobodyHasSeen)
 /// Only the last is presettled.
 std::string handled_despite(std::function<void(scripted_peer&)> const& end)
 {
-    std::latch ended{1};
+    latch ended{1};
     std::string bodies;
     client_rig rig;
     auto const from = rig.receiver();

@@ -1,10 +1,9 @@
 // A transaction takes effect whole or not at all.
+#include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
 #include <boost/asio/bind_executor.hpp>
 #include <gtest/gtest.h>
-
-#include <latch>
 
 namespace sluice::test::whole_transactions_test {
 namespace {
@@ -101,7 +100,7 @@ TEST_F(WholeTransaction, CommitsAfterTheApplicationHasSeenEachFailure)
     auto const rejected = full.send("blocking", tx.posting());
     EXPECT_TRUE(rejected.rejected());
     EXPECT_TRUE(get(full.async_send("future", tx.posting(), asio::use_future)).rejected());
-    std::latch seen{2};
+    latch seen{2};
     auto const see = [&](error_code, client::outcome const&) { seen.count_down(); };
     full.async_send("callback", tx.posting(), see);
     full.async_send("\xff", tx.posting(), see);
