@@ -1,7 +1,6 @@
 // Futures behind an adapter complete on the container's own threads.
 #include "support/node_rig.hpp"
 
-#include <boost/asio/as_tuple.hpp>
 #include <boost/asio/use_future.hpp>
 #include <gtest/gtest.h>
 
@@ -12,7 +11,8 @@ namespace {
 
 auto sleep_on(client::connection const& connection, std::chrono::milliseconds delay)
 {
-    return connection.async_sleep(delay, asio::as_tuple(asio::use_future));
+    return connection.async_sleep(delay,
+                                  asio::use_future([](client::error_code code) { return code; }));
 }
 
 TEST(AdaptedFutures, TheOnlyHandlerThreadMayWaitForOne)
@@ -31,9 +31,8 @@ TEST(AdaptedFutures, GetAnErrorDuringAndAfterTheContainersEnd)
     node_rig rig;
     auto pending = sleep_on(rig.connection, std::chrono::hours{1});
     rig.container.reset();
-    EXPECT_EQ(std::get<0>(get(std::move(pending))), error::operation_aborted);
-    EXPECT_EQ(std::get<0>(get(sleep_on(rig.connection, std::chrono::hours{1}))),
-              error::operation_aborted);
+    EXPECT_EQ(get(std::move(pending)), error::operation_aborted);
+    EXPECT_EQ(get(sleep_on(rig.connection, std::chrono::hours{1})), error::operation_aborted);
 }
 
 TEST(AdaptedFutures, GetTheExceptionOfTheirFunction)

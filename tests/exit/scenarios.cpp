@@ -8,7 +8,7 @@
 #include <sluice/node/node.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
-#include <boost/asio/as_tuple.hpp>
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <openssl/crypto.h>
 
 #include <cstdio>
@@ -94,8 +94,10 @@ void use_futures()
     auto const connection = container.connect("amqp://127.0.0.1:" + std::to_string(port));
 
     auto const sender = connection.open_sender("q");
-    auto const [code, outcome] = sender.async_send("x", boost::asio::as_tuple(use_future)).get();
-    check(!code && outcome.accepted(), "an adapted future has the outcome");
+    boost::asio::cancellation_signal stop;
+    auto sent =
+        sender.async_send("x", boost::asio::bind_cancellation_slot(stop.slot(), use_future));
+    check(sent.get().accepted(), "an adapted future has the outcome");
 
     auto const words = channel<std::string>::open(connection, "words", {.capacity = 1});
     words.async_send("last", use_future).get();
