@@ -8,7 +8,7 @@ import mechanical
 import mutant
 import run
 from mutant import Unusable
-from workshop import Run
+from workshop import Run, Workshop
 
 TEXT = '''wrong: counts twice
 caught by: engine Counter.CountsOnce
@@ -47,7 +47,16 @@ class Mutants(unittest.TestCase):
             shop = mock.Mock(tree=self.root)
             shop.run.side_effect = lambda program, tests='*', *_, failing=failing: Run(
                 program, [name for name in failing if name == tests], 'well')
-            self.assertEqual(run.try_mutant(shop, twice, 1, 1)['missed'], missed)
+            self.assertEqual(run.try_mutant(shop, twice, [], 1, 1)['missed'], missed)
+
+    def test_a_test_that_is_slow_without_a_mutant_is_no_hang(self):
+        shop = Workshop(self.root, self.root, 1)
+        program = 'build/release/tests/sluice_engine_tests'
+        self.write(program, '''#!/bin/sh\nsleep 2\necho '{"testsuites": []}' >"${GTEST_OUTPUT#json:}"\n''')
+        (self.root / program).chmod(0o755)
+        self.assertEqual(shop.run('engine', seconds=0).ended, 'hang')
+        shop.run_clean('engine', '*', 1, 1)
+        self.assertEqual(shop.run('engine', seconds=0).ended, 'well')
 
     def test_how_lines_are_broken_does_not_matter(self):
         self.write('src/engine/counter.cpp', 'void count() {\n    ++n;\n}\n')
