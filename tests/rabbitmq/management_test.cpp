@@ -43,7 +43,8 @@ struct RabbitMqManagement : testing::Test {
         auto const last =
             connection.on_reconnect([done](client::reconnect_step const&) { done->set_value(); });
         broker.disconnect();
-        ASSERT_EQ(done->get_future().wait_for(60s), std::future_status::ready);
+        ASSERT_EQ(done->get_future().wait_for(60s), std::future_status::ready)
+            << testing::PrintToString(log.lines());
     }
 
     fake_broker broker;
