@@ -222,6 +222,25 @@ TEST(PeerThatDropsFramesAtAnEnd, GetsTheEndOnlyAfterItHasAnsweredEachDetach)
     EXPECT_TRUE(get(ending).value);
 }
 
+TEST(PeerThatDropsFramesAtAnEnd, NeedNotAnswerTheEndOnceNoLinkIsLeft)
+{
+    product_rig rig{"RabbitMQ", {}, "3.10.8"};
+    auto const from = rig.receiver();
+    auto ending = in_background([&] { rig.session.end(); });
+    rig.peer.skip_to<detach>();
+    rig.peer.send(detach{});
+    rig.peer.skip_to<end>();
+    EXPECT_TRUE(get(ending).value);
+    EXPECT_EQ(rig.session.error()->code, error::closed_locally);
+}
+
+TEST(PeerThatDropsFramesAtAnEnd, FailsTheEndIfItDoesNotAnswerADetach)
+{
+    product_rig rig{"RabbitMQ", {.timeout = client::milliseconds{2'000}}, "3.10.8"};
+    auto const from = rig.receiver();
+    EXPECT_EQ(get(in_background([&] { rig.session.end(); })).code, error::timed_out);
+}
+
 TEST(PeerThatOverrunsTheWindow, HasItsMessageDelivered)
 {
     product_rig rig{"qpid", {.incoming_window = 1}};

@@ -19,6 +19,7 @@ constexpr std::uint32_t first_id = 4294967040;
 #endif
 
 constexpr milliseconds stall_reported_after{5'000};
+constexpr milliseconds end_grace{1'000};
 /// In flight on a short line, where more only delays the other messages.
 constexpr std::size_t stream_window_bytes = 1u << 20;
 
@@ -240,7 +241,7 @@ void session_core::remove(link_core& l)
     std::erase_if(links_, [&](auto const& held) { return held.get() == &l; });
     if (end_is_deferred_ && !ended() && engine_ && !awaits_detach()) {
         end_is_deferred_ = false;
-        std::ignore = engine_->end();
+        send_end({}, false);
     }
 }
 
@@ -316,7 +317,25 @@ void session_core::begin_end(amqp_error why, bool overtake)
     advance(life_event::close_requested);
     end_is_deferred_ = !overtake && awaits_detach();
     if (!end_is_deferred_)
-        std::ignore = engine_->end(std::move(why), overtake);
+        send_end(std::move(why), overtake);
+}
+
+/// A peer that can drop its end gets only a short wait if no link is left. Its detaches have then
+/// confirmed every transfer and disposition, so the end has nothing more to confirm.
+void session_core::send_end(amqp_error why, bool overtake)
+{
+    std::ignore = engine_->end(std::move(why), overtake);
+    if (connection_->profile().drops_frames_at_end && links_.empty() && !end_grace_.armed())
+        connection_->arm(end_grace_, end_grace);
+}
+
+void session_core::end_without_answer()
+{
+    if (ended() || !engine_)
+        return;
+    if (engine_->state() == engine::session_state::mapped)  // The end is not written yet.
+        return connection_->arm(end_grace_, end_grace);
+    fail(make_failure(make_error_code(error::closed_locally), "session ended by this side"));
 }
 
 /// Once such a peer has answered each detach, it has nothing left to write ahead of its end.
@@ -390,6 +409,7 @@ void session_core::on_ended(failure_ptr why)
         end_as(why);
     connection_->disarm(again_);
     connection_->disarm(stall_);
+    connection_->disarm(end_grace_);
     for (auto const& l : std::vector{links_}) l->on_ended(why);
     if (auto* const gone = std::exchange(engine_, nullptr)) {
         gone->context = nullptr;

@@ -102,6 +102,8 @@ private:
     failure_ptr why_ended(std::error_code code) const;
     void begin(call<> c);
     bool awaits_detach() const noexcept;
+    void send_end(amqp_error why, bool overtake);
+    void end_without_answer();
     void give_up_end(call<> c, std::error_code why);
     void give_up(std::error_code why, char const* what);
     void fail(failure_ptr const& why);
@@ -143,6 +145,7 @@ private:
     std::uint64_t counted_before_[counter_count]{};  // by engines that are gone
     timer again_{[this] { on_timer(); }};      // the backoff, then the wait for the peer's begin
     timer stall_{[this] { report_stall(); }};  // runs while the incoming window is closed
+    timer end_grace_{[this] { end_without_answer(); }};
     session_recovery recovery_;
     failure_ptr last_end_;  // that was retried
     std::uint64_t attaches_ = 0;
