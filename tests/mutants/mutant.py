@@ -3,7 +3,7 @@
 A file `NAME.mutant` reads
 
     wrong: what the changed library does wrong
-    seeded: yes                                     (a fault of the engine: property tests run too)
+    seeded: yes                                     (a fault of the engine: the report runs its property tests)
     caught by: engine Flows.WrittenTogetherCarryTheSameId
     caught by: property NextOutgoingId.*            (a program of PROGRAMS and a GoogleTest filter)
     --- src/engine/write_queue.cpp

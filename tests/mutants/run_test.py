@@ -8,7 +8,7 @@ import mechanical
 import mutant
 import run
 from mutant import Unusable
-from workshop import Run, Workshop
+from workshop import BuildFailed, Run, Workshop
 
 TEXT = '''wrong: counts twice
 caught by: engine Counter.CountsOnce
@@ -57,6 +57,12 @@ class Mutants(unittest.TestCase):
         self.assertEqual(shop.run('engine', seconds=0).ended, 'hang')
         shop.run_clean('engine', '*', 1, 1)
         self.assertEqual(shop.run('engine', seconds=0).ended, 'well')
+
+    def test_a_second_run_in_the_same_copy_is_refused(self):
+        with mock.patch.object(Workshop, 'call'):
+            Workshop(self.root, self.root / 'copy', 1).prepare([])
+            with self.assertRaisesRegex(BuildFailed, 'another run'):
+                Workshop(self.root, self.root / 'copy', 1).prepare([])
 
     def test_how_lines_are_broken_does_not_matter(self):
         self.write('src/engine/counter.cpp', 'void count() {\n    ++n;\n}\n')

@@ -1,4 +1,5 @@
 """A copy of the sources in which a mutant is built and tested."""
+import fcntl
 import json
 import os
 import pathlib
@@ -54,6 +55,11 @@ class Workshop:
 
         The files named in `mutated` are compiled each by itself, for they are compiled again and again.
         """
+        self.tree.mkdir(parents=True, exist_ok=True)
+        try:  # Held until the process ends. Two runs would see each other's mutants.
+            fcntl.flock(os.open(self.tree, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise BuildFailed('another run is using %s' % self.tree) from None
         wanted = set()
         for name in COPIED:
             top = self.root / name
