@@ -234,6 +234,18 @@ TEST(PeerThatDropsFramesAtAnEnd, NeedNotAnswerTheEndOnceNoLinkIsLeft)
     EXPECT_EQ(rig.session.error()->code, error::closed_locally);
 }
 
+TEST(PeerThatDropsFramesAtAnEnd, NeedNotAnswerTheEndOfASessionWithASender)
+{
+    product_rig rig{"RabbitMQ", {}, "3.10.8"};
+    auto const to = rig.sender();
+    auto ending = in_background([&] { rig.session.end(); });
+    rig.peer.skip_to<detach>();
+    rig.peer.send(detach{.closed = true});
+    rig.peer.skip_to<end>();
+    EXPECT_TRUE(get(ending).value);
+    EXPECT_EQ(to.error()->code, error::closed_locally);
+}
+
 TEST(PeerThatDropsFramesAtAnEnd, FailsTheEndIfItDoesNotAnswerADetach)
 {
     product_rig rig{"RabbitMQ", {.timeout = client::milliseconds{2'000}}, "3.10.8"};

@@ -46,8 +46,8 @@ TEST(LinkEnd, EveryPhaseMeetsEveryCause)
         always("closing"),
         row{withdrawn, "ends", withdrawn, withdrawn, withdrawn, "-"},
         row{withdrawn, "ends", withdrawn, withdrawn, withdrawn, "-"},
+        always("skip_handler"),
         always("failed"),
-        always("skip_handler failed"),
         always("freed"),
         always("drop unsubscribed")};
     for (unsigned cause = 0; cause < causes; ++cause)
@@ -92,6 +92,9 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
                        && !link.reason_is_late;
     if (works && (cause == close || cause == session_end) && releases == link.is_server)
         return 3;
+    if (works && cause == session_end && peer.drops_frames_at_end
+        && plan.link != end_plan::result::awaits_peer)
+        return 5;
     auto const drops = plan.unseen == end_plan::messages::drop
                        || plan.unseen == end_plan::messages::release_and_drop;
     return drops && cause != stop && cause != last_handle && cause != orphaned ? 4 : 0;
@@ -100,9 +103,9 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
 TEST(LinkEnd, KeepsItsPromisesForAllFacts)
 {
     for (unsigned cause = 0; cause < causes; ++cause)
-        for (unsigned bits = 0; bits < phases << 10; ++bits) {
+        for (unsigned bits = 0; bits < phases << 11; ++bits) {
             auto const bit = [&](unsigned n) { return (bits >> n & 1) != 0; };
-            end_facts const link{static_cast<phase>(bits >> 10),
+            end_facts const link{static_cast<phase>(bits >> 11),
                                  bit(0),
                                  bit(1),
                                  bit(2),
@@ -112,9 +115,9 @@ TEST(LinkEnd, KeepsItsPromisesForAllFacts)
                                  bit(6),
                                  bit(7),
                                  bit(8)};
-            ASSERT_EQ(broken_promise(static_cast<end_cause>(cause), link,
-                                     {.fails_prefetch_without_detach = bit(9)}),
-                      0)
+            peer_profile peer{.fails_prefetch_without_detach = bit(9)};
+            peer.drops_frames_at_end = bit(10);
+            ASSERT_EQ(broken_promise(static_cast<end_cause>(cause), link, peer), 0)
                 << "cause " << cause << ", facts " << bits;
         }
 }

@@ -384,7 +384,6 @@ TEST(Shutdown, AnOrderlyCloseReleasesTheMessagesThatNobodyHasSeen)
 /// Only the last is presettled.
 std::string handled_despite(std::function<void(scripted_peer&)> const& end)
 {
-    latch ended{1};
     std::string bodies;
     client_rig rig;
     auto const from = rig.receiver();
@@ -393,7 +392,8 @@ std::string handled_despite(std::function<void(scripted_peer&)> const& end)
         bodies += text_of(d.body());
         if (bodies.size() == 1)
             started.set_value();
-        ended.wait();
+        // Spins, so that it returns while the I/O thread is still ending the link.
+        for (auto const until = clock::now() + 60s; !from.error() && clock::now() < until;) {}
     });
     rig.peer.deliver(0, octets("a"));
     rig.peer.deliver(1, octets("b"));
@@ -402,7 +402,6 @@ std::string handled_despite(std::function<void(scripted_peer&)> const& end)
     node_rig::eventually([&] { return from.counters().messages == 3; });
     end(rig.peer);
     node_rig::eventually([&] { return from.error() != nullptr; });
-    ended.count_down();
     for (int i = 0; i < 3; ++i) let_handlers_run(rig.session);
     return bodies;
 }
@@ -410,6 +409,14 @@ std::string handled_despite(std::function<void(scripted_peer&)> const& end)
 TEST(Shutdown, AfterALostConnectionAHandlerGetsOnlyWhatIsNotRedelivered)
 {
     EXPECT_EQ(handled_despite([](scripted_peer& peer) { peer.reset(); }), "ac");
+}
+
+TEST(Shutdown, OnceALinkShowsItsErrorAHandlerGetsOnlyWhatIsNotRedelivered)
+{
+    detach const failed{.closed = true,
+                        .error = error_view{.condition = symbol{"amqp:internal-error"}}};
+    for (int i = 0; i < 20; ++i)
+        ASSERT_EQ(handled_despite([&](scripted_peer& peer) { peer.send(failed); }), "ac");
 }
 
 TEST(Shutdown, AfterAnOrderlyEndByThePeerTheLastMessagesArrive)

@@ -341,13 +341,15 @@ void link_core::fail(failure_ptr why)
 {
     if (ended())
         return;
+    if (!is_orderly_end_by_peer(why))  // Before a handler can see the error.
+        end_for(end_cause::cut_off);
     set_ended(why);
     // A failed open, and the end of a session with its links, are reported elsewhere.
     if (comes_back() && may_come_back() && !for_management_ && !session_->ended())
         core().reports().on_end(why);
     tell_detached({.why = why, .comes_back = false});
     detaches_.close(why);
-    end_for(is_orderly_end_by_peer(why) ? end_cause::peer_finished : end_cause::over, why);
+    end_for(end_cause::over, why);
     settle_calls(why);
     tell_dependent();
 }

@@ -48,13 +48,14 @@ end_plan plan_close(end_facts const& link, bool orderly) noexcept
 }
 
 /// The end of a session needs no detach, unless the peer would mistreat the unsettled messages,
-/// or could lose its answer behind deliveries.
+/// or could drop its answer.
 end_plan plan_session_end(end_facts const& link, bool orderly, peer_profile const& peer) noexcept
 {
     auto plan = plan_last_frames(link, orderly);
-    if (!link.is_receiver || !link.has_engine_link)
+    if (!link.has_engine_link)
         return plan;
-    auto const needs_detach = peer.fails_prefetch_without_detach || peer.drops_frames_at_end;
+    auto const needs_detach =
+        peer.drops_frames_at_end || (link.is_receiver && peer.fails_prefetch_without_detach);
     if (orderly && needs_detach && link.phase == phase::open) {
         plan.detach = detach_frame(link, false);
         plan.link = end_plan::result::awaits_peer;
@@ -82,8 +83,8 @@ end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& pe
     case end_cause::session_abort: return plan_session_end(link, false, peer);
     case end_cause::attach_given_up: return plan_withdrawal(link, false);
     case end_cause::close_given_up: return plan_withdrawal(link, true);
-    case end_cause::peer_finished: return {.pending = work::failed};
-    case end_cause::over: return {.unseen = messages::skip_handler, .pending = work::failed};
+    case end_cause::cut_off: return {.unseen = messages::skip_handler};
+    case end_cause::over: return {.pending = work::failed};
     case end_cause::released: return {.pending = work::freed};
     case end_cause::orphaned: return {.unseen = messages::drop, .pending = work::unsubscribed};
     }

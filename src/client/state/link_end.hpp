@@ -7,7 +7,7 @@
 namespace sluice::client::detail {
 
 /// In the order in which a link can meet them. Every link that the strand has seen meets
-/// `peer_finished` or `over` once, and then `released`.
+/// `over` once, and then `released`.
 enum class end_cause : std::uint8_t {
     loss,              ///< the engine's link goes, and another will replace it
     stop,              ///< receiver::stop()
@@ -18,8 +18,8 @@ enum class end_cause : std::uint8_t {
     session_abort,     ///< the same with an error, which overtakes queued frames
     attach_given_up,   ///< the attach timed out, was cancelled, or got an unusable answer
     close_given_up,    ///< the close timed out or was cancelled
-    peer_finished,     ///< the peer has detached, ended or closed without an error
-    over,              ///< the link has ended for any other reason
+    cut_off,           ///< it ends, but not by the peer's orderly detach, end or close
+    over,              ///< the application can see that it has ended
     released,          ///< the engine's link goes for good
     orphaned,          ///< the connection ended before the strand learnt of an open or a drop
 };
@@ -77,6 +77,7 @@ struct end_plan {
 ///  2. A detach or a release is planned only for an engine's link that exists.
 ///  3. A client's orderly close releases unseen messages, so they count as no failed delivery.
 ///  4. Unseen messages are dropped only if no handle can receive them.
+///  5. If a peer can drop its end, an orderly end of the session detaches every open link.
 end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept;
 
 }  // namespace sluice::client::detail
