@@ -103,7 +103,7 @@ void use_futures()
     words.async_send("last", use_future).get();
     check(words.async_recv(use_future).get() == "last", "a channel's future has the value");
 
-    check_fails([&] { rabbitmq::management::async_open(connection, {}, use_future).get(); },
+    check_fails([&] { return rabbitmq::management::async_open(connection, {}, use_future).get(); },
                 "RabbitMQ 4");
 }
 
