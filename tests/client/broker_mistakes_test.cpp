@@ -246,6 +246,40 @@ TEST(PeerThatDropsFramesAtAnEnd, NeedNotAnswerTheEndOfASessionWithASender)
     EXPECT_EQ(to.error()->code, error::closed_locally);
 }
 
+TEST(PeerThatDropsFramesAtAnEnd, GetsTheCloseOnlyAfterItHasAnsweredEachDetach)
+{
+    for (std::string_view const pending : {"nothing", "detach", "end"}) {
+        SCOPED_TRACE(pending);
+        product_rig rig{"RabbitMQ", {}, "3.10.8"};
+        auto const to = rig.sender();
+        if (pending == "detach")
+            to.async_close([](client::error_code) {});
+        if (pending == "end")
+            rig.session.async_end([](client::error_code) {});
+        auto closing = rig.connection.async_close(asio::use_future);
+        rig.peer.skip_to<detach>();
+        rig.peer.send(flow{.incoming_window = 2048, .outgoing_window = 2048, .echo = true});
+        ASSERT_EQ(rig.peer.next().descriptor(), descriptor_of<flow>);
+        rig.peer.send(detach{.closed = true});
+        rig.peer.skip_to<close>();
+        rig.peer.send(close{});
+        EXPECT_NO_THROW(get(closing));
+    }
+}
+
+TEST(PeerThatRefusesEmptyTransfers, GetsAPayloadInTheLastTransferOfAStream)
+{
+    product_rig rig{"RabbitMQ", {}, "3.10.8"};
+    auto const to = rig.sender();
+    auto const stream = to.stream();
+    stream.write_data(octets("part"));
+    EXPECT_TRUE(rig.peer.skip_to<transfer>()->more);
+    stream.async_finish([](client::error_code, client::outcome const&) {});
+    auto const last = rig.peer.skip_to<transfer>();
+    EXPECT_FALSE(last->more);
+    EXPECT_EQ(text_of(last.payload), "t");
+}
+
 TEST(PeerThatDropsFramesAtAnEnd, FailsTheEndIfItDoesNotAnswerADetach)
 {
     product_rig rig{"RabbitMQ", {.timeout = client::milliseconds{2'000}}, "3.10.8"};

@@ -674,7 +674,22 @@ void connection_core::begin_close(amqp_error why, bool overtake)
     advance(life_event::close_requested);
     steps_.stop();
     for (auto const& s : std::vector{sessions_}) s->end_links(!overtake);
-    std::ignore = engine().close(std::move(why), overtake);
+    ending_.close_is_deferred = !overtake && why.empty() && awaits_detach();
+    if (!ending_.close_is_deferred)
+        std::ignore = engine().close(std::move(why), overtake);
+}
+
+bool connection_core::awaits_detach() const noexcept
+{
+    return std::ranges::any_of(sessions_, [](auto const& s) { return s->awaits_detach(); });
+}
+
+void connection_core::on_link_removed()
+{
+    if (!ending_.close_is_deferred || ended() || !has_transport() || awaits_detach())
+        return;
+    ending_.close_is_deferred = false;
+    std::ignore = engine().close({}, false);
 }
 
 void connection_core::close_for(amqp_error why)
@@ -691,7 +706,9 @@ void connection_core::close_for(amqp_error why)
 void connection_core::give_up_close(call<> c, std::error_code why)
 {
     auto const unsent = has_transport() && engine().state() == engine::connection_state::opened;
-    auto const text = unsent ? "the close to " + where() + " still waited for " + what_holds_an_end
+    auto const* const awaited =
+        ending_.close_is_deferred ? "its links to detach" : what_holds_an_end;
+    auto const text = unsent ? "the close to " + where() + " still waited for " + awaited
                              : "the peer at " + where() + " did not answer the close in time";
     if (unsent) {
         std::ignore = engine().close({}, true);

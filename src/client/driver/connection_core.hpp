@@ -116,6 +116,7 @@ public:
     }
     void add(std::shared_ptr<session_core> s) { sessions_.push_back(std::move(s)); }
     void remove(session_core& s);
+    void on_link_removed();
     bool aborting() const noexcept { return abort_ == abort_need::started; }
     /// A delivery was settled, so closing abruptly could cause a redelivery.
     void note_settlement() noexcept { abort_ = std::max(abort_, abort_need::grace); }
@@ -157,6 +158,7 @@ private:
         std::string text{};
         failure_ptr decided{};
         std::optional<std::error_code> lost{};  ///< the engine's code, if another attempt follows
+        bool close_is_deferred = false;         ///< see session_core::awaits_detach()
     };
 
     std::shared_ptr<connection_handle> hold() override
@@ -218,6 +220,7 @@ private:
     void give_up_connect(call<> c, std::error_code why);
     void give_up_close(call<> c, std::error_code why);
     void begin_close(amqp_error why, bool overtake);
+    bool awaits_detach() const noexcept;
     void abort_now();
     void end_stream() noexcept;
     void finish(failure_ptr const& why);

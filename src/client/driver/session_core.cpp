@@ -243,6 +243,7 @@ void session_core::remove(link_core& l)
         end_is_deferred_ = false;
         send_end({}, false);
     }
+    connection_->on_link_removed();
 }
 
 void session_core::handle(engine::event const& e)
@@ -338,7 +339,6 @@ void session_core::end_without_answer()
     fail(make_failure(make_error_code(error::closed_locally), "session ended by this side"));
 }
 
-/// Once such a peer has answered each detach, it has nothing left to write ahead of its end.
 bool session_core::awaits_detach() const noexcept
 {
     return connection_->profile().drops_frames_at_end

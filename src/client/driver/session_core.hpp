@@ -78,6 +78,9 @@ public:
     /// This side is about to end the session or close its connection.
     /// @param orderly queued frames are still written
     void end_links(bool orderly);
+    /// An orderly end or close has to wait, because the peer would drop frames. Its answer to a
+    /// detach proves that it has processed and written everything of that link.
+    bool awaits_detach() const noexcept;
     engine::session_options to_engine() const;
     /// The engine's session is gone, or never was.
     void on_ended(failure_ptr why);
@@ -101,7 +104,6 @@ private:
     void report_stall();
     failure_ptr why_ended(std::error_code code) const;
     void begin(call<> c);
-    bool awaits_detach() const noexcept;
     void send_end(amqp_error why, bool overtake);
     void end_without_answer();
     void give_up_end(call<> c, std::error_code why);

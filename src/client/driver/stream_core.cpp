@@ -192,13 +192,15 @@ engine::pull_result stream_core::pull(std::span<std::byte> into) noexcept
         std::lock_guard const lock{mutex_};
         if (aborted_)
             return {.status = engine::pull_status::failed};
-        if (size_ == 0) {  // and whoever writes from here on says so
-            if (finished_ && writers_ == 0)
+        auto const is_complete = finished_ && writers_ == 0;
+        std::size_t const kept = !is_complete && link_->core().profile().refuses_empty_transfer;
+        if (size_ <= kept) {  // The next write or finish tells the engine.
+            if (is_complete)
                 return {.status = engine::pull_status::end};
             starved_ = true;
             return {.status = engine::pull_status::not_ready};
         }
-        n = std::min(into.size(), size_);
+        n = std::min(into.size(), size_ - kept);
         auto const first = std::min(n, capacity_ - head_);
         std::memcpy(into.data(), buffer_.get() + head_, first);
         std::memcpy(into.data() + first, buffer_.get(), n - first);

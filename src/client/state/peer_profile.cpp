@@ -48,6 +48,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.creates_topics_by_default = artemis;
     p.drops_duplicates_silently = artemis;
     p.mishandles_aborted = rabbitmq || classic;
+    p.refuses_empty_transfer = rabbitmq3;
     p.completes_drains = node || rabbitmq4 || broker_j || artemis || classic;
     p.answers_drain_early = classic || artemis;
     p.mishandles_lowered_credit = classic || artemis;

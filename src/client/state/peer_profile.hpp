@@ -22,6 +22,7 @@ struct peer_profile {
     /// It repeats an attach in its answer even if that exceeds this side's max-frame-size.
     bool overruns_frame_size = false;
     /// At the end of a session it drops the frames that it has yet to write, also its answers.
+    /// At a close it also drops the transfers that it has yet to process.
     bool drops_frames_at_end = false;
     /// Transfers that wait for the session window follow their link's detach. [2.6.6]
     bool sends_transfers_after_detach = false;
@@ -49,6 +50,8 @@ struct peer_profile {
 
     /// It delivers the part of an aborted message, or answers no later one on the link.
     bool mishandles_aborted = false;
+    /// It ends the session for a transfer without a payload, such as the last of a streamed body.
+    bool refuses_empty_transfer = false;
     /// It is known to complete a drain, so the client may start one of its own accord.
     bool completes_drains = false;
     /// It answers a drain before it has written its deliveries, and then stops writing them.
