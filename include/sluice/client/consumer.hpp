@@ -33,18 +33,24 @@ struct consumer_options {
     receiver_options receiver{};
     /// Runs the messages of one `group_id` one at a time and in order, also across retries.
     bool ordered_groups = false;
+    /// Recommended. A message whose handler throws is kept and retried until it succeeds; only
+    /// `reject()` or `attempts_max` gives it up. false: one that keeps failing while others succeed
+    /// is returned as a failed delivery, so that the broker's delivery limit applies.
+    bool keep_failed = false;
 };
 
 /// The counters of a consumer's receiver, such as `accepted` and `rejected`, and its current state.
 struct consumer_counters : receiver_counters {
-    std::uint64_t failed_tries = 0;  ///< how often the handler has thrown, in total
+    std::uint64_t failed_tries = 0;  ///< tries that threw, or returned the message to the broker
     std::size_t running = 0;         ///< handlers
     std::size_t retrying = 0;        ///< failed messages that are not set aside
     std::size_t set_aside = 0;
     std::size_t waiting_for_group = 0;  ///< see consumer_options::ordered_groups
     std::size_t held_bytes = 0;         ///< of the messages in the three counts above
     bool paused = false;
-    bool stalled = false;  ///< failed messages keep it from taking new ones
+    /// It is full of failed messages, or nothing has succeeded for `retry_for` while failures delay
+    /// new messages.
+    bool stalled = false;
     /// The id of the oldest failed message that it holds, as in the log; empty if there is none.
     std::string oldest_failed{};
     /// When a handler last returned without having rejected or returned its message.

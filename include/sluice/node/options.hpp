@@ -91,7 +91,7 @@ struct node_options {
     /// Of a sender's link, kept topped up. Adaptive credit starts at 500 and grows to at most
     /// 65,536 while the round trip limits the sender.
     std::uint32_t credit = adaptive_credit;
-    std::uint32_t unsettled_max = 20'000;  ///< deliveries at one consumer; more wait for answers
+    std::uint32_t unsettled_max = 100'000;  ///< deliveries at one consumer; more stay queued
     std::uint32_t connection_unsettled_max = 200'000;  ///< of all consumers of one connection
     /// Octets of half-received messages: of one connection (amqp:resource-limit-exceeded closes it)
     /// and of all.
