@@ -17,7 +17,8 @@ from processes import Server, node, run
 HERE = Path(__file__).resolve().parent
 FROZEN = HERE / 'examples'
 # By program name: hello, 272a66e.hello and so on.
-SOURCES = {'.'.join(path.relative_to(FROZEN).with_suffix('').parts): path for path in sorted(FROZEN.rglob('*.cpp'))}
+SOURCES = {'.'.join(path.relative_to(FROZEN).with_suffix('').parts): path for path in sorted(FROZEN.rglob('*.cpp'))
+           if path.parent.name != 'plugin'}
 LINKAGES = ('static', 'shared')
 # Arguments and expected output. Examples that are not listed start their own node and check their own results.
 RUNS = {
