@@ -86,7 +86,7 @@ class Installed:
 
     def stops_the_linker(self, options, name, functions=(), compiler=COMPILER):
         objects = ('connection::connection', 'node::node', 'parse_url', 'encoded_size_bound', 'value::integer',
-                   'operator==', 'checker::checker', *functions)
+                   'operator==', *functions)
         for source, named in (('send_receive', ['container::container']), ('objects', objects)):
             self.compile(source, options, compiler)
             for linkage in LINKAGES:
@@ -107,7 +107,6 @@ def compiler_options(sluice):
     sluice.views_work('-D_GLIBCXX_DEBUG')
     sluice.works('-DBOOST_ASIO_NO_DEPRECATED -D_GLIBCXX_ASSERTIONS -fvisibility=hidden')
     sluice.views_work('-fno-exceptions -fno-rtti')
-    sluice.stops_the_compiler('-fno-exceptions', 'client/lean.hpp', '-fno-exceptions')
     for header in ('client/lean.hpp', 'engine/connection.hpp', 'node/node.hpp', 'audit/finding.hpp'):
         sluice.stops_the_compiler('-std=c++17', header, 'Sluice needs C++20')
     run(COMPILER, '-std=c++17', *sluice.cflags, '-fsyntax-only', ROOT / 'tests/house/consumer/main.cpp')
@@ -123,14 +122,15 @@ def rare_compiler_options(sluice):
     errors = errors_of(COMPILER, '-std=c++20', f'-D{old_executors}', *sluice.cflags, '-fsyntax-only',
                        SOURCES / 'send_receive.cpp')
     assert old_executors in re.search(' error: .*', errors)[0], errors
-    sluice.stops_the_linker('-D_GLIBCXX_USE_CXX11_ABI=0', '_GLIBCXX_USE_CXX11_ABI_0')
+    sluice.stops_the_linker('-D_GLIBCXX_USE_CXX11_ABI=0', '_GLIBCXX_USE_CXX11_ABI_0', ['checker::checker'])
     sluice.views_work('-D_GLIBCXX_USE_CXX11_ABI=0')
     sluice.works('-O2 -DBOOST_ASIO_NO_TS_EXECUTORS -DBOOST_ASIO_DISABLE_KQUEUE')
     if not (shutil.which('clang++-16') and Path('/usr/include/liburing.h').exists()):
         skip('clang-16, libc++-16-dev and liburing-dev')
     sluice.is_logged('-DBOOST_ASIO_HAS_IO_URING -luring', 'BOOST_ASIO_HAS_IO_URING')
     # libc++ 16 cannot order arrays, so the default comparison of uuid gives a warning.
-    sluice.stops_the_linker('-stdlib=libc++ -Wno-defaulted-function-deleted', '_libcxx', compiler='clang++-16')
+    sluice.stops_the_linker('-stdlib=libc++ -Wno-defaulted-function-deleted', '_libcxx', ['checker::checker'],
+                            compiler='clang++-16')
 
 
 def library_without_rtti(sluice):

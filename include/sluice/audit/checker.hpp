@@ -13,6 +13,16 @@
 #include <memory>
 #include <string>
 
+// This interface has strings but no containers, so _GLIBCXX_DEBUG need not match the library.
+#ifndef __GLIBCXX__
+#define SLUICE_DETAIL_STRING_TAG SLUICE_DETAIL_ABI_TAG
+#elif _GLIBCXX_USE_CXX11_ABI
+#define SLUICE_DETAIL_STRING_TAG
+#else
+#define SLUICE_DETAIL_STRING_TAG \
+    __attribute__((abi_tag("needs_Sluice_built_with_GLIBCXX_USE_CXX11_ABI_0")))
+#endif
+
 namespace sluice::audit {
 
 namespace detail {
@@ -84,7 +94,7 @@ struct counters {
 /// Distinct objects: safe to use concurrently. Shared object: unsafe. Throws only std::bad_alloc.
 class SLUICE_EXPORT checker {
 public:
-    SLUICE_DETAIL_ABI_TAG explicit checker(options const& o = {});
+    SLUICE_DETAIL_STRING_TAG explicit checker(options const& o = {});
     ~checker();
     checker(checker&&) noexcept;
     checker& operator=(checker&&) noexcept;

@@ -234,7 +234,7 @@ public:
 
     std::shared_ptr<detail::channel_core> const& core() const noexcept { return core_; }
 
-#ifdef __cpp_lib_jthread
+#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
     // ---- blocking calls that a stop request cancels
 
     template <detail::stop_token Stop>

@@ -58,27 +58,27 @@ public:
         return async_answer(verdict::rejected, std::move(why), std::forward<Token>(token));
     }
 
-#ifdef __cpp_lib_jthread
+#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
     /// Blocking, until a stop is requested. A stop before the call leaves the value unsettled.
     template <detail::stop_token Stop>
     void ack(Stop stop)
     {
-        answer(verdict::accepted, {}, std::move(stop));
+        async_ack(detail::until_stopped{std::move(stop)});
     }
     template <detail::stop_token Stop>
     void release(Stop stop)
     {
-        answer(verdict::released, {}, std::move(stop));
+        async_release(detail::until_stopped{std::move(stop)});
     }
     template <detail::stop_token Stop>
     void fail(Stop stop)
     {
-        answer(verdict::failed, {}, std::move(stop));
+        async_fail(detail::until_stopped{std::move(stop)});
     }
     template <detail::stop_token Stop>
     void reject(std::string why, Stop stop)
     {
-        answer(verdict::rejected, std::move(why), std::move(stop));
+        async_reject(std::move(why), detail::until_stopped{std::move(stop)});
     }
 #endif
 
@@ -98,10 +98,11 @@ private:
                      [](client::error_code&, detail::raw_answer&) {});
     }
 #ifdef __cpp_lib_jthread
-    void answer(verdict what, std::string why, std::stop_token stop)
+    /// Keeps the value if a stop was requested before the call.
+    void async_answer(verdict what, std::string why, detail::until_stopped token)
     {
         detail::call(
-            held_.owner()->get_executor(), detail::until_stopped{std::move(stop)},
+            held_.owner()->get_executor(), std::move(token),
             [&](detail::raw_reply r) { starter(what, std::move(why))(std::move(r)); },
             [](client::error_code&, detail::raw_answer&) {});
     }

@@ -209,7 +209,7 @@ public:
 
     /// Blocking. @throws boost::system::system_error, and what a handler throws
     selected<Cases...> wait() { return wait_with(detail::blocking{}); }
-#ifdef __cpp_lib_jthread
+#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
     /// A stop request cancels the select.
     template <detail::stop_token Stop>
     selected<Cases...> wait(Stop stop)
@@ -354,7 +354,7 @@ public:
                             });
     }
     std::size_t wait() { return wait_with(detail::blocking{}); }
-#ifdef __cpp_lib_jthread
+#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
     template <detail::stop_token Stop>
     std::size_t wait(Stop stop)
     {

@@ -83,7 +83,7 @@ public:
     }
     [[nodiscard]] flush_result flush() const;
 
-#ifdef __cpp_lib_jthread
+#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
     /// Blocking. A stop request ends only the wait: the message stays queued, unless the stop was
     /// requested before the call. flush() counts the messages that were queued.
     template <class Message, detail::stop_token Stop>

@@ -136,7 +136,7 @@ public:
                                              });
     }
     transaction begin_transaction() const;
-#ifdef __cpp_lib_jthread
+#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
     /// Blocking. A stop request has the effect of cancelling async_begin_transaction().
     template <detail::stop_token Stop>
     transaction begin_transaction(Stop stop) const

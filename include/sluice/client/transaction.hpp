@@ -68,7 +68,7 @@ public:
             [self = *this](detail::reply_ptr<> r) { self.start_discharge(false, std::move(r)); });
     }
     void commit() const;
-#ifdef __cpp_lib_jthread
+#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
     /// Blocking. A stop request has the effect of cancelling async_commit().
     template <detail::stop_token Stop>
     void commit(Stop stop) const
@@ -87,7 +87,7 @@ public:
             [self = *this](detail::reply_ptr<> r) { self.start_discharge(true, std::move(r)); });
     }
     void rollback() const;
-#ifdef __cpp_lib_jthread
+#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
     /// Blocking. A stop request has the effect of cancelling async_rollback().
     template <detail::stop_token Stop>
     void rollback(Stop stop) const

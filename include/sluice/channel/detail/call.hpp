@@ -101,7 +101,7 @@ using client::detail::until_stopped;
 
 /// With this token, an `async_x` blocks until it completes or is stopped.
 template <class Start, class Convert>
-auto call(client::executor const& ex, until_stopped&& token, Start start, Convert convert)
+auto call(client::executor const& ex, until_stopped token, Start start, Convert convert)
 {
     return detail::result_of(
         client::detail::initiate<raw_answer>(ex, std::move(token), std::move(start)),

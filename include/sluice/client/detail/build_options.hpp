@@ -11,9 +11,6 @@
 #include <span>
 #include <string_view>
 
-#if !defined(__cpp_exceptions) && !defined(_CPPUNWIND)
-#error "Sluice's client needs exceptions: remove -fno-exceptions, or use only codec and engine"
-#endif
 #ifdef BOOST_ASIO_DISABLE_CO_AWAIT
 #error "Sluice's client needs Asio's coroutines: remove BOOST_ASIO_DISABLE_CO_AWAIT"
 #endif
@@ -37,7 +34,7 @@ constexpr auto build_options = std::to_array<build_option>({
     {"BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT",
      SLUICE_DETAIL_DEFINED(BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT)},
     {"-fno-rtti (BOOST_ASIO_NO_TYPEID)", SLUICE_DETAIL_DEFINED(BOOST_ASIO_NO_TYPEID)},
-    {"BOOST_ASIO_NO_EXCEPTIONS (BOOST_NO_EXCEPTIONS)",
+    {"-fno-exceptions (BOOST_ASIO_NO_EXCEPTIONS, BOOST_NO_EXCEPTIONS)",
      SLUICE_DETAIL_DEFINED(BOOST_ASIO_NO_EXCEPTIONS)},
     {"BOOST_ASIO_ENABLE_HANDLER_TRACKING",
      SLUICE_DETAIL_DEFINED(BOOST_ASIO_ENABLE_HANDLER_TRACKING)},

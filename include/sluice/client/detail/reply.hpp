@@ -30,6 +30,10 @@
 
 #ifdef __cpp_lib_jthread
 #include <stop_token>
+// SLUICE_API_VERSION=10300 hides the overloads that 1.4.0 added: docs/reference/stability.md.
+#if !defined(SLUICE_API_VERSION) || SLUICE_API_VERSION >= 10400
+#define SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#endif
 #endif
 
 // Declarations of Asio's own classes would miss its optional version namespace.
@@ -49,6 +53,17 @@ using executor = boost::asio::strand<boost::asio::any_io_executor>;
 
 /// The completion token of an asynchronous call that is given none.
 using default_token = boost::asio::use_awaitable_t<>;
+
+#ifdef __cpp_lib_jthread
+/// A completion token that makes an `async_` function block, and return its result or throw.
+/// A stop request cancels the call. If the stop came first, the call does not start and throws
+/// error::operation_aborted.
+struct until_stopped {
+    std::stop_token stop;
+};
+#else
+struct until_stopped;
+#endif
 
 namespace detail {
 
@@ -452,7 +467,7 @@ private:
 template <class... Results>
 class sync_reply final : public blocking_reply<Results...> {};
 
-struct until_stopped;
+using client::until_stopped;
 
 /// A specialisation of async_result declares its own get(); the primary template inherits it.
 template <class Result>
@@ -500,11 +515,6 @@ auto wait_for(Start start)
 template <class T>
 concept stop_token = std::same_as<T, std::stop_token>;
 
-/// A completion token that makes an asynchronous function block until it completes or is stopped.
-struct until_stopped {
-    std::stop_token stop;
-};
-
 template <class... Results>
 class stoppable_reply final : public blocking_reply<Results...> {
 public:
@@ -521,7 +531,7 @@ private:
 };
 
 template <class... Results, class Start>
-auto initiate(executor const&, until_stopped&& token, Start start)
+auto initiate(executor const&, until_stopped token, Start start)
 {
     require_blocking_allowed();
     if (token.stop.stop_requested())
