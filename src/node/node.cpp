@@ -1,7 +1,7 @@
 // The node as its users see it.
-#include "client/api/build_check.hpp"
 #include "node/node_core.hpp"
 
+#include <sluice/client/detail/build_check.hpp>
 #include <sluice/node/node.hpp>
 
 #include <cstdio>

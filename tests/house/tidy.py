@@ -42,7 +42,7 @@ LIBRARIES = {
 CLIENT_FOLDERS = ('composed', 'api', 'server', 'driver', 'threads', 'state')
 # Private headers that the layers above their own may include.
 SHARED_INTERNALS = {'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/cxx20.hpp', 'sluice/codec/detail/wire.hpp',
-                    'sluice/net/detail/thread.hpp'}
+                    'sluice/net/detail/thread.hpp', 'sluice/client/detail/build_check.hpp'}
 # The layers that know no socket, thread, lock, clock, randomness, stream or log.
 PURE = ('codec', 'engine', 'audit')
 # The standard headers that they may use: the others bring in one of these things.

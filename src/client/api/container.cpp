@@ -1,10 +1,10 @@
 // The container: URLs become connections.
-#include "client/api/build_check.hpp"
 #include "client/api/connect_plan.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/user_values.hpp"
 
 #include <sluice/client/container.hpp>
+#include <sluice/client/detail/build_check.hpp>
 
 #include <algorithm>
 #include <cstdio>
