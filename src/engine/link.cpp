@@ -1,4 +1,6 @@
 // What both ends of a link do when they attach and detach.
+#include "detail/workaround_switches.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/detail/fit_error.hpp>
@@ -76,6 +78,7 @@ std::error_code link::attach(link_options options)
         session_->release_local(*this);
         return make_error_code(error::too_large);
     }
+    detail::workaround_switches::apply(*this);
     session_->queue_.push_attach(*this);
     if (role_ == role::receiver && options_.credit_window > 0)
         static_cast<receiver*>(this)->set_credit_window(options_.credit_window);

@@ -1,5 +1,6 @@
 // Commands of a session, its tables of links, and how it ends.
 #include "detail/creation_order.hpp"
+#include "detail/workaround_switches.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/engine/connection.hpp>
@@ -117,6 +118,7 @@ result<Link*> session::attach_link(link_options options)
     }
     auto* const l = made.get();
     keep(std::move(made));
+    detail::workaround_switches::apply(*l);
     l->half_attached_ = true;
     ++half_attached_;
     queue_.push_attach(*l);

@@ -38,9 +38,12 @@ struct payload_gaps {
 
 /// Sans-I/O: opens no socket, starts no thread, reads no clock, calls nothing but body sources.
 ///
-/// The owner's loop: read bytes -> receive(); poll_event() until it answers false; commands;
-/// write() -> send bytes; tick() when its answer says so. The same calls in the same order give the
-/// same bytes.
+/// The owner's loop does the first of these that is possible: handle an event from poll_event(),
+/// pass input to receive(), send the output of write(), or sleep until the time that tick() names.
+/// Commands, receive(), write() and tick() can all raise events, so poll again before sleeping.
+/// The same calls in the same order give the same bytes.
+///
+/// No workaround for a broker is on by default; see apply_workarounds().
 ///
 /// Distinct objects: safe to use concurrently. Shared object: unsafe. Throws only std::bad_alloc.
 class SLUICE_EXPORT connection {
@@ -76,6 +79,8 @@ public:
     bool wants_write() const noexcept;
     /// The next event, oldest first; false if there is none.
     bool poll_event(event& out);
+    /// False only if poll_event() would return false.
+    bool has_events() const noexcept { return !events_.empty(); }
     /// The stray frame that followed the events polled so far. See
     /// connection_options::report_strays.
     std::optional<stray_frame> take_stray() noexcept { return std::exchange(stray_, std::nullopt); }
@@ -179,6 +184,7 @@ private:
     friend class detail::control_writer;
     friend class detail::transfer_writer;
     friend class delivery_inbox;
+    friend struct detail::workaround_switches;
 
     enum class layer : std::uint8_t { header, sasl_header, sasl, amqp };
 
@@ -308,6 +314,7 @@ private:
     bool output_ended_ = false;
     bool heartbeat_due_ = false;
     bool must_write_first_ = false;
+    bool applies_workarounds_ = false;
     std::error_code close_code_;
     amqp_error close_error_;  // ours, to be sent
     amqp_error error_;

@@ -9,6 +9,10 @@
 
 namespace sluice::engine {
 
+namespace detail {
+struct workaround_switches;
+}
+
 /// One end of a link. Made by session::attach_sender, attach_receiver, or by the peer's attach.
 ///
 /// Owned by its session; stays valid after its end until session::forget(). Distinct connections:
@@ -70,6 +74,7 @@ protected:
     friend class write_queue;
     friend class detail::control_writer;
     friend struct detail::creation_order;
+    friend struct detail::workaround_switches;
     friend class delivery_inbox;
     link(engine::session& s, sluice::role r, link_options options);
 

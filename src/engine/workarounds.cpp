@@ -1,0 +1,74 @@
+// The only place in the library that recognises a broker by name.
+#include "detail/workaround_switches.hpp"
+
+#include <sluice/codec/reader.hpp>
+#include <sluice/engine/workarounds.hpp>
+
+namespace sluice::engine {
+
+known_peer identify_peer(std::string_view product, std::string_view version) noexcept
+{
+    if (product == "RabbitMQ")  // seen with 3.10 and 4.2
+        return version.starts_with("3.") ? known_peer::rabbitmq3 : known_peer::rabbitmq4;
+    // Seen with 10.1, which is "Apache Qpid Broker-J Core". Older versions are "qpid".
+    if (product == "qpid" || product.starts_with("Apache Qpid Broker-J"))
+        return known_peer::broker_j;
+    if (product == "ActiveMQ")  // seen with 6.1 and 6.3
+        return known_peer::activemq_classic;
+    if (product.ends_with("-artemis"))  // seen with 2.40 and 2.57
+        return known_peer::artemis;
+    return product == "sluice" ? known_peer::sluice : known_peer::unknown;
+}
+
+workarounds workarounds_for(known_peer peer) noexcept
+{
+    switch (peer) {
+    case known_peer::broker_j:
+        return {.separates_presettled = true, .separates_session_flows = true};
+    case known_peer::artemis: return {.repeats_drain = true, .expects_overruns = true};
+    case known_peer::activemq_classic:
+        return {.aborts_by_detach = true, .repeats_drain = true, .expects_overruns = true};
+    case known_peer::rabbitmq3: return {.aborts_by_detach = true, .expects_overruns = true};
+    case known_peer::rabbitmq4: return {.aborts_by_detach = true};
+    case known_peer::sluice:
+    case known_peer::unknown: break;
+    }
+    return {};
+}
+
+std::error_code apply_workarounds(connection& c)
+{
+    if (!c.has_remote_open())
+        return make_error_code(error::invalid_state);
+    detail::workaround_switches::enable(c);
+    return {};
+}
+
+void detail::workaround_switches::enable(connection& c)
+{
+    c.applies_workarounds_ = true;
+    c.for_each_session([](session& s) { s.for_each_link(&workaround_switches::apply); });
+}
+
+void detail::workaround_switches::apply(link& l)
+{
+    auto const& c = l.session().connection();
+    if (!c.applies_workarounds_)
+        return;
+    map_reader const properties{c.remote_open().properties};
+    auto const needed =
+        workarounds_for(identify_peer(as_text(properties.find("product")).value_or(""),
+                                      as_text(properties.find("version")).value_or("")));
+    if (l.role() == role::sender) {
+        l.options_.separates_presettled |= needed.separates_presettled;
+        l.options_.aborts_by_detach |= needed.aborts_by_detach;
+        return;
+    }
+    l.options_.repeats_drain |= needed.repeats_drain;
+    if (needed.expects_overruns)
+        static_cast<receiver&>(l).expect_overruns();
+    if (needed.separates_session_flows)
+        l.session().separate_session_flows();
+}
+
+}  // namespace sluice::engine

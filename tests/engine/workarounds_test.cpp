@@ -1,0 +1,114 @@
+// apply_workarounds() sets the switches of the broker that the peer's open names.
+#include "support/engine_peer.hpp"
+
+#include <sluice/codec/writer.hpp>
+#include <sluice/engine/workarounds.hpp>
+
+#include <gtest/gtest.h>
+
+namespace sluice::test::workarounds_test {
+namespace {
+
+void open_as(engine_peer& peer, std::string_view product, std::string_view version = "1")
+{
+    bytes properties;
+    map_writer map{properties};
+    map.add(symbol{"product"}, product);
+    map.add(symbol{"version"}, version);
+    map.finish();
+    peer.open({.container_id = "peer", .properties = {properties}});
+}
+
+/// The switches in force. Those without a getter are recognised by their effect.
+std::string switches_of(engine_peer& peer, e::receiver& r, e::sender const& s)
+{
+    std::string on;
+    on += s.options().separates_presettled ? "presettled " : "";
+    on += s.options().aborts_by_detach ? "abort " : "";
+    on += r.options().repeats_drain ? "drain " : "";
+    r.set_credit(1);
+    peer.forget_so_far();
+    peer.send(engine_peer::first_frame(0), "x");
+    r.request_flow();
+    on += peer.wire().find("iw=2048 noi=0 h0") == std::string::npos ? "flows " : "";
+    peer.send(engine_peer::first_frame(1), "without credit");
+    on += r.over() ? "" : "overruns ";
+    return on;
+}
+
+struct broker {
+    std::string_view product;
+    std::string_view version;
+    std::string_view switches;
+};
+
+constexpr broker brokers[] = {{"Apache Qpid Broker-J Core", "10.1.0", "presettled flows "},
+                              {"qpid", "9.2.0", "presettled flows "},
+                              {"apache-activemq-artemis", "2.40.0", "drain overruns "},
+                              {"ActiveMQ", "6.1.7", "abort drain overruns "},
+                              {"RabbitMQ", "3.10.8", "abort overruns "},
+                              {"RabbitMQ", "4.2.0", "abort "},
+                              {"sluice", "", ""},
+                              {"qpid-dispatch-router", "1.19.0", ""}};
+
+TEST(Workarounds, ApplyToLinksThatAttachLater)
+{
+    for (auto const& b : brokers) {
+        engine_peer peer;
+        open_as(peer, b.product, b.version);
+        ASSERT_FALSE(e::apply_workarounds(peer.engine));
+        peer.open_session();
+        auto& r = peer.open_receiver();
+        EXPECT_EQ(switches_of(peer, r, peer.open_sender()), b.switches) << b.product;
+    }
+}
+
+TEST(Workarounds, ApplyToExistingLinks)
+{
+    for (auto const& b : brokers) {
+        engine_peer peer;
+        open_as(peer, b.product, b.version);
+        peer.open_session();
+        auto& r = peer.open_receiver();
+        auto const& s = peer.open_sender();
+        ASSERT_FALSE(e::apply_workarounds(peer.engine));
+        EXPECT_EQ(switches_of(peer, r, s), b.switches) << b.product;
+    }
+}
+
+TEST(Workarounds, ApplyToLinksThatThePeerAttaches)
+{
+    engine_peer peer{{.listener = true}};
+    open_as(peer, "RabbitMQ");
+    ASSERT_FALSE(e::apply_workarounds(peer.engine));
+    peer.open_session();
+    peer.send(attach{.name = "r", .role = role::receiver});
+    ASSERT_FALSE(peer.link->attach(link_named("r")));
+    EXPECT_TRUE(peer.link->options().aborts_by_detach);
+}
+
+TEST(Workarounds, StayOffUnlessAppliedAfterThePeersOpen)
+{
+    for (auto const& b : brokers) {
+        engine_peer peer;
+        EXPECT_EQ(e::apply_workarounds(peer.engine), error::invalid_state);
+        open_as(peer, b.product, b.version);
+        peer.open_session();
+        auto& r = peer.open_receiver();
+        EXPECT_EQ(switches_of(peer, r, peer.open_sender()), "") << b.product;
+    }
+}
+
+TEST(Workarounds, KeepTheOwnersSwitchesForAPeerWithoutProperties)
+{
+    engine_peer peer;
+    peer.open_session();
+    ASSERT_FALSE(e::apply_workarounds(peer.engine));
+    auto options = link_named("L");
+    options.separates_presettled = options.aborts_by_detach = options.repeats_drain = true;
+    auto& r = peer.open_receiver(options);
+    EXPECT_EQ(switches_of(peer, r, peer.open_sender(options)), "presettled abort drain ");
+}
+
+}  // namespace
+}  // namespace sluice::test::workarounds_test
