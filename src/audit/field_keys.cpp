@@ -16,7 +16,7 @@ void check_keys(reporter& report, raw_value map, std::string_view field)
             continue;
         auto actual = std::string{to_string(type)} + " key";
         if (type == value_type::string)
-            actual += " " + quoted(entry->name());
+            actual += " " + in_quotes(entry->name());
         return report.report(rule::map_key_type, "symbol keys", actual, "in " + std::string{field});
     }
 }

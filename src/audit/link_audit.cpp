@@ -111,11 +111,11 @@ link* connection_audit::attached_twice(direction d, session& s, attach const& a,
         auto const before = "attached on channel " + text(std::uint32_t{l->of->channel[index(d)]})
                             + " as handle " + text(l->end_of(d).handle);
         if (l->of == &s) {
-            report_.report(rule::link_name_in_use, "a name that is not attached", quoted(a.name),
+            report_.report(rule::link_name_in_use, "a name that is not attached", in_quotes(a.name),
                            before);
             return l;
         }
-        report_.report(rule::link_name_reused, "a name that is not attached", quoted(a.name),
+        report_.report(rule::link_name_reused, "a name that is not attached", in_quotes(a.name),
                        before);
         break;
     }
@@ -168,7 +168,7 @@ void connection_audit::on_attach(direction d, session& s, attach const& a)
     if (s.handles[index(d)].get(handle) != nullptr) {
         if (!s.loose)
             report_.report(rule::handle_in_use, "detach of handle " + text(handle), "attach",
-                           "link " + quoted(s.handles[index(d)].get(handle)->name) + " has it");
+                           "link " + in_quotes(s.handles[index(d)].get(handle)->name) + " has it");
         s.loose = true;
         return;
     }

@@ -54,7 +54,7 @@ std::string printable(std::string_view from_wire)
     return t;
 }
 
-std::string quoted(std::string_view from_wire)
+std::string in_quotes(std::string_view from_wire)
 {
     std::string t = "'";
     t += printable(from_wire);

@@ -81,7 +81,7 @@ void sasl_audit::on_init(reporter& report, direction d, bytes_view body)
         return;
     if (!offered.sasl_server_mechanisms.contains(frame.mechanism))
         report.report(rule::sasl_mechanism, "one of the mechanisms offered",
-                      quoted(frame.mechanism.text));
+                      in_quotes(frame.mechanism.text));
 }
 
 void sasl_audit::on_challenge(reporter& report, direction d, bytes_view body)

@@ -26,7 +26,7 @@ std::string escaped(std::string_view text)
     return out;
 }
 
-std::string quoted(std::string_view text) { return '"' + escaped(text) + '"'; }
+std::string in_quotes(std::string_view text) { return '"' + escaped(text) + '"'; }
 
 template <class E>
 std::size_t index(E e)
@@ -122,24 +122,24 @@ struct machine {
         };
         auto const state = [&](named const& s) {
             auto const i = static_cast<std::size_t>(&s - states.data());
-            return "{\"name\": " + quoted(s.name) + ", \"first\": " + (i == 0 ? "true" : "false")
+            return "{\"name\": " + in_quotes(s.name) + ", \"first\": " + (i == 0 ? "true" : "false")
                    + ", \"final\": " + (is_final(i) ? "true" : "false")
-                   + ", \"meaning\": " + quoted(s.text) + "}";
+                   + ", \"meaning\": " + in_quotes(s.text) + "}";
         };
         auto const event = [&](named const& e) {
-            return "{\"name\": " + quoted(e.name) + ", \"meaning\": " + quoted(e.text) + "}";
+            return "{\"name\": " + in_quotes(e.name) + ", \"meaning\": " + quoted(e.text) + "}";
         };
         auto const row = [&](auto const& r) {
-            return "{\"from\": " + quoted(states[index(r.from)].name)
-                   + ", \"on\": " + quoted(events[index(r.on)].name)
-                   + ", \"to\": " + quoted(states[index(r.to)].name)
-                   + ", \"action\": " + quoted(r.action) + ", \"user\": " + quoted(r.user) + "}";
+            return "{\"from\": " + in_quotes(states[index(r.from)].name)
+                   + ", \"on\": " + in_quotes(events[index(r.on)].name)
+                   + ", \"to\": " + in_quotes(states[index(r.to)].name)
+                   + ", \"action\": " + in_quotes(r.action) + ", \"user\": " + quoted(r.user) + "}";
         };
-        return "  {\n    \"name\": " + quoted(about.name) + ",\n    \"section\": "
-               + quoted(about.section) + ",\n    \"states\": " + list(states, state)
+        return "  {\n    \"name\": " + in_quotes(about.name) + ",\n    \"section\": "
+               + in_quotes(about.section) + ",\n    \"states\": " + list(states, state)
                + ",\n    \"events\": " + list(events, event) + ",\n    \"transitions\": "
-               + list(table.rows(), row) + ",\n    \"otherwise\": " + quoted(about.otherwise)
-               + ",\n    \"indeterminate\": " + quoted(about.indeterminate) + "\n  }";
+               + list(table.rows(), row) + ",\n    \"otherwise\": " + in_quotes(about.otherwise)
+               + ",\n    \"indeterminate\": " + in_quotes(about.indeterminate) + "\n  }";
     }
 };
 
