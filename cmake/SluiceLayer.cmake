@@ -50,6 +50,22 @@ function(sluice_unite target files_max)
     target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endfunction()
 
+# Defines the macro of src/codec/flatten.hpp if CMake's property or any compiler flag turns on link-time optimisation.
+function(sluice_detect_lto target)
+    set(signs "$<BOOL:$<TARGET_PROPERTY:INTERPROCEDURAL_OPTIMIZATION>>"
+        "$<BOOL:$<FILTER:$<TARGET_PROPERTY:COMPILE_OPTIONS>,INCLUDE,-flto>>")
+    foreach(config IN ITEMS "${CMAKE_BUILD_TYPE}" LISTS CMAKE_CONFIGURATION_TYPES)
+        string(TOUPPER "${config}" upper)
+        set(sign "$<BOOL:$<TARGET_PROPERTY:INTERPROCEDURAL_OPTIMIZATION_${upper}>>")
+        if("${CMAKE_CXX_COMPILER_ARG1} ${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${upper}}" MATCHES "-flto")
+            set(sign 1)
+        endif()
+        list(APPEND signs "$<AND:$<CONFIG:${config}>,${sign}>")
+    endforeach()
+    list(JOIN signs "," signs)
+    target_compile_definitions(${target} PRIVATE "$<$<OR:${signs}>:SLUICE_LINK_TIME_OPTIMISATION>")
+endfunction()
+
 function(sluice_add_layer name)
     cmake_parse_arguments(PARSE_ARGV 1 layer "" "" "DEPENDS;PACKAGES;LIBRARIES;CONTAINS")
 
@@ -113,6 +129,7 @@ function(sluice_add_layer name)
             PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
     endif()
     sluice_set_warnings(${target})
+    sluice_detect_lto(${target})
     if(SLUICE_FUZZ AND NOT name MATCHES "^(dispatch|channel|redis|test|rabbitmq|azure)$")  # no fuzz target reaches these
         target_compile_options(${target} PRIVATE -fsanitize=fuzzer-no-link)
     endif()

@@ -1,4 +1,5 @@
 // The owning message: decoding, encoding, its body as text or octets.
+#include "codec/flatten.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "detail/composite.hpp"
 #include "detail/quick_message.hpp"
@@ -212,8 +213,8 @@ private:
     std::uint8_t count_ = 0;
 };
 
-[[gnu::flatten]] std::byte* write_properties(std::byte* p,
-                                             message_properties const& properties) noexcept
+SLUICE_FLATTEN std::byte* write_properties(std::byte* p,
+                                           message_properties const& properties) noexcept
 {
     properties_writer list{p};
     all_fields(properties, [&]<class T>(T const& field) {

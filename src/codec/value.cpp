@@ -1,4 +1,5 @@
 // The dynamic value: comparing, looking up, decoding.
+#include "codec/flatten.hpp"
 #include "codec/text_encoding.hpp"
 #include "detail/scalar_value.hpp"
 
@@ -14,7 +15,7 @@ namespace sluice {
 
 value::value(value const& other) : held_(other.held_) {}
 
-[[gnu::flatten]] value::value(value&& other) noexcept : held_{}
+SLUICE_FLATTEN value::value(value&& other) noexcept : held_{}
 {
     if (auto* const text = other.get_if<std::string>())
         value_access::emplace<std::string>(*this, std::move(*text));
@@ -37,7 +38,7 @@ value& value::operator=(value const& other)
     return *this;
 }
 
-[[gnu::flatten]] void value::assign_text(std::string_view text)
+SLUICE_FLATTEN void value::assign_text(std::string_view text)
 {
     if (type() < value_type::binary)
         value_access::emplace<std::string>(*this, detail::text_source{text});
@@ -47,7 +48,7 @@ value& value::operator=(value const& other)
 
 [[gnu::noinline]] void value::destroy_any() noexcept { std::destroy_at(&held_); }
 
-[[gnu::flatten]] value& value_map::operator[](std::string_view key)
+SLUICE_FLATTEN value& value_map::operator[](std::string_view key)
 {
     if (auto const* const found = find(key))
         return const_cast<value&>(*found);

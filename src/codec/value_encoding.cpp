@@ -1,4 +1,5 @@
 // The dynamic value: encoding.
+#include "codec/flatten.hpp"
 #include "codec/never_destroyed.hpp"
 #include "detail/scalar_value.hpp"
 
@@ -54,7 +55,7 @@ std::byte* write_list(std::byte* at, value_list const& items) noexcept
     return finish_compound(at, p, code::list8, items.size());
 }
 
-[[gnu::flatten]] std::byte* write_map(std::byte* at, value_map const& entries) noexcept
+SLUICE_FLATTEN std::byte* write_map(std::byte* at, value_map const& entries) noexcept
 {
     auto* p = at + long_header;
     for (auto const& [key, content] : entries) p = write_value(write_value(p, key), content);

@@ -1,6 +1,7 @@
 // Delivery handles.
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
+#include "codec/flatten.hpp"
 #include "codec/lenient_decoding.hpp"
 
 #include <sluice/client/delivery.hpp>
@@ -65,7 +66,7 @@ bool delivery::stale() const noexcept
 }
 bool delivery::answered() const noexcept { return core_->answered.load(std::memory_order_acquire); }
 
-[[gnu::flatten]] std::error_code delivery::try_accept() const
+SLUICE_FLATTEN std::error_code delivery::try_accept() const
 {
     return core_->answer(outcome_kind::accepted);
 }
@@ -90,7 +91,7 @@ std::error_code delivery::try_modify(modification how) const
     return core_->answer(outcome_kind::modified, std::move(state));
 }
 
-[[gnu::flatten]] void delivery::accept() const { check(try_accept()); }
+SLUICE_FLATTEN void delivery::accept() const { check(try_accept()); }
 void delivery::release() const { check(try_release()); }
 void delivery::reject(amqp_error why) const { check(try_reject(std::move(why))); }
 void delivery::modify(modification how) const { check(try_modify(std::move(how))); }

@@ -2,6 +2,7 @@
 #include "client/driver/sender_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/driver/user_values.hpp"
+#include "codec/flatten.hpp"
 #include "codec/lenient_decoding.hpp"
 
 #include <sluice/client/sender.hpp>
@@ -193,8 +194,8 @@ executor const& sender::get_executor() const noexcept
     return core_->completions()->get_executor();
 }
 
-[[gnu::flatten]] void sender::start_send(detail::prepared_message m, send_options const& options,
-                                         bool only_with_credit, detail::reply_ptr<outcome> r) const
+SLUICE_FLATTEN void sender::start_send(detail::prepared_message m, send_options const& options,
+                                       bool only_with_credit, detail::reply_ptr<outcome> r) const
 {
     auto const usual =
         !m.refusal && !detail::may_have_fault(options) && !changes_messages(core_->options());

@@ -3,6 +3,7 @@
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
+#include "codec/flatten.hpp"
 
 namespace sluice::client::detail {
 namespace {
@@ -201,7 +202,7 @@ clock_time command_loop::end_turn()
 /// Flows bypass the mailbox but keep their order with it. They are applied after a take, so that
 /// those requested before a command precede it. What was pushed before them is taken before
 /// anything is written, so that credit never overtakes an outcome.
-[[gnu::flatten]] bool command_loop::run_commands()
+SLUICE_FLATTEN bool command_loop::run_commands()
 {
     auto any = false;
     for (int pass = 0; pass < passes_max; ++pass) {

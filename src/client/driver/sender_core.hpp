@@ -6,6 +6,7 @@
 #include "client/state/send_ledger.hpp"
 #include "client/state/unsettled_reader.hpp"
 #include "client/threads/outstanding_gauge.hpp"
+#include "codec/flatten.hpp"
 
 #include <sluice/client/sender.hpp>
 
@@ -91,7 +92,7 @@ private:
 
     void limit(send& s, clock_time due);
     void start_timeout(send& s);
-    [[gnu::noinline, gnu::flatten]] void on_credit();
+    [[gnu::noinline]] SLUICE_FLATTEN void on_credit();
     void on_due();
     bool has_default_timeout(send const& s) const noexcept;
     /// @returns whether a send has the default timeout running

@@ -2,6 +2,7 @@
 #include "client/threads/completion_queue.hpp"
 
 #include "client/threads/command_batch.hpp"
+#include "codec/flatten.hpp"
 
 #include <sluice/client/detail/notice_channel.hpp>
 
@@ -145,7 +146,7 @@ void completion_queue::run()
 }
 
 /// @returns false if on_exception has thrown
-[[gnu::flatten]] bool completion_queue::run_gathered()
+SLUICE_FLATTEN bool completion_queue::run_gathered()
 {
     handover_list<owned_reply> taken;
     {

@@ -2,6 +2,7 @@
 // by value, so that it stays in registers.
 #include "quick_message.hpp"
 
+#include "codec/flatten.hpp"
 #include "composite.hpp"
 #include "scalar_value.hpp"
 #include "section_code.hpp"
@@ -37,7 +38,7 @@ inline bool enter_section(cursor& in, std::uint8_t code8, std::uint32_t& count) 
 }
 
 /// @returns the end of the scalar at `in`, or nullptr
-[[gnu::noinline, gnu::flatten]] std::byte const* take_any_scalar(cursor in, value& out)
+[[gnu::noinline]] SLUICE_FLATTEN std::byte const* take_any_scalar(cursor in, value& out)
 {
     if (in.at == in.end)
         return nullptr;
@@ -115,7 +116,8 @@ inline void unset(T& field) noexcept
 }
 
 /// @returns the end of the section, or nullptr
-[[gnu::noinline, gnu::flatten]] std::byte const* take_properties(cursor in, message_properties& out)
+[[gnu::noinline]] SLUICE_FLATTEN std::byte const* take_properties(cursor in,
+                                                                  message_properties& out)
 {
     std::uint32_t left = 0;
     if (!enter_section(in, code::list8, left))
@@ -140,7 +142,7 @@ template <class T>
 }
 
 /// @returns the end of the section, or nullptr
-[[gnu::noinline, gnu::flatten]] std::byte const* take_entries(cursor section, value_map& out)
+[[gnu::noinline]] SLUICE_FLATTEN std::byte const* take_entries(cursor section, value_map& out)
 {
     auto in = section;
     std::uint32_t count = 0;
@@ -190,7 +192,7 @@ bool take_body(cursor in, message& out)
 
 }  // namespace
 
-[[gnu::flatten]] bool decode_usual_message(bytes_view encoded, message& out)
+SLUICE_FLATTEN bool decode_usual_message(bytes_view encoded, message& out)
 {
     if (encoded.empty())
         return false;
