@@ -31,6 +31,7 @@ if(PROJECT_IS_TOP_LEVEL)
     # Off: a plain configure needs what the library needs. The presets turn on what developers want;
     # docs/guides/install.md has the packages of each.
     option(SLUICE_TOOLS "Build the sluice command (CLI11, fmt, libpcap)" OFF)
+    option(SLUICE_DEMO "Define the program of ./dev demo, even without the command (CLI11, fmt)" OFF)
     option(SLUICE_EXAMPLES "Build the examples" OFF)
     option(SLUICE_TESTS "Build the unit tests (GoogleTest)" OFF)
     set(SLUICE_TEST_LAYERS "" CACHE STRING

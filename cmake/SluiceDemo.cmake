@@ -9,7 +9,9 @@ set_target_properties(sluice_relay PROPERTIES CXX_EXTENSIONS OFF)
 sluice_set_warnings(sluice_relay)
 
 # With SLUICE_INTEROP it is one of the programs of interop/flow.
-if(SLUICE_TOOLS AND NOT SLUICE_INTEROP AND NOT WIN32)
+if((SLUICE_DEMO OR SLUICE_TOOLS) AND NOT SLUICE_INTEROP AND NOT WIN32)
+    sluice_need(fmt SLUICE_DEMO libfmt-dev)
+    sluice_need(CLI11 SLUICE_DEMO libcli11-dev)
     add_executable(interop_reproducer EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/interop/flow/reproducer.cpp)
     target_include_directories(interop_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/tests)
     target_link_libraries(interop_reproducer PRIVATE sluice_node sluice_relay fmt::fmt CLI11::CLI11)

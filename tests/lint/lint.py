@@ -83,7 +83,7 @@ def main() -> int:
              if any(path.resolve().is_relative_to(wanted.resolve()) for wanted in options.paths or [Path()])]
     cpp, python, shell = ([path for path in files if language(path) == name] for name in ('c++', 'python', 'shell'))
     results = {
-        'clang-format': run(['clang-format-16', '--dry-run', '-Werror'], cpp),
+        'clang-format': run([os.environ.get('CLANG_FORMAT', 'clang-format'), '--dry-run', '-Werror'], cpp),
         'ruff': run(['ruff', 'check', '--quiet', '--output-format=concise'], python),
         'shellcheck': run(['shellcheck', '--external-sources', '--source-path=SCRIPTDIR', '--format=gcc'], shell),
         'mypy': mypy([path for path in python if not is_test(path)]),

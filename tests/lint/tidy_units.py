@@ -81,7 +81,7 @@ class ClangTidy:
     def findings(self, files: list[Path]) -> str:
         names = [str(path.resolve()) for path in files]
         stamps = [self.stamp(path) for path in files]
-        command = ['clang-tidy-16', '--quiet', '--header-filter=.*',
+        command = [os.environ.get('CLANG_TIDY', 'clang-tidy'), '--quiet', '--header-filter=.*',
                    '--line-filter=' + json.dumps([{'name': str(path)} for path in files])]
         if group_of(files[0])[0] != 'src':
             command.append('--checks=' + LIBRARY_ONLY_CHECKS)

@@ -1,0 +1,203 @@
+# shellcheck shell=bash
+# Finds and installs the system packages of ./dev. The caller defines say and die.
+#
+# A requirement has the name of its Debian package. In a name, CLANG stands for the version of clang.
+# The names boost and jdk stand for any version that is recent enough.
+
+boost_minor_min=81 clang_min=16 jdk_min=17
+
+has() { command -v "$1" >/dev/null; }
+has_apt() { has apt-get && has dpkg-query; }
+is_installed() { [[ $(dpkg-query -W -f='${db:Status-Status} ' "$1" 2>/dev/null) =~ (^| )installed ]]; }
+is_offered() { [[ $(LC_ALL=C apt-cache policy "$1" 2>/dev/null) =~ Candidate:\ [0-9] ]]; }
+
+# as_root WHAT COMMAND...: runs the command, which installs WHAT, with sudo if necessary.
+as_root() {
+    local what=$1 with=()
+    shift
+    if [ "$(id -u)" != 0 ]; then
+        has sudo || die "missing $what: no sudo here, so install it as root"
+        with=(sudo)
+    fi
+    "${with[@]}" "$@"
+}
+
+update_lists() {  # what is missing
+    [ -n "${lists_updated:-}" ] || as_root "$1" apt-get update -qq >&2 ||
+        say "apt-get update failed; using the package lists that are there"
+    lists_updated=yes
+}
+
+# offered_version DEFAULT PREFIX SUFFIX MIN: the number N of a package PREFIX N SUFFIX. It is the one
+# that the package DEFAULT depends on, or if that is below MIN, the lowest from MIN on.
+offered_version() {
+    local number extract="s/^(.*Depends: )?$2([0-9]+)$3\$/\\2/p"
+    for number in $(LC_ALL=C apt-cache depends "$1" 2>/dev/null | sed -nE "$extract") \
+        $(apt-cache pkgnames "$2" | sed -nE "$extract" | sort -n); do
+        [ "$number" -lt "$4" ] || { echo "$number"; return; }
+    done
+    return 1
+}
+
+# The lowest suitable version on the PATH, as in cmake/clang.cmake.
+installed_clang() {
+    local version
+    for ((version = clang_min; version < 50; version++)); do
+        ! has "clang++-$version" || { echo "$version"; return; }
+    done
+    version=$(clang++ -dumpversion 2>/dev/null) && [ "${version%%.*}" -ge $clang_min ] && echo "${version%%.*}"
+}
+
+chosen_clang() { installed_clang || offered_version clang clang- '' $clang_min; }
+
+# clang_tool NAME: the path of the program that belongs to that clang.
+clang_tool() { command -v "$1-$(installed_clang)" || command -v "$1"; }
+
+# preprocesses TEXT: also searches the prefixes that CMake takes from the environment.
+preprocesses() {
+    local prefix prefixes folders=()
+    IFS=: read -ra prefixes <<<"${Boost_ROOT:-}:${BOOST_ROOT:-}:${CMAKE_PREFIX_PATH:-}"
+    for prefix in "${prefixes[@]}"; do
+        [ -z "$prefix" ] || folders+=("-I$prefix" "-I$prefix/include")
+    done
+    printf '%b\n' "$1" | g++ "${folders[@]}" -E -x c++ - >/dev/null 2>&1
+}
+has_header() { preprocesses "#if !__has_include(<$1>)\n#error\n#endif"; }
+
+# is_at_least VERSION COMMAND...: compares the first number that the command prints.
+is_at_least() {
+    [[ $("${@:2}" 2>/dev/null) =~ [0-9]+(\.[0-9]+)* ]] && printf '%s\n' "$1" "${BASH_REMATCH[0]}" | sort -CV
+}
+
+# is_usable REQUIREMENT: looks for its files, wherever they came from.
+is_usable() {
+    case $1 in
+        boost) preprocesses "#include <boost/version.hpp>\n#if BOOST_VERSION < 10${boost_minor_min}00\n#error\n#endif" ;;
+        jdk)                      is_at_least $jdk_min "${JAVA_HOME:+$JAVA_HOME/bin/}javac" -version ;;
+        g++)                      is_at_least 12 g++ -dumpversion ;;
+        cmake)                    is_at_least 3.25 cmake --version ;;
+        python3)                  is_at_least 3.11 python3 --version ;;
+        clang-CLANG | libclang-*) installed_clang ;;
+        clang-*-CLANG)            clang_tool "${1%-CLANG}" ;;
+        llvm-CLANG)               clang_tool llvm-symbolizer ;;
+        lld-CLANG)                clang_tool ld.lld ;;
+        libc++*)                  "$(clang_tool clang++)" -stdlib=libc++ -E -x c++ -include version /dev/null ;;
+        python3-clang-CLANG)      python3 -c 'import clang.cindex' ;;
+        python3-venv)             python3 -c 'import ensurepip, venv' ;;
+        python3-pip)              python3 -c 'import pip' ;;
+        python3-dev)              has python3-config ;;
+        libbenchmark-dev)         has_header benchmark/benchmark.h ;;
+        libcli11-dev)             has_header CLI/CLI.hpp ;;
+        libfmt-dev)               has_header fmt/format.h ;;
+        libgmock-dev)             has_header gmock/gmock.h ;;
+        libgtest-dev)             has_header gtest/gtest.h ;;
+        libhiredis-dev)           has_header hiredis/hiredis.h ;;
+        libpcap-dev)              has_header pcap/pcap.h ;;
+        libqpid-proton11-dev)     has_header proton/engine.h ;;
+        libqpid-proton-cpp12-dev) has_header proton/container.hpp ;;
+        librapidcheck-dev)        has_header rapidcheck.h ;;
+        libspdlog-dev)            has_header spdlog/spdlog.h ;;
+        libssl-dev)               has_header openssl/provider.h ;;
+        liburing-dev)             has_header liburing.h ;;
+        libuv1-dev)               has_header uv.h ;;
+        zlib1g-dev)               has_header zlib.h ;;
+        libsasl2-modules)         compgen -G '/usr/lib*/sasl2/libplain.*' || compgen -G '/usr/lib/*/sasl2/libplain.*' ;;
+        amqp-specs)               [ -d /usr/share/amqp ] ;;
+        googletest)               [ -d /usr/src/googletest ] ;;
+        dpkg-dev)                 has dpkg-shlibdeps ;;
+        golang-go)                has go ;;
+        maven)                    has "${MVN:-mvn}" ;;
+        ninja-build)              has ninja ;;
+        nodejs)                   has node ;;
+        procps)                   has ps ;;
+        tinyproxy-bin)            has tinyproxy ;;
+        *)                        has "$1" ;;
+    esac >/dev/null 2>&1
+}
+
+# Toolchains are often installed without apt, and their versions matter.
+is_toolchain() { [[ $1 =~ ^(boost|jdk|g\+\+|cmake|maven|nodejs|npm|golang-go)$ ]]; }
+
+is_present() {
+    if is_toolchain "$1" || ! has_apt; then
+        is_usable "$1"
+    elif [[ $1 = *CLANG* ]]; then
+        is_installed "${1/CLANG/$(chosen_clang)}"
+    else
+        is_installed "$1"
+    fi
+}
+
+# package_for REQUIREMENT: fails if apt offers none.
+package_for() {
+    local version
+    case $1 in
+        boost)   version=$(offered_version libboost-dev libboost1. -dev $boost_minor_min) &&
+                     echo "libboost1.$version-dev" ;;
+        jdk)     version=$(offered_version default-jdk-headless openjdk- -jdk-headless $jdk_min) &&
+                     echo "openjdk-$version-jdk-headless" ;;
+        *CLANG*) version=$(chosen_clang) && package_for "${1/CLANG/$version}" ;;
+        *)       is_offered "$1" && echo "$1" ;;
+    esac
+}
+
+describe() {
+    local name
+    for name; do
+        case $name in
+            boost)      name="the headers of Boost 1.$boost_minor_min or later" ;;
+            jdk)        name="a JDK, $jdk_min or later (in JAVA_HOME, if that is set)" ;;
+            g++)        name='g++ 12 or later' ;;
+            cmake)      name='CMake 3.25 or later' ;;
+            python3)    name='Python 3.11 or later' ;;
+            libssl-dev) name='libssl-dev (OpenSSL 3 or later)' ;;
+            *CLANG*)    name="${name/-CLANG/} $clang_min or later" ;;
+        esac
+        printf '\n  %s' "$name"
+    done
+}
+
+# Everything builds without these, and the tests that use them are skipped.
+is_optional() {
+    [[ $1 =~ ^(ccache|amqp-specs|chromium|doxygen|dpkg-dev|file|libspdlog-dev|libuv1-dev|tcpdump|tinyproxy-bin)$ ||
+        $1 =~ ^(python3-clang|libclang-common)-CLANG ]]
+}
+
+# report_missing REQUIREMENT...: exits unless all of them are optional.
+report_missing() {
+    local name required=() optional=()
+    for name; do
+        if is_optional "$name"; then optional+=("$name"); else required+=("$name"); fi
+    done
+    [ ${#optional[@]} = 0 ] || say "optional and missing; tests that need them are skipped:$(describe "${optional[@]}")"
+    [ ${#required[@]} = 0 ] || die "install these first (package names are Debian's):$(describe "${required[@]}")"
+}
+
+# need REQUIREMENT...: installs what is missing, or names all that it cannot install and exits.
+# It downloads nothing if everything is present.
+need() {
+    local name package missing=() packages=() unavailable=() too_old=()
+    for name; do
+        [[ " ${missing[*]} " = *" $name "* ]] || is_present "$name" || missing+=("$name")
+    done
+    [ ${#missing[@]} != 0 ] || return 0
+    ! has_apt || update_lists "${missing[*]/-CLANG/}"
+    for name in "${missing[@]}"; do
+        if has_apt && package=$(package_for "$name"); then
+            packages+=("$package")
+        else
+            is_usable "$name" || unavailable+=("$name")
+        fi
+    done
+    report_missing "${unavailable[@]}"
+    [ ${#packages[@]} != 0 ] || return 0
+    say "installing ${packages[*]}"
+    as_root "${packages[*]}" env DEBIAN_FRONTEND=noninteractive \
+        apt-get install -y -qq --no-install-recommends "${packages[@]}" >&2 ||
+        die "apt-get could not install ${packages[*]}"
+    hash -r
+    for name in "${missing[@]}"; do
+        ! is_toolchain "$name" || is_usable "$name" || too_old+=("$name")
+    done
+    report_missing "${too_old[@]}"
+}
