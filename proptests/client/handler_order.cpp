@@ -96,7 +96,21 @@ RC_GTEST_PROP(HandlerOrder, NoLinkWaitsForMoreThanTwoRoundsOfTheOthers, ())
             continue;
         auto const slow = step < 60 && *rc::gen::arbitrary<bool>();
         left -= s.run_slice(slow ? 1 : 64, slow).size();
-        for (auto const& l : s.links) RC_ASSERT(l.slices_waited <= 2 * s.links.size());
+        for (auto const& l : s.links) RC_ASSERT(l.slices_waited <= 2 * (s.links.size() - 1));
+    }
+}
+
+TEST(HandlerOrder, ALinkThatGetsAMessageAfterEverySliceDoesNotStarveABacklog)
+{
+    for (bool const slow : {false, true}) {
+        session s{2, delivery_number{0}};
+        for (int i = 0; i < 100; ++i) s.arrive(0);
+        for (int i = 0; i < 200; ++i) {
+            s.run_slice(1, slow);
+            if (s.links[1].inbox.empty())
+                s.arrive(1);
+        }
+        EXPECT_EQ(s.links[0].inbox.size(), 0u) << "slow: " << slow;
     }
 }
 

@@ -14,14 +14,17 @@ namespace sluice::client::detail {
 /// their link, so that neighbouring outcomes fit into one disposition frame.
 ///
 /// Promise: no link waits for two shared slices. One that a shared slice has passed over gets a
-/// slice of its own first. So does every other link after a slice that ran out of time.
+/// slice of its own first. So does every other link after a slice that ran out of time. A link gets
+/// at most one such slice between two shared ones, so of n links none waits for more than
+/// 2 (n - 1) slices.
 class handler_order {
 public:
     /// A receiver that has deliveries for its handler.
     class link : public boost::intrusive::list_base_hook<> {
         friend handler_order;
         delivery_number next_{};
-        std::uint64_t served_in_ = 0;  // the number of a shared slice
+        std::uint64_t served_in_ = 0;        // the number of a shared slice
+        std::uint64_t ran_alone_after_ = 0;  // likewise
     };
     struct turn {
         link& whose;
@@ -34,7 +37,7 @@ public:
     void add(link& l, delivery_number next) noexcept
     {
         l.next_ = next;
-        if (left_work_ && (was_slow_ || l.served_in_ != slice_))
+        if (left_work_ && l.ran_alone_after_ != slice_ && (was_slow_ || l.served_in_ != slice_))
             owed_.push_back(l);
         else
             insert(l);
@@ -55,8 +58,10 @@ public:
             return std::nullopt;
         last_ = &from.front();
         from.pop_front();
-        if (!is_shared_)
+        if (!is_shared_) {
+            last_->ran_alone_after_ = slice_;
             return turn{*last_, std::nullopt};
+        }
         last_->served_in_ = slice_;
         return turn{*last_, from.empty() ? std::nullopt : std::optional{from.front().next_}};
     }
