@@ -234,14 +234,19 @@ if(SLUICE_PROPTESTS AND layers)
         else()
             target_compile_options(sluice_proptests PRIVATE -O1)
         endif()
-        set(SLUICE_RC_PARAMS "max_success=100" CACHE STRING
-            "RC_PARAMS of the property tests when ctest runs them")
         gtest_discover_tests(sluice_proptests
             TEST_PREFIX property.
             DISCOVERY_MODE PRE_TEST
             DISCOVERY_TIMEOUT 60
             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
-            PROPERTIES LABELS property TIMEOUT 600 ENVIRONMENT "RC_PARAMS=seed=1 ${SLUICE_RC_PARAMS}")
+            PROPERTIES LABELS property TIMEOUT 600 ENVIRONMENT "RC_PARAMS=seed=1")
+        if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
+            set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${PROJECT_SOURCE_DIR}/proptests/cases.cmake)
+        endif()
+        find_package(Python3 COMPONENTS Interpreter REQUIRED)
+        add_test(NAME house.property_runner COMMAND Python3::Interpreter -B -m unittest run_test
+            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/proptests)
+        set_tests_properties(house.property_runner PROPERTIES LABELS house TIMEOUT 120)
         add_test(NAME soak.simulation COMMAND sluice_proptests --gtest_filter=*Simulation*
             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
         add_test(NAME soak.properties COMMAND sluice_proptests --gtest_filter=-*Simulation*

@@ -1,0 +1,15 @@
+# ctest reads this after it has discovered the property tests, and gives each its share of cases.txt.
+file(STRINGS ${CMAKE_CURRENT_LIST_DIR}/cases.txt rows REGEX "^[0-9]")
+foreach(test IN LISTS sluice_proptests_TESTS)
+    foreach(row IN LISTS rows)
+        string(REGEX MATCH "^([0-9]+) +(.+)" row "${row}")
+        math(EXPR cases "${CMAKE_MATCH_1} / 10")
+        if(test MATCHES "^property[.](${CMAKE_MATCH_2})")
+            if(cases GREATER 100)
+                set_tests_properties(${test} PROPERTIES
+                    ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=${cases}")
+            endif()
+            break()
+        endif()
+    endforeach()
+endforeach()

@@ -1,0 +1,65 @@
+"""Tests run.py with a script in place of the test program."""
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+import run
+
+PROGRAM = r'''#!/bin/sh
+case $1 in
+    --gtest_list_tests)
+        printf 'Running main()\nHandlerOrder.\n  Holds\nNew.\n  Holds\n  Skips\n'
+        printf 'Bad.\n  Fails\n  FailsByCrashing\n  ExitsEarly\nSlow.\n  Hangs\n' ;;
+    *Holds) echo "Using configuration: $RC_PARAMS"; echo '[  PASSED  ] 1 test.' ;;
+    *Skips) echo 'needs Redis'; echo '[  SKIPPED ] 1 test, listed below:' ;;
+    *Fails) echo "Falsifiable with $RC_PARAMS"; exit 1 ;;
+    *Crashing) kill -KILL $$ ;;
+    *Hangs) echo $$ > "$0.pid"; kill -TERM $PPID; exec sleep 600 ;;
+esac
+'''
+
+
+class Runner(unittest.TestCase):
+    def setUp(self):
+        self.program = Path(self.enterContext(tempfile.TemporaryDirectory())) / 'program'
+        self.program.write_text(PROGRAM)
+        self.program.chmod(0o700)
+
+    def output(self, *arguments, status=0):
+        done = subprocess.run([sys.executable, run.__file__, self.program, *arguments], capture_output=True, text=True)
+        self.assertEqual(done.returncode, status, done)
+        return done.stdout + done.stderr
+
+    def test_each_property_has_its_own_number_of_cases_unless_one_is_given(self):
+        output = self.output('Holds')
+        self.assertIn('New.Holds (1,000 cases', output)
+        self.assertRegex(output, r'HandlerOrder.Holds \(\d\d+,000 cases')
+        self.assertIn('2 passed, 0 failed, 0 skipped; 14 cases', self.output('--cases', '7', 'Holds'))
+
+    def test_the_printed_command_repeats_one_failure(self):
+        first = self.output('Bad', status=1)
+        self.assertIn('0 passed, 3 failed', first)
+        again = self.output(*re.search(r'\./dev proptest (.*Fails)\n', first)[1].split(), status=1)
+        self.assertIn(re.search('Falsifiable.*\n', first)[0], again)
+        self.assertIn('0 passed, 1 failed', again)
+
+    def test_a_skip_shows_its_reason(self):
+        self.assertRegex(self.output('Skips'), '(?s)needs Redis.*0 passed, 0 failed, 1 skipped')
+
+    def test_an_interrupted_run_fails_and_leaves_no_process(self):
+        self.assertIn('Interrupted: 1 did not finish', self.output('Hangs', status=1))
+        with self.assertRaises(ProcessLookupError):
+            os.kill(int(self.program.with_suffix('.pid').read_text()), 0)
+
+    def test_a_file_selects_its_tests(self):
+        tests = ['CodecValue.IsDecodedToWhatWasEncoded', 'New.Holds']
+        for family in 'round_trip', 'round_trip.cpp', 'proptests/codec/round_trip.cpp', 'codec_value':
+            self.assertEqual(run.select(tests, family), tests[:1])
+
+    def test_bad_arguments_are_named(self):
+        self.assertIn('the families are: Bad HandlerOrder New Slow', self.output('nothing', status=1))
+        self.assertIn('--cases must be between', self.output('--cases', '0', status=2))
