@@ -4,7 +4,7 @@
     scoreboard.py SLUICE FOLDER PAGE [PEER...]
 
 SLUICE is the command in a build folder that also has interop/probe_client. Each peer's results are kept in
-FOLDER/PEER.jsonl, and the pages need all of them. The traces are written beside PAGE. After editing scoreboard.toml,
+FOLDER/PEER.jsonl, and the pages need all of them. The traces go to FOLDER/traces.md. After editing scoreboard.toml,
 name one quick peer, such as sluice-client, to write the pages again.
 """
 import json
@@ -15,8 +15,8 @@ import subprocess
 import sys
 
 import scoreboard_pages
-from scoreboard_results import (CATALOGUE, CLIENT_SECONDS, CONNECTIONS, MESSAGE_BYTES, MESSAGES, SEQUENCES, Board,
-                                Record, Unpublishable)
+from scoreboard_results import (CATALOGUE, CLIENT_SECONDS, CONNECTIONS, LARGE_LOAD, LONG_LOAD, LONG_SECONDS, LONG_SEEDS,
+                                SEQUENCES, Board, Record, Unpublishable)
 
 INTEROP = pathlib.Path(__file__).resolve().parents[1]
 
@@ -36,24 +36,25 @@ def probe_broker(sluice: str, name: str) -> list[Record]:
     return [{'type': 'version', 'version': version[1] if version else ''}, *records]
 
 
-def trouble_of(command: list[str]) -> str:
+def trouble_of(command: list[str], seconds: int) -> str:
     """Runs a client. Returns why it did not finish, or nothing."""
     try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=CLIENT_SECONDS, check=False)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)
     except subprocess.TimeoutExpired:
         return 'hung'
     return f'status {done.returncode}: {done.stderr[-2000:]}' if done.returncode else ''
 
 
 def probe_connection(sluice: str, client: list[str], seed: int) -> list[Record]:
-    """The later half of the seeds start their ids at 0, so that a fault at the wrap hides no other."""
+    """The later seeds start their ids at 0, so that a fault at the wrap hides no other."""
     command = [sluice, 'probe', '--listen', '127.0.0.1:0', '--json', '--connections', '1', '--seed', str(seed),
                *(['--zero-ids'] if seed > CONNECTIONS // 2 else [])]
+    load, seconds = (LONG_LOAD, LONG_SECONDS) if seed in LONG_SEEDS else (LARGE_LOAD, CLIENT_SECONDS)
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as listener:
         try:
             assert listener.stderr
             url = 'amqp://guest:guest@' + listener.stderr.readline().split()[-1]
-            trouble = trouble_of([*client, url, 'both', 'q', str(MESSAGES), str(MESSAGE_BYTES)])
+            trouble = trouble_of([*client, url, 'both', 'q', *map(str, load)], seconds)
             output = listener.communicate(timeout=CLIENT_SECONDS)[0]
         except subprocess.TimeoutExpired:
             sys.exit(f'{client[-1]} did not connect: {trouble}')
@@ -71,7 +72,7 @@ def probe_client(sluice: str, name: str, folder: pathlib.Path) -> list[Record]:
         file, package = CATALOGUE['clients'][name]['pin']
         version = re.findall(package + r'\D+(\d+\.\d+\.\d+)', (INTEROP / file).read_text())[-1]
     return [{'type': 'version', 'version': version},
-            *(record for seed in range(1, CONNECTIONS + 1) for record in probe_connection(sluice, client, seed))]
+            *(record for seed in range(1, LONG_SEEDS.stop) for record in probe_connection(sluice, client, seed))]
 
 
 def main(sluice: str, results: str, page: str, *chosen: str) -> None:
@@ -88,7 +89,7 @@ def main(sluice: str, results: str, page: str, *chosen: str) -> None:
     except Unpublishable as reasons:
         sys.exit(f'The pages were not written. The results are in {folder}.\n{reasons}')
     pathlib.Path(page).write_text(scoreboard_pages.summary(board), encoding='utf-8')
-    pathlib.Path(page).with_name(scoreboard_pages.TRACES).write_text(scoreboard_pages.traces(board), encoding='utf-8')
+    (folder / 'traces.md').write_text(scoreboard_pages.traces(board), encoding='utf-8')
 
 
 if __name__ == '__main__':

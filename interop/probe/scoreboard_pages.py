@@ -3,10 +3,9 @@ import collections
 import re
 import textwrap
 
-from scoreboard_results import (CLIENT_SECONDS, CONNECTIONS, MESSAGE_BYTES, MESSAGES, SEQUENCES, Board, Record,
-                                Sighting, symptom)
+from scoreboard_results import (CLIENT_SECONDS, CONNECTIONS, LARGE_LOAD, LONG_LOAD, LONG_SECONDS, LONG_SEEDS, SEQUENCES,
+                                Board, Record, Sighting, symptom)
 
-TRACES = 'scoreboard-traces.md'
 LEGEND = """\
 **MUST** and **SHOULD**: the implementation breaks that requirement of AMQP 1.0. **fails**: it stalls or ends on legal
 traffic, where the standard states no requirement. **affected**: by a fault in another row. **ok**: no fault was seen.
@@ -16,18 +15,20 @@ Each grade is one fault, however many tests it affects. The grade is not the cos
 faults need settings that few peers use. The probe, the Sluice node and the Sluice client share one engine and were
 developed together, so Sluice's columns are not independent evidence."""
 METHOD = f"""\
-`./dev interop scoreboard` writes this page. It needs a current Rust toolchain in addition to the tools of `./dev test`.
+`./dev interop scoreboard` writes this page, and a trace of each fault to `build/release/scoreboard/traces.md`. It needs a
+current Rust toolchain. "Replay" gives the options for `sluice probe URL`, or for `--listen` with a client.
 
 - Every broker gets all numbered cases and the same {SEQUENCES} generated sequences, however long they take.
 - Every [client program](../../interop/clients/README.md) makes {CONNECTIONS} connections to `--listen`, with seeds 1 to {CONNECTIONS}. The last {CONNECTIONS // 2} use
-  `--zero-ids`, so that a fault with high ids hides no other. On each connection, it sends and receives {MESSAGES} messages of
-  {MESSAGE_BYTES:,} bytes with a prefetch of 10. A run that does not succeed within {CLIENT_SECONDS} s is not a pass.
+  `--zero-ids`, so that a fault with high ids hides no other. On each connection, it sends and receives {LARGE_LOAD[0]} messages of
+  {LARGE_LOAD[1]:,} bytes with a prefetch of 10. A run that does not succeed within {CLIENT_SECONDS} s is not a pass.
+- To expose races, seeds {LONG_SEEDS[0]} to {LONG_SEEDS[-1]} each carry {LONG_LOAD[0]:,} messages of {LONG_LOAD[1]} bytes, with `--zero-ids` and a limit of {LONG_SECONDS} s.
 - Each failure is attributed to a fault in `interop/probe/scoreboard.toml`. The page is not written while one is unexplained.
-- "None known" means that we know of no upstream report or documentation. Issue trackers were not searched exhaustively.
+- Upstream reports are named where we know of one. Issue trackers were not searched exhaustively.
 
 Some faults depend on timing, and a fault that ends a test can hide another. These counts therefore vary between runs,
-and do not rank the implementations. Other tests found
-[further faults in brokers](interop.md#workarounds-for-flow-control) that these runs need not show."""
+and do not rank the implementations.
+[Sluice's workarounds](interop.md#workarounds-for-flow-control) also cover faults that other tests found."""
 
 
 def wrapped(text: str) -> str:
@@ -65,12 +66,23 @@ def overview(board: Board) -> str:
     return table(['Behaviour', *(peer['name'] for peer in board.peers.values())], rows)
 
 
+def examples(board: Board, name: str) -> list[tuple[str, Sighting]]:
+    """The first broker and the first client that showed a fault."""
+    firsts = (next((peer for peer in board.seen[name] if peer in board.catalogue[group]), None)
+              for group in ('brokers', 'clients'))
+    return [(board.peers[peer]['name'], board.seen[name][peer]) for peer in firsts if peer]
+
+
+def replay_options(example: Record) -> str:
+    return quoted(re.sub(r"^.*127\.0\.0\.1\S* (--user 'guest' )?", '', example['replay']))
+
+
 def entry(board: Board, name: str, fault: Record) -> str:
-    peers = ', '.join(board.peers[peer]['name'] for peer in board.seen[name])
+    replays = '; '.join(f'{peer} with {replay_options(seen.example)}' for peer, seen in examples(board, name) if seen.example)
     facts = {'Trigger': fault['trigger'], 'Cost': fault['cost'], 'Standard': fault['standard'],
-             'Upstream documentation': fault.get('upstream', 'None known.'), "Sluice's client": fault.get('sluice')}
-    return '\n'.join([f'#### {heading(fault)}', '', f'Seen in {peers} ([trace]({TRACES}{anchor(fault)})).', '',
-                      *(wrapped(f'- **{label}:** {text}') for label, text in facts.items() if text)])
+             'Upstream documentation': fault.get('upstream')}
+    return '\n'.join([f'#### {heading(fault)}', '', *(wrapped(f'- **{label}:** {text}') for label, text in facts.items() if text),
+                      *([f'- **Replay:** {replays}'] if replays else [])])
 
 
 def kind_of(result: Record) -> str:
@@ -118,20 +130,18 @@ def evidence(peer: str, sighting: Sighting) -> str:
     if not example:
         error = sighting.trouble.strip().rpartition('\n')[2]
         return 'The probe has no separate trace of this fault.' + (f' The client ended with {quoted(error)}.' if error else '')
-    options = re.sub(r'^.*127\.0\.0\.1\S* ', '', example['replay'])
     finding = quoted(f'{example["check"]}: {example["text"]}')
     if symptom(example, example.get('trouble', '')) == 'unfinished: hung':
-        finding = f'the client hung, and was stopped after {CLIENT_SECONDS} s.'
+        finding = 'the client hung, and was stopped.'
     diagram = example['diagram'].rstrip().replace('`', "'")
-    return f'{peer} with {quoted(options)}:\n{finding}\n\n```\n{diagram}\n```'
+    return f'{peer} with {replay_options(example)}:\n{finding}\n\n```\n{diagram}\n```'
 
 
 def traces(board: Board) -> str:
-    parts = ['# Scoreboard traces', 'The tests that met each fault on the [scoreboard](scoreboard.md), and an example.']
+    parts = ['# Scoreboard traces', 'The tests that met each fault on the scoreboard, and an example.']
     for name, fault in board.faults().items():
         seen = board.seen[name]
         parts += [f'## {heading(fault)}',
                   '\n'.join(wrapped(f'- {board.peers[peer]["name"]}: {", ".join(s.tests)}') for peer, s in seen.items())]
-        for group in 'brokers', 'clients':
-            parts += [evidence(board.peers[peer]['name'], seen[peer]) for peer in seen if peer in board.catalogue[group]][:1]
+        parts += [evidence(*example) for example in examples(board, name)]
     return '\n\n'.join(parts) + '\n'

@@ -12,8 +12,10 @@ from typing import Any
 
 SEQUENCES = 40
 CONNECTIONS = 12
-MESSAGES = 200
-MESSAGE_BYTES = 2000
+LARGE_LOAD = 200, 2000  # messages and their bytes; each takes several frames
+LONG_LOAD = 3000, 20  # a race needs thousands of transfers
+LONG_SEEDS = range(CONNECTIONS + 1, CONNECTIONS + 5)
+LONG_SECONDS = 120
 CLIENT_SECONDS = 20
 CATALOGUE = tomllib.loads(pathlib.Path(__file__).with_name('scoreboard.toml').read_text(encoding='utf-8'))
 Record = dict[str, Any]

@@ -6,7 +6,7 @@ from unittest import mock
 
 import scoreboard
 from scoreboard_pages import summary, traces
-from scoreboard_results import CATALOGUE, MESSAGES, Board, Record, Unpublishable
+from scoreboard_results import CATALOGUE, LARGE_LOAD, LONG_LOAD, LONG_SEEDS, Board, Record, Unpublishable
 
 SLUICE = PROBE_CLIENT = ''
 
@@ -41,7 +41,7 @@ class Scoreboard(unittest.TestCase):
     def test_a_shared_engine_has_one_entry_and_one_trace_on_the_other_page(self) -> None:
         both = board(artemis=[failing('session-window')], activemq=[failing('session-window')])
         self.assertEqual(summary(both).count('#### '), 1)
-        self.assertRegex(summary(both), r'#### Proton-J .*\n\nSeen in Artemis, ActiveMQ Classic')
+        self.assertIn("**Replay:** Artemis with `--replay 'send:1'`\n", summary(both))
         self.assertEqual([page(both).count('THE FRAMES') for page in (summary, traces)], [0, 1])
 
     def test_a_documented_fault_says_so(self) -> None:
@@ -70,9 +70,10 @@ class Scoreboard(unittest.TestCase):
 
     @mock.patch('scoreboard.CLIENT_SECONDS', 120)
     def test_sluice_sends_and_receives_on_one_connection_like_the_others(self) -> None:
-        result, _ = scoreboard.probe_connection(SLUICE, [PROBE_CLIENT], seed=1)
-        self.assertEqual((result['result'], result['trouble'], result['faults']), ('pass', '', []))
-        self.assertIn(f'{2 * MESSAGES} messages', str(result))
+        for seed, load in (1, LARGE_LOAD), (LONG_SEEDS[0], LONG_LOAD):
+            result, _ = scoreboard.probe_connection(SLUICE, [PROBE_CLIENT], seed)
+            self.assertEqual((result['result'], result['trouble'], result['faults']), ('pass', '', []))
+            self.assertIn(f'{2 * load[0]} messages', str(result).replace(',', ''))
 
 
 if __name__ == '__main__':
