@@ -136,6 +136,18 @@ class Publishing(unittest.TestCase):
         self.assertEqual(cell(0.001, 0.1, 1.8, 2, 2.1, 30, 47), "too noisy")
         self.assertEqual(cell(2, 20, 47), "20.0 (2.00–47.0)")
 
+    def test_the_figures_are_those_of_the_round_with_the_median_ratio(self):
+        rates = {CLIENT.name: (200, 300, 900), PROTON_40.name: (100, 400, 300)}
+        rounds = {name: [dict.fromkeys(self.KEYS, rate) for rate in each] for name, each in rates.items()}
+        Record("one machine", "command", 0, {cases.SMALL.name: rounds}).save(self.root / "rates.json")
+        self.assertIn("| 200/s | 100/s (Proton-C 0.40) | 2.00 ", self.published())
+        self.assertIn(f"| {CLIENT.name} | 200 | 2.00 ", self.published("docs/reference/performance.md"))
+
+    def test_another_broker_shows_its_worst_and_its_best_backlog(self):
+        fixed = {name: [{"rate": 10, "late_rate": 10}] for name in ("proton", "default")}
+        results = {f"backlog/Artemis/case {n}": fixed | {"adaptive": [{"rate": n, "late_rate": n}]} for n in (5, 9, 2)}
+        self.assertEqual([n for n in (2, 5, 9) if f"case {n}" in prefetch.render_brokers(results)], [2, 9])
+
     def test_figures_are_rounded(self):
         self.assertEqual([*map(number, (0, 0.00123, 0.996, 12.34, 999.9))], ["0.00", "0.0012", "1.00", "12.3", "1,000"])
         self.assertEqual(

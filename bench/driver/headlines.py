@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from . import brokers, cases, tcp
 from .peers import CLIENT, ENGINE, PIPELINES
 from .process import Sample
-from .rounds import RATE_KEYS, Results, Rounds, best, median, number, ratio_cell, ratios, spread, table, too_noisy
+from .rounds import RATE_KEYS, Results, Rounds, best, median_round, medians, ratio_cell, ratios, spread, table, too_noisy
 
 MAIN_CASES = {
     (cases.SMALL.name, ENGINE.name, "rate"),
@@ -16,6 +16,7 @@ MAIN_CASES = {
     (cases.SMALL_PREFETCH.name, CLIENT.name, "rate"),
     (cases.MANY_CONNECTIONS.name, CLIENT.name, "rate"),
     (cases.QUEUED_SENDS.name, PIPELINES[0].name, "rate"),
+    (cases.ROUND_TRIP.name, CLIENT.name, "p50_us"),
     (cases.FIXED_RATE.name, CLIENT.name, "p50_us"),
 }
 KEYS = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us", "streamed_mib"]}
@@ -60,10 +61,11 @@ class Headline:
         what, unit = WORDING[self.key]
         note = f" (the worst {'rate' if self.is_rate() else 'latency'})" if worst else ""
         opponent = next((name.split(",")[0] for name, samples in self.rounds.items() if samples is self.theirs), "")
+        shown = slice(None) if self.name == brokers.NODE else median_round(self.rounds, self.theirs, self.key)
         return [
             f"{who}: {what.format(self.case[0].lower() + self.case[1:])}{note}",
-            number(median(ours, self.key)) + unit,
-            f"{number(median(self.theirs, self.key))}{unit} ({opponent})",
+            medians(ours[shown], self.key)[0] + unit,
+            f"{medians(self.theirs[shown], self.key)[0]}{unit} ({opponent})",
             f"{ratio_cell(ours, self.theirs, self.key)}, {self.verdict()}",
         ]
 

@@ -114,7 +114,7 @@ def count_instructions(context: Context) -> str:
         for case in list(cases)[: 1 if context.smoke else None]:
             rows.append([label, cases[case], *(count(script, path, case, who)[0] for path, who in contenders)])
     if not context.smoke:
-        sides = "Sender", "Receiver", "Sender with an empty observer", "Receiver with an empty observer"
-        counts = count("count_client_instructions", "socket_bench")
-        rows += [["Client, 64 B", side, n, "", ""] for side, n in zip(sides, counts, strict=True)]
+        counts = [int(n.replace(",", "")) for n in count("count_client_instructions", "socket_bench")]
+        for side, plain, observed in zip(("Sender", "Receiver"), counts[:2], counts[2:], strict=True):
+            rows.append(["Added by an empty observer", side, f"{observed - plain:,}", "", ""])
     return table(["Layer", "Case", SLUICE, OLD, NEW], rows)

@@ -1,5 +1,6 @@
 """Adaptive prefetch and credit against fixed ones, through a relay that adds a round trip."""
 
+import math
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -8,7 +9,7 @@ from functools import partial
 from . import servers
 from .cases import KIB
 from .process import Process, Sample
-from .rounds import MEASUREMENT_ERRORS, Context, Results, Rounds, best, interleave, medians, ratio_cell, table
+from .rounds import MEASUREMENT_ERRORS, Context, Results, Rounds, best, interleave, median, medians, ratio_cell, table
 
 NODE = "Node"
 ROUND_TRIPS = 1, 10, 50
@@ -209,7 +210,16 @@ def render_workers(results: Results) -> str:
 
 
 def render_brokers(results: Results) -> str:
-    return f"{render_backlogs(results)}\n\n{render_workers(results)}"
+    """These are single runs, so only each broker's worst and best backlog is shown."""
+
+    def share(case: str) -> float:
+        return median(results[case]["adaptive"], "rate") / (median(best_fixed(results[case])[1], "rate") or math.nan)
+
+    shown: Results = {}
+    for broker in SCRIPTS:
+        ranked = sorted((case for case in results if case.startswith(f"backlog/{broker}/")), key=share)
+        shown |= {case: results[case] for case in ranked[:1] + ranked[-1:]}
+    return f"{render_backlogs(shown)}\n\n{render_workers(results)}"
 
 
 def render(results: Results) -> str:
@@ -246,4 +256,4 @@ def render(results: Results) -> str:
         table(["Empty handler, no relay", "Messages/s", "Against default", "Against adaptive"], consumers),
         table(["Round trip", "Messages prefetched when an empty handler suddenly takes 50 ms"], held),
     )
-    return "\n\n".join([render_brokers(results), *tables])
+    return "\n\n".join([render_backlogs(results), render_workers(results), *tables])

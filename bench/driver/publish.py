@@ -3,6 +3,7 @@
 import json
 import os
 import platform
+import re
 import time
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -10,11 +11,11 @@ from pathlib import Path
 from . import chart, headlines, tcp
 from .parts import PARTS, markdown
 from .process import BenchError, output_of, proc_field
-from .rounds import Results
+from .rounds import ROOT, Results
 
 MANUAL, BENCH_PAGE = "docs/reference/performance.md", "bench/README.md"
 CHART = "docs/reference/prefetch.svg"
-ON_BENCH_PAGE = {"costs", "tuning", "engine", "codec", "audit", "dispatcher", "instructions", "hostile", "floods"}
+ON_BENCH_PAGE = {"costs", "node", "tuning", "engine", "codec", "audit", "dispatcher", "instructions", "hostile", "floods"}
 COMPARED_BY = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us"]}
 
 
@@ -89,7 +90,8 @@ def publish(folder: Path, root: Path) -> None:
         pages[name] = fill(pages[name], part, block(part, records.get(part)))
     samples = {part: record.results for part, record in records.items() if not isinstance(record.results, str)}
     pages["README.md"] = fill(pages["README.md"], "headlines", headlines.markdown(samples))
-    pages = {name: fill(page, "machine", f"Measured on {machine}.") for name, page in pages.items()}
+    version = re.findall(r"project\(\s*sluice\s+VERSION ([\d.]+)", (ROOT / "CMakeLists.txt").read_text("utf-8"))[0]
+    pages = {name: fill(page, "machine", f"Version {version}, measured on {machine}.") for name, page in pages.items()}
     if "prefetch" in samples:
         pages[CHART] = chart.svg(samples["prefetch"])
     for name, page in pages.items():

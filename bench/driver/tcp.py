@@ -9,7 +9,7 @@ from . import cases
 from .cases import KIB, Case
 from .peers import BARE, BARE_LOOP, CLIENT, PROACTOR, PROTON_37, PROTON_40, PROTON_CPP, Peer, Timed, transfer
 from .process import BenchError, Sample, output_of
-from .rounds import Context, Results, Rounds, best, interleave, median, medians, ratio_cell, table
+from .rounds import Context, Results, Rounds, best, interleave, median, median_round, medians, ratio_cell, table
 
 
 def make_certificate(folder: str) -> None:
@@ -97,6 +97,11 @@ def settings_cell(name: str, samples: Sequence[Sample]) -> str:
 
 
 SETTINGS = "Window, credit, buffers, batch"
+CAPTION = "\n\nRates and latencies are those of the round whose ratios are nearest to their medians."
+
+
+def figure(case: str, rounds: Rounds, name: str, key: str) -> str:
+    return medians(rounds[name][median_round(rounds, opponent(case, rounds, key), key)], key)[0]
 
 
 def render_rates(results: Results) -> str:
@@ -104,7 +109,7 @@ def render_rates(results: Results) -> str:
         [
             case,
             name,
-            *medians(samples, "rate"),
+            figure(case, rounds, name, "rate"),
             ratio_cell(samples, opponent(case, rounds, "rate")),
             " + ".join(medians(samples, "sender_ns", "receiver_ns")),
             settings_cell(name, samples),
@@ -112,7 +117,7 @@ def render_rates(results: Results) -> str:
         for case, rounds in results.items()
         for name, samples in rounds.items()
     ]
-    return table(["Case", "Contender", "Messages/s", "Ratio", "CPU ns, sender + receiver", SETTINGS], rows)
+    return table(["Case", "Contender", "Messages/s", "Ratio", "CPU ns, sender + receiver", SETTINGS], rows) + CAPTION
 
 
 def render_latency(results: Results) -> str:
@@ -120,11 +125,12 @@ def render_latency(results: Results) -> str:
     for case, rounds in results.items():
         for name, samples in rounds.items():
             relative = [ratio_cell(samples, opponent(case, rounds, key), key) for key in ("p50_us", "p99_us")]
-            rows.append([case, name, *medians(samples, "p50_us", "p99_us"), *relative, settings_cell(name, samples)])
+            times = [figure(case, rounds, name, key) for key in ("p50_us", "p99_us")]
+            rows.append([case, name, *times, *relative, settings_cell(name, samples)])
             if median(samples, "streamed_mib") > 0:
                 ratio = ratio_cell(samples, opponent(case, rounds, "streamed_mib"), "streamed_mib")
-                bodies.append([name, *medians(samples, "streamed_mib"), ratio])
-    text = table(["Case", "Contender", "p50 µs", "p99 µs", "p50 ratio", "p99 ratio", SETTINGS], rows)
+                bodies.append([name, figure(case, rounds, name, "streamed_mib"), ratio])
+    text = table(["Case", "Contender", "p50 µs", "p99 µs", "p50 ratio", "p99 ratio", SETTINGS], rows) + CAPTION
     return text + ("\n\n" + table(["The streamed bodies", "MiB/s", "Ratio (higher is better)"], bodies) if bodies else "")
 
 
