@@ -50,7 +50,6 @@ std::string page_of(client::connection const& connection)
 }
 // [page]
 
-// [observer]
 /// Send latency as the sum and count of a Prometheus summary.
 class send_times final : public client::observer {
 public:
@@ -73,7 +72,6 @@ private:
     std::atomic<std::uint64_t> sum_us_{0};  // written on one thread, read on another
     std::atomic<std::uint64_t> count_{0};
 };
-// [observer]
 
 /// One request after the other: enough for a collector that comes every few seconds.
 template <class MakePage>

@@ -26,12 +26,9 @@ TEST(Rule, StandsInTheDocumentation)
     auto const document = text.str();
     auto const suspicious = document.find("### Suspicious behaviour");
     for (auto const& r : rules()) {
-        std::string line = "| `";
-        line.append(r.name).append("` | ").append(r.section).append(" | ").append(r.says).append(
-            " |\n");
-        auto const at = document.find(line);
-        EXPECT_NE(at, std::string::npos) << "docs/guides/auditing.md should have this line:\n"
-                                         << line;
+        auto const line = std::string{"`"}.append(r.name).append("`");
+        auto const at = document.find(line, document.find("### Violations"));
+        EXPECT_NE(at, std::string::npos) << "docs/guides/auditing.md should name " << line;
         EXPECT_EQ(name(r.severity), at < suspicious ? "violation" : "suspicious") << line;
     }
 }

@@ -97,19 +97,20 @@ struct machine {
         for (std::size_t i = 0; i < events.size(); ++i)
             if (!events[i].in_diagram)
                 out += not_drawn(i);
-        out += "| State | Meaning |\n|---|---|\n";
+        // The states of an endpoint are named for the frames that the diagram shows.
+        auto const is_endpoint = events[0].name.starts_with("send_");
+        return out + (is_endpoint ? "" : legend())
+               + "For any other event: " + std::string{about.otherwise}
+               + "\n\nUncertain results: " + std::string{about.indeterminate} + "\n\n";
+    }
+
+    std::string legend() const
+    {
+        std::string out = "| State | Meaning |\n|---|---|\n";
         for (std::size_t i = 0; i < states.size(); ++i)
             out += "| `" + std::string{states[i].name} + "`" + (i == 0 ? " (initial)" : "")
                    + (is_final(i) ? " (final)" : "") + " | " + std::string{states[i].text} + " |\n";
-        out += "\n| Event | Meaning |\n|---|---|\n";
-        // The introduction explains the events that only write or read a frame.
-        for (auto const& e : events)
-            if (!e.name.starts_with("send_") && !e.name.starts_with("receive_"))
-                out += "| `" + std::string{e.name} + "` | " + std::string{e.text} + " |\n";
-
-        out += "\nFor any other event: " + std::string{about.otherwise}
-               + "\n\nUncertain results: " + std::string{about.indeterminate} + "\n\n";
-        return out;
+        return out + '\n';
     }
 
     std::string json() const

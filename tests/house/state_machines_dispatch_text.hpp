@@ -33,7 +33,7 @@ inline constexpr heading about_service{
     "4.4",
     "Dispatcher: rollback, commit, close [2.6.7, 3.4, 4.3, 4.4]",
     "A rollback stops delivery, drains the links, and then returns all unacknowledged messages in "
-    "arrival order, including those of removed consumers. Buffered pre-settled messages stay "
+    "arrival order, including those of removed consumers. Buffered presettled messages stay "
     "because they cannot be returned, and so do messages that are redelivered locally. A browser's "
     "messages are settled without an outcome. A close is a rollback that does not resume delivery. "
     "Without a transaction, `discharging` and `declaring` complete immediately.",

@@ -27,8 +27,9 @@ inline constexpr std::string_view introduction =
 
 `./dev docs` generates this page and `state-machines.json` from the engine's tables
 (`include/sluice/engine/states.hpp`), and a test checks that they match. The JSON file also has
-the action and the result for the user of every transition. Other AMQP libraries can reuse both as a
-specification. Numbers in brackets are sections of the AMQP 1.0 standard.
+the meaning of every state and event, and the action and result of every transition. Other AMQP
+libraries can reuse both as a specification.
+Numbers in brackets are sections of the AMQP 1.0 standard.
 
 Each machine describes one end. The event `send_X` writes the frame X, and `receive_X` is its
 arrival. A state change and the frame that announces it are one atomic step.
