@@ -18,6 +18,15 @@ set_tests_properties(house.matrix_table house.tidy house.tidy_finds_each_breach 
     house.mutants_apply house.mutants_say_when_they_do_not
     PROPERTIES LABELS house TIMEOUT 60)
 
+add_test(NAME house.system_packages
+    COMMAND Python3::Interpreter -B -m unittest packages_test WORKING_DIRECTORY ${house})
+set_tests_properties(house.system_packages PROPERTIES LABELS house TIMEOUT 60)
+if(TARGET sluice_redis)
+    add_test(NAME house.another_compiler
+        COMMAND Python3::Interpreter -B ${PROJECT_SOURCE_DIR}/tests/matrix/parse.py ${PROJECT_BINARY_DIR})
+    set_tests_properties(house.another_compiler PROPERTIES LABELS install TIMEOUT 1200 SKIP_RETURN_CODE 77)
+endif()
+
 # The specification of the state machines is what the engine's tables say.
 if(TARGET sluice_engine AND SLUICE_TESTS)
     sluice_add_program(state_machines NAME state_machines FOLDER house SOURCES ${house}/state_machines.cpp

@@ -12,11 +12,15 @@ from xml.etree import ElementTree
 
 import command
 import toolchains
+from bare_debian import BareDebian
 from toolchains import JOBS, Toolchain, output, run
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 Outcome = tuple[str, str]
+PRODUCT = {'SLUICE_TOOLS': 'ON', 'SLUICE_REDIS': 'ON', 'SLUICE_SHARED': 'ON'}
+PRODUCT_OPTIONS = ['-GNinja', '-DSLUICE_WERROR=ON', *(f'-D{name}=ON' for name in PRODUCT)]
+ADDRESS_SPACE_MAX_KIB = 2 * 1024 * 1024
 
 
 def build(toolchain: Toolchain, folder: Path, targets: list[str], **variables: object) -> None:
@@ -93,6 +97,67 @@ def system_toolchain() -> str:
     return f'g++ {output("g++", "-dumpversion")}, system Boost and OpenSSL'
 
 
+def gcc_version(major: int, folder: Path) -> Outcome:
+    toolchain = toolchains.gcc_of_version(major)
+    # Debian's spdlog and libuv do not suit this compiler's system headers.
+    build(toolchain, folder, ['all'], **PRODUCT, SLUICE_EXAMPLES='ON', CMAKE_DISABLE_FIND_PACKAGE_spdlog='ON',
+          SLUICE_LIBUV_LIBRARY='OFF')
+    command.check([str(folder / 'tools/sluice')], {})
+    return toolchain.description, 'Built: library and examples. Tested: the command'
+
+
+def link_time_optimised(folder: Path, *options: str) -> Outcome:
+    run('cmake', '-S', ROOT, '-B', folder, *PRODUCT_OPTIONS, *options)
+    run('bash', '-c', f'ulimit -v {ADDRESS_SPACE_MAX_KIB} && cmake --build "$0" -j {JOBS} -- -k 0', folder)
+    command.check([str(folder / 'tools/sluice')], {})
+    run('g++', '-std=c++20', f'-I{ROOT}/include', ROOT / 'examples/ten_lines.cpp', folder / 'libsluice.so',
+        f'-Wl,-rpath,{folder}', '-o', folder / 'ten_lines')
+    with command.server([str(folder / 'tools/sluice'), 'node'], {}) as node:
+        assert 'hello, world' in command.call([str(folder / 'ten_lines'), f'amqp://{node}'], {})
+    return system_toolchain(), 'Built in 2 GiB per process. Tested: the shared library and the command send and receive'
+
+
+def lto(folder: Path) -> Outcome:
+    return link_time_optimised(folder, '-DCMAKE_BUILD_TYPE=Release', '-DCMAKE_INTERPROCEDURAL_OPTIMIZATION=ON')
+
+
+def buildflags(folder: Path) -> Outcome:
+    def flags(name: str) -> str:
+        return output('env', 'DEB_BUILD_MAINT_OPTIONS=hardening=+all optimize=+lto', 'dpkg-buildflags', '--get', name)
+
+    return link_time_optimised(folder, '-DCMAKE_BUILD_TYPE=None',
+                               f'-DCMAKE_CXX_FLAGS={flags("CXXFLAGS")} {flags("CPPFLAGS")}',
+                               *(f'-DCMAKE_{kind}_LINKER_FLAGS={flags("LDFLAGS")}' for kind in ('EXE', 'SHARED')))
+
+
+def on_bare_debian(suite: str, script: str, compiler: str = 'g++') -> str:
+    """Runs the script in a new system, and returns the toolchain that it installed."""
+    system = BareDebian(suite)
+    system.install()
+    system.copy(ROOT)
+    system.run(script)
+    boost = system.output('grep "define BOOST_LIB_VERSION" /usr/include/boost/version.hpp').split('"')[1]
+    version = system.output(f'$(ls /usr/bin/{compiler}-[0-9]*) -dumpversion').partition('.')[0]
+    return f'{compiler} {version}, Boost {boost.replace("_", ".")}'
+
+
+def debian_12(_: Path) -> Outcome:
+    toolchain = on_bare_debian('bookworm', """./dev demo; ./dev setup
+        for client in go javascript python; do python3 interop/clients/build.py $client build/clients/$client; done""")
+    return toolchain, 'Tested: `./dev demo` and `./dev setup`; the clients in Go, JavaScript and Python build'
+
+
+def debian_13(_: Path) -> Outcome:
+    toolchain = on_bare_debian('trixie', 'export SLUICE_WERROR=ON; ./dev demo; ./dev test')
+    return toolchain, 'Tested: `./dev demo` and `./dev test`, which skips RabbitMQ and what needs micromamba'
+
+
+def debian_13_clang(_: Path) -> Outcome:
+    examples = ' '.join(f'example_{path.stem}' for path in ROOT.glob('examples/*.cpp'))
+    toolchain = on_bare_debian('trixie', f'SLUICE_WERROR=ON ./dev build quick sluice_command {examples}', 'clang')
+    return toolchain, 'Built: library, command and examples'
+
+
 def fetchcontent(_: Path) -> Outcome:
     with tempfile.TemporaryDirectory() as scratch:
         source = shutil.copytree(HERE / 'fetchcontent', Path(scratch, 'source'))
@@ -122,16 +187,23 @@ def conan(_: Path) -> Outcome:
 class Row:
     title: str
     check: Callable[[Path], Outcome]
-    packages: str  # of Debian 12
+    packages: str  # requirements of scripts/packages.sh
 
 
 NATIVE = 'googletest amqp-specs redis-server openssl'
 ROWS = {
+    'debian-12': Row('Bare Debian 12', debian_12, 'debootstrap'),
+    'debian-13': Row('Bare Debian 13', debian_13, 'debootstrap'),
+    'debian-13-clang': Row('Bare Debian 13', debian_13_clang, 'debootstrap'),
+    'lto': Row('`Release` with link-time optimisation', lto, ''),
+    'buildflags': Row('`dpkg-buildflags` with hardening and link-time optimisation', buildflags, 'dpkg-dev'),
+    **{f'g++{major}': Row('Linux x86-64', partial(gcc_version, major), '') for major in toolchains.BOOST_OF_GCC},
     **{f'{make.__name__}-{standard}': Row(f'Linux x86-64, C++{standard}', partial(native, make, standard), NATIVE)
        for make in (toolchains.gcc, toolchains.clang) for standard in (20, 23)},
     # Without the preloader, a program fails to start whenever Linux puts its heap at an address that Windows reserves.
     'windows': Row('Windows x86-64', windows,
-                   'googletest amqp-specs openssl g++-mingw-w64-x86-64-posix wine64 wine64-preloader llvm-16 lld-16'),
+                   'googletest amqp-specs openssl g++-mingw-w64-x86-64-posix wine64 wine64-preloader '
+                   'clang-CLANG llvm-CLANG lld-CLANG'),
     'arm64': Row('Linux ARM64', arm64, 'googletest amqp-specs g++-aarch64-linux-gnu qemu-user'),
     'macos': Row('macOS ARM64', partial(compiled, 'Darwin', 'aarch64-macos', 'osx-arm64'), 'python3-venv'),
     'musl': Row('Linux x86-64, musl', partial(compiled, 'Linux', 'x86_64-linux-musl', 'linux-64'), 'python3-venv'),

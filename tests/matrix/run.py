@@ -1,4 +1,4 @@
-"""Builds and tests Sluice with other toolchains, one row at a time, without optimisation.
+"""Builds and tests Sluice with other toolchains and systems, one row at a time.
 
 Each result replaces the row's entry in results.json and in the install guide's table.
 """

@@ -9,8 +9,11 @@ from pathlib import Path
 
 CACHE = Path(os.environ.get('XDG_CACHE_HOME') or Path.home() / '.cache') / 'sluice/matrix'
 JOBS = int(os.environ.get('SLUICE_JOBS') or os.cpu_count() or 1)
+CONDA_GCC = 'x86_64-conda-linux-gnu-g++'
+BOOST_OF_GCC = {13: '1.83', 14: '1.86', 15: '1.88', 16: '1.91'}  # a release of about the same time
 # CMake has a folder of its own, because it depends on an older OpenSSL.
 CONDA = {
+    **{f'gcc{major}': f'gxx_linux-64={major} libboost-headers={boost}' for major, boost in BOOST_OF_GCC.items()},
     'compilers': 'gxx_linux-64 clangxx libcxx-devel',
     'cmake': 'cmake',
     'headers': '--no-deps libboost-headers cli11 fmt',
@@ -119,7 +122,17 @@ def native(name: str, description: str, compiler: str, flags: str = '') -> Toolc
 
 
 def gcc() -> Toolchain:
-    return native('gcc', f'g++ {conda_version("compilers", "gxx_linux-64")}', 'x86_64-conda-linux-gnu-g++')
+    return native('gcc', f'g++ {conda_version("compilers", "gxx_linux-64")}', CONDA_GCC)
+
+
+def gcc_of_version(major: int) -> Toolchain:
+    name = f'gcc{major}'
+    prefix = conda(name)
+    description = f'g++ {conda_version(name, "gxx_linux-64")}, Boost {conda_version(name, "libboost-headers")}'
+    # The flag puts this Boost before the newest one, which shares a folder with CLI11 and fmt.
+    variables = {'CMAKE_CXX_COMPILER': prefix / 'bin' / CONDA_GCC, 'CMAKE_BUILD_RPATH': prefix / 'lib',
+                 'Boost_INCLUDE_DIR': prefix / 'include', 'CMAKE_CXX_FLAGS': f'-isystem {prefix}/include'}
+    return Toolchain(name, description, variables, conda('linux-64'))
 
 
 def clang() -> Toolchain:
@@ -133,7 +146,8 @@ def cross(system: str, processor: str, compiler: object, **more: object) -> dict
 
 def mingw() -> Toolchain:
     compiler, libraries = 'x86_64-w64-mingw32-g++-posix', conda('win-64') / 'Library'
-    llvm = '/usr/lib/llvm-16/bin'  # MinGW's ar and ld take minutes for unoptimised objects
+    # MinGW's ar and ld take minutes for unoptimised objects.
+    llvm = max(Path('/usr/lib').glob('llvm-*/bin/ld.lld')).parent
     linker = write('lld/collect2', f'#!/bin/sh\nexec {llvm}/ld.lld "$@"\n')  # this g++ ignores -fuse-ld
     variables = cross('Windows', 'AMD64', compiler, CMAKE_C_COMPILER='x86_64-w64-mingw32-gcc-posix',
                       CMAKE_RC_COMPILER='x86_64-w64-mingw32-windres', CMAKE_AR=f'{llvm}/llvm-ar',

@@ -1,0 +1,75 @@
+"""scripts/packages.sh on made-up systems, whose PATH has only stand-ins and a few text tools."""
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+APT_CACHE = '''case $1 in
+    pkgnames) printf '%s\\n' $OFFERED ;;
+    depends)  printf '  Depends: %s\\n' $DEFAULTS ;;
+    policy)   case " $OFFERED " in *" $2 "*) echo '  Candidate: 1.0' ;; esac ;;
+esac'''
+APT = {'apt-cache': APT_CACHE, 'apt-get': 'echo "apt-get $*"', 'dpkg-query': 'exit 1', 'id': 'echo 0'}
+
+
+def run(command, programs, **variables):
+    with tempfile.TemporaryDirectory() as folder:
+        for name in ('bash', 'dirname', 'env', 'grep', 'nproc', 'sed', 'sort'):
+            Path(folder, name).symlink_to(shutil.which(name))
+        for name, text in programs.items():
+            Path(folder, name).write_text(f'#!/bin/sh\n{text}\n')
+            Path(folder, name).chmod(0o755)
+        script = f'say() {{ echo "$*"; }}; die() {{ echo "$*"; exit 1; }}; source scripts/packages.sh; {command}'
+        return subprocess.run(['bash', '-euo', 'pipefail', '-c', script], cwd=ROOT, env={'PATH': folder, **variables},
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+
+
+def chosen(offered, defaults, **programs):
+    return run('package_for boost; package_for clang-CLANG; package_for jdk', {**APT, **programs},
+               OFFERED=offered, DEFAULTS=defaults).stdout.split()
+
+
+class Packages(unittest.TestCase):
+    OFFERED = ('libboost1.74-dev libboost1.88-dev libboost1.81-dev clang-9 clang-14 clang-19 clang-16 clang-tools-15 '
+               'openjdk-11-jdk-headless openjdk-21-jdk-headless openjdk-17-jdk-headless')
+
+    def test_recent_defaults_are_used(self):
+        defaults = 'libboost1.88-dev clang-19 openjdk-21-jdk-headless'
+        self.assertEqual(chosen(self.OFFERED, defaults), defaults.split())
+
+    def test_old_defaults_give_way_to_the_lowest_suitable_version(self):
+        self.assertEqual(chosen(self.OFFERED, 'libboost1.74-dev clang-14 openjdk-11-jdk-headless'),
+                         ['libboost1.81-dev', 'clang-16', 'openjdk-17-jdk-headless'])
+
+    def test_an_installed_clang_is_kept(self):
+        self.assertIn('clang-19', chosen(self.OFFERED, 'clang-16', **{'clang++-19': ''}))
+
+    def test_nothing_is_installed_if_a_requirement_is_not_offered(self):
+        done = run('need make boost', APT, OFFERED='make libboost1.74-dev')
+        self.assertEqual(done.returncode, 1)
+        self.assertIn('Boost 1.81 or later', done.stdout)
+        self.assertNotIn('apt-get install', done.stdout)
+
+    def test_an_optional_package_need_not_be_offered(self):
+        done = run('need make chromium', APT, OFFERED='make')
+        self.assertEqual(done.returncode, 0)
+        self.assertRegex(done.stdout, r'(?s)skipped:\n  chromium\n.*apt-get install .* make\n')
+
+    def test_a_compiler_that_is_too_old_after_the_installation_is_named(self):
+        done = run('need g++', {**APT, 'g++': 'echo 11'}, OFFERED='g++')
+        self.assertEqual(done.returncode, 1)
+        self.assertIn('g++ 12 or later', done.stdout)
+
+    def test_without_apt_everything_missing_is_named_before_the_build(self):
+        done = run('./dev test', {'cmake': 'echo cmake version 3.22.1', 'ninja': '', 'javac': 'echo javac 11.0.2'})
+        self.assertEqual(done.returncode, 1)
+        for name in ('CMake 3.25', 'g++ 12', 'Boost 1.81', 'JDK, 17', 'librapidcheck-dev', 'golang-go'):
+            self.assertIn(name, done.stdout)
+        self.assertNotRegex(done.stdout, 'ninja|build release')
+
+    def test_the_demo_needs_nothing_of_the_command_or_the_tests(self):
+        output = run('./dev demo', {}).stdout
+        self.assertIn('libfmt-dev', output)
+        self.assertNotRegex(output, 'pcap|redis|zlib|Python|JDK|clang')
