@@ -1,31 +1,25 @@
-// Decides from the peer's profile whether returning a message to it is safe.
+// Applies the option `redeliver` to the profile of a message's source.
 #include "dispatch/redelivery_policy.hpp"
 
-#include "codec/lenient_decoding.hpp"
+#include "client/driver/give_back.hpp"
 
 namespace sluice::dispatch::detail {
 
-bool redelivery_policy::keeps_after_rollback(redelivery choice, client::delivery const& d) const
+bool is_kept_after_rollback(redelivery choice, client::delivery const& d)
 {
-    auto const local = choice == redelivery::local
-                       || (choice == redelivery::automatic && peer_.counts_returned_messages);
+    if (choice == redelivery::by_peer)
+        return false;
+    auto const facts = client::detail::return_facts_of(d);
     // A queue has taken a stale delivery back already, so keeping it would duplicate it.
-    return local && (!d.stale() || stream_offset(d));
+    return facts.is_from_log()
+           || (!d.stale() && (choice == redelivery::local || facts.source.counts_release));
 }
 
-bool redelivery_policy::keeps_after_failure(redelivery choice, client::delivery const& d) const
+bool is_kept_after_failure(redelivery choice, client::delivery const& d)
 {
-    return keeps_after_rollback(choice, d) && (choice == redelivery::local || stream_offset(d));
-}
-
-std::optional<std::int64_t> redelivery_policy::stream_offset(client::delivery const& d) const
-{
-    message_view sections;
-    if (!peer_.annotates_stream_offsets || decode_leniently(d.body(), sections))
-        return std::nullopt;
-    auto encoding = map_reader{sections.message_annotations}.find("x-stream-offset").encoded;
-    value offset;
-    return decode(encoding, offset) ? std::nullopt : offset.integer();
+    return choice != redelivery::by_peer
+           && (client::detail::return_facts_of(d).is_from_log()
+               || (!d.stale() && choice == redelivery::local));
 }
 
 }  // namespace sluice::dispatch::detail

@@ -78,7 +78,6 @@ constexpr milliseconds draining_look{10};
 runner::runner(client::session session, dispatcher_options options, client::transaction first)
     : session_{std::move(session)},
       options_{countable(std::move(options))},
-      policy_{session_.remote_connection()},
       core_{*this, core_options(options_)},
       backoff_{options_.failure_backoff_max},
       transaction_{std::move(first)}
@@ -197,13 +196,12 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
         if (!came.waits)
             while (auto d = p->receiver.try_receive()) here.push_back(std::move(d));
         places_[p->id] = p;
-        core_.add(p->id,
-                  {.prefetch = p->options.prefetch,
-                   .held = static_cast<std::uint32_t>(here.size()),
-                   .listens = static_cast<bool>(p->on_message),
-                   .browser = p->options.browser,
-                   .modified_offered = p->options.modified_offered && policy_.supports_modified(),
-                   .waits = came.waits});
+        core_.add(p->id, {.prefetch = p->options.prefetch,
+                          .held = static_cast<std::uint32_t>(here.size()),
+                          .listens = static_cast<bool>(p->on_message),
+                          .browser = p->options.browser,
+                          .modified_offered = p->options.modified_offered,
+                          .waits = came.waits});
         for (auto& d : here) take_in(p, std::move(d));
         if (!came.waits)
             listen(*p);

@@ -1,9 +1,9 @@
 // The thread of a dispatcher, the calls that wait for it, and its links.
 #pragma once
 
+#include "client/driver/give_back.hpp"
 #include "client/threads/gate.hpp"
 #include "dispatch/failure_backoff.hpp"
-#include "dispatch/redelivery_policy.hpp"
 
 #include <sluice/client/session.hpp>
 #include <sluice/dispatch/detail/core.hpp>
@@ -128,6 +128,7 @@ private:
         }
     }
     void on_out_of_memory() noexcept;
+    client::detail::return_cause cause_of_release(message const& m) const;
     void warn_if_skipped(client::delivery const& returned) const;
 
     /// Of all that is guarded, with everything that has come by now taken in: who looks sees no
@@ -167,7 +168,6 @@ private:
 
     client::session const session_;
     dispatcher_options const options_;
-    redelivery_policy const policy_;
 
     // Messages come one by one and are taken in by the batch: whoever brings them does not wait for
     // a thread that works, and wakes one that sleeps once.

@@ -1,11 +1,15 @@
 // What the dispatcher's decisions mean for receivers, deliveries and the transaction.
+#include "client/driver/receiver_core.hpp"
 #include "dispatch/link_register.hpp"
+#include "dispatch/redelivery_policy.hpp"
 
 #include <boost/asio/post.hpp>
 
 #include <algorithm>
 
 namespace sluice::dispatch::detail {
+
+using client::detail::return_cause;
 
 void runner::set_credit(consumer_id of, std::uint32_t credit)
 {
@@ -45,11 +49,7 @@ void runner::stop(consumer_id of)
 
 void runner::give_back(client::delivery const& d)
 {
-    try {
-        if (!d.settled())
-            d.release();
-    } catch (boost::system::system_error const&) {  // its link is gone, and the peer has it again
-    }
+    client::detail::give_back(d, return_cause::unwanted);
 }
 
 void runner::on_stopped(client::receiver const& link, std::vector<client::delivery> left)
@@ -109,7 +109,7 @@ void runner::on_drained(std::shared_ptr<place> const& p, std::uint64_t round, st
         return;
     if (why == error::operation_aborted)
         return;  // by our own credit 0: the echo's answer counts
-    if (why == error::timed_out && !p->echo_asked) {
+    if ((why == error::timed_out || why == error::invalid_state) && !p->echo_asked) {
         draining_since_ = clock::now() - options_.drain_timeout;
         return give_up_drains();
     }
@@ -215,6 +215,16 @@ void runner::on_declared(std::uint64_t round, std::error_code why, client::trans
 
 // ---- answers
 
+return_cause runner::cause_of_release(message const& m) const
+{
+    auto const& handlers = client::detail::delivery_core::of(m.what).link->handlers();
+    if (handlers->is_closed())
+        return return_cause::link_end;
+    auto const at = places_.find(m.to);
+    auto const owns_link = at != places_.end() && at->second->handlers == handlers;
+    return core_.is_closing() && owns_link ? return_cause::reader_end : return_cause::unwanted;
+}
+
 void runner::tell(item& it, answer a)
 {
     auto const& d = static_cast<message&>(it).what;
@@ -225,14 +235,17 @@ void runner::tell(item& it, answer a)
     try {
         switch (a) {
         case answer::accept: return d.accept();
-        case answer::release: return d.release();
-        case answer::fail: return d.modify({.delivery_failed = true});
+        case answer::release:
+            client::detail::give_back(d, cause_of_release(static_cast<message&>(it)));
+            return;
+        case answer::fail: client::detail::give_back(d, return_cause::failure); return;
         case answer::clear: return d.answer({});
         case answer::retire: return transaction_ ? transaction_.accept(d) : void();
         case answer::retire_failed:
-            return !transaction_         ? void()
-                   : it.modified_offered ? transaction_.modify(d, {.delivery_failed = true})
-                                         : transaction_.release(d);
+            return !transaction_ ? void()
+                   : it.modified_offered && client::detail::return_facts_of(d).source.takes_modified
+                       ? transaction_.modify(d, {.delivery_failed = true})
+                       : transaction_.release(d);
         }
     } catch (boost::system::system_error const& e) {
         // Its user was faster, or its link is gone and the peer has it again: committed without it,
@@ -245,7 +258,8 @@ void runner::warn_if_skipped(client::delivery const& returned) const
 {
     if (close_requested_)
         return;
-    if (auto const offset = policy_.stream_offset(returned))
+    auto const facts = client::detail::return_facts_of(returned);
+    if (auto const offset = facts.message.stream_offset; offset && facts.is_from_log())
         session_.log(client::log_level::warning, "stream skipped",
                      "a dispatcher returned the message at offset " + std::to_string(*offset)
                          + " to a stream, which does not redeliver; open a receiver at that offset "
@@ -255,13 +269,13 @@ void runner::warn_if_skipped(client::delivery const& returned) const
 bool runner::keeps_after_rollback(item const& it) const
 {
     auto const& m = static_cast<message const&>(it);
-    return policy_.keeps_after_rollback(m.from->options.redeliver, m.what);
+    return is_kept_after_rollback(m.from->options.redeliver, m.what);
 }
 
 bool runner::keeps_after_failure(item const& it) const
 {
     auto const& m = static_cast<message const&>(it);
-    return policy_.keeps_after_failure(m.from->options.redeliver, m.what);
+    return is_kept_after_failure(m.from->options.redeliver, m.what);
 }
 
 bool runner::answered(item const& it) const

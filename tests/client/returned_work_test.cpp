@@ -14,7 +14,6 @@ namespace {
 using namespace std::chrono_literals;
 using client::surplus_release;
 using client::detail::dropped_messages;
-using client::detail::peer_profile;
 
 client::receiver_options adaptive(surplus_release release = surplus_release::automatic)
 {
@@ -155,33 +154,6 @@ TEST(ReturnedWorkRules, OnlyAMessageThatCameBackCountsAsDroppedAgain)
     m.properties.message_id = "another";
     EXPECT_FALSE(dropped.is_repeated({encoded(m), 3, 4}));
     EXPECT_FALSE(dropped.is_repeated({encoded(m), 4, 5, dropped_messages::memory}));
-}
-
-TEST(ReturnedWorkRules, OnlyFirstDeliveriesAreReleased)
-{
-    peer_profile const counting{.counts_returned_messages = true};
-    message m{"x"};
-    EXPECT_TRUE(is_releasable(encoded(m), peer_profile{}));
-    EXPECT_FALSE(is_releasable(encoded(m), counting));
-    m.header.first_acquirer = true;
-    EXPECT_TRUE(is_releasable(encoded(m), counting));
-    auto event = m;
-    event.message_annotations[symbol{"x-stream-offset"}] = 0;
-    EXPECT_FALSE(is_releasable(encoded(event), counting));
-    m.header.delivery_count = 1;
-    EXPECT_FALSE(is_releasable(encoded(m), peer_profile{}));
-}
-
-TEST(ReturnedWorkRules, OnlyAQueueOfAKnownBrokerTakesMessagesBack)
-{
-    using enum client::detail::prefetch_policy::releasing;
-    peer_profile const known{.requeues_released = true};
-    auto const options = adaptive(surplus_release::any_order);
-    EXPECT_EQ(releasing_for(options, {}, known), any_order);
-    EXPECT_EQ(releasing_for(options, {}, peer_profile{}), never);
-    EXPECT_EQ(releasing_for(options, {.distribution_mode = "copy"}, known), never);
-    EXPECT_EQ(releasing_for(options, {.capabilities = {"topic"}}, known), never);
-    EXPECT_EQ(releasing_for(adaptive(surplus_release::in_order), {}, known), never);
 }
 
 }  // namespace

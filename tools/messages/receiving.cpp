@@ -54,6 +54,7 @@ public:
         peer.frame_size = s_.selection.frame_size(peer.frame_size);
         connection_ = peer.connect(*container_);
         broker_ = connection_.remote();
+        drains_ = s_.drain && !client::detail::profile_of(broker_).fails_on_drain;
         address_ = s_.peer.address_on(connection_, address);
         note(transient_queue_warning(broker_, address_));
         subscribe_to_exchange();
@@ -167,10 +168,9 @@ private:
         progress live{out_, "received", "", s_.count};
         auto const watched = !platform::is_terminal(platform::standard_output)
                              || s_.format == message_output::format::none || streamed();
-        // Outlives an exception, so that it is released: a full disk is not a failed delivery.
-        client::delivery d;
+        auto& d = in_hand_;
         try {
-            if (adaptive_ && s_.drain) {  // Its first credit shows whether there is a backlog.
+            if (adaptive_ && drains_) {  // Its first credit shows whether there is a backlog.
                 granted_ = 1;
                 start_drain();
             }
@@ -188,6 +188,8 @@ private:
                 last_ = clock::now();
                 take(d);
                 d = {};
+                if (streamed())
+                    taken_ = clock::now();
                 if (settlements_.full() && wants_more())
                     fail("stopped because the unsettled messages fill a quarter of the memory "
                          "limit; use --browse or --count");
@@ -212,11 +214,11 @@ private:
         auto want = credit_ - std::min<std::uint64_t>(under_way, credit_);
         if (s_.count)
             want = std::min(want, *s_.count - granted_);
-        if (s_.drain ? draining_ : want == 0 || under_way > credit_ / 2)
+        if (drains_ ? draining_ : want == 0 || under_way > credit_ / 2)
             return;
         receiver_.add_credit(static_cast<std::uint32_t>(want));
         granted_ += want;
-        if (s_.drain)
+        if (drains_)
             start_drain();
     }
 
@@ -246,7 +248,7 @@ private:
     /// Messages that were in flight when the connection was lost have used up their credit.
     void restore_credit()
     {
-        if (adaptive_ && s_.drain && (!draining_ || (was_drained_ && arrivals() == 0))) {
+        if (adaptive_ && drains_ && (!draining_ || (was_drained_ && arrivals() == 0))) {
             draining_ = was_drained_ = false;  // Only manual rounds show that the queue is empty.
             restart_manual_credit();
         }
@@ -265,7 +267,9 @@ private:
     /// credit while it still has messages.
     bool is_empty()
     {
-        if (!s_.drain || !was_drained_)
+        if (s_.drain && !drains_)
+            return clock::now() - std::max(last_, taken_) > 1s;
+        if (!drains_ || !was_drained_)
             return false;
         draining_ = false;
         // A drain that crosses a reconnect has lost its credit, so it shows nothing.
@@ -317,7 +321,7 @@ private:
     /// With --drain, a pause of a few round trips suggests that the queue is empty.
     std::chrono::milliseconds patience() const
     {
-        if (!adaptive_ || !s_.drain)
+        if (!adaptive_ || !drains_)
             return glance;
         return std::chrono::ceil<std::chrono::milliseconds>(3 * receiver_.counters().round_trip)
                + 10ms;
@@ -398,7 +402,7 @@ private:
             keep(to, copy_body(d, to, [&](std::uint64_t n) { live.show(n); }));
         } catch (boost::system::system_error const& e) {
             --totals_.received;
-            if (!s_.drain)
+            if (!drains_)
                 --granted_;  // its credit is spent, and another message is wanted
             if (!stop_->requested() && e.code() == make_error_code(error::delivery_aborted))
                 return out_.note(
@@ -425,8 +429,10 @@ private:
     void flush()
     {
         output_->flush();
-        if (!waiting_.empty())
+        if (!waiting_.empty()) {
             last_written_ = waiting_.back();
+            taken_ = clock::now();
+        }
         for (auto& d : waiting_) settlements_.written(std::move(d));
         waiting_.clear();
         waiting_bytes_ = 0;
@@ -454,9 +460,11 @@ private:
         if (adaptive_ || receiver_.credit() != 0)
             receiver_.set_credit(0);  // or the broker redelivers to this link what it gets back
         settlements_.finish();
+        if (problem_.empty())
+            problem_ = settlements_.refusal();
+        receiver_ = {};  // First, so that the others go back as at the end of a link.
         waiting_.clear();
-        last_written_ = {};
-        receiver_ = {};
+        in_hand_ = last_written_ = {};
         try {
             std::ignore = close_within_patience(connection_, *stop_);
         } catch (boost::system::system_error const& e) {
@@ -517,6 +525,7 @@ private:
     std::string address_;
     rabbitmq::management topology_;  // restores the temporary queue after a reconnect
     client::receiver receiver_;
+    client::delivery in_hand_;  // outlives an exception: a full disk is not a failed delivery
     client::delivery last_written_;
     std::uint64_t reconnects_ = 0;
     std::optional<interrupt> stop_;
@@ -529,6 +538,7 @@ private:
     std::uint64_t reconnects_before_ = 0;
     client::error_code drain_error_;
     std::optional<clock::time_point> empty_since_;  // the first of consecutive empty rounds
+    bool drains_ = false;  // If the broker cannot, --drain waits for a second of silence.
     bool draining_ = false;
     bool was_drained_ = false;
     std::uint64_t round_ends_ = 0;
@@ -537,6 +547,7 @@ private:
     std::uint64_t octets_ = 0;
     clock::time_point began_;
     clock::time_point last_;
+    clock::time_point taken_;  // when the output last took a message
     std::chrono::duration<double> took_{0};
     std::string problem_;
 };

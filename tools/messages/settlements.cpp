@@ -1,6 +1,7 @@
 // Settling deliveries at once, or when the run ends.
 #include "tools/messages/settlements.hpp"
 
+#include "client/driver/give_back.hpp"
 #include "io/memory_limit.hpp"
 
 #include <utility>
@@ -48,6 +49,7 @@ void settlements::hold(entry e)
 void settlements::settle(entry const& e)
 {
     try {
+        auto done = true;
         if (how_ == answer::accept && e.written)
             e.delivery.accept();
         else if (how_ == answer::reject)
@@ -55,9 +57,11 @@ void settlements::settle(entry const& e)
         else if (how_ == answer::modify)
             e.delivery.modify();
         else
-            e.delivery.release();
-        succeeded_ += e.written ? 1u : 0u;
-    } catch (boost::system::system_error const&) {
+            done = client::detail::give_back(e.delivery, client::detail::return_cause::link_end);
+        (done ? succeeded_ : failed_) += e.written ? 1u : 0u;
+    } catch (boost::system::system_error const& why) {
+        if (why.code() == make_error_code(error::invalid_state))
+            refusal_ = "the broker does not support --ack modify, so the messages were released";
         failed_ += e.written ? 1u : 0u;
     }
 }

@@ -23,7 +23,7 @@ public:
     /// A message that could not be shown. It is never accepted.
     /// @returns what happens to it, for a diagnostic
     char const* unreadable(client::delivery d, std::string const& why);
-    /// Returns the held messages. @pre the link has no credit
+    /// Returns the held messages. @pre the link has no credit, and is about to close
     void finish();
 
     std::size_t held() const noexcept { return held_.size(); }
@@ -33,6 +33,8 @@ public:
     std::uint64_t succeeded() const noexcept { return succeeded_; }
     /// Written messages whose link ended first.
     std::uint64_t failed() const noexcept { return failed_; }
+    /// Why the broker cannot take the requested outcome, or empty.
+    std::string const& refusal() const noexcept { return refusal_; }
 
 private:
     struct entry {
@@ -49,6 +51,7 @@ private:
     std::size_t held_bytes_ = 0;
     std::uint64_t succeeded_ = 0;
     std::uint64_t failed_ = 0;
+    std::string refusal_;
 };
 
 }  // namespace sluice::tools

@@ -38,11 +38,11 @@ void consumer_core::open(connection const& on, consumer_handler handler, consume
             refusal(fault_in_consumer(handler, options, core->container().handler_threads_max())))
         return refuse(*core->completions(), std::move(r), why);
     options.receiver.adaptive_prefetch = options.adaptive_prefetch;
+    auto link_options = options.receiver;
     if (options.adaptive_prefetch && options.receiver.release_surplus == surplus_release::automatic)
-        options.receiver.release_surplus =
+        link_options.release_surplus =
             options.concurrency == 1 ? surplus_release::in_order : surplus_release::any_order;
     auto const cancelling = step_canceller::of(r.get(), true);
-    auto link_options = options.receiver;
     auto finish = [core, handler = std::move(handler), options = std::move(options),
                    r = std::move(r)](std::error_code code, failure_ptr why, receiver from) mutable {
         consumer out;
@@ -51,6 +51,8 @@ void consumer_core::open(connection const& on, consumer_handler handler, consume
         } else {
             auto made =
                 std::make_shared<consumer_core>(std::move(from), std::move(handler), options);
+            if (options.receiver.release_surplus == surplus_release::automatic)
+                made->link().source().share_only_if_safe();
             made->start();
             out = consumer{make_user_pointer(std::move(made))};
         }

@@ -107,7 +107,7 @@ consumer_source::consumer_source(receiver_core& link, receiver_options const& op
       address_{options.source.address},
       peer_{profile_of(link.core().remote())},
       peer_is_anonymous_{link.core().remote().product.empty()},
-      modifies_{peer_.supports_modified(link.remote().source)},
+      modifies_{link.source().profile().takes_modified},
       is_log_{never_redelivers(options)}
 {
 }

@@ -12,7 +12,8 @@ namespace {
 
 [[gnu::noinline]] void throw_settle_error(std::error_code code)
 {
-    net::throw_error(code, "settling a delivery");
+    net::throw_error(code, code == error::invalid_state ? detail::modified_is_refused
+                                                        : "settling a delivery");
 }
 
 void check(std::error_code code)

@@ -3,6 +3,8 @@
 
 #include "client/driver/receiver_core.hpp"
 
+#include <sluice/codec/codec.hpp>
+
 namespace sluice::client::detail {
 
 delivery_core::delivery_core(std::shared_ptr<receiver_core> const& of, engine::incoming_delivery& d)
@@ -65,6 +67,8 @@ std::error_code delivery_core::answer(outcome_kind kind, bytes encoded_state,
     // An outcome in a transaction cannot wait for the link to come back, as the commit would not.
     if ((link->away() || away) && engine::kind_of({encoded_state}) == outcome_kind::transactional)
         return make_error_code(error::stale_delivery);
+    if (is_refused({encoded_state}))
+        return make_error_code(error::invalid_state);
     if (auto const refused = claim())
         return refused;
     outcome = kind;
@@ -81,6 +85,28 @@ std::error_code delivery_core::answer(outcome_kind kind)
         return refused;
     outcome = kind;
     return queue_outcome();
+}
+
+std::error_code delivery_core::give_back(way_back how)
+{
+    if (auto const refused = claim())
+        return refused;
+    set_way_back(how);
+    return queue_outcome();
+}
+
+void delivery_core::set_way_back(way_back how)
+{
+    way = how;
+    outcome = how == way_back::fail ? outcome_kind::modified : outcome_kind::released;
+    if (how == way_back::fail)
+        outcome_state = encoded(delivery_state{modified{.delivery_failed = true}});
+}
+
+bool delivery_core::is_refused(raw_value state) const
+{
+    return engine::kind_of(state) == outcome_kind::modified
+           && link->source().profile().refuses_modified;
 }
 
 /// With other deliveries unsettled, more outcomes are likely to follow and to share one write.

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/state/io_names.hpp"
+#include "client/state/source_profile.hpp"
 #include "client/threads/prefetch.hpp"
 
 #include <sluice/client/delivery.hpp>
@@ -18,6 +19,9 @@ using delivery_ref = boost::intrusive_ptr<delivery_core>;
 
 inline constexpr std::array encoded_released{std::byte{0x00}, std::byte{0x53}, std::byte{0x26},
                                              std::byte{0x45}};
+
+inline constexpr char modified_is_refused[] =
+    "this broker ends the session for the outcome modified; call release() or reject()";
 
 /// What remains readable of a streamed delivery that the engine no longer has.
 struct stream_remainder {
@@ -60,6 +64,12 @@ public:
                            std::shared_ptr<transaction_posts> in = nullptr);
     /// For `accepted` and `released`, which need no encoded state.
     std::error_code answer(outcome_kind kind);
+    /// Returns it to its source. @pre `how` is not `keep` @returns as claim()
+    std::error_code give_back(way_back how);
+    /// Sets the outcome without claiming or queueing it.
+    void set_way_back(way_back how);
+    /// Whether the peer would end the session for this state.
+    bool is_refused(raw_value state) const;
     raw_value encoded_outcome() const noexcept;
     bool is_transactional() const noexcept
     {
@@ -81,8 +91,10 @@ public:
 
     // Written by the thread that has claimed it, before it is queued.
     outcome_kind outcome = outcome_kind::none;
-    bool dropped = false;  ///< its last handle was destroyed while it was unsettled
-    bool failed = false;   ///< an exception did that
+    bool dropped = false;           ///< its last handle was destroyed while it was unsettled
+    bool failed = false;            ///< an exception did that
+    bool paced = false;             ///< its rejection gets a backoff if the source redelivers it
+    way_back way = way_back::keep;  ///< if the client returns it
     backoff on_drop = backoff::if_repeated;  ///< set before the application has a handle
     bytes outcome_state;
     std::shared_ptr<transaction_posts> transaction;

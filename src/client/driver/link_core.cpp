@@ -403,7 +403,10 @@ bool link_core::recover_from_detach(std::error_code code)
         on_objection({.ends_session = code == error::session_ended_by_peer}, why);
     if (renewing && action.what == kind::attach)
         why = make_failure(error::delivery_aborted,
-                           refers_to() + " detached to discard an aborted message");
+                           refers_to()
+                               + (kind_.side == role::sender
+                                      ? " detached to discard an aborted message"
+                                      : " detached to return its messages"));
     if (action.what == kind::attach || action.what == kind::retry)
         tell_detached({.why = why, .comes_back = true});
     carry_out(action, why);

@@ -3,6 +3,7 @@
 
 #include "client/driver/management_link.hpp"
 #include "client/driver/stream_probe.hpp"
+#include "codec/flatten.hpp"
 #include "io/memory_limit.hpp"
 
 #include <sluice/codec/reader.hpp>
@@ -129,7 +130,7 @@ result<engine::link*> receiver_core::attach(engine::session& on)
     auto made = on.attach_receiver(to_engine());
     if (!made)
         return unexpected{made.error()};
-    if (core().profile().mishandles_lowered_credit || core().profile().ignores_delivery_count)
+    if (core().profile().overruns_credit)
         (*made)->expect_overruns();
     if (core().profile().needs_session_flow_to_resume)
         on.separate_session_flows();
@@ -169,6 +170,7 @@ std::string receiver_core::remote_address(engine::link const& l) const
 /// Broker-J 10.1.
 void receiver_core::on_attached()
 {
+    source_.update_profile();
     auto const& a = engine()->remote_attach();
     auto const resumed =
         comes_back() ? unsettled_.reconcile(unsettled_reader{a.unsettled, a.incomplete_unsettled})
@@ -264,10 +266,16 @@ void receiver_core::set_free_workers(std::uint32_t count)
 void receiver_core::start_adapting()
 {
     auto const peer = core().is_server() ? peer_profile{} : core().profile();
-    adaptive_->on_attached(
-        {.drains = peer.completes_drains,
-         .releases = releasing_for(options_, source_of(engine()->remote_attach()), peer),
-         .tops_up = !peer.ignores_delivery_count});
+    auto const source = source_.profile();
+    auto releases = prefetch_policy::releasing::never;
+    if (source.is_shared && options_.release_surplus == surplus_release::any_order)
+        releases = prefetch_policy::releasing::any_order;
+    if (source.is_shared && options_.release_surplus == surplus_release::in_order
+        && source.keeps_order && peer.completes_drains)
+        releases = prefetch_policy::releasing::in_order;
+    adaptive_->on_attached({.drains = peer.completes_drains,
+                            .releases = releases,
+                            .tops_up = !peer.ignores_delivery_count});
 }
 
 [[gnu::noinline]] void receiver_core::adapt_credit()
@@ -300,17 +308,18 @@ void receiver_core::release_surplus()
         return false;
     });
     std::vector<bool> releasable;
-    for (auto const& d : queued)
-        releasable.push_back(d->incoming && !d->incoming->settled()
-                             && is_releasable(d->body, core().profile()));
+    auto const source = source_.profile();
+    for (auto const& d : queued) {
+        auto const facts = read_returned(d->body, !d->incoming || d->incoming->settled());
+        releasable.push_back(plan_return(source_.surplus_cause(), source, facts)
+                             == way_back::release);
+    }
     std::vector<std::uint64_t> keys;
     for (auto const i : adaptive_->policy().surplus(releasable)) keys.push_back(queued[i]->key);
     auto surplus = inbox_.extract_if(
         [&](delivery_core const& d) { return std::ranges::binary_search(keys, d.key); });
     while (!surplus.empty()) {
-        auto const d = surplus.pop();
-        d->outcome = outcome_kind::released;
-        unsettled_.settle(d);
+        unsettled_.give_back(surplus.pop(), way_back::release);
         adaptive_->on_returned(1);
     }
     request_refill();
@@ -338,6 +347,12 @@ void receiver_core::begin_drain(drain_call c)
     if (ended() || (!engine() && !away()))
         return complete(std::move(c.reply), code_of(failure(), error::link_not_attached),
                         failure());
+    if (core().profile().fails_on_drain && (away() || engine()->may_receive()))
+        return complete(std::move(c.reply), make_error_code(error::invalid_state),
+                        make_failure(error::invalid_state,
+                                     refers_to()
+                                         + ": this version of RabbitMQ ends the session for a "
+                                           "drain; receive with a timeout, or upgrade the broker"));
     if (adaptive_)
         adaptive_->on_drain();
     if (draining_.add(std::move(c), timeout(), core().now()) && plan_.on_drain() && !away())
@@ -398,7 +413,9 @@ void receiver_core::on_event(engine::event const& e)
     case kind::delivery_aborted: return on_aborted(*e.incoming, e.final);
     case kind::delivery_part:
         if (auto const d = unsettled_.find(*e.incoming))
-            reads_.serve(d);
+            unsettled_.on_part(d);
+        else if (std::ranges::count(backlog_, e.incoming) == 0)  // It is left to the detach.
+            engine()->consume(*e.incoming, SIZE_MAX);
         return;
     case kind::delivery_settled:
         if (auto const d = unsettled_.find(*e.incoming); d && e.final)
@@ -425,10 +442,8 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     }
     if (d.resumed() && !ended())
         return unsettled_.on_resumed(d);
-    if (abandoned() || ended()) {
-        std::ignore = engine()->settle(d, {encoded_released});
-        return;
-    }
+    if (abandoned() || ended())
+        return turn_away(d);
     if (backlog_.empty())
         core().schedule_flush(shared_from_this());
     backlog_.push_back(&d);
@@ -505,7 +520,7 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
     return made;
 }
 
-[[gnu::flatten]] void receiver_core::fill_inbox(bool beyond_limits)
+SLUICE_FLATTEN void receiver_core::fill_inbox(bool beyond_limits)
 {
     auto const link = self();
     auto const before = inbox_.filled();
@@ -659,7 +674,7 @@ void receiver_core::set_handler(std::function<void(client::delivery)> handler)
         request_refill();
 }
 
-[[gnu::flatten]] std::optional<delivery_number> receiver_core::dispatch(
+SLUICE_FLATTEN std::optional<delivery_number> receiver_core::dispatch(
     handler_slice& slice, std::optional<delivery_number> until)
 {
     gate::entry const running{*gate_};
@@ -712,7 +727,10 @@ void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
         set_failure(closed_locally());
         close_inbox(failure());
         break;
-    case end_plan::work::closing: unsettled_.on_link_ending(); break;
+    case end_plan::work::closing:
+        unsettled_.flush_for_end();
+        unsettled_.on_link_ending();
+        break;
     case end_plan::work::failed: fail_calls(why); break;
     case end_plan::work::freed: free_deliveries(); break;
     }
@@ -720,7 +738,26 @@ void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
         close_if_done();
 }
 
-/// A broker counts an unsettled message as a failed delivery, although the application never saw
+way_back receiver_core::way_at_end() const
+{
+    return plan_return(return_cause::link_end, source_.profile(), {});
+}
+
+[[gnu::noinline]] void receiver_core::turn_away(engine::incoming_delivery& d)
+{
+    if (d.settled() || way_at_end() == way_back::release)
+        std::ignore = engine()->settle(d, {encoded_released});
+    else
+        engine()->consume(d, SIZE_MAX);
+}
+
+void receiver_core::reattach()
+{
+    if (phase() == detail::phase::open && engine()->attached() && !closes() && !abandoned())
+        renew();
+}
+
+/// Most brokers count an unsettled message as a failed delivery, although the application never saw
 /// it. The messages stay in the inbox, stale, as after any other end.
 void receiver_core::release_unseen()
 {
@@ -733,15 +770,14 @@ void receiver_core::release_unseen()
         }
         return false;
     });
-    unsettled_.flush_failed();
+    unsettled_.flush_for_end();
     if (unseen.empty())
         return;
     plan_.stop();
-    engine()->set_credit(0);
-    for (auto const& d : unseen) {
-        d->outcome = outcome_kind::released;
-        unsettled_.settle(d);
-    }
+    auto const how = way_at_end();
+    if (how == way_back::release)
+        engine()->set_credit(0);
+    for (auto const& d : unseen) unsettled_.give_back(d, how);
 }
 
 /// The peer redelivers what is unsettled, so a handler would do that work twice.
@@ -825,20 +861,15 @@ bool receiver_core::is_reserving() const
 
 void receiver_core::release_and_drop_unseen()
 {
-    unsettled_.flush_failed();
+    unsettled_.flush_for_end();
     auto untaken = drop_inbox();
     plan_.stop();
     if (engine() && !ended()) {
         if (!away())  // See on_attached().
             engine()->set_credit(0);
-        for (auto* const d : std::exchange(backlog_, {}))
-            std::ignore = engine()->settle(*d, {encoded_released});
+        for (auto* const d : std::exchange(backlog_, {})) turn_away(*d);
     }
-    while (!untaken.empty()) {
-        auto const d = untaken.pop();
-        d->outcome = outcome_kind::released;
-        unsettled_.settle(d);
-    }
+    while (!untaken.empty()) unsettled_.give_back(untaken.pop(), way_at_end());
 }
 
 void receiver_core::free_deliveries()

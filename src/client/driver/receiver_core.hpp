@@ -44,15 +44,12 @@ public:
     std::uint32_t credit() const noexcept { return credit_.load(std::memory_order_relaxed); }
     std::uint64_t possible_gaps() const noexcept { return source_.possible_gaps(); }
     receiver_counters counters() const noexcept;
-    bool browses() const noexcept
-    {
-        return options_.source.distribution_mode == "copy" || !options_.position_annotation.empty();
-    }
     bool streamed() const noexcept { return options_.streamed; }
     std::string refers_to() const override
     {
         return "receiver from " + quoted_address(options_.source);
     }
+    source_tracker& source() noexcept { return source_; }
     unsettled_deliveries& unsettled() noexcept { return unsettled_; }
     streamed_reads& reads() noexcept { return reads_; }
     link_state_watch& link_state() noexcept { return link_state_; }
@@ -74,7 +71,8 @@ public:
         if (adaptive_ && adaptive_->on_change()) [[unlikely]]
             core().schedule_flush(shared_from_this());
     }
-    source_tracker& source() noexcept { return source_; }
+    /// Detaches and attaches again, so that the peer takes back what is unsettled.
+    void reattach();
     std::size_t inbox_bytes() const { return inbox_.filled().bytes; }
     bool occupies_window() const noexcept { return engine() && engine()->waiting_frames() > 0; }
     /// Whether a call or a handler is ready for a delivery and none is here.
@@ -138,6 +136,8 @@ private:
     void give_up_receive(receive_call c, std::error_code why);
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();
+    way_back way_at_end() const;
+    void turn_away(engine::incoming_delivery& d);
     void release_unseen();
     void release_and_drop_unseen();
     void suspend_deliveries();

@@ -1,7 +1,8 @@
-// Resumes logs, and reports where messages may have been missed.
+// Keeps the profile, resumes logs, and reports where messages may have been missed.
 #include "client/driver/source_tracker.hpp"
 
 #include "client/driver/link_core.hpp"
+#include "client/driver/stream_probe.hpp"
 #include "client/driver/user_values.hpp"
 
 namespace sluice::client::detail {
@@ -41,9 +42,12 @@ void set_offset(terminus& source, std::int64_t offset)
 source_tracker::source_tracker(link_core& link, receiver_options const& options)
     : link_{link}, options_{options}
 {
+    auto const has_offset = filters_of(options.source).contains(offset_filter);
+    if (has_offset)
+        answer_ = stream_answer::stream;
     if (!link.connection()->recovers())
         return;
-    if (filters_of(options.source).contains(offset_filter))
+    if (has_offset)
         use_rabbitmq_offsets();
     else if (!options.position_annotation.empty())
         log_ = std::make_unique<log_position>(options.position_annotation);
@@ -56,20 +60,69 @@ void source_tracker::use_rabbitmq_offsets()
         log_ = std::make_unique<log_position>("x-stream-offset");
 }
 
-/// An offset annotation proves nothing, because a message keeps it when it is sent on to a queue.
-bool source_tracker::needs_probe() const
+bool source_tracker::can_ask() const
 {
     auto const& source = options_.source;
     auto const names_queue =
-        !source.dynamic && !options_.attach_first
+        !source.dynamic
         && (source.address.starts_with("/queues/") || !source.address.starts_with('/'));
-    return (source.distribution_mode == "copy"
-            || (link_.connection()->recovers() && names_queue && !rabbitmq_stream_))
+    return (names_queue || source.distribution_mode == "copy")
            && profile_of(link_.connection()->remote()).has_management_node;
+}
+
+bool source_tracker::needs_probe() const
+{
+    return (options_.source.distribution_mode == "copy"
+            || (link_.connection()->recovers() && !options_.attach_first && !rabbitmq_stream_))
+           && can_ask();
+}
+
+void source_tracker::ask_for_kind()
+{
+    if (asked_.exchange(true) || !can_ask())
+        return;
+    auto answered = [this, weak = link_.weak_from_this()](std::error_code code, failure_ptr const&,
+                                                          bool is_stream) {
+        if (auto const alive = weak.lock(); alive && !code) {
+            on_answer(is_stream);
+            update_profile();
+        }
+    };
+    probe_for_stream(*link_.session(), options_.source.address, link_.timeout(), nullptr,
+                     continue_with<bool>(std::move(answered)));
+}
+
+void source_tracker::on_answer(bool is_stream)
+{
+    std::lock_guard const lock{mutex_};
+    answer_ = is_stream ? stream_answer::stream : stream_answer::queue;
+}
+
+/// A listener's peer is no broker, whatever product it names.
+void source_tracker::update_profile()
+{
+    auto const peer = link_.core().is_server() ? peer_profile{} : profile_of(link_.core().remote());
+    auto const granted = link_.remote().source;
+    std::lock_guard const lock{mutex_};
+    profile_ = profile_of(options_, granted, peer, answer_);
+}
+
+source_profile source_tracker::profile() const
+{
+    std::lock_guard const lock{mutex_};
+    return profile_;
+}
+
+void source_tracker::return_by_detach()
+{
+    std::lock_guard const lock{mutex_};
+    profile_.returns_by_detach = true;
 }
 
 void source_tracker::on_probed(std::error_code code, bool is_stream)
 {
+    if (!code)
+        on_answer(is_stream);
     rabbitmq_stream_ = false;
     if (is_stream)
         use_rabbitmq_offsets();

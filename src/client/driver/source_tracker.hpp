@@ -1,11 +1,13 @@
-// The source that a receiver asks for at each attach.
+// The source that a receiver asks for at each attach, and what is known about it.
 #pragma once
 
 #include "client/state/log_position.hpp"
+#include "client/state/source_profile.hpp"
 
 #include <sluice/engine/delivery.hpp>
 
 #include <atomic>
+#include <mutex>
 
 namespace sluice::client::detail {
 
@@ -35,10 +37,24 @@ public:
         if (position)
             log_->on_settled(*position);
     }
-    /// Any thread.
+    /// After each attach. Any thread.
+    void update_profile();
+
+    // ---- any thread
+
+    source_profile profile() const;
+    /// Asks RabbitMQ whether the source is a stream, unless it has been asked.
+    void ask_for_kind();
+    /// The receiver's `release_surplus` is the library's choice, not the application's.
+    void share_only_if_safe() noexcept { surplus_cause_ = return_cause::sharing; }
+    return_cause surplus_cause() const noexcept { return surplus_cause_; }
+    /// Leaves unsettled messages to the detach, with which the peer takes all back in one step.
+    void return_by_detach();
     std::uint64_t possible_gaps() const noexcept { return gaps_.load(std::memory_order_relaxed); }
 
 private:
+    bool can_ask() const;
+    void on_answer(bool is_stream);
     void use_rabbitmq_offsets();
     bool admit_from_log(engine::incoming_delivery const& d, std::optional<std::int64_t>& position);
     void report_gap(char const* cause);
@@ -49,6 +65,12 @@ private:
     std::unique_ptr<log_position> log_;
     std::atomic<std::uint64_t> gaps_{0};
     bool rabbitmq_stream_ = false;
+    std::atomic<bool> asked_{false};
+    std::atomic<return_cause> surplus_cause_{return_cause::requested_sharing};
+
+    mutable std::mutex mutex_;  // of what follows
+    source_profile profile_;
+    stream_answer answer_ = stream_answer::none;
 };
 
 }  // namespace sluice::client::detail

@@ -82,7 +82,7 @@ void streamed_reads::serve(delivery_ref const& d)
     auto* const incoming = d->incoming;
     auto const empty = !incoming || incoming->body().empty();
     auto const nothing = !incoming || (empty && !incoming->complete());
-    if (nothing && incoming && !link_.ended())
+    if (nothing && incoming && !d->remainder && !link_.ended())
         return;
     auto c = waiting_.pop_first([&](read_call const& other) { return other.delivery == d; });
     if (!c)

@@ -107,6 +107,11 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
         return;
     if (auto* const gone = std::exchange(d->incoming, nullptr))
         gone->context = nullptr;
+    if (d == awaiting_last_frame_ && std::exchange(awaiting_last_frame_, nullptr)->transaction) {
+        if (status == delivery_status::stale)
+            d->transaction->doom(stale_failure());
+        d->transaction->end({}, nullptr, {});
+    }
     if (is_away(status))
         return;
     if (status == delivery_status::stale) {
@@ -149,25 +154,50 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
 void unsettled_deliveries::on_outcome(delivery_ref const& d)
 {
     link_.on_traffic();
-    auto const is_delayed = d->dropped && backs_off(*d);
+    auto const is_delayed = (d->dropped || d->paced) && backs_off(*d);
     if (d->incoming && !d->has_handles())
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
     if (is_delayed) [[unlikely]]
         hold_failed(d);
+    else if (d->dropped) [[unlikely]]
+        give_back(d, way_for_dropped(*d));
     else if (!try_settle_plainly(*d))
         settle(d);
 }
 
-[[gnu::noinline]] bool unsettled_deliveries::backs_off(delivery_core const& dropped)
+bool unsettled_deliveries::is_ending() const
 {
-    if (dropped.failed || dropped.on_drop == delivery_core::backoff::always)
+    return ending_ || link_.ended() || link_.handlers()->is_closed();
+}
+
+[[gnu::noinline]] way_back unsettled_deliveries::way_for_dropped(delivery_core const& d) const
+{
+    auto const cause = d.failed      ? return_cause::failure
+                       : is_ending() ? return_cause::link_end
+                                     : return_cause::unwanted;
+    return plan_return(cause, link_.source().profile(), {});
+}
+
+[[gnu::noinline]] void unsettled_deliveries::give_back(delivery_ref const& d, way_back how)
+{
+    d->set_way_back(how);
+    settle(d);
+}
+
+[[gnu::noinline]] bool unsettled_deliveries::backs_off(delivery_core const& d)
+{
+    auto const source = link_.source().profile();
+    if (!d.dropped)
+        return d.outcome == outcome_kind::rejected && source.redelivers_rejected;
+    if (d.failed || d.on_drop == delivery_core::backoff::always)
         return true;
-    if (dropped.on_drop == delivery_core::backoff::never || link_.browses())
+    if (d.on_drop == delivery_core::backoff::never
+        || !source.redelivers(read_returned(d.body, false)))
         return false;
     if (!dropped_)
         dropped_ = std::make_unique<dropped_messages>();
-    return dropped_->is_repeated({.encoded_message = dropped.body,
-                                  .number = dropped.key,
+    return dropped_->is_repeated({.encoded_message = d.body,
+                                  .number = d.key,
                                   .next_number = ledger_.end_key(),
                                   .now = link_.core().now()});
 }
@@ -175,12 +205,17 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
 [[gnu::noinline]] void unsettled_deliveries::hold_failed(delivery_ref const& d)
 {
     constexpr milliseconds healthy_after{5'000};
+    constexpr std::size_t beyond_prefetch_max = 1'024;
     failed_.push_back(d);
-    if (link_.abandoned() || link_.ended() || link_.handlers()->is_closed())
+    if (is_ending())
         return flush_failed();
+    if (d->paced && d->incoming && failed_.size() <= beyond_prefetch_max) {
+        d->excluded = true;  // A prefetch full of bad requests would hold up the good ones.
+        d->incoming->link().exclude_from_window(*d->incoming);
+    }
     auto const* const who =
         d->on_drop == delivery_core::backoff::always ? "the handler of the " : "a caller of the ";
-    if (!d->failed)
+    if (d->dropped && !d->failed)
         link_.core().container().log()->write(log_level::warning, "unsettled deliveries",
                                               who + link_.refers_to()
                                                   + " dropped a delivery without settling it, so "
@@ -199,19 +234,35 @@ void unsettled_deliveries::flush_failed()
         return;
     link_.core().disarm(failure_backoff_);
     flushed_at_ = link_.core().now();
-    auto const modifies = link_.core().profile().supports_modified(link_.remote().source);
-    for (auto const& d : std::exchange(failed_, {})) {
-        if (modifies && d->failed) {  // A failed attempt counts towards the broker's redelivery
-                                      // limit. [3.4.5]
-            d->outcome = outcome_kind::modified;
-            d->outcome_state = encoded(delivery_state{modified{.delivery_failed = true}});
-        }
-        settle(d);
-    }
+    for (auto const& d : std::exchange(failed_, {}))
+        d->dropped ? give_back(d, way_for_dropped(*d)) : settle(d);
+}
+
+void unsettled_deliveries::flush_for_end()
+{
+    ending_ = true;
+    if (awaiting_last_frame_)
+        write_awaiting_outcome();
+    flush_failed();
+}
+
+/// The engine keeps the delivery, without its body, until the link goes.
+void unsettled_deliveries::leave(delivery_ref const& d)
+{
+    auto* const incoming = d->incoming;
+    if (incoming || d->away)
+        apply(d, delivery_event::forgotten);
+    if (!incoming)
+        return;
+    incoming->link().consume(*incoming, SIZE_MAX);
+    if (d->way == way_back::reattach)
+        link_.reattach();
 }
 
 [[gnu::noinline]] void unsettled_deliveries::settle(delivery_ref const& d)
 {
+    if (d->way == way_back::leave || d->way == way_back::reattach)
+        return leave(d);
     suspend_if_unheard(d);
     auto* const incoming = d->incoming;
     if (!d->settled && !std::exchange(d->counted, true))
@@ -230,7 +281,55 @@ void unsettled_deliveries::flush_failed()
         return d->is_transactional() ? forget(d) : apply(d, delivery_event::answered);
     if (!incoming)
         return;
-    auto const state = d->encoded_outcome();
+    // The discharge of a transaction that the application runs itself cannot be held back.
+    auto const can_wait = !ending_ && (d->transaction || !d->is_transactional());
+    if (!incoming->complete() && !incoming->settled() && can_wait
+        && link_.core().profile().fails_on_early_outcome)
+        return await_last_frame(d);
+    write_outcome(d, d->encoded_outcome());
+}
+
+/// Discards the rest of the body. A commit waits for the outcome as it does for a send.
+void unsettled_deliveries::await_last_frame(delivery_ref const& d)
+{
+    awaiting_last_frame_ = d;
+    if (d->transaction)
+        d->transaction->begin();
+    d->remainder = std::make_unique<stream_remainder>();
+    d->remainder->error = make_error_code(error::already_settled);
+    link_.reads().serve(d);
+    d->incoming->link().consume(*d->incoming, SIZE_MAX);
+}
+
+void unsettled_deliveries::on_part(delivery_ref const& d)
+{
+    if (d != awaiting_last_frame_)
+        link_.reads().serve(d);
+    else if (d->incoming->complete())
+        write_awaiting_outcome();
+    else
+        d->incoming->link().consume(*d->incoming, SIZE_MAX);
+}
+
+/// After a rollback the peer no longer knows the transaction, so the message goes back as failed.
+void unsettled_deliveries::write_awaiting_outcome()
+{
+    auto const d = awaiting_last_frame_;
+    if (d->incoming->link().over())
+        return forget(d);
+    awaiting_last_frame_ = nullptr;
+    auto const failed = encoded(delivery_state{modified{.delivery_failed = true}});
+    auto const is_rolled_back = d->transaction && d->transaction->closed();
+    write_outcome(d, is_rolled_back ? raw_value{failed} : d->encoded_outcome());
+    if (d->transaction)
+        d->transaction->end({}, nullptr, {});
+    if (!d->incoming)
+        complete_settle(d, nullptr);
+}
+
+void unsettled_deliveries::write_outcome(delivery_ref const& d, raw_value state)
+{
+    auto* const incoming = d->incoming;
     auto const stays =  // In mode second the sender settles first.
         engine::receiver::outlasts_settle(*incoming, state)
         && (link_.core().recovers() || d->awaited);
@@ -285,6 +384,10 @@ failure_ptr unsettled_deliveries::stale_failure() const
 
 void unsettled_deliveries::start_settle(delivery_ref d, bytes state, reply_ptr<> r)
 {
+    if (!d->settled && d->is_refused({state})) {
+        auto const why = make_failure(error::invalid_state, modified_is_refused);
+        return link_.complete(std::move(r), why->code, why);
+    }
     auto const refused = d->settled ? std::error_code{} : d->claim();
     if (d->settled || refused)
         return link_.complete(std::move(r), refused, link_.failure());

@@ -26,6 +26,10 @@ public:
     /// The application has given an outcome, or dropped the delivery.
     void on_outcome(delivery_ref const& d);
     void settle(delivery_ref const& d);
+    /// Returns a delivery for which the application has no handle.
+    void give_back(delivery_ref const& d, way_back how);
+    /// More of a streamed delivery has arrived.
+    void on_part(delivery_ref const& d);
     void on_settled_by_peer(delivery_ref const& d, raw_value state);
     void on_aborted(delivery_ref const& d);
     /// The sender has taken `d` back. It is settled, and stale for the application.
@@ -34,8 +38,8 @@ public:
     bool in_transaction() const noexcept { return !transactions_.empty(); }
     /// Makes those transactions roll back if the peer would commit them without their outcomes.
     void on_link_ending();
-    /// Returns the deliveries whose handlers failed, without waiting for their backoff.
-    void flush_failed();
+    /// The link is about to end. Writes the outcomes that are held back, and holds back no more.
+    void flush_for_end();
     /// No more parts come for the streamed deliveries.
     void end_reads();
 
@@ -56,8 +60,15 @@ private:
     };
 
     bool try_settle_plainly(delivery_core& d);
-    bool backs_off(delivery_core const& dropped);
+    bool backs_off(delivery_core const& d);
     void hold_failed(delivery_ref const& d);
+    void flush_failed();
+    bool is_ending() const;
+    way_back way_for_dropped(delivery_core const& d) const;
+    void leave(delivery_ref const& d);
+    void write_outcome(delivery_ref const& d, raw_value state);
+    void await_last_frame(delivery_ref const& d);
+    void write_awaiting_outcome();
     void join(std::shared_ptr<transaction_posts> const& transaction);
     void apply(delivery_ref const& d, delivery_event event);
     void begin_settle(settle_call c);
@@ -72,6 +83,8 @@ private:
     std::atomic<std::uint64_t> count_{0};
     call_list<settle_call> settling_;
     std::vector<std::shared_ptr<transaction_posts>> transactions_;
+    delivery_ref awaiting_last_frame_;  // with its outcome
+    bool ending_ = false;
 
     // Failed deliveries are held back, so that a poison message does not spin.
     std::vector<delivery_ref> failed_;

@@ -39,7 +39,8 @@ struct end_facts {
 
 /// The link carries out the members in their order.
 struct end_plan {
-    /// Messages that have arrived, and that the application has not taken.
+    /// Messages that have arrived, and that the application has not taken. plan_return()
+    /// chooses how they are released.
     enum class messages : std::uint8_t {
         keep,
         release,           ///< they stay in the inbox, stale

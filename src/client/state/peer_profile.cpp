@@ -1,9 +1,12 @@
-// The only place in the library that recognises a broker by name.
+// Which broker has which behaviour.
 #include "client/state/peer_profile.hpp"
 
 #include "client/state/failure_rules.hpp"
 
+#include <sluice/engine/workarounds.hpp>
+
 #include <algorithm>
+#include <charconv>
 
 namespace sluice::client::detail {
 namespace {
@@ -13,28 +16,48 @@ bool has_capability(terminus const& t, std::string_view name)
     return std::ranges::count(t.capabilities, name) > 0;
 }
 
-/// A receiver from a RabbitMQ exchange has a private queue.
-bool is_exchange(terminus const& t)
+peer_profile profile_needing(engine::workarounds const& needed) noexcept
 {
-    return t.address.starts_with("/exchange/") || t.address.starts_with("/topic/");
+    return {.mishandles_aborted = needed.aborts_by_detach,
+            .answers_drain_early = needed.repeats_drain,
+            .overruns_credit = needed.expects_overruns,
+            .needs_session_flow_to_resume = needed.separates_session_flows,
+            .fails_on_mixed_settlement = needed.separates_presettled};
+}
+
+/// RabbitMQ fixed the drain of a classic queue in 3.10.18 and 3.11.9.
+bool predates_drain_fix(std::string_view version) noexcept
+{
+    auto const is_before = [&](std::string_view series, unsigned fixed) {
+        if (!version.starts_with(series))
+            return false;
+        auto patch = fixed;
+        std::from_chars(version.data() + series.size(), version.data() + version.size(), patch);
+        return patch < fixed;
+    };
+    return is_before("3.10.", 18) || is_before("3.11.", 9);
 }
 
 }  // namespace
 
+bool is_exchange(terminus const& t) noexcept
+{
+    return t.address.starts_with("/exchange/") || t.address.starts_with("/topic/");
+}
+
 peer_profile profile_of(remote_open const& peer) noexcept
 {
-    auto const rabbitmq = peer.product == "RabbitMQ";
-    auto const rabbitmq3 = rabbitmq && peer.version.starts_with("3.");  // seen with 3.10
-    auto const rabbitmq4 = rabbitmq && !rabbitmq3;                      // seen with 4.2
-    // Seen with 10.1, which is "Apache Qpid Broker-J Core". Older versions are "qpid".
-    auto const broker_j =
-        peer.product == "qpid" || peer.product.starts_with("Apache Qpid Broker-J");
-    auto const classic = peer.product == "ActiveMQ";          // seen with 6.1 and 6.3
-    auto const artemis = peer.product.ends_with("-artemis");  // seen with 2.40, 2.57
-    auto const node = peer.product == "sluice";
+    auto const known = engine::identify_peer(peer.product, peer.version);
+    auto const rabbitmq3 = known == engine::known_peer::rabbitmq3;
+    auto const rabbitmq4 = known == engine::known_peer::rabbitmq4;
+    auto const rabbitmq = rabbitmq3 || rabbitmq4;
+    auto const broker_j = known == engine::known_peer::broker_j;
+    auto const classic = known == engine::known_peer::activemq_classic;
+    auto const artemis = known == engine::known_peer::artemis;
+    auto const node = known == engine::known_peer::sluice;
     auto const* const failed = peer.properties.find("amqp:connection-establishment-failed");
 
-    peer_profile p;
+    auto p = profile_needing(engine::workarounds_for(known));
     p.announces_close = failed && *failed == value{true};
     p.has_management_node = rabbitmq4;
     p.overruns_frame_size = classic;
@@ -45,22 +68,26 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.needs_temporary_queue_capability = rabbitmq4;
     p.sets_first_acquirer = rabbitmq4;
     p.annotates_stream_offsets = rabbitmq;
+    p.reads_only_first_page = classic;
     p.creates_topics_by_default = artemis;
     p.drops_duplicates_silently = artemis;
-    p.mishandles_aborted = rabbitmq || classic;
+    p.accepts_unroutable = rabbitmq3;
+    p.rejects_only_if_listed = broker_j;
+    p.needs_header_on_large_message = artemis;
     p.refuses_empty_transfer = rabbitmq3;
     p.completes_drains = node || rabbitmq4 || broker_j || artemis || classic;
-    p.answers_drain_early = classic || artemis;
-    p.mishandles_lowered_credit = classic || artemis;
+    p.fails_on_drain = rabbitmq3 && predates_drain_fix(peer.version);
     p.ignores_delivery_count = rabbitmq3;
-    p.needs_session_flow_to_resume = broker_j;
-    p.fails_on_mixed_settlement = broker_j;
     p.requeues_released = node || rabbitmq || broker_j || artemis;
     p.keeps_order_of_released = node || rabbitmq || broker_j || artemis;
     p.redelivers_rejected = broker_j;
-    p.refuses_modified = rabbitmq3;
+    p.may_skip_released = broker_j;
+    p.may_delete_released = artemis;
+    p.mishandles_modified = rabbitmq3;
+    p.keeps_modified_annotations = node;
+    p.fails_on_early_outcome = classic || artemis;
     p.counts_returned_messages = rabbitmq;
-    p.omits_modified_from_outcomes = rabbitmq4;
+    p.omits_modified_from_outcomes = rabbitmq4 || broker_j;
     p.refuses_unsettled_maps = rabbitmq4;
     p.ends_session_to_refuse = rabbitmq;
     p.attach_can_stall_session = rabbitmq4;
@@ -110,13 +137,6 @@ bool peer_profile::ignores_subscription(terminus const& asked, terminus const& g
         asked.durable != terminus_durability::none || has_capability(asked, "shared");
     return named && has_capability(asked, "topic") && !has_capability(granted, "topic")
            && !offers_shared_subscriptions && !is_exchange(asked);
-}
-
-bool peer_profile::supports_modified(terminus const& granted) const
-{
-    return !refuses_modified
-           && (omits_modified_from_outcomes || granted.outcomes.empty()
-               || std::ranges::count(granted.outcomes, "amqp:modified:list") > 0);
 }
 
 }  // namespace sluice::client::detail

@@ -38,6 +38,8 @@ struct peer_profile {
     bool annotates_stream_offsets = false;
     /// The header of a message from a queue has `first-acquirer` exactly at its first delivery.
     bool sets_first_acquirer = false;
+    /// Selectors and browsers see only the start of a queue.
+    bool reads_only_first_page = false;
 
     // ---- targets
 
@@ -45,6 +47,13 @@ struct peer_profile {
     bool creates_topics_by_default = false;
     /// It accepts and drops a message whose `_AMQ_DUPL_ID` it has seen, except in a transaction.
     bool drops_duplicates_silently = false;
+    /// It accepts and drops a message that it cannot route.
+    bool accepts_unroutable = false;
+    /// Unless the sender's source lists `rejected`, it refuses a message by detaching the link and
+    /// rolling back the transaction.
+    bool rejects_only_if_listed = false;
+    /// When it dead-letters a large message without a header or properties, it loses the message.
+    bool needs_header_on_large_message = false;
 
     // ---- transfers and credit
 
@@ -54,11 +63,12 @@ struct peer_profile {
     bool refuses_empty_transfer = false;
     /// It is known to complete a drain, so the client may start one of its own accord.
     bool completes_drains = false;
+    /// It ends the session for the drain of a classic queue.
+    bool fails_on_drain = false;
     /// It answers a drain before it has written its deliveries, and then stops writing them.
     bool answers_drain_early = false;
-    /// If credit is lowered while deliveries are on their way, it sends all that it has queued, or
-    /// stops in the middle of a delivery.
-    bool mishandles_lowered_credit = false;
+    /// It can send beyond its credit if that changes while deliveries are in flight.
+    bool overruns_credit = false;
     /// It ignores a flow's delivery-count, so deliveries in flight come on top of the new credit.
     bool ignores_delivery_count = false;
     /// A link's flow that reopens the session window restarts only that link.
@@ -74,8 +84,19 @@ struct peer_profile {
     bool requeues_released = false;
     /// Released messages come again in their order, ahead of those that were never delivered.
     bool keeps_order_of_released = false;
-    /// It ends the session for the outcome `modified`.
-    bool refuses_modified = false;
+    /// On a non-destructive queue, a receiver does not get a released message again.
+    bool may_skip_released = false;
+    /// A release deletes a message from a last-value queue, and doubles it on a non-destructive
+    /// one. A detach returns it safely, and counts no delivery.
+    bool may_delete_released = false;
+    /// For the outcome `modified` it ends the session or, if its source lists that outcome, may
+    /// drop the message.
+    bool mishandles_modified = false;
+    /// It redelivers a message with the annotations of its `modified` outcome, and counts no
+    /// delivery without delivery-failed.
+    bool keeps_modified_annotations = false;
+    /// It stops serving a link if a delivery gets its outcome before its last frame.
+    bool fails_on_early_outcome = false;
     /// It takes `rejected` for a failed delivery, and delivers the message again at once.
     bool redelivers_rejected = false;
     /// It takes `modified` whatever outcomes its source lists.
@@ -106,12 +127,13 @@ struct peer_profile {
     std::string why_browsing_consumes(terminus const& asked, terminus const& granted) const;
     /// Whether it answered a durable or shared subscription with a plain queue.
     bool ignores_subscription(terminus const& asked, terminus const& granted) const;
-    /// Whether it takes the outcome `modified` on a link with this source.
-    bool supports_modified(terminus const& granted) const;
 };
 
 /// Exported for the `sluice` command.
 SLUICE_EXPORT peer_profile profile_of(remote_open const& peer) noexcept;
+
+/// A receiver from a RabbitMQ 3 exchange has a private queue.
+bool is_exchange(terminus const& t) noexcept;
 
 /// Whether an attach was refused only because this host of a cluster cannot serve the node now.
 bool is_unavailable_on_host(amqp_error const& why) noexcept;

@@ -1,74 +1,56 @@
-// Reads from termini and messages whether returning them is safe.
+// The facts and the fingerprint of a returned message.
 #include "client/state/returned_messages.hpp"
 
 #include "codec/lenient_decoding.hpp"
 
+#include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
 
-#include <algorithm>
+#include <functional>
+#include <string_view>
 
 namespace sluice::client::detail {
 namespace {
 
-bool has_stream_offset(message_view const& m) noexcept
+std::uint64_t hash_of_parts(std::initializer_list<bytes_view> parts) noexcept
 {
-    return !map_reader{m.message_annotations}.find("x-stream-offset").empty();
-}
-
-std::size_t hash_of_parts(std::initializer_list<bytes_view> parts) noexcept
-{
-    std::size_t hash = 0;
+    constexpr std::uint64_t odd_multiplier = 0x9e37'79b9'7f4a'7c15;
+    std::uint64_t hash = 0;
     for (auto const part : parts)
-        hash = 31 * hash
+        hash = hash * odd_multiplier
                + std::hash<std::string_view>{}(
                    {reinterpret_cast<char const*>(part.data()), part.size()});
-    return hash;
+    return hash | 1;
 }
 
 }  // namespace
 
-bool is_shared_queue(receiver_options const& asked, terminus const& granted)
-{
-    auto const is_private = [](terminus const& t) {
-        return t.dynamic || t.distribution_mode == "copy" || t.address.starts_with("/exchange/")
-               || t.address.starts_with("/topic/")
-               || std::ranges::count(t.capabilities, "topic") > 0;
-    };
-    return asked.position_annotation.empty() && !is_private(asked.source) && !is_private(granted);
-}
-
-prefetch_policy::releasing releasing_for(receiver_options const& asked, terminus const& granted,
-                                         peer_profile const& peer)
-{
-    using releasing = prefetch_policy::releasing;
-    if (!peer.requeues_released || !is_shared_queue(asked, granted))
-        return releasing::never;
-    if (asked.release_surplus == surplus_release::any_order)
-        return releasing::any_order;
-    return asked.release_surplus == surplus_release::in_order && peer.keeps_order_of_released
-                   && peer.completes_drains
-               ? releasing::in_order
-               : releasing::never;
-}
-
-bool is_releasable(bytes_view encoded_message, peer_profile const& peer) noexcept
+returned_message read_returned(bytes_view encoded_message, bool is_presettled) noexcept
 {
     message_view m;
-    return !decode(encoded_message, m) && !m.properties.group_id && !has_stream_offset(m)
-           && m.header.prior_deliveries() == 0
-           && (!peer.counts_returned_messages || m.header.is_first_acquirer());
+    if (decode_leniently(encoded_message, m))
+        return {.is_presettled = is_presettled, .is_readable = false};
+    return {.is_presettled = is_presettled,
+            .has_group = m.properties.group_id.has_value(),
+            .has_failed_before = m.header.prior_deliveries() > 0,
+            .is_first_acquirer = m.header.is_first_acquirer(),
+            .stream_offset = as_integer(map_reader{m.message_annotations}.find("x-stream-offset"))};
 }
 
-/// Brokers change the header and the annotations of a message that they deliver again.
+std::uint64_t fingerprint_of(bytes_view encoded_message, bool with_annotations)
+{
+    if (message_view m; !decode_leniently(encoded_message, m))
+        return hash_of_parts({with_annotations ? m.message_annotations.encoded : bytes_view{},
+                              encoded(m.properties), m.application_properties.encoded,
+                              m.encoded_body});
+    auto after_header = encoded_message;
+    sluice::header skipped;
+    return hash_of_parts({decode(after_header, skipped) ? encoded_message : after_header});
+}
+
 bool dropped_messages::is_repeated(drop const& d)
 {
-    message_view m;
-    auto const is_malformed = static_cast<bool>(decode_leniently(d.encoded_message, m));
-    if (!is_malformed && has_stream_offset(m))
-        return false;
-    auto const hash = is_malformed
-                          ? hash_of_parts({d.encoded_message})
-                          : hash_of_parts({m.properties.message_id.encoded, m.encoded_body});
+    auto const hash = fingerprint_of(d.encoded_message, false);
     if (d.now - began_ >= memory) {
         next_numbers_.clear();
         began_ = d.now;

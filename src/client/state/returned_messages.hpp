@@ -1,24 +1,20 @@
-// Rules for messages that go back to the peer without the application's outcome.
+// Reads what decides a message's way back, and recognises the message when it comes again.
 #pragma once
 
-#include "client/state/peer_profile.hpp"
-#include "client/state/prefetch_policy.hpp"
+#include "client/state/source_profile.hpp"
 
-#include <sluice/client/options.hpp>
+#include <sluice/export.hpp>
 
 #include <unordered_map>
 
 namespace sluice::client::detail {
 
-/// Whether a released message can reach another receiver, as far as the termini show.
-bool is_shared_queue(receiver_options const& asked, terminus const& granted);
+returned_message read_returned(bytes_view encoded_message, bool is_presettled) noexcept;
 
-/// How the surplus of a receiver with these options may be released.
-prefetch_policy::releasing releasing_for(receiver_options const& asked, terminus const& granted,
-                                         peer_profile const& peer);
-
-/// True for the first delivery of a message that has no group and is not from a stream.
-bool is_releasable(bytes_view encoded_message, peer_profile const& peer) noexcept;
+/// A hash, never 0, of the sections that a redelivery leaves unchanged. Exported for the `sluice`
+/// command.
+/// @param with_annotations also of the message annotations, which some brokers change
+SLUICE_EXPORT std::uint64_t fingerprint_of(bytes_view encoded_message, bool with_annotations);
 
 /// Recognises a message that the application drops again after its redelivery.
 class dropped_messages {
@@ -38,7 +34,7 @@ public:
     bool is_repeated(drop const& d);
 
 private:
-    std::unordered_map<std::size_t, std::uint64_t> next_numbers_;  // by the message's hash
+    std::unordered_map<std::uint64_t, std::uint64_t> next_numbers_;  // by fingerprint
     milliseconds began_{};
 };
 

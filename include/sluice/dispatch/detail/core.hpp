@@ -199,6 +199,7 @@ public:
 
     lifecycle state() const noexcept { return lifecycle_; }
     service at() const noexcept { return service_; }
+    bool is_closing() const noexcept { return running_ && running_->kind == request_kind::close; }
     bool closed() const noexcept { return lifecycle_ == lifecycle::closed; }
     std::error_code reason() const noexcept { return reason_; }  ///< of closed()
     bool deliverable() const noexcept

@@ -1,0 +1,82 @@
+// The profile of a source, and the way back for each cause.
+#include "client/state/source_profile.hpp"
+
+#include <boost/algorithm/string/predicate.hpp>
+
+#include <algorithm>
+#include <cstdlib>
+#include <locale>
+
+namespace sluice::client::detail {
+namespace {
+
+bool names_topic(terminus const& t) { return std::ranges::count(t.capabilities, "topic") > 0; }
+
+bool has_one_reader(terminus const& t)
+{
+    return t.dynamic || t.distribution_mode == "copy" || is_exchange(t) || names_topic(t);
+}
+
+source_kind kind_of_source(receiver_options const& asked, peer_profile const& peer,
+                           stream_answer answer)
+{
+    auto const& source = asked.source;
+    auto const is_event_hub =
+        boost::algorithm::icontains(source.address, "/ConsumerGroups/", std::locale::classic());
+    if (answer == stream_answer::stream || !asked.position_annotation.empty() || is_event_hub)
+        return source_kind::log;
+    if (source.distribution_mode == "copy" && !names_topic(source) && !is_exchange(source))
+        return source_kind::browsed;
+    auto const may_be_stream = peer.annotates_stream_offsets && answer == stream_answer::none
+                               && !source.dynamic && !is_exchange(source);
+    return may_be_stream ? source_kind::queue_or_stream : source_kind::queue;
+}
+
+bool can_share(source_profile const& source, returned_message const& m) noexcept
+{
+    return source.is_shared && source.redelivers(m) && m.is_readable && !m.has_group
+           && !m.has_failed_before && (!source.counts_release || m.is_first_acquirer);
+}
+
+}  // namespace
+
+source_profile profile_of(receiver_options const& asked, terminus const& granted,
+                          peer_profile const& peer, stream_answer answer)
+{
+    auto const kind = kind_of_source(asked, peer, answer);
+    auto const lists_modified = std::ranges::count(granted.outcomes, "amqp:modified:list") > 0;
+    auto const is_shared = peer.requeues_released && kind != source_kind::log
+                           && !has_one_reader(asked.source) && !has_one_reader(granted);
+    return {
+        .kind = kind,
+        .is_shared = is_shared,
+        .keeps_order = peer.keeps_order_of_released,
+        .counts_release = peer.counts_returned_messages,
+        .release_can_lose = peer.may_skip_released || peer.may_delete_released,
+        .returns_by_detach = peer.may_delete_released,
+        .survives_detach = is_shared && std::ranges::count(asked.source.capabilities, "queue") > 0,
+        .takes_modified =
+            !peer.mishandles_modified
+            && (lists_modified || granted.outcomes.empty() || peer.omits_modified_from_outcomes),
+        .refuses_modified = peer.mishandles_modified && !lists_modified,
+        .redelivers_rejected = peer.redelivers_rejected};
+}
+
+way_back plan_return(return_cause cause, source_profile const& source,
+                     returned_message const& m) noexcept
+{
+    using enum way_back;
+    switch (cause) {
+    case return_cause::sharing:
+        return !source.release_can_lose && can_share(source, m) ? release : keep;
+    case return_cause::requested_sharing: return can_share(source, m) ? release : keep;
+    case return_cause::link_end: return source.returns_by_detach ? leave : release;
+    case return_cause::reader_end:
+        return source.returns_by_detach && source.survives_detach ? reattach : release;
+    case return_cause::unwanted: return release;
+    case return_cause::failure: return source.takes_modified ? fail : release;
+    }
+    std::abort();
+}
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,96 @@
+// What a source does with a returned message, and how the client therefore returns one.
+#pragma once
+
+#include "client/state/peer_profile.hpp"
+
+#include <sluice/client/options.hpp>
+
+#include <cstdint>
+#include <optional>
+
+namespace sluice::client::detail {
+
+enum class source_kind : std::uint8_t {
+    queue,            ///< also a subscription
+    browsed,          ///< the messages are copies
+    log,              ///< a stream or a partition
+    queue_or_stream,  ///< RabbitMQ has not said which
+};
+
+/// What RabbitMQ has answered to the question whether a queue is a stream.
+enum class stream_answer : std::uint8_t { none, queue, stream };
+
+/// The parts of a message that decide how it may go back.
+struct returned_message {
+    bool is_presettled = false;
+    bool is_readable = true;
+    bool has_group = false;
+    bool has_failed_before = false;
+    bool is_first_acquirer = false;
+    std::optional<std::int64_t> stream_offset{};
+};
+
+/// The default describes a queue of an unknown peer.
+struct source_profile {
+    source_kind kind = source_kind::queue;
+    /// A released message is known to reach other receivers.
+    bool is_shared = false;
+    /// Released messages come again in their order, ahead of those that were never delivered.
+    bool keeps_order = false;
+    /// A release can count against a delivery limit.
+    bool counts_release = false;
+    /// It may be a kind of queue that deletes, skips or doubles a released message.
+    bool release_can_lose = false;
+    /// The link's end returns a message more safely than a release does.
+    bool returns_by_detach = false;
+    /// It is known to be a queue that outlives its link. A plain name may be a topic.
+    bool survives_detach = false;
+    bool takes_modified = true;
+    /// The outcome `modified` would end the session.
+    bool refuses_modified = false;
+    bool redelivers_rejected = false;
+
+    /// A message keeps its offset when it is sent on to a queue, so the offset counts only until
+    /// RabbitMQ has answered.
+    bool is_log(returned_message const& m) const noexcept
+    {
+        return kind == source_kind::log
+               || (kind == source_kind::queue_or_stream && m.stream_offset);
+    }
+    bool redelivers(returned_message const& m) const noexcept
+    {
+        return !m.is_presettled && kind != source_kind::browsed && !is_log(m);
+    }
+};
+
+source_profile profile_of(receiver_options const& asked, terminus const& granted,
+                          peer_profile const& peer, stream_answer answer);
+
+enum class return_cause : std::uint8_t {
+    sharing,            ///< the client would let another receiver have it
+    requested_sharing,  ///< the same, and the application has set `release_surplus`
+    link_end,           ///< it has not failed, and its receiver is about to detach
+    reader_end,         ///< it has not failed, and its receiver stays open without credit
+    unwanted,           ///< the application has given it up, and its receiver goes on
+    failure,            ///< the application has failed to process it
+};
+
+enum class way_back : std::uint8_t {
+    keep,      ///< it stays with the application
+    leave,     ///< it stays unsettled, and the peer takes it back at the link's end
+    reattach,  ///< the same, and the link detaches and attaches again for that
+    release,
+    fail,  ///< `modified` with delivery-failed
+};
+
+/// Promises:
+///  1. Where a release can lose a message, the client shares none of its own accord. Where a
+///     detach is safer, the link's end releases none.
+///  2. Sharing returns only a message that comes again and has no group, and costs it at most one
+///     delivery.
+///  3. A failure counts as a failed delivery wherever the source can count it. Nothing else does.
+///  4. Only sharing keeps a message, and only a link that ends leaves one unsettled.
+way_back plan_return(return_cause cause, source_profile const& source,
+                     returned_message const& m) noexcept;
+
+}  // namespace sluice::client::detail
