@@ -2,8 +2,11 @@
 #include "client/driver/sender_core.hpp"
 
 #include "client/driver/stream_core.hpp"
+#include "client/driver/transaction_core.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "client/state/leading_header.hpp"
 #include "client/threads/subscription.hpp"
+#include "codec/flatten.hpp"
 #include "io/memory_limit.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -57,6 +60,19 @@ failure_ptr end_post(send_call const& call, std::error_code code, failure_ptr co
     if (call.reply && call.reply->is_detached() && (code || o.code()))
         posts.doom(why ? why : make_failure(code ? code : o.code(), "a send failed"));
     return posts.end(code, why, o);
+}
+
+[[gnu::noinline]] void add_missing_header(send_call& call)
+{
+    if (call.extras && call.extras->message_format != 0)
+        return;
+    if (call.stream())
+        return call.stream()->add_missing_header();
+    auto& payload = call.payload;
+    if (payload.size() < large_message_min || !lacks_leading_section(payload))
+        return;
+    payload.reserve(payload.size() + empty_header_section.size());
+    payload.insert(payload.begin(), empty_header_section.begin(), empty_header_section.end());
 }
 
 bool needs_extras(send_options const& o) noexcept
@@ -301,9 +317,25 @@ std::shared_ptr<notice_channel<send_result>> sender_core::results()
 
 // ---- attaching
 
+/// A peer may use only the outcomes that the source lists [3.5.3], and may otherwise detach to
+/// refuse a message. In the smallest frames, the address needs the room.
+bool sender_core::lists_default_outcomes() const
+{
+    constexpr std::uint32_t roomy_frame = 1'024;
+    auto const fits = core().engine().outgoing_frame_max() >= roomy_frame
+                      && core().options().max_frame_size >= roomy_frame;
+    return options_.source.outcomes.empty() && options_.source.default_outcome.empty()
+           && options_.encoded_target.empty() && !core().is_server()
+           && (fits || core().profile().rejects_only_if_listed);
+}
+
 engine::link_options sender_core::to_engine()
 {
-    auto o = engine_options(options_, options_.source);
+    auto source = options_.source;
+    if (lists_default_outcomes())
+        source.outcomes = {"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list",
+                           "amqp:modified:list"};
+    auto o = engine_options(options_, source);
     o.aborts_by_detach = core().profile().mishandles_aborted && may_come_back();
     o.separates_presettled = core().profile().fails_on_mixed_settlement;
     if (tells_unsettled())
@@ -444,6 +476,8 @@ void sender_core::hand_over(send& s)
         .context = to_context(s.id)};
     auto const made = [&]() -> result<engine::outgoing_delivery*> {
         try {
+            if (core().profile().needs_header_on_large_message) [[unlikely]]
+                add_missing_header(call);
             return call.stream() ? link.send(*call.stream(), o)
                                  : link.send(engine::payload{call.payload}, o);
         } catch (std::bad_alloc const&) {
@@ -648,7 +682,7 @@ void sender_core::release(send& s)
     return true;
 }
 
-[[gnu::flatten]] void sender_core::on_event(engine::event const& e)
+SLUICE_FLATTEN void sender_core::on_event(engine::event const& e)
 {
     using kind = engine::event_kind;
     if (e.kind == kind::credit)
@@ -693,10 +727,12 @@ void sender_core::on_outcome(engine::event const& e, send& s)
     auto const settles_here = !e.final && kind == outcome_kind::transactional;
     if (e.final && s.call.reply)
         return_payload(s.call);
-    finish(s, nullptr,
-           kind == outcome_kind::accepted
-               ? outcome{kind, e.final}
-               : outcome::from(kind, e.final || settles_here, e.outgoing->remote_state()));
+    auto given = kind == outcome_kind::accepted
+                     ? outcome{kind, e.final}
+                     : outcome::from(kind, e.final || settles_here, e.outgoing->remote_state());
+    if (given.rejected() && core().profile().rejects_only_if_listed && lists_default_outcomes())
+        doom_transaction(s.call, given);
+    finish(s, nullptr, std::move(given));
     if (settles_here) {
         e.outgoing->context = nullptr;
         std::ignore = engine()->settle(*e.outgoing);
@@ -719,6 +755,20 @@ void sender_core::publish() noexcept
 }
 
 // ---- transactions
+
+/// The peer would have rolled back but for the default outcomes, and programs rely on that. The
+/// transaction is found by its id, because a send may have only transaction::state().
+void sender_core::doom_transaction(send_call const& call, outcome const& refusal) const
+{
+    delivery_state state;
+    if (!call.is_transactional() || decode(call.state(), state))
+        return;
+    for (auto const& session : core().sessions())
+        if (auto const posts =
+                session->transactions()->find(std::get<transactional_state>(state).txn_id))
+            posts->doom(make_failure(make_error_code(error::rejected),
+                                     refers_to() + ": " + refusal.to_string(), refusal.error()));
+}
 
 /// A commit waits for the sends in its transaction. A rollback withdraws those that wait, because
 /// credit would let them out after its end. @returns false if `s` can be sent now

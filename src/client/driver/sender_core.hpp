@@ -75,6 +75,8 @@ private:
     void wind_down(end_plan const& plan, failure_ptr const& why) override;
     void on_cancel(key id, bool only_without_effect) override;
 
+    bool lists_default_outcomes() const;
+    void doom_transaction(send_call const& call, outcome const& refusal) const;
     void start(send_call&& call);
     [[gnu::noinline]] void connect_extras(send_call& call);
     [[gnu::noinline]] bool try_send_here(send_call& call, bool blocks) noexcept;

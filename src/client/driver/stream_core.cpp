@@ -1,6 +1,8 @@
 // Streamed bodies: writers on one side, the engine on the other.
 #include "client/driver/stream_core.hpp"
 
+#include "client/state/leading_header.hpp"
+
 #include <algorithm>
 #include <cstring>
 #include <limits>
@@ -182,6 +184,19 @@ void stream_core::tell_strand() noexcept
 
 // ---- strand
 
+void stream_core::add_missing_header() noexcept { missing_header_ = empty_header_section; }
+
+/// @pre locked, and the buffer begins with the message's first bytes
+std::size_t stream_core::pull_header(std::span<std::byte> into) noexcept
+{
+    if (!lacks_leading_section({buffer_.get(), size_}))
+        missing_header_ = {};
+    auto const n = std::min(into.size(), missing_header_.size());
+    std::copy_n(missing_header_.begin(), n, into.begin());
+    missing_header_ = missing_header_.subspan(n);
+    return n;
+}
+
 engine::pull_result stream_core::pull(std::span<std::byte> into) noexcept
 {
     // Credit that other threads grant while this frame is being written is asked for now, and
@@ -200,6 +215,8 @@ engine::pull_result stream_core::pull(std::span<std::byte> into) noexcept
             starved_ = true;
             return {.status = engine::pull_status::not_ready};
         }
+        if (auto const added = missing_header_.empty() ? 0 : pull_header(into); added > 0)
+            return {.status = engine::pull_status::bytes, .size = added};
         n = std::min(into.size(), size_ - kept);
         auto const first = std::min(n, capacity_ - head_);
         std::memcpy(into.data(), buffer_.get() + head_, first);

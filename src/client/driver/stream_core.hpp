@@ -29,6 +29,8 @@ public:
     /// The delivery has its outcome, or failed.
     /// @param unseen for its transaction; it goes with the first call that reports the failure
     void on_done(std::error_code code, failure_ptr why, outcome o, failure_ptr unseen);
+    /// Sends an empty header first if lacks_leading_section(). @pre nothing has been pulled
+    void add_missing_header() noexcept;
     bool was_aborted();
     /// Its send has entered the sender's ledger under this key.
     void on_queued(std::uint64_t send) noexcept { send_ = send; }
@@ -53,6 +55,7 @@ private:
     void give_up_finish(call<outcome> c, std::error_code why);
     failure_ptr take_cause();
     std::size_t put(bytes_view data) noexcept;
+    std::size_t pull_header(std::span<std::byte> into) noexcept;
     void tell_strand() noexcept;
     void feed_engine();
     void serve_writers();
@@ -77,6 +80,7 @@ private:
     // strand
     std::optional<std::uint64_t> send_;
     std::uint64_t pulled_ = 0;
+    bytes_view missing_header_;  // the part that is yet to be pulled
     call_list<write_call> writing_{link_->core().deadlines(), retraction::impossible,
                                    std::bind_front(&stream_core::give_up_write, this)};
     call_list<call<outcome>> finishing_{link_->core().deadlines(), retraction::impossible,

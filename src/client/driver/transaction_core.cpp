@@ -110,6 +110,12 @@ void transaction_controller::on_declared(place const& at, std::error_code code, 
     }
     auto core = std::make_shared<transaction_core>(
         shared_from_this(), at, bytes(declared->txn_id.begin(), declared->txn_id.end()));
+    {
+        std::lock_guard const lock{mutex_};
+        std::erase_if(declared_,
+                      [&](auto const& t) { return t.second.expired() || t.first == core->id(); });
+        declared_.emplace_back(core->id(), core->posts());
+    }
     connection.answer(*queue, std::move(r), {}, nullptr,
                       transaction_core::wrap(make_user_pointer(std::move(core))));
 }
@@ -140,6 +146,15 @@ void transaction_controller::close(client::sender const& link)
     }
     auto done = [](std::error_code, failure_ptr const&) {};
     link.core_->start_close({}, library_reply<decltype(done)>::make(done));
+}
+
+std::shared_ptr<transaction_posts> transaction_controller::find(bytes_view id)
+{
+    std::lock_guard const lock{mutex_};
+    for (auto const& [known, posts] : declared_)
+        if (std::ranges::equal(known, id))
+            return posts.lock();
+    return nullptr;
 }
 
 void transaction_controller::forget() noexcept

@@ -22,6 +22,8 @@ public:
     void discharge(std::shared_ptr<transaction_core> const& of, bool fail, reply_ptr<> r);
     /// The link is given up, so that the peer rolls back what is open on it.
     void close(client::sender const& link);
+    /// @returns null unless this session has declared it
+    std::shared_ptr<transaction_posts> find(bytes_view id);
     /// The session has ended.
     void forget() noexcept;
 
@@ -35,6 +37,7 @@ private:
 
     std::mutex mutex_;
     client::sender link_;  // guarded; invalid before the first and after close()
+    std::vector<std::pair<bytes, std::weak_ptr<transaction_posts>>> declared_;  // guarded; by id
 };
 
 class transaction_core : public std::enable_shared_from_this<transaction_core> {
