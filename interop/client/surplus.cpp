@@ -121,6 +121,8 @@ TEST_F(AnyBrokerSurplus, ReleasedMessagesKeepTheirOrderWhereTheProfileSaysSo)
 TEST_F(AnyBrokerSurplus, AConsumerKeepsTheOrderWhenItReleasesItsSurplus)
 {
     auto const releases = peer.keeps_order_of_released && peer.completes_drains;
+    client::consumer_options options;
+    options.receiver.release_surplus = client::surplus_release::in_order;
     for (auto const& queue : queues()) {
         fill(queue, 1'000);
         std::vector<int> numbers;
@@ -128,12 +130,15 @@ TEST_F(AnyBrokerSurplus, AConsumerKeepsTheOrderWhenItReleasesItsSurplus)
         std::promise<client::consumer> opened;
         auto const self = opened.get_future().share();
         std::atomic<bool> stuck{false};
-        auto const consuming = distant.consume(queue, [&](client::delivery const& d) {
-            numbers.push_back(number_of(d));
-            if (numbers.size() >= 200 && self.get().counters().prefetch >= 8
-                && !stuck.exchange(true))
-                resume.get_future().wait();
-        });
+        auto const consuming = distant.consume(
+            queue,
+            [&](client::delivery const& d) {
+                numbers.push_back(number_of(d));
+                if (numbers.size() >= 200 && self.get().counters().prefetch >= 8
+                    && !stuck.exchange(true))
+                    resume.get_future().wait();
+            },
+            options);
         opened.set_value(consuming);
         EXPECT_TRUE(eventually([&] {
             auto const now = consuming.counters();

@@ -14,7 +14,7 @@ gtest_discover_tests(interop_client TEST_PREFIX interop.client. TEST_FILTER "Lim
 
 if(TARGET example_ten_lines AND TARGET sluice_command)
     set(client_brokers sluice artemis broker-j rabbitmq rabbitmq4)
-    set(client_fixtures AnyBroker Artemis BrokerJ AnyBroker RabbitMq4)
+    set(client_fixtures AnyBroker LargeStreams.*:Artemis BrokerJ RabbitMq3 RabbitMq4)
     foreach(broker fixture IN ZIP_LISTS client_brokers client_fixtures)
         set(own "")
         if(broker MATCHES "rabbitmq4|artemis")  # these tests raise an alarm, and empty the dead-letter queue
@@ -29,7 +29,7 @@ endif()
 
 if(TARGET example_ten_lines AND TARGET sluice_command)
     sluice_add_interop_test(client.activemq BROKER activemq TIMEOUT 300
-        COMMAND $<TARGET_FILE:interop_client> --gtest_filter=AnyBroker*.*:ActiveMqClassic.*)
+        COMMAND $<TARGET_FILE:interop_client> --gtest_filter=AnyBroker*.*:LargeStreams.*:ActiveMqClassic*.*)
     set_property(TEST interop.client.activemq APPEND PROPERTY ENVIRONMENT
         JMS_SERVER=${PROJECT_SOURCE_DIR}/interop/client/jms_server.py)
     sluice_add_interop_test(example.artemis BROKER artemis COMMAND artemis "amqp://guest:guest@127.0.0.1:{port}")

@@ -1,0 +1,450 @@
+// Default options lose nothing on special queues, on full queues or with large messages. Runs under
+// interop/with-broker.
+#include <sluice/client/client.hpp>
+#include <sluice/client/requester.hpp>
+#include <sluice/client/source_filters.hpp>
+#include <sluice/dispatch/dispatcher.hpp>
+
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/read.hpp>
+#include <boost/asio/write.hpp>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <functional>
+#include <numeric>
+#include <thread>
+
+namespace sluice::test::special_queues {
+namespace {
+
+using namespace std::chrono_literals;
+using numbers = std::vector<int>;
+
+// NOLINTBEGIN(concurrency-mt-unsafe): nothing changes the environment
+std::string variable(char const* name)
+{
+    auto const* const text = std::getenv(name);
+    if (!text)
+        throw std::runtime_error{"run this under interop/with-broker"};
+    return text;
+}
+bool succeeds(std::string const& command) { return std::system(command.c_str()) == 0; }
+// NOLINTEND(concurrency-mt-unsafe)
+
+numbers range(int first, int end)
+{
+    numbers all(static_cast<std::size_t>(end - first));
+    std::iota(all.begin(), all.end(), first);
+    return all;
+}
+
+int number_of(client::delivery const& d)
+{
+    return std::stoi(std::string{d.message().body_text().value()});
+}
+
+void wait_until(std::function<bool()> const& holds)
+{
+    for (int i = 0; i < 3'000 && !holds(); ++i) std::this_thread::sleep_for(10ms);
+    EXPECT_TRUE(holds());
+}
+
+std::error_code code_of(std::function<void()> const& call)
+try {
+    call();
+    return {};
+} catch (boost::system::system_error const& e) {
+    return e.code();
+}
+
+struct AnyBrokerQueue : testing::Test {
+    void fill(int first, int end) const
+    {
+        client::send_pipeline const to{connection.open_sender(name)};
+        for (auto const n : range(first, end)) {
+            message m{std::to_string(n)};
+            m.application_properties["k"] = std::to_string(n);
+            to.push(m);
+        }
+        to.flush().or_throw();
+    }
+    /// Reads the queue, in which no message may count as failed.
+    void expect_content(numbers const& expected) const
+    {
+        auto const from = connection.open_receiver(name);
+        numbers found;
+        auto const take = [&] {
+            auto const d = from.receive(found.size() < expected.size() ? 20'000ms : 100ms);
+            found.push_back(number_of(d));
+            EXPECT_TRUE(counts_reads || d.view().header.prior_deliveries() == 0);
+            d.accept();
+        };
+        while (found.size() <= expected.size() && !code_of(take)) {}
+        std::ranges::sort(found);
+        EXPECT_EQ(found, expected) << found.size() << " of " << expected.size();
+        from.close();
+    }
+    void expect_all_handled_despite_a_pause() const
+    {
+        fill(0, 1'000);
+        numbers handled;
+        auto const consuming = connection.consume(name, [&](client::delivery const& d) {
+            handled.push_back(number_of(d));
+            if (handled.size() == 500)
+                std::this_thread::sleep_for(1s);
+        });
+        wait_until([&] { return consuming.counters().accepted >= 1'000; });
+        consuming.stop();
+        EXPECT_EQ(handled, range(0, 1'000)) << handled.size();
+    }
+    bool receives_with_command(std::string const& arguments) const
+    {
+        return succeeds("\"$SLUICE\" recv " + url + "/" + name + " --format none " + arguments);
+    }
+    static client::receiver_options with_window(std::uint32_t window, bool streamed = false)
+    {
+        client::receiver_options options;
+        options.credit_window = window;
+        options.streamed = streamed;
+        return options;
+    }
+
+    std::string const url = "amqp://guest:guest@127.0.0.1:" + variable("BROKER_PORT");
+    std::string const name =
+        "test.special"
+        + std::to_string(std::chrono::steady_clock::now().time_since_epoch().count());
+    bool counts_reads = false;
+    client::container container{client::container_options{.log_threshold = client::log_level::off}};
+    client::connection connection = container.connect(url);
+};
+
+// ---- large messages on Artemis and ActiveMQ Classic
+
+struct LargeStreams : AnyBrokerQueue {
+    client::delivery begin_next()
+    {
+        to.send(large).or_throw();
+        auto d = from.receive(30s);
+        d.read_some(part);
+        return d;
+    }
+    void read_whole(client::delivery const& d)
+    {
+        while (!code_of([&] { d.read_some(part); })) {}
+        d.accept();
+    }
+
+    message const large{bytes(8'000'000)};
+    bytes part = bytes(65'536);
+    client::sender to = connection.open_sender(name);
+    client::receiver from = connection.open_receiver(name, with_window(100, true));
+};
+
+TEST_F(LargeStreams, TheNextMessageFollowsOneThatIsAcceptedEarly)
+{
+    for (int i = 0; i < 4; ++i) begin_next().accept();
+    auto const awaited = begin_next();
+    awaited.settle();
+    EXPECT_EQ(code_of([&] { awaited.read_some(part); }), error::already_settled);
+    begin_next().accept();
+    from.close();
+    expect_content({});
+}
+
+TEST_F(LargeStreams, ACommitCoversAnEarlyOutcomeAndARollbackReturnsTheMessage)
+{
+    auto const first = connection.default_session().begin_transaction();
+    first.accept(begin_next());
+    first.rollback();
+    to.send("0").or_throw();  // ActiveMQ Classic may redeliver only with its next delivery.
+    auto const second = connection.default_session().begin_transaction();
+    second.accept(from.receive(30s));
+    second.accept(from.receive(30s));
+    second.accept(begin_next());
+    second.commit();
+    from.close();
+    expect_content({});
+}
+
+TEST_F(LargeStreams, AStopReturnsAMessageThatIsStillArriving)
+{
+    to.send(large).or_throw();
+    wait_until([&] { return from.counters().messages == 1; });
+    from.stop();
+    auto const again = connection.open_receiver(name);
+    EXPECT_NO_THROW(again.receive(30s).accept());
+}
+
+using ActiveMqClassicStreams = LargeStreams;
+
+TEST_F(ActiveMqClassicStreams, TheNextMessageFollowsAnEarlyRejectionInANarrowWindow)
+{
+    for (int i = 0; i < 20; ++i) read_whole(begin_next());
+    begin_next().reject();
+    EXPECT_NO_THROW(read_whole(begin_next()));
+}
+
+// ---- Artemis
+
+struct ArtemisQueue : AnyBrokerQueue {
+    void declare(std::string const& setting) const
+    {
+        message request{R"(["{\"name\":\")" + name + R"(\",\"routing-type\":\"ANYCAST\",)" + setting
+                        + R"(}"])"};
+        request.application_properties["_AMQ_ResourceName"] = "broker";
+        request.application_properties["_AMQ_OperationName"] = "createQueue";
+        auto reply = client::requester::open(connection.default_session(), "activemq.management")
+                         .request(request);
+        ASSERT_EQ(reply.application_properties["_AMQ_OperationSucceeded"], value{true})
+            << reply.body_text().value_or("");
+    }
+    void declare_last_value() const { declare(R"(\"last-value-key\":\"k\")"); }
+};
+
+TEST_F(ArtemisQueue, AConsumerThatPausesLosesNoLastValue)
+{
+    declare_last_value();
+    expect_all_handled_despite_a_pause();
+}
+
+TEST_F(ArtemisQueue, AConsumerThatPausesLeavesANonDestructiveQueueUnchanged)
+{
+    declare(R"(\"non-destructive\":true)");
+    expect_all_handled_despite_a_pause();
+    counts_reads = true;
+    expect_content(range(0, 1'000));
+}
+
+TEST_F(ArtemisQueue, NoWayToEndAReceiverLosesALastValueOrCountsADelivery)
+{
+    declare_last_value();
+    for (std::string_view const how : {"close", "stop", "drop", "session", "connection"}) {
+        SCOPED_TRACE(how);
+        fill(0, 150);
+        auto const own = container.connect(url);
+        auto const session = own.begin();
+        auto from = session.open_receiver(name);
+        from.receive(30s).accept();
+        wait_until([&] { return from.counters().messages >= 100; });
+        if (how == "close")
+            from.close();
+        else if (how == "stop")
+            from.stop();
+        else if (how == "drop")
+            from = {};
+        else if (how == "session")
+            session.end();
+        else
+            own.close();
+        expect_content(range(1, 150));
+    }
+}
+
+TEST_F(ArtemisQueue, AClosedDispatcherLosesNoLastValueAndLeavesItsReceiverUsable)
+{
+    declare_last_value();
+    fill(0, 150);
+    auto const session = connection.begin();
+    auto const from = session.open_receiver(client::queue_address(name), with_window(0));
+    for (int i = 0; i < 3; ++i) {
+        dispatch::dispatcher d{session};
+        auto const consumer = d.register_consumer(from);
+        d.start();
+        EXPECT_EQ(number_of(consumer.receive(30s)), i);
+        d.close();
+    }
+    session.end();
+    expect_content(range(3, 150));
+}
+
+TEST_F(ArtemisQueue, TheCommandLeavesLastValuesInTheQueue)
+{
+    declare_last_value();
+    fill(0, 30);
+    EXPECT_TRUE(receives_with_command("-n 10 --ack none"));
+    EXPECT_TRUE(receives_with_command("-n 10 --ack release"));
+    expect_content(range(0, 30));
+}
+
+TEST_F(ArtemisQueue, ALargeMessageWithoutAHeaderIsDeadLettered)
+{
+    std::string const text(200'000, 'x');
+    auto const to = connection.open_sender(name);
+    to.send(text).or_throw();
+    message m{text};
+    m.application_properties["k"] = 1;
+    to.send(m).or_throw();
+    auto const stream = to.stream();
+    stream.write_data(std::as_bytes(std::span{text}));
+    stream.finish().or_throw();
+
+    client::receiver_options own;
+    own.source.filter =
+        client::source_filters{.selector = "_AMQ_ORIG_ADDRESS = '" + name + "'"}.encoded();
+    auto const dead = connection.open_receiver("DLQ", own);
+    auto const from = connection.open_receiver(name);
+    for (int i = 0; i < 3; ++i) {
+        from.receive(30s).reject();
+        auto const d = dead.receive(30s);
+        EXPECT_TRUE(d.message().body_text() == text);
+        d.accept();
+    }
+    dead.close();
+}
+
+// ---- Broker-J
+
+struct BrokerJQueue : AnyBrokerQueue {
+    static void declare(std::string const& queue, std::string const& settings)
+    {
+        boost::asio::io_context io;
+        boost::asio::ip::tcp::socket http{io};
+        http.connect({boost::asio::ip::address_v4::loopback(),
+                      static_cast<std::uint16_t>(std::stoi(variable("BROKER_HTTP_PORT")))});
+        auto const request =
+            "PUT /api/latest/queue/default/default/" + queue
+            + " HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Basic Z3Vlc3Q6Z3Vlc3Q=\r\n"  // guest
+              "Content-Type: application/json\r\nContent-Length: "
+            + std::to_string(settings.size()) + "\r\n\r\n" + settings;
+        boost::asio::write(http, boost::asio::buffer(request));
+        std::string status(12, ' ');
+        boost::asio::read(http, boost::asio::buffer(status));
+        ASSERT_EQ(status, "HTTP/1.1 201");
+    }
+    void declare_for_twenty() const
+    {
+        declare(name, R"({"overflowPolicy":"REJECT","maximumQueueDepthMessages":20})");
+    }
+};
+
+TEST_F(BrokerJQueue, AConsumerThatPausesSkipsNothingOnANonDestructiveQueue)
+{
+    declare(name, R"({"ensureNondestructiveConsumers":true})");
+    expect_all_handled_despite_a_pause();
+    expect_content(range(0, 1'000));
+}
+
+TEST_F(BrokerJQueue, ARefusedMessageIsRejectedAndItsSenderGoesOn)
+{
+    declare_for_twenty();
+    fill(0, 20);
+    auto const to = connection.open_sender(name);
+    auto const refused = to.send("20");
+    EXPECT_TRUE(refused.rejected());
+    EXPECT_FALSE(refused.error().description.empty());
+    expect_content(range(0, 20));
+    message durable{"21"};
+    durable.header.durable = true;
+    EXPECT_TRUE(to.send(durable).rejected());  // by the memory store
+    EXPECT_TRUE(to.send("22").accepted());
+}
+
+TEST_F(BrokerJQueue, APipelineWithReconnectDoublesNothingInAFullQueue)
+{
+    declare_for_twenty();
+    numbers arrived;
+    auto const reading = connection.consume(
+        name, [&](client::delivery const& d) { arrived.push_back(number_of(d)); });
+    auto const to =
+        container.connect(url, {.reconnect = client::reconnect_options{}}).open_sender(name);
+    client::send_pipeline const pipeline{to};
+    for (int i = 0; i < 100; ++i) pipeline.push(std::to_string(i));
+    std::ignore = pipeline.flush();
+    auto const sent = to.counters();
+    EXPECT_EQ(sent.accepted + sent.rejected, 100u);
+    wait_until([&] { return reading.counters().accepted >= sent.accepted; });
+    reading.stop();
+    EXPECT_EQ(arrived.size(), sent.accepted);
+    EXPECT_TRUE(std::ranges::adjacent_find(arrived, std::greater_equal{}) == arrived.end());
+    expect_content({});
+}
+
+TEST_F(BrokerJQueue, ATransactionWithARefusedMessageFailsAsAWhole)
+{
+    declare(name + "full", R"({"overflowPolicy":"REJECT","maximumQueueDepthMessages":0})");
+    for (auto const only_state : {false, true}) {
+        auto const session = connection.begin();
+        auto const tx = session.begin_transaction();
+        auto options = tx.posting();
+        if (only_state)
+            options.posts = nullptr;
+        session.open_sender(name).send("0", options).or_throw();
+        EXPECT_TRUE(
+            code_of([&] { session.open_sender(name + "full").send("1", options).or_throw(); }));
+        EXPECT_EQ(code_of([&] { tx.commit(); }), error::transaction_rolled_back);
+        auto const next = session.begin_transaction();
+        session.open_sender(name).send("2", next.posting()).or_throw();
+        next.commit();
+        expect_content({2});
+    }
+}
+
+TEST_F(BrokerJQueue, ASenderThatListsRejectedItselfCommitsTheRest)
+{
+    declare_for_twenty();
+    client::sender_options options;
+    options.source.outcomes = {"amqp:accepted:list", "amqp:rejected:list"};
+    auto const to = connection.open_sender(name, options);
+    auto const tx = connection.default_session().begin_transaction();
+    for (int i = 0; i < 21; ++i)
+        EXPECT_EQ(to.send(std::to_string(i), tx.posting()).rejected(), i == 20);
+    tx.commit();
+    expect_content(range(0, 20));
+}
+
+TEST_F(BrokerJQueue, AHandlerThatThrowsReachesTheDeliveryLimit)
+{
+    declare(name + "dead", "{}");
+    declare(name, R"({"maximumDeliveryAttempts":3,"alternateBinding":{"destination":")" + name
+                      + R"(dead"}})");
+    fill(0, 1);
+    auto const from = connection.open_receiver(name);
+    from.on_message([](client::delivery const&) { throw std::runtime_error{"bad"}; });
+    EXPECT_EQ(number_of(connection.open_receiver(name + "dead").receive(20s)), 0);
+    EXPECT_EQ(from.counters().messages, 3u);
+}
+
+// ---- RabbitMQ 3
+
+using RabbitMq3Queue = AnyBrokerQueue;
+
+TEST_F(RabbitMq3Queue, AModifyOrADrainFailsOnlyItself)
+{
+    fill(0, 1);
+    auto const from = connection.open_receiver(name);
+    auto const d = from.receive(30s);
+    EXPECT_EQ(code_of([&] { d.modify(); }), error::invalid_state);
+    EXPECT_EQ(code_of([&] { from.drain(); }), error::invalid_state);
+    d.accept();
+    fill(1, 2);
+    EXPECT_EQ(number_of(from.receive(30s)), 1);
+}
+
+TEST_F(RabbitMq3Queue, ADispatcherRecoversAndClosesWithoutADrain)
+{
+    fill(0, 3);
+    auto const session = connection.begin();
+    dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
+    auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)));
+    d.start();
+    EXPECT_EQ(number_of(consumer.receive(30s)), 0);
+    d.recover();
+    EXPECT_EQ(number_of(consumer.receive(30s)), 0);
+    d.acknowledge();
+    d.close();
+    expect_content({1, 2});
+}
+
+TEST_F(RabbitMq3Queue, TheCommandReportsModifyAndEmptiesAQueueWithoutADrain)
+{
+    fill(0, 3);
+    EXPECT_FALSE(receives_with_command("-n 1 --ack modify"));
+    EXPECT_TRUE(receives_with_command("--drain"));
+    expect_content({});
+}
+
+}  // namespace
+}  // namespace sluice::test::special_queues
