@@ -58,6 +58,16 @@ TEST(StopToken, ThatIsStoppedAlreadyFailsACallWithoutEffect)
     EXPECT_EQ(to.counters().accepted, 1u);
 }
 
+TEST(StopToken, UntilStoppedServesACallThatHasNoOverloadForIt)
+{
+    client_rig rig;
+    auto const sleep = [&](std::stop_token const& stop) {
+        client::until_stopped const token{stop};
+        rig.connection.async_sleep(1h, token);
+    };
+    EXPECT_EQ(stopped(sleep, [] { std::this_thread::sleep_for(20ms); }), error::operation_aborted);
+}
+
 TEST(StopToken, WithdrawsASendThatWaitsForCredit)
 {
     client_rig rig;

@@ -119,6 +119,24 @@ TEST_F(RabbitMqManagement, ACancelledCallCompletesOnItsHandlersExecutor)
                 HasSubstr("inspect the queue 'q'"));
 }
 
+#ifdef __cpp_lib_jthread
+TEST_F(RabbitMqManagement, UntilStoppedBlocksACallUntilItsResultOrAStop)
+{
+    broker.plan("GET /queues/q", "");
+    std::stop_source source;
+    client::until_stopped const token{source.get_token()};
+    std::jthread const stopper{[&] {
+        broker.requests(1);
+        source.request_stop();
+    }};
+    EXPECT_THAT(text_of(error::operation_aborted, [&] { admin.async_get_queue("q", token); }),
+                HasSubstr("inspect the queue 'q'"));
+    EXPECT_THAT(text_of(error::operation_aborted, [&] { admin.async_delete_exchange("x", token); }),
+                HasSubstr("a stop was requested"));
+    EXPECT_EQ(admin.async_purge_queue("q", client::until_stopped{}), 3u);
+}
+#endif
+
 TEST_F(RabbitMqManagement, WorksAgainAfterATimeoutThatRevealsNoToken)
 {
     broker.plan("PUT /auth/tokens hush", "");
@@ -158,6 +176,7 @@ TEST_F(RabbitMqManagement, RestoresWhatWasNotDeletedInDependencyOrder)
 
 TEST_F(RabbitMqManagement, RestorationOverlapsItsRequestsAndMayOutlastTheConnectionsTimeout)
 {
+    connection.close();  // The fake broker keeps only its latest connection.
     connection = container.connect(
         broker.url(),
         {.timeout = 3s, .reconnect = client::reconnect_options{.initial_delay = 1ms}});

@@ -4,7 +4,9 @@
 
 #include <sluice/client/detail/reply.hpp>
 
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/io_context.hpp>
 #include <boost/asio/system_executor.hpp>
 #include <boost/asio/use_future.hpp>
 
@@ -101,5 +103,49 @@ auto spawn(executor fallback, composed<T> work, Token&& token)
         },
         token, std::move(fallback), std::move(work));
 }
+
+/// Runs `work` and the otherwise unused context `here` on the calling thread.
+template <class T>
+T run_to_completion(boost::asio::io_context& here, composed<T> work,
+                    boost::asio::cancellation_slot slot)
+{
+    require_blocking_allowed();
+    auto const waiting = mark_waiting();
+    std::exception_ptr failure;
+    std::optional<std::conditional_t<std::is_void_v<T>, std::tuple<>, T>> result;
+    boost::asio::co_spawn(
+        here, std::move(work),
+        boost::asio::bind_cancellation_slot(slot, [&](std::exception_ptr e, auto... value) {
+            failure = std::move(e);
+            result.emplace(std::move(value)...);
+        }));
+    here.run();
+    if (failure)
+        std::rethrow_exception(failure);
+    if (!result)
+        net::throw_error(make_error_code(error::operation_aborted), {});
+    if constexpr (!std::is_void_v<T>)
+        return std::move(*result);
+}
+
+#if defined(__cpp_lib_jthread) && defined(__cpp_exceptions)
+template <class T>
+T spawn(executor, composed<T> work, until_stopped token)
+{
+    boost::asio::io_context here;
+    boost::asio::cancellation_signal signal;
+    auto const cancel = [&] { signal.emit(boost::asio::cancellation_type::terminal); };
+    std::stop_callback const on_stop{token.stop, [&] { boost::asio::post(here, cancel); }};
+    try {
+        if (!token.stop.stop_requested())
+            return detail::run_to_completion(here, std::move(work), signal.slot());
+    } catch (boost::system::system_error const& e) {
+        // Asio throws its own code if the stop comes between two steps.
+        if (e.code() != boost::asio::error::operation_aborted)
+            throw;
+    }
+    net::throw_error(make_error_code(error::operation_aborted), "a stop was requested");
+}
+#endif
 
 }  // namespace sluice::client::detail
