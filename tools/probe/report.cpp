@@ -9,12 +9,23 @@
 namespace sluice::tools::probe {
 namespace {
 
-std::string checks_of(outcome const& o, std::string_view quote = {})
+std::string checks_of(outcome const& o)
 {
     std::string out;
-    for (auto const& f : o.faults)
-        out += fmt::format("{}{}{}{}", out.empty() ? "" : ", ", quote, f.check, quote);
+    for (auto const& f : o.faults) out += fmt::format("{}{}", out.empty() ? "" : ", ", f.check);
     return out;
+}
+
+/// Scripts look for a check under its own name or under the auditor's, so this lists both.
+std::string checks_json(outcome const& o)
+{
+    std::string out;
+    for (auto const& f : o.faults) out += fmt::format("{}\"{}\"", out.empty() ? "" : ", ", f.check);
+    for (auto const& f : o.faults)
+        for (auto const rule : f.auditor_rules)
+            if (rule != f.check)
+                out += fmt::format(", \"{}\"", rule);
+    return fmt::format("[{}]", out);
 }
 
 markup verdict_tag(verdict v)
@@ -76,7 +87,7 @@ void report::add(test_result result)
                         .add("section", result.section)
                         .add("title", result.title)
                         .add("result", name(o.worst()))
-                        .add_json("checks", "[" + checks_of(o, "\"") + "]")
+                        .add_json("checks", checks_json(o))
                         .add("note", o.note)
                         .add("seconds", result.seconds)
                         .add("settings", result.settings)

@@ -7,6 +7,7 @@
 #include <array>
 #include <chrono>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -58,6 +59,7 @@ struct fault {
     std::uint64_t seed = 0;  ///< without a script: of the client's connection
     std::string settings{};  ///< of that connection
     bool expected = false;
+    std::set<std::string_view> auditor_rules{};  ///< the broken rules that `check` stands for
 
     bool needs_replay() const noexcept { return evidence != evidence::frames; }
 };

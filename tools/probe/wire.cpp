@@ -107,13 +107,18 @@ void audited_wire::collect_findings()
         if (f.direction != peer_) {
             audited_.otherwise = verdict::inconclusive;
             audited_.note = "the probe's own frame broke a rule: " + f.text();
-        } else if (auto found = fault_of(f); audited_.find(found.check) == nullptr) {
+            continue;
+        }
+        auto found = fault_of(f);
+        auto known = std::ranges::find(audited_.faults, found.check, &fault::check);
+        if (known == audited_.faults.end()) {
             found.diagram = setup_.with_grounds(history_.diagram(&f), f);
             if (found.check == checks::receiver_count.name)
                 found.text += fmt::format("; the sender attached with initial-delivery-count {}",
                                           setup_.initial_delivery_count(f));
-            audited_.faults.push_back(std::move(found));
+            known = audited_.faults.insert(known, std::move(found));
         }
+        known->auditor_rules.insert(f.rule_name());
     }
 }
 
