@@ -37,7 +37,7 @@ class Runner(unittest.TestCase):
     def test_each_property_has_its_own_number_of_cases_unless_one_is_given(self):
         output = self.output('Holds')
         self.assertIn('New.Holds (1,000 cases', output)
-        self.assertRegex(output, r'HandlerOrder.Holds \(\d\d+,000 cases')
+        self.assertRegex(output, r'HandlerOrder.Holds \((?!1,)\d+,000 cases')
         self.assertIn('2 passed, 0 failed, 0 skipped; 14 cases', self.output('--cases', '7', 'Holds'))
 
     def test_the_printed_command_repeats_one_failure(self):
