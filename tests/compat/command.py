@@ -1,4 +1,4 @@
-"""Checks that the command still has every flag, JSON key and metric in command.txt, and reads the frozen users file.
+"""Checks that the command has every flag, JSON key, name and metric in command.txt, and reads the frozen users file.
 
     command.py SLUICE [--record]
 """
@@ -12,6 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+import probe_names
 from processes import Server, node, run
 
 HERE = Path(__file__).resolve().parent
@@ -21,6 +22,8 @@ SUBCOMMANDS = ['', 'node', 'send', 'recv', 'bench', 'audit', 'passwd', 'move', '
                *(f'rabbitmq {verb}' for verb in ('declare', 'bind', 'unbind', 'purge', 'delete', 'stat'))]
 MESSAGE = ('--subject s -P flag=true -P count=5 -P price=2.50 -P name=x --durable --priority 7 --message-id id-{} '
            '--correlation-id c --to t --reply-to r --content-type text/plain --group-id g').split()
+# Scripts compare the values of these keys. The auditor's `rule` is a name too, but the probe's is a sentence.
+NAME_KEYS = {'answer', 'check', 'checks', 'direction', 'performative', 'result', 'severity', 'type'}
 
 
 def describe(path, value, exact):
@@ -33,10 +36,22 @@ def describe(path, value, exact):
         yield f'{path}: {"number" if type(value) in (int, float) else type(value).__name__}'
 
 
+def name_values(path, value, name_keys):
+    if isinstance(value, dict):
+        for key, member in value.items():
+            yield from name_values(f'{path}.{key}', member, name_keys)
+    elif isinstance(value, list):
+        for member in value:
+            yield from name_values(path, member, name_keys)
+    elif path.rpartition('.')[2] in name_keys:
+        yield f'{path} = {json.dumps(value)}'
+
+
 def keys(name, output, exact=False):
-    """One line per key of JSON-lines output, with its type or, if `exact`, its value."""
+    """One line per key of JSON-lines output, with its type or, if `exact`, its value; and one per name."""
     for document in map(json.loads, output.splitlines()):
         yield from describe(f'json {name} {document.get("event", "")}', document, exact)
+        yield from name_values(f'name {name} ', document, NAME_KEYS | ({'rule'} if name.startswith('audit') else set()))
 
 
 def flags(sluice):
@@ -81,7 +96,7 @@ def operations(sluice, url):
     yield from keys('node-list', run(sluice, 'node', 'list', url, '--json'))
     yield from keys('node-stat', run(sluice, 'node', 'stat', f'{url}/to', '--json'))
     yield from keys('node-purge', run(sluice, 'node', 'purge', f'{url}/to', '--json'))
-    yield from keys('probe', run(sluice, 'probe', url, '--case', '1', '--json'))
+    yield from keys('probe', run(sluice, 'probe', url, '--case', '1', '--timeout', '30', '--json'))
 
 
 def audit(sluice, port):
@@ -91,6 +106,16 @@ def audit(sluice, port):
             client.sendall(b'AMQP\0\1\0\0' + bytes.fromhex('0000000c 02000000 00531845'))  # close before open
             proxy.wait_for('"rule"')
         yield from keys('audit', proxy.stop(status=1).splitlines()[0])
+
+
+def checks(sluice):
+    yield from keys('audit-rules', run(sluice, 'audit', '--rules', '--json'))
+    yield from probe_names.declared_names()
+    yield from keys('probe-listen', probe_names.with_wrong_counts(sluice, 5, -5))
+    for name, offset in ('ahead', 5), ('back', -5):
+        records = map(json.loads, probe_names.with_wrong_counts(sluice, offset).splitlines())
+        result = next(record for record in records if record['type'] == 'result')
+        assert result['checks'] == ['receiver-delivery-count', f'delivery-count-{name}'], result
 
 
 def metrics(port):
@@ -119,6 +144,7 @@ def users(sluice, folder):
 
 def observe(sluice, folder):
     yield from flags(sluice)
+    yield from checks(sluice)
     yield from users(sluice, folder)
     with node(sluice, '--stats', '--metrics', '127.0.0.1:0', '--queue', 'q:length_max=9,full=withhold') as server:
         yield from messages(sluice, f'amqp://127.0.0.1:{server.port()}', folder)

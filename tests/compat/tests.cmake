@@ -6,7 +6,7 @@ find_program(SLUICE_SYSTEM_PYTHON python3 HINTS /usr/bin)
 mark_as_advanced(SLUICE_SYSTEM_PYTHON)
 
 if(NOT (TARGET sluice_shared AND TARGET sluice_command AND SLUICE_INSTALL AND SLUICE_EXAMPLES) OR BUILD_SHARED_LIBS)
-    foreach(name IN ITEMS interface command build examples broker_features)
+    foreach(name IN ITEMS interface checks_find_each_break command build examples broker_features)
         sluice_skip_test(compat.${name} compat "both libraries, the command and the examples (preset release)")
     endforeach()
     return()
@@ -15,6 +15,7 @@ endif()
 add_test(NAME compat.interface
     COMMAND ${SLUICE_SYSTEM_PYTHON} -B ${compat}/interface.py ${PROJECT_SOURCE_DIR}/include
         $<TARGET_FILE:sluice_shared>)
+add_test(NAME compat.checks_find_each_break COMMAND ${SLUICE_SYSTEM_PYTHON} -B ${compat}/checks_test.py)
 add_test(NAME compat.command COMMAND Python3::Interpreter -B ${compat}/command.py $<TARGET_FILE:sluice_command>)
 
 # Today's examples are already compiled, and only need linking against the installed libraries.
@@ -32,4 +33,4 @@ set_tests_properties(compat.build PROPERTIES FIXTURES_SETUP compat_examples COST
     ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864)  # compiles faster
 set_tests_properties(compat.examples compat.broker_features PROPERTIES FIXTURES_REQUIRED compat_examples)
 set_tests_properties(compat.interface compat.command compat.build compat.examples compat.broker_features
-    PROPERTIES LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77)
+    compat.checks_find_each_break PROPERTIES LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77)

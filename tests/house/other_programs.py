@@ -20,6 +20,7 @@ from processes import Server, node, run  # noqa: E402
 
 SOURCES = ROOT / 'tests/house/other_programs'
 OLD_BOOST = Path(os.environ.get('XDG_CACHE_HOME') or Path.home() / '.cache', 'sluice/boost-1.74')
+CLANG = os.environ.get('CLANG', 'clang++')
 LINKAGES = ('static', 'shared')
 WARNINGS = ('-Wall', '-Wextra', '-Wpedantic', '-Wconversion', '-Werror')
 CMAKE, BUILD, COMPILER, SLUICE, TEST = sys.argv[1:]
@@ -45,7 +46,7 @@ class Installed:
         packages = next(self.prefix.rglob('sluice.pc')).parent
         flags = ('pkg-config', f'--with-path={packages}')
         self.cflags = run(*flags, '--cflags', 'sluice').split()
-        self.libraries = {'static': run(*flags, '--libs', 'sluice-node').split(),
+        self.libraries = {'static': run(*flags, '--libs', 'sluice-node', 'sluice-audit').split(),
                           'shared': [*run(*flags, '--libs', 'sluice').split(), f'-Wl,-rpath,{packages.parent}']}
 
     def compile(self, name, options, compiler=COMPILER):
@@ -94,19 +95,27 @@ class Installed:
                 for function in named:
                     assert f'{function}[abi:needs_Sluice_built_with{name}]' in errors, errors
 
-    def views_work(self, options):
-        self.build('views', options)
+    def runs(self, name, options):
+        self.build(name, options)
         for linkage in LINKAGES:
             run(f'./{linkage}')
+
+    def works_without_exceptions(self):
+        self.build('no_exceptions', '-fno-exceptions')
+        for linkage in LINKAGES:
+            done = subprocess.run([f'./{linkage}', self.url], capture_output=True, text=True, timeout=60)
+            assert (done.returncode, done.stdout) == (0, 'received hello\n') and '-fno-exceptions' in done.stderr, done
 
 
 def compiler_options(sluice):
     sluice.is_logged('-fno-rtti', '-fno-rtti')
     sluice.is_logged('-DBOOST_ASIO_ENABLE_HANDLER_TRACKING', 'BOOST_ASIO_ENABLE_HANDLER_TRACKING')
     sluice.stops_the_linker('-D_GLIBCXX_DEBUG', '_GLIBCXX_DEBUG', ['message_writer::grow'])
-    sluice.views_work('-D_GLIBCXX_DEBUG')
+    sluice.runs('views', '-D_GLIBCXX_DEBUG')
+    sluice.runs('checker', '-D_GLIBCXX_DEBUG')
     sluice.works('-DBOOST_ASIO_NO_DEPRECATED -D_GLIBCXX_ASSERTIONS -fvisibility=hidden')
-    sluice.views_work('-fno-exceptions -fno-rtti')
+    sluice.runs('views', '-fno-exceptions -fno-rtti')
+    sluice.works_without_exceptions()
     for header in ('client/lean.hpp', 'engine/connection.hpp', 'node/node.hpp', 'audit/finding.hpp'):
         sluice.stops_the_compiler('-std=c++17', header, 'Sluice needs C++20')
     run(COMPILER, '-std=c++17', *sluice.cflags, '-fsyntax-only', ROOT / 'tests/house/consumer/main.cpp')
@@ -123,14 +132,14 @@ def rare_compiler_options(sluice):
                        SOURCES / 'send_receive.cpp')
     assert old_executors in re.search(' error: .*', errors)[0], errors
     sluice.stops_the_linker('-D_GLIBCXX_USE_CXX11_ABI=0', '_GLIBCXX_USE_CXX11_ABI_0', ['checker::checker'])
-    sluice.views_work('-D_GLIBCXX_USE_CXX11_ABI=0')
+    sluice.runs('views', '-D_GLIBCXX_USE_CXX11_ABI=0')
     sluice.works('-O2 -DBOOST_ASIO_NO_TS_EXECUTORS -DBOOST_ASIO_DISABLE_KQUEUE')
-    if not (shutil.which('clang++-16') and Path('/usr/include/liburing.h').exists()):
-        skip('clang-16, libc++-16-dev and liburing-dev')
+    if not (shutil.which(CLANG) and Path('/usr/include/liburing.h').exists()):
+        skip('clang, libc++-dev and liburing-dev')
     sluice.is_logged('-DBOOST_ASIO_HAS_IO_URING -luring', 'BOOST_ASIO_HAS_IO_URING')
     # libc++ 16 cannot order arrays, so the default comparison of uuid gives a warning.
     sluice.stops_the_linker('-stdlib=libc++ -Wno-defaulted-function-deleted', '_libcxx', ['checker::checker'],
-                            compiler='clang++-16')
+                            compiler=CLANG)
 
 
 def library_without_rtti(sluice):
@@ -158,7 +167,17 @@ def plugin(sluice):
 
     with_cxx_interface(configure, example)
     from_c(example, library)
+    frozen_plugin(configure, example)
     beside_old_boost(library, sluice.url)
+
+
+def frozen_plugin(configure, example):
+    """The released example needs a build of its own only if the current one differs from it."""
+    frozen = ROOT / 'tests/compat/examples/5c755a4/plugin'
+    if any(file.read_bytes() != (example / file.name).read_bytes() for file in frozen.iterdir()):
+        run(*configure, '-S', frozen, '-B', 'frozen', f'-DCMAKE_CXX_FLAGS={" ".join(WARNINGS)}')
+        run(CMAKE, '--build', 'frozen', timeout=600)
+        from_c(frozen, Path('frozen/libmetrics.so').resolve())
 
 
 def with_cxx_interface(configure, example):
