@@ -52,10 +52,17 @@ std::vector<std::string> const other_conditions{"",
                                                 "amqp:transaction:rollback",
                                                 "amqp:transaction:timeout"};
 
-std::string any_other_condition()
+/// A detach without an error is how a server says that it is done.
+bool completes_link(level how, std::string const& condition)
 {
-    return *rc::gen::inRange(0, 4) == 0 ? "x:" + std::to_string(*rc::gen::arbitrary<unsigned>())
-                                        : *rc::gen::elementOf(other_conditions);
+    return how == level::detach && condition.empty();
+}
+std::string any_other_condition(level how)
+{
+    auto const listed = *rc::gen::elementOf(other_conditions);
+    return completes_link(how, listed) || *rc::gen::inRange(0, 4) == 0
+               ? "x:" + std::to_string(*rc::gen::arbitrary<unsigned>())
+               : listed;
 }
 level any_level() { return static_cast<level>(*rc::gen::element(0, 1, 2)); }
 
@@ -230,6 +237,8 @@ TEST(Objections, TheServiceResumesAfterEveryConditionThatIsNotFinal)
     scene s;
     for (auto const how : levels)
         for (auto const& condition : other_conditions) {
+            if (completes_link(how, condition))
+                continue;
             s.how = how;
             s.with.condition = condition;
             s.object();
@@ -260,7 +269,7 @@ RC_GTEST_PROP(Objections, ABusyServiceResumesAfterASeriesOfThem, ())
     scene s{*rc::gen::arbitrary<unsigned>(), {}, *rc::gen::arbitrary<bool>() ? "RabbitMQ" : ""};
     for (auto left = *rc::gen::element(1, 2, 4); left > 0; --left) {
         s.how = any_level();
-        s.with.condition = any_other_condition();
+        s.with.condition = any_other_condition(s.how);
         auto const in_flight = *rc::gen::element(0, 1, 5);
         for (int i = 0; i < in_flight; ++i) s.send(s.sender, "busy");
         s.object();
@@ -279,7 +288,7 @@ RC_GTEST_PROP(Objections, APeerThatFailsForEverCausesNoFastLoop, ())
         again.urls = {"127.0.0.1:2"};
     scene s{*rc::gen::arbitrary<unsigned>(), again, *rc::gen::arbitrary<bool>() ? "RabbitMQ" : ""};
     s.how = any_level();
-    s.with.condition = any_other_condition();
+    s.with.condition = any_other_condition(s.how);
     auto const at_attach = *rc::gen::arbitrary<bool>();
     (at_attach ? s.objects_to_attach : s.objects_to_message) = [](auto&) { return true; };
     s.object();

@@ -94,7 +94,7 @@ struct machine {
 
 TEST(LinkRecovery, EveryStateMeetsEveryEvent)
 {
-    // Events: attach, attached, interrupt, detached (closed, no error), message_refused, failed,
+    // Events: attach, attached, interrupt, detached (no error), message_refused, failed,
     // timer, session_lost, lost.
     constexpr auto retry = "backing_off retry";
     std::vector<std::array<char const*, 9>> const rows{

@@ -396,9 +396,10 @@ bool link_core::recover_from_detach(std::error_code code)
         is_named
         || (core().recovers() && recovery_.state() == recovery_state::attached
             && blame_a_call(std::array{shared_from_this()}, why) && core().note_blamed_call());
+    auto const closed = engine_link_->closed_by_peer() && code != error::session_ended_by_peer;
     auto const action = of_message
                             ? recovery_.on_message_refused(attempt_that_failed(why), core().now())
-                            : recovery_.on_detached(attempt_that_failed(why), core().now());
+                            : recovery_.on_detached(attempt_that_failed(why), core().now(), closed);
     if (is_named && action.what == kind::retry)
         on_objection({.ends_session = code == error::session_ended_by_peer}, why);
     if (renewing && action.what == kind::attach)

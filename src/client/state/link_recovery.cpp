@@ -62,7 +62,7 @@ bool link_recovery::on_interrupt(recovery_state how)
     return true;
 }
 
-recovery_action link_recovery::on_detached(failed_attempt failure, clock_time now)
+recovery_action link_recovery::on_detached(failed_attempt failure, clock_time now, bool closed)
 {
     using enum recovery_action::kind;
     assert(accepts(event::detached));
@@ -77,7 +77,8 @@ recovery_action link_recovery::on_detached(failed_attempt failure, clock_time no
         return release({.what = retry, .delay = options_->initial_delay});
     if (latest_.early)
         return release({.what = attach});
-    auto const transient = is_transient(*failure.why);
+    auto const is_complete = closed && why.empty() && !peer_.never_completes_links;
+    auto const transient = !is_complete && is_transient(*failure.why);
     last_refusal_ = failure.why;
     return release(back_off(std::move(failure), transient, now));
 }

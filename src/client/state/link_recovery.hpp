@@ -89,7 +89,8 @@ public:
     /// @returns false if the link is being detached already
     bool on_interrupt(recovery_state how);
     /// The peer has detached or refused a link that is still wanted.
-    recovery_action on_detached(failed_attempt failure, clock_time now);
+    /// @param closed the detach has closed the link, and no end or close has followed
+    recovery_action on_detached(failed_attempt failure, clock_time now, bool closed = false);
     /// The peer has detached a sender, or ended its session, because of a message.
     recovery_action on_message_refused(failed_attempt failure, clock_time now);
     /// The engine cannot take an attach for now.

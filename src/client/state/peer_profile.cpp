@@ -95,6 +95,8 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.drops_transactional_outcomes_on_detach = classic;
     p.withholds_rolled_back = classic;
     p.silence_needs_new_connection = broker_j;
+    p.never_completes_links =
+        rabbitmq || broker_j || classic || artemis || peer.product.ends_with("-router");
     return p;
 }
 

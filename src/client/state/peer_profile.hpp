@@ -122,6 +122,8 @@ struct peer_profile {
     bool attach_can_stall_session = false;
     /// It never answers an attach that crosses the end of the link's previous connection.
     bool silence_needs_new_connection = false;
+    /// Its sources have no last message, so a closing detach without an error is an interruption.
+    bool never_completes_links = false;
 
     /// Why a receiver that asked to browse would consume instead; empty if it would not.
     std::string why_browsing_consumes(terminus const& asked, terminus const& granted) const;
