@@ -298,6 +298,12 @@ void connection::on_open(bytes_view body)
     remote_bytes_.assign(body.begin(), body.end());
     if (auto text = detail::fault_of(remote_bytes_, remote_); !text.empty())
         return fail(error::invalid_value, condition::decode_error, std::move(text));
+    // Broker-J 10.1 refuses a connection with such an open, and gives the reason in its close.
+    if (!options_.listener && remote_.max_frame_size == 0 && remote_.channel_max == 0
+        && step(connection_event::receive_open)) {
+        close_announced_ = true;
+        return;
+    }
     if (remote_.max_frame_size < frame_size_min_max)
         return fail(error::invalid_value, condition::invalid_field,
                     "open.max-frame-size is " + std::to_string(remote_.max_frame_size)
@@ -326,6 +332,9 @@ void connection::on_open(bytes_view body)
 
 void connection::on_begin(std::uint16_t channel, bytes_view body)
 {
+    if (remote_.max_frame_size == 0)
+        return fail(error::invalid_value, condition::invalid_field,
+                    "open.max-frame-size is 0; at least 512 is required [2.7.1]");
     sluice::begin b;
     if (auto text = detail::fault_of(body, b); !text.empty())
         return fail(error::invalid_value, condition::decode_error, std::move(text));

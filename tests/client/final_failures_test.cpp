@@ -63,5 +63,31 @@ TEST(DetachWithoutError, IsRetriedIfAnEndFollows)
     EXPECT_EQ(rig.peer.skip_to<attach>()->name, sender.name());
 }
 
+/// Broker-J sends such an open before the close with which it refuses a connection.
+void open_without_limits(scripted_peer& peer)
+{
+    auto const properties = naming("Apache Qpid Broker-J Core");
+    peer.open_connection(
+        {.container_id = "p", .max_frame_size = 0, .channel_max = 0, .properties = {properties}});
+}
+
+TEST(OpenWithoutLimits, IsInvalidUnlessACloseFollows)
+{
+    for (auto const closes : {true, false}) {
+        scripted_peer peer;
+        client::container container;
+        auto call = in_background(
+            [&] { return container.connect(peer.url(), {.audit = client::audit_mode::off}); });
+        open_without_limits(peer);
+        if (closes)
+            peer.send(close{.error = error_view{.condition = "amqp:not-allowed"}});
+        else
+            peer.send(begin{});
+        auto const result = get(call);
+        EXPECT_EQ(result.code, closes ? error::connection_closed_by_peer : error::invalid_value);
+        EXPECT_THAT(result.what, HasSubstr(closes ? "amqp:not-allowed" : "max-frame-size is 0"));
+    }
+}
+
 }  // namespace
 }  // namespace sluice::test::final_failures_test

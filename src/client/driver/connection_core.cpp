@@ -15,6 +15,11 @@ std::uint32_t as_engine_time(milliseconds time, std::int64_t least)
         std::clamp<std::int64_t>(time.count(), least, std::numeric_limits<std::int32_t>::max()));
 }
 
+std::shared_ptr<bytes const> encoded_remote_open(engine::connection const& of)
+{
+    return std::make_shared<bytes const>(encoded(of.remote_open()));
+}
+
 amqp_error refusal_of_incoming(char const* what)
 {
     return {.condition = condition::not_allowed,
@@ -201,7 +206,7 @@ void connection_core::on_dialed(net::connect_result r)
 
 void connection_core::note_remote_open()
 {
-    set_shared(remote_open_, std::make_shared<bytes const>(encoded(engine().remote_open())));
+    set_shared(remote_open_, encoded_remote_open(engine()));
     profile_ = profile_of(remote());
     // A selector cannot be split over frames. An answer that is too large would end the connection.
     engine().allow_attach_size(profile_.overruns_frame_size
@@ -565,7 +570,10 @@ void connection_core::decide_recovery(failure_ptr const& why)
     dialer::circumstances const known{
         .credentials_spent = login_ended && login_.has_new_credentials(),
         .begins_unanswered = !any_begun && std::ranges::any_of(sessions_, &endpoint::away),
-        .call_blamed = blame_a_call(links, why)};
+        .call_blamed = blame_a_call(links, why),
+        .may_be_stopped =
+            pump_ && phase() != detail::phase::open && engine().closed_by_peer()
+            && profile_of(read_open(encoded_remote_open(engine()))).refuses_open_while_stopped};
     if (known.call_blamed && note_blamed_call())
         dialer_->forgive();
     reports_.on_failure(dialer_->decide(why, known, now()));

@@ -77,7 +77,9 @@ retry_schedule::proposal dialer::propose(failure_ptr const& why, circumstances k
         hosts_.advance();
     // The peer may not have noticed yet that our previous connection is gone.
     auto const is_own_id = has_connected_ && is_container_id_in_use(why->error);
-    auto const passes = is_own_id || known.call_blamed || (known.credentials_spent && is_first);
+    auto const passes = is_own_id || known.call_blamed
+                        || (known.may_be_stopped && !redirection_of(why->error))
+                        || (known.credentials_spent && is_first);
     auto const was_working = established_at_ && !known.begins_unanswered;
     auto const scope = passes ? fault_scope::moment : scope_of(*why, was_working);
     if (was_working) {

@@ -17,6 +17,7 @@ public:
             false;  ///< the peer ended the login, and there are new credentials
         bool begins_unanswered = false;  ///< the peer has answered nothing but the open
         bool call_blamed = false;        ///< one call caused it, and has failed
+        bool may_be_stopped = false;     ///< see peer_profile::refuses_open_while_stopped
     };
 
     dialer(connection_options const& options, std::vector<net::url> urls)

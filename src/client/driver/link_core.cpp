@@ -559,9 +559,12 @@ void link_core::lose(loss what)
         return on_ended(failure());
     if (phase() == detail::phase::closing)
         return on_ended(closed_locally());
-    if (!may_come_back())
-        return on_ended(make_failure(make_error_code(sluice::error::connection_lost),
-                                     refers_to() + " ended with its connection"));
+    if (!may_come_back()) {
+        assert(what == loss::connection);
+        auto const cause = core().why_closed({});
+        return on_ended(
+            make_failure(make_error_code(error::connection_lost), cause->text, cause->error));
+    }
     if (what == loss::connection)
         recovery_.on_lost(core().is_moving());
     if (engine_link_ || what != loss::link)  // away already: what waits may not outlive both

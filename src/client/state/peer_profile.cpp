@@ -97,6 +97,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.silence_needs_new_connection = broker_j;
     p.never_completes_links =
         rabbitmq || broker_j || classic || artemis || peer.product.ends_with("-router");
+    p.refuses_open_while_stopped = broker_j;
     return p;
 }
 
@@ -106,11 +107,15 @@ bool is_unavailable_on_host(amqp_error const& why) noexcept
     return why.description.find("running replica") != std::string::npos;
 }
 
-std::string_view remedy_for(amqp_error const& why) noexcept
+std::string remedy_for(amqp_error const& why)
 {
     if (is_container_id_in_use(why))
         return "the peer allows one connection for each container id; give this one its own "
                "connection_options::container_id";
+    constexpr std::string_view unknown = "Unknown hostname in connection open: 'vhost:";
+    if (auto const& text = why.description; text.starts_with(unknown) && text.ends_with('\''))
+        return "vhost is for RabbitMQ; select a virtual host of Broker-J with ?hostname="
+               + text.substr(unknown.size(), text.size() - unknown.size() - 1);
     if (why.description.find("amqp_address_v1_not_permitted") == std::string::npos)
         return {};
     return "this RabbitMQ takes no plain addresses, which is the default from 4.3; declare the "

@@ -124,6 +124,8 @@ struct peer_profile {
     bool silence_needs_new_connection = false;
     /// Its sources have no last message, so a closing detach without an error is an interruption.
     bool never_completes_links = false;
+    /// It refuses an open for a stopped virtual host as it does for a missing or forbidden one.
+    bool refuses_open_while_stopped = false;
 
     /// Why a receiver that asked to browse would consume instead; empty if it would not.
     std::string why_browsing_consumes(terminus const& asked, terminus const& granted) const;
@@ -141,6 +143,6 @@ bool is_exchange(terminus const& t) noexcept;
 bool is_unavailable_on_host(amqp_error const& why) noexcept;
 
 /// What to do about a broker's error that does not say so itself; empty if nothing is known.
-std::string_view remedy_for(amqp_error const& why) noexcept;
+std::string remedy_for(amqp_error const& why);
 
 }  // namespace sluice::client::detail
