@@ -6,7 +6,6 @@
 #include <sluice/client/trace_context.hpp>
 #include <sluice/dispatch/transacted_session.hpp>
 #include <sluice/node/node.hpp>
-#include <sluice/test/fake_peer.hpp>
 #include <sluice/test/memory_network.hpp>
 
 #include <boost/asio/bind_cancellation_slot.hpp>
@@ -372,32 +371,6 @@ void in_memory(client::container& container)
     listener.stop();
 }
 
-void played(client::container& container)
-{
-    client::error_code told;
-    // [played]
-    sluice::test::memory_network const network;
-    sluice::test::fake_peer peer{network};
-    auto connecting = std::async(std::launch::async,
-                                 [&] { return container.connect(peer.url(), network.client()); });
-    peer.open_connection();
-    auto const connection = connecting.get();
-    auto sending =
-        std::async(std::launch::async, [&] { return connection.open_sender("q").send("hello"); });
-    peer.begin_session();
-    peer.attach_link();
-    peer.grant(1, 0);
-    peer.expect<sluice::transfer>();
-    peer.shut();  // Disconnect without an outcome.
-    try {
-        sending.get();
-    } catch (boost::system::system_error const& e) {
-        told = e.code();  // error::outcome_unknown
-    }
-    // [played]
-    expect(told == sluice::error::outcome_unknown, "nobody knows the outcome");
-}
-
 void audited(client::container& container, std::string const& url)
 {
     std::ofstream log{"/dev/null"};
@@ -439,7 +412,6 @@ try {
     audited(container, url);
     embedded(container);
     in_memory(container);
-    played(container);
     connection.close();
     std::cout << "all guides hold\n";
 } catch (std::exception const& e) {

@@ -32,3 +32,11 @@ if(TARGET example_libuv_loop)
     add_test(NAME example.libuv_loop COMMAND example_libuv_loop)
     set_tests_properties(example.libuv_loop PROPERTIES LABELS example TIMEOUT 60)
 endif()
+if(TARGET rapidcheck AND TARGET sluice_test)
+    sluice_add_program(guide_property NAME property FOLDER examples
+        SOURCES ${PROJECT_SOURCE_DIR}/examples/testing/property.cpp LIBRARIES sluice_test rapidcheck)
+    sluice_compile_quickly(guide_property)
+    add_test(NAME example.property_fails_and_shrinks COMMAND guide_property)
+    set_tests_properties(example.property_fails_and_shrinks PROPERTIES LABELS example TIMEOUT 120
+        ENVIRONMENT RC_PARAMS=seed=1 PASS_REGULAR_EXPRESSION "Falsifiable.*\n.10.\n")
+endif()

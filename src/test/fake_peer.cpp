@@ -126,6 +126,25 @@ private:
     std::optional<pipe_pair> pipes_;
 };
 
+/// Follows the session on channel 0 through the whole frames at the start of `frames`. [2.5.6]
+std::uint32_t next_outgoing_id_after(bytes_view frames, std::uint32_t id)
+{
+    while (frames.size() >= frame_header_size) {
+        auto const header = read_frame_header(frames.data());
+        if (header.size < frame_header_size || header.size > frames.size())
+            break;
+        auto body = frames.first(header.size).subspan(frame_header_size);
+        frames = frames.subspan(header.size);
+        if (header.channel != 0 || body.empty())
+            continue;
+        if (peek_descriptor(body) == composite_traits<transfer>::descriptor)
+            ++id;
+        else if (begin b; !decode(body, b))
+            id = b.next_outgoing_id.value();
+    }
+    return id;
+}
+
 }  // namespace
 
 fake_peer::fake_peer(memory_network const& on, std::chrono::milliseconds patience)
@@ -159,7 +178,11 @@ void fake_peer::connect_to(std::uint16_t port)
     sent_ = 0;
 }
 
-void fake_peer::send_octets(bytes_view octets) { transport_->write(octets); }
+void fake_peer::send_octets(bytes_view octets)
+{
+    transport_->write(octets);
+    sent_ = next_outgoing_id_after(octets, sent_);
+}
 
 void fake_peer::expect_header(protocol_id id)
 {
@@ -236,7 +259,10 @@ void fake_peer::grant(std::uint32_t credit, std::uint32_t next_incoming_id, hand
 
 void fake_peer::deliver(std::uint32_t id, bytes_view payload, bool settled, handle h, bool more)
 {
-    std::array<std::byte, 1> const tag{static_cast<std::byte>(id)};
+    bytes tag;  // big-endian, without leading zeros
+    for (int shift = 24; shift >= 0; shift -= 8)
+        if (id >> shift != 0 || shift == 0)
+            tag.push_back(static_cast<std::byte>(id >> shift));
     send(transfer{.handle = h,
                   .delivery_id = delivery_number{id},
                   .delivery_tag = bytes_view{tag},
@@ -244,7 +270,6 @@ void fake_peer::deliver(std::uint32_t id, bytes_view payload, bool settled, hand
                   .settled = settled,
                   .more = more},
          0, payload);
-    ++sent_;
 }
 
 void fake_peer::settle(std::uint32_t first, std::uint32_t last, bytes_view state)
