@@ -196,23 +196,22 @@ TEST(Stream, OneReadTakesAllTheFramesThatHaveCome)
 
 TEST(Stream, NarrowsOnlyTheDefaultSessionWindow)
 {
-    for (auto const window : {2048u, 2047u}) {
+    bytes const part(4096);
+    auto const renewal_of = [&](std::uint32_t window) {
         client_rig rig{{.incoming_window = window}};
         client::receiver_options o;
         o.streamed = true;
         o.stream_buffer_max = 16u << 20;
         auto const receiver = rig.receiver(o);
         rig.peer.skip_to<flow>();
-        auto const began = std::chrono::steady_clock::now();
-        bytes const part(4096);
         for (auto i = 0u; i < window; ++i) rig.peer.deliver(0, part, false, {}, true);
-        auto const renewed = rig.peer.skip_to<flow>()->incoming_window;
-        // A pause of a second would end the narrowing.
-        auto const paused = std::chrono::steady_clock::now() - began >= std::chrono::seconds{1};
-        if (window != 2048 || !paused) {
-            EXPECT_EQ(renewed, window == 2048 ? (1u << 20) / part.size() : window);
-        }
-    }
+        return rig.peer.skip_to<flow>()->incoming_window;
+    };
+    EXPECT_EQ(renewal_of(2047), 2047u);
+    // A pause of a second between two frames ends the narrowing, so a stalled run is repeated.
+    auto renewed = renewal_of(2048);
+    for (int i = 0; i < 5 && renewed == 2048; ++i) renewed = renewal_of(2048);
+    EXPECT_EQ(renewed, (1u << 20) / part.size());
 }
 
 TEST(Stream, AnAbortedDeliveryEndsItsReader)
