@@ -107,6 +107,13 @@ class Clients(unittest.TestCase):
         for name in 'delivery-count-back', 'delivery-count-ahead':
             self.assertEqual(results(listen(count_from_zero, '--ignore', name, seed=min(found))[1]), ['unsupported'])
 
+    def test_a_failure_with_high_ids_suggests_zero_ids(self) -> None:
+        def crash(client: Client) -> None:
+            client.close(amqp.error('amqp:internal-error', 'overflow'))
+        runs = listen(crash, seed=1), listen(crash, '--zero-ids', seed=1), listen(crash, seed=2)
+        self.assertEqual(['--zero-ids' in records(output, 'failure')[0]['hint'] for _, output in runs],
+                         [True, False, False])
+
     def test_an_internal_error_fails_with_its_text_and_the_settings(self) -> None:
         status, output = listen(lambda client: client.close(amqp.error('amqp:internal-error', 'overflow')))
         [failure] = records(output, 'failure')

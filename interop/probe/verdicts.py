@@ -54,7 +54,24 @@ class Verdicts(WithNode):
     def test_a_router_passes_the_tests_that_need_no_queue(self) -> None:
         status, output = self.through('--long-timeout', '3', *(f'--case={n}' for n in (1.1, 2.1, 3.3, 3.4, 8.8)),
                                       down=Router())
-        self.assertEqual((status, results(output)), (0, ['pass', 'unsupported', 'pass', 'pass', 'unsupported']))
+        self.assertEqual((status, results(output)), (0, ['pass', 'pass', 'pass', 'pass', 'unsupported']))
+
+    def test_a_router_that_ignores_a_shut_window_fails(self) -> None:
+        found = self.failure('--case', '2.9', '--long-timeout', '3', down=Router(),
+                             up=lambda f: changed(f, 1, amqp.uint(99)) if has(f, amqp.FLOW, 1, amqp.ZERO) else f)
+        self.assertEqual(found['check'], 'session-window')
+
+    def test_the_trace_of_a_stall_shows_the_unanswered_drain(self) -> None:
+        found = self.failure('--replay', 'window=1 burst:6 sync drain:9', *QUICK,
+                             up=lambda f: changed(f, 8, amqp.FALSE) if f[8:11] == amqp.FLOW else f)
+        self.assertEqual(found['check'], 'drain-unanswered')
+        self.assertIn('drain', found['diagram'])
+
+    def test_the_trace_of_a_stall_shows_the_transfer_without_an_outcome(self) -> None:
+        found = self.failure('--replay', 'id=70 send:1 sync send:1 pause' + ' flow' * 9, *QUICK,
+                             down=lambda f: b'' if has(f, amqp.DISPOSITION, 1, b'\x52\x47') else f)
+        self.assertEqual(found['check'], 'no-outcome')
+        self.assertIn('delivery-id=71', found['diagram'])
 
     def test_a_slow_answer_to_a_drain_passes(self) -> None:
         def slow(frame: bytes) -> bytes:

@@ -104,6 +104,9 @@ private:
         for (auto& f : judged.faults) {
             f.seed = c.seed;
             f.settings = c.broker->settings();
+            if (c.broker->has_high_ids())
+                f.hint = "This connection's ids started just below 2^31 or 2^32. A fault there can "
+                         "hide others, so also run with --zero-ids.";
             if (!f.expected && !results_.has_failure(f.check))
                 results_.add_failure(f);
         }

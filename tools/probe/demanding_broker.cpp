@@ -75,6 +75,7 @@ bool demanding_broker::generous() const noexcept
 std::uint32_t demanding_broker::first_id()
 {
     auto const drawn = dice_.first_id();  // always, so that the seed's other choices stay
+    has_high_ids_ = has_high_ids_ || (!zero_ids_ && drawn != 0);
     return zero_ids_ ? 0 : drawn;
 }
 

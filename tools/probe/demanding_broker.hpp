@@ -44,6 +44,8 @@ public:
     outcome judged() const;
     /// "frame=512 window=3 id=4294967295 count=0 credit=tight"
     std::string settings() const;
+    /// Whether an id or delivery-count has started just below a wrap.
+    bool has_high_ids() const noexcept { return has_high_ids_; }
 
     /// Three steps tell an idle client from one that hangs, when the probe stops. The first grants
     /// more credit. @returns false, and does nothing, unless the client is silent
@@ -79,6 +81,7 @@ private:
     dice dice_;
     bool starts_generous_;
     bool zero_ids_;
+    bool has_high_ids_ = false;
     std::map<std::string_view, std::uint32_t> settings_;  // of the latest session and sender
     queue_store& store_;
     std::map<engine::link*, route> routes_;

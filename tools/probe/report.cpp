@@ -138,11 +138,12 @@ std::string report::failure_text(fault const& f) const
 {
     auto const section = f.section.empty() ? "" : fmt::format(" [{}]", f.section);
     return fmt::format(
-        "{}\n{}\n{}\n{}\n   {}\n",
+        "{}\n{}\n{}\n{}\n   {}\n{}",
         fit_columns(fmt::format("{}{} {}: {}", f.check, section, name(f.verdict), f.text)),
         fit_columns(fmt::format("Rule: {}.", f.rule)),
         f.settings.empty() ? "" : fit_columns("Settings: " + f.settings) + "\n",
-        diagram_text(f.diagram), replay_command(f));
+        diagram_text(f.diagram), replay_command(f),
+        f.hint.empty() ? "" : "\n" + fit_columns(std::string{f.hint}) + "\n");
 }
 
 void report::add_failure(fault example)
@@ -159,6 +160,7 @@ void report::add_failure(fault example)
                         .add("script", example.script)
                         .add("replay", replay_command(example))
                         .add("diagram", diagram_text(example.diagram))
+                        .add("hint", example.hint)
                         .text());
     else
         write_lines(out_, &line_output::result, "\n" + failure_text(example));
@@ -267,10 +269,10 @@ std::string report::html() const
         body.add("<h2>Failures</h2>");
     for (auto const& f : failures_)
         body.add("<section class=card id='{}'><h3>{} {} <small>{}</small></h3><p>{}</p>"
-                 "<p>Rule: {}.</p><p class=note>{}</p><p><code>{}</code></p>{}</section>\n",
+                 "<p>Rule: {}.</p><p class=note>{}<br>{}</p><p><code>{}</code></p>{}</section>\n",
                  f.check, verdict_tag(f.verdict), f.check,
                  f.section.empty() ? "" : "section " + f.section, f.text, f.rule, f.settings,
-                 replay_command(f), diagram_markup(f.diagram));
+                 f.hint, replay_command(f), diagram_markup(f.diagram));
     body.add("<h2>Results</h2><div class='card wide'><table "
              "class=grid><tr><th>Test<th>Section<th>Title<th>Result<th>Details\n");
     for (auto const& r : rows_) body.add("{}", result_row(r));

@@ -60,6 +60,7 @@ struct fault {
     std::string settings{};  ///< of that connection
     bool expected = false;
     std::set<std::string_view> auditor_rules{};  ///< the broken rules that `check` stands for
+    std::string_view hint{};                     ///< what to try next, in static storage
 
     bool needs_replay() const noexcept { return evidence != evidence::frames; }
 };

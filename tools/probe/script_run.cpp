@@ -134,13 +134,13 @@ void script_run::abandon(verb how, std::uint32_t size)
 void script_run::sync()
 {
     auto const resolved = [this] { return broker_.messages().all_resolved(); };
-    if (limits_.router) {
-        needs_queue_ =
-            needs_queue_ || broker_.messages().outstanding() > broker_.receiver().credit();
-        if (needs_queue_)
-            return;
-    }
+    if (limits_.router && needs_queue_)
+        return;
     await_room([this] { return broker_.all_written(); });
+    if (limits_.router && broker_.messages().outstanding() > broker_.receiver().credit()) {
+        broker_.wait([] { return false; }, pause_length);  // The outcomes need more credit.
+        return;
+    }
     if (arrives(checks::outcome, resolved))
         return;
     if (!consume_until(resolved))
@@ -296,12 +296,16 @@ bool script_run::arrives(own_check const& check, predicate const& done)
     silent_since_ = probe_clock::now() - limits_.timeout;
     before_stall_ = &check == &checks::settlement ? broker_.wire().settlement_diagram()
                                                   : broker_.wire().diagram();
+    auto const& requests = broker_.wire().requests();
+    before_stall_ = requests.with_request(before_stall_, unanswered(check));
     auto const witness = broker_.engine().begin();
     auto const answers = [&] {
         return done() || !witness || (*witness)->state() == engine::session_state::mapped;
     };
-    if (!broker_.wait(answers, limits_.extra_for(checks::answer) + 2 * limits_.timeout))
+    if (!broker_.wait(answers, limits_.extra_for(checks::answer) + 2 * limits_.timeout)) {
+        before_stall_ = requests.with_request(before_stall_, unanswered(checks::answer));
         stall(checks::answer, "the broker stopped answering on this connection");
+    }
     auto const is_partial =
         broker_.mid_delivery() && (&check == &checks::missing || &check == &checks::drain);
     auto const may_be_dropped =
@@ -313,6 +317,35 @@ bool script_run::arrives(own_check const& check, predicate const& done)
     slowest_answer_ = std::max(slowest_answer_,
                                std::chrono::ceil<milliseconds>(probe_clock::now() - silent_since_));
     return true;
+}
+
+/// The frame whose answer `check` waits for.
+request_frames::request script_run::unanswered(own_check const& check)
+{
+    using kind = request_frames::kind;
+    if (&check == &checks::answer)
+        return {.is = kind::endpoint};
+    if (&check == &checks::outcome) {
+        request_frames::request oldest{kind::transfer, broker_.session().local_channel(), {}};
+        broker_.session().for_each_link([&](engine::link& l) {
+            if (l.role() == role::sender)
+                static_cast<engine::sender&>(l).for_each_delivery([&](auto const& d) {
+                    if (!oldest.id && d.state() == engine::outgoing_state::unsettled)
+                        oldest.id = d.id();
+                });
+        });
+        return oldest;
+    }
+    if (&check == &checks::settlement) {
+        request_frames::request oldest{.is = kind::disposition};
+        std::as_const(broker_.receiver()).for_each_delivery([&](auto const& d) {
+            oldest.id = oldest.id.value_or(d.id());
+        });
+        return oldest;
+    }
+    if (&check == &checks::drain)
+        return {.is = kind::drain};
+    return {.is = &check == &checks::echo ? kind::echo : kind::credit};
 }
 
 void script_run::stall(own_check const& check, std::string const& text)

@@ -35,6 +35,7 @@ private:
     void await_room(predicate const& written);
     bool consume_until(predicate const& done);
     bool arrives(own_check const& check, predicate const& done);
+    request_frames::request unanswered(own_check const& check);
     [[noreturn]] void stall(own_check const& check, std::string const& text);
 
     conversation& broker_;

@@ -19,6 +19,18 @@ std::string link_terms_text(attach const& a)
     return out;
 }
 
+}  // namespace
+
+sequence_row lone_row(traced_frame const& frame)
+{
+    return {.time = frame.time,
+            .direction = frame.direction,
+            .frames = std::to_string(frame.number),
+            .title = fmt::format("{}, channel {}", frame.name, frame.header.channel),
+            .fields = frame.fields(),
+            .omission_follows = true};
+}
+
 void show_row(sequence_diagram& rows, sequence_row const& row)
 {
     auto const same = std::ranges::find_if(rows, [&](auto const& r) {
@@ -30,20 +42,11 @@ void show_row(sequence_diagram& rows, sequence_row const& row)
         rows.insert(std::ranges::lower_bound(rows, row.time, {}, &sequence_row::time), row);
 }
 
-}  // namespace
-
 void setup_frames::add(traced_frame const& frame)
 {
     if (frame.name != "open" && frame.name != "begin" && frame.name != "attach")
         return;
-    entry added{.row = {.time = frame.time,
-                        .direction = frame.direction,
-                        .frames = std::to_string(frame.number),
-                        .title = fmt::format("{}, channel {}", frame.name, frame.header.channel),
-                        .fields = frame.fields(),
-                        .omission_follows = true},
-                .name = frame.name,
-                .channel = frame.header.channel};
+    entry added{.row = lone_row(frame), .name = frame.name, .channel = frame.header.channel};
     if (auto const* const b = std::get_if<begin>(&frame.content)) {
         added.remote_channel = b->remote_channel;
         added.row.fields += fmt::format(" handle-max={}", b->handle_max.value);

@@ -8,6 +8,11 @@
 
 namespace sluice::tools::probe {
 
+/// A row for a frame that is shown without those that followed it.
+sequence_row lone_row(traced_frame const& frame);
+/// Inserts `row` in order of time, unless `rows` has its frame.
+void show_row(sequence_diagram& rows, sequence_row const& row);
+
 class setup_frames {
 public:
     /// Beyond this, the oldest are forgotten.

@@ -85,6 +85,8 @@ void audited_wire::on_frame(audit::observed_frame const& frame)
     traced_frame const traced{frame};
     history_.add(traced);
     setup_.add(traced);
+    if (frame.direction != peer_ && !engine_.options().listener)
+        requests_.add(traced);
     if (traced.name != "heartbeat")
         ++seen_.frames;
     if (frame.direction != peer_)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tools/probe/checks.hpp"
+#include "tools/probe/request_frames.hpp"
 #include "tools/probe/setup_frames.hpp"
 
 #include <sluice/audit/checker.hpp>
@@ -57,6 +58,8 @@ public:
     sequence_diagram diagram() const { return history_.diagram(); }
     /// As diagram(), with the attach frames that state a settle mode.
     sequence_diagram settlement_diagram() const { return setup_.with_settle_modes(diagram()); }
+    /// Empty in a listener.
+    request_frames const& requests() const noexcept { return requests_; }
     /// The peer's first violation of each rule. If the probe itself broke a rule, the outcome is
     /// inconclusive and the peer's later frames are not held against it.
     outcome const& audited() const noexcept { return audited_; }
@@ -78,6 +81,7 @@ private:
     audit::direction peer_;
     audit::checker checker_{audit::options{.credit_reduction_needs_flow = true}};
     setup_frames setup_;
+    request_frames requests_;
     frame_history history_{64};
     probe_clock::time_point started_ = probe_clock::now();
     bytes buffer_;
