@@ -136,6 +136,8 @@ endif()
 
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE
     DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/libsluice-dev COMPONENT dev)
+install(FILES ${PROJECT_SOURCE_DIR}/examples/poll_loop.cpp
+    DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/libsluice-dev/examples COMPONENT dev OPTIONAL)  # absent under Conan
 
 # ---- .deb packages
 

@@ -6,6 +6,7 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/multiple_exceptions.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
 #include <iostream>
@@ -56,7 +57,11 @@ asio::awaitable<void> run(client::container& container, std::string url, std::st
     auto receiver = co_await session.async_open_receiver(address, use_awaitable);
 
     // Both at once; when one fails, the other is cancelled.
-    co_await (produce(sender, count) && consume(receiver, count));
+    try {
+        co_await (produce(sender, count) && consume(receiver, count));
+    } catch (asio::multiple_exceptions const& e) {
+        std::rethrow_exception(e.first_exception());  // the cause
+    }
     co_await connection.async_close(use_awaitable);
 }
 

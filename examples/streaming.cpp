@@ -20,7 +20,7 @@ void send(client::sender sender, std::size_t parts)
         std::fill(part.begin(), part.end(), static_cast<std::byte>(i));
         stream.write_data(part);  // waits while the buffer, the credit or the peer's window is full
     }
-    std::cout << "outcome: " << stream.finish().to_string() << '\n';
+    std::cout << "outcome: " << stream.finish().or_throw().to_string() << '\n';
 }
 
 std::size_t receive(client::receiver receiver)

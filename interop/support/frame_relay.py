@@ -8,11 +8,19 @@ from collections.abc import Callable, Iterator
 Edit = Callable[[bytes], bytes]
 
 
+class CutError(Exception):
+    """An edit raises this to end the stream after the bytes that it gives."""
+
+
 def copy_frames(source: socket.socket, sink: socket.socket, edit: Edit) -> None:
     with contextlib.suppress(OSError), source.makefile('rb') as stream:
         while len(head := stream.read(8)) == 8:
             rest = 0 if head.startswith(b'AMQP') else struct.unpack('>I', head[:4])[0] - 8
-            sink.sendall(edit(head + stream.read(rest)))
+            try:
+                sink.sendall(edit(head + stream.read(rest)))
+            except CutError as cut:
+                sink.sendall(cut.args[0])
+                break
     with contextlib.suppress(OSError):
         sink.shutdown(socket.SHUT_WR)
 
