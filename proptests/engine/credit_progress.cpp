@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 
+#include <set>
 #include <vector>
 
 namespace sluice::prop::credit_progress_test {
@@ -35,7 +36,16 @@ public:
             return;
         auto const at = held.begin() + static_cast<std::ptrdiff_t>(choice % held.size());
         RC_ASSERT(!(*at)->link().settle(**at));
+        excluded_.erase(*at);
         held.erase(at);
+    }
+    void exclude(std::size_t choice)
+    {
+        if (peer_.deliveries.empty())
+            return;
+        auto* const d = peer_.deliveries[choice % peer_.deliveries.size()];
+        d->link().exclude_from_window(*d);
+        excluded_.insert(d);
     }
     /// @returns whether the sender had run dry while more than half of the window was held
     bool read_flows_and_check()
@@ -46,7 +56,7 @@ public:
             if (flow f; !decode(body, f) && f.link_credit)
                 limit_ = f.delivery_count->value() + *f.link_credit;
         }
-        auto const held = peer_.deliveries.size();
+        auto const held = peer_.deliveries.size() - excluded_.size();
         RC_ASSERT(held + (limit_ - sent_) <= window_);
         RC_ASSERT(limit_ > sent_ || held == window_);
         return was_dry && held < window_ && held > (window_ + 1) / 2;
@@ -54,6 +64,7 @@ public:
 
 private:
     test::engine_peer peer_;
+    std::set<engine::incoming_delivery const*> excluded_;
     std::uint32_t window_;
     std::uint32_t limit_;
     std::uint32_t sent_ = 0;
@@ -72,6 +83,8 @@ TEST(CreditProgress, ThePeerHasCreditWheneverTheWindowHasRoom)
                 link.send(choice % 4 == 1, choice % 16 == 2);
             else if (step % 8 < 6)
                 link.settle(choice);
+            else if (step % 32 == 6)
+                link.exclude(choice / 4);
             else
                 hard = link.read_flows_and_check() || hard;
         }

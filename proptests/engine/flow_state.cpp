@@ -34,5 +34,25 @@ TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
     met.expect_each(10);
 }
 
+TEST(FlowState, IsExactWithAnyOptionsAndWorkarounds)
+{
+    shares met;
+    auto const w = usual_weights() + weights{{10, act::tune}, {2, act::attach}, {1, act::detach}};
+    for_all(met, [&] {
+        world it{{.first_id = some_first_id(),
+                  .seed = *rc::gen::arbitrary<unsigned>(),
+                  .cut = cutting::at_random,
+                  .tuning_seed = some_tuning()}};
+        it.open();
+        it.run(*steps_of(w));
+        it.conclude();
+        met.met("wraps", it.books.met.transfer_id_wrapped);
+        met.met("meets a shut window", it.books.met.window_shut);
+        if (!it.objection.empty())
+            RC_FAIL(it.objection);
+    });
+    met.expect_each(10);
+}
+
 }  // namespace
 }  // namespace sluice::prop::flow_state_test

@@ -14,8 +14,15 @@ namespace sluice::prop::write_queue_states {
 
 constexpr std::uint8_t links_max = 3;
 constexpr std::uint8_t the_session = links_max;  // in arrays of links, the entry after them
-constexpr std::uint8_t window_max = 3;
 constexpr std::uint8_t lag_max = 3;
+
+struct bounds {
+    std::uint8_t links = 0;
+    std::uint8_t window = 0;
+};
+
+/// The ids differ, so that neither can pass for the other.
+constexpr std::uint32_t delivery_id_at(std::uint32_t transfer) { return transfer + 0x8000'0000; }
 
 using slot_array = std::array<engine::detail::write_slot, links_max>;
 
@@ -73,7 +80,7 @@ struct sluice::engine::detail::write_queue_access {
                         std::uint32_t id)
     {
         queue.next_outgoing_id_ = transfer_id{id};
-        queue.next_delivery_id_ = delivery_number{id};
+        queue.next_delivery_id_ = delivery_number{prop::write_queue_states::delivery_id_at(id)};
         queue.remote_window_ = s.window;
         queue.low_window_ = s.low_window;
         queue.asked_for_window_ = s.asked;
@@ -160,8 +167,8 @@ public:
         bool within_bounds = true;
     };
 
-    queue_model(std::uint8_t links, choices& path, std::string* trace = nullptr)
-        : links_{links}, path_{path}, trace_{trace}
+    queue_model(bounds within, choices& path, std::string* trace = nullptr)
+        : links_{within.links}, window_max_{within.window}, path_{path}, trace_{trace}
     {
     }
 
@@ -173,7 +180,8 @@ public:
         waits_ = from.waits;
         window_ = from.queue.window;
         asked_ = from.queue.asked;
-        id_ = delivery_id_ = id;
+        id_ = id;
+        delivery_id_ = delivery_id_at(id);
         violation_ = nullptr;
         switch (path_.pick(5)) {
         case 0: write(); break;
@@ -191,7 +199,7 @@ public:
             return {from, violation_};
         if (!transfer_is_due())
             end_run_of_flows();
-        return {{access::save(queue_, slots_), wanted_, waits_}, nullptr, window_ <= window_max};
+        return {{access::save(queue_, slots_), wanted_, waits_}, nullptr, window_ <= window_max_};
     }
 
 private:
@@ -241,8 +249,8 @@ private:
     void receive_window()
     {
         std::uint32_t const lag = path_.pick(lag_max + 1);
-        std::uint32_t const picked = path_.pick(window_max + 2);
-        auto const window = picked > window_max ? 0xffff'ffff : picked;
+        std::uint32_t const picked = path_.pick(window_max_ + 2);
+        auto const window = picked > window_max_ ? 0xffff'ffff : picked;
         if (trace_)
             *trace_ += " window " + std::to_string(window) + " at lag " + std::to_string(lag) + ";";
         require(!queue_.on_peer_window(transfer_id{id_ - lag}, window), "a legal flow is refused");
@@ -439,6 +447,7 @@ private:
     }
 
     std::uint8_t links_;
+    std::uint8_t window_max_;
     choices& path_;
     std::string* trace_;
     engine::write_queue queue_{engine::session_options{}};

@@ -55,7 +55,7 @@ std::pair<state_key, wait_counts> without_names(model_state const& state)
 
 class exploration {
 public:
-    explicit exploration(std::uint8_t links) : links_{links} {}
+    explicit exploration(bounds within) : bounds_{within} {}
 
     /// @returns the first violation with its shortest trace, or nothing
     std::string run()
@@ -69,6 +69,12 @@ public:
     }
     std::size_t states() const { return longest_waits_.size(); }
     std::size_t steps() const { return steps_; }
+    bool asks_while_window_is_open() const
+    {
+        return std::ranges::any_of(visits_, [](visit const& v) {
+            return v.state.queue.asked && v.state.queue.window > 0;
+        });
+    }
 
 private:
     struct step {
@@ -134,7 +140,7 @@ private:
         for (auto s = last;; s = visits_[s.from].by) {
             std::string line;
             choices path;
-            queue_model model{links_, path, &line};
+            queue_model model{bounds_, path, &line};
             for (std::uint32_t i = 0; i <= s.path; ++i, path.advance()) {
                 line = "\n ";
                 model.step(visits_[s.from].state, s.id);
@@ -145,26 +151,37 @@ private:
         }
     }
 
-    std::uint8_t links_;
+    bounds bounds_;
     choices path_;
-    queue_model model_{links_, path_};
+    queue_model model_{bounds_, path_};
     std::deque<visit> visits_;
     std::vector<model_state> successors_;
     std::unordered_map<state_key, wait_counts, key_hash> longest_waits_;
     std::size_t steps_ = 0;
 };
 
-TEST(WriteQueueStates, AllKeepTheInvariantsAndStarveNoFrame)
+void explore(bounds within)
 {
-#ifdef NDEBUG
-    exploration all{links_max};
-#else
-    exploration all{1};  // more would take minutes under a sanitizer
+#ifndef NDEBUG
+    within.links = 1;  // more would take minutes under a sanitizer
 #endif
+    exploration all{within};
     auto const violation = all.run();
     std::cout << all.states() << " states, " << all.steps() << " steps\n";
     ASSERT_TRUE(violation.empty()) << violation;
     EXPECT_GT(all.states(), 1000u);
+    // The queue asks when less than half of the window is left.
+    EXPECT_EQ(all.asks_while_window_is_open(), within.window >= 4);
+}
+
+TEST(WriteQueueStates, AllKeepTheInvariantsAndStarveNoFrame)
+{
+    explore({.links = links_max, .window = 3});
+}
+
+TEST(WriteQueueStates, AlsoWhenAWindowIsRequestedBeforeItCloses)
+{
+    explore({.links = 2, .window = 5});
 }
 
 }  // namespace

@@ -32,6 +32,8 @@ struct parcel {
     bytes body{};                       // empty: streamed
     std::optional<std::size_t> size{};  // absent while a stream is not at its end
     bool settled = false;               // sent settled
+    std::uint32_t message_format = 0;
+    bytes tag{};  // empty: chosen by the engine
     // at the sender
     unsigned ends = 0;  // final words about it: exactly one in the end
     std::string how{};  // the last of them
@@ -72,7 +74,9 @@ public:
         }
         if (next % 5 == 4)
             return {e::pull_status::not_ready, 0};
-        return {e::pull_status::bytes, put(into, 1 + next * 7 % 900)};
+        // The number stays in one frame, for a receiver with streams_in_parts.
+        return {e::pull_status::bytes,
+                put(into, (at_ == 0 ? parcel_size_min : 1) + next * 7 % 900)};
     }
 
 private:

@@ -48,6 +48,8 @@ inline std::uint32_t some_first_id()
          {1, rc::gen::arbitrary<std::uint32_t>()}});
 }
 
+inline unsigned some_tuning() { return *rc::gen::resize(100, rc::gen::inRange(0u, 1u << 20)); }
+
 /// Runs a case as often as RC_PARAMS says; `met` counts the hard cases.
 template <class Case>
 void for_all(shares& met, Case one)

@@ -11,10 +11,11 @@ namespace sluice::prop {
 std::ostream& operator<<(std::ostream& out, step const& s)
 {
     static constexpr char const* names[] = {
-        "send",     "send_settled", "stream",     "body_ready", "cancel",       "sender_settle",
-        "credit",   "window",       "drain",      "flow_link",  "flow",         "settle",
-        "update",   "read_body",    "write_some", "write_all",  "deliver_some", "deliver_all",
-        "exchange", "begin",        "end",        "attach",     "detach",       "close"};
+        "send",          "send_settled", "stream",      "body_ready", "cancel",
+        "sender_settle", "credit",       "window",      "drain",      "flow_link",
+        "flow",          "settle",       "update",      "read_body",  "write_some",
+        "write_all",     "deliver_some", "deliver_all", "exchange",   "begin",
+        "end",           "attach",       "detach",      "close",      "tune"};
     return out << names[static_cast<std::size_t>(s.what)] << ':' << s.n;
 }
 

@@ -5,6 +5,7 @@
 #include "books.hpp"
 #include "parcels.hpp"
 #include "support/engine_pair.hpp"
+#include "tuning.hpp"
 
 #include <sluice/audit/checker.hpp>
 #include <sluice/engine/frame_trace.hpp>
@@ -40,6 +41,7 @@ enum class act : std::uint8_t {
     attach,
     detach,
     close,
+    tune,
     count_
 };
 
@@ -65,6 +67,7 @@ struct world_options {
     bool keep_octets = false;  // for a replay
     std::uint32_t idle_timeout_ms = 0;
     bool faults = false;  // the network breaks: what that does to a connection is no objection
+    unsigned tuning_seed = 0;
 };
 
 class world;
@@ -99,6 +102,7 @@ private:
     void settle(unsigned n);
     void update(unsigned n);
     void read_body(unsigned n);
+    void tune(unsigned n);
     void begin_one(unsigned n);
     void attach_one(unsigned n);
     void detach_one(unsigned n);
@@ -114,6 +118,7 @@ private:
     void read(e::incoming_delivery& d, std::size_t count);
     void note_outcome(e::incoming_delivery& d, bytes const& state, bool whole);
     void note(e::event const& ev);
+    void on_aborted(e::event const& ev);
     void on_outcome(e::event const& ev);
     void settle_one(e::incoming_delivery& d, unsigned how);
     void lose(e::link& l);
@@ -143,6 +148,7 @@ public:
     void object(std::string what);
 
     world_options options;
+    tuning tuned{options.tuning_seed};
     std::array<std::unique_ptr<world_end>, 2> ends;
     wire_books books;
     std::map<std::uint32_t, parcel> parcels;

@@ -63,7 +63,7 @@ e::session_options session_options_of(world_options const& o, unsigned n)
 }  // namespace
 
 world_end::world_end(world& w, std::size_t side)
-    : engine{connection_options_of(w.options, side)}, world_{w}, side_{side}
+    : engine{w.tuned(connection_options_of(w.options, side))}, world_{w}, side_{side}
 {
 }
 
@@ -106,6 +106,7 @@ void world_end::act_on(act what, unsigned n)
     case act::attach: return attach_one(n);
     case act::detach: return detach_one(n);
     case act::close: return close_one(n);
+    case act::tune: return tune(n);
     default: return;
     }
 }
@@ -142,10 +143,16 @@ void world_end::send(unsigned n, bool settled)
     for (std::size_t i = 0; i < size; ++i) p.body.push_back(parcel_octet(number, i));
     auto& kept = world_.parcels[number] = std::move(p);
     auto const split = n % (size + 1);
+    if (world_.options.tuning_seed != 0 && n % 2 == 0) {
+        kept.message_format = number << 8;
+        for (std::size_t i = 0; i < 9 + n % 24; ++i) kept.tag.push_back(parcel_octet(number, i));
+    }
     auto const sent = s->send(
         {.head = bytes_view{kept.body}.first(split), .tail = bytes_view{kept.body}.subspan(split)},
         {.settled = settled,
          .notify_sent = true,
+         .message_format = kept.message_format,
+         .tag = kept.tag,
          .context = reinterpret_cast<void*>(std::uintptr_t{number})});
     if (!sent)
         world_.parcels.erase(number);
@@ -265,11 +272,14 @@ void world_end::settle_one(e::incoming_delivery& d, unsigned how)
 void world_end::note_outcome(e::incoming_delivery& d, bytes const& state, bool whole)
 {
     read(d, d.body().size());
+    while (whole && d.context && !d.body().empty()) read(d, d.body().size());  // the later parts
     auto const packed = reinterpret_cast<std::uintptr_t>(d.context);
     auto const at = world_.parcels.find(static_cast<std::uint32_t>(packed & 0xffff'ffff));
     if (at == world_.parcels.end())
         return;  // not even its number is here
     auto& p = at->second;
+    if (d.message_format() != p.message_format || (!p.tag.empty() && !same_bytes(d.tag(), p.tag)))
+        world_.object("parcel " + std::to_string(p.number) + " has another tag or format");
     p.said = e::kind_of({state});
     if (!whole) {
         p.refused_half = true;
@@ -349,14 +359,49 @@ void world_end::read(e::incoming_delivery& d, std::size_t count)
     }
     at += count;
     d.context = reinterpret_cast<void*>(std::uintptr_t{at} << 32 | number);
-    d.link().consume(d, count);
+    if (world_.options.tuning_seed == 0 || number % 3 == 0 || count < body.size()
+        || d.link().options().streams_in_parts)
+        return d.link().consume(d, count);
+    auto taken = d.link().take_body(d);
+    if (taken.size() != count)
+        world_.object("take_body() does not return the unread bytes");
+    if (number % 3 == 1)
+        d.link().recycle_body(d, std::move(taken));
+    else
+        engine.recycle(std::move(taken));
+}
+
+/// Commands that change how the engine works, but not what its user may rely on.
+void world_end::tune(unsigned n)
+{
+    auto* const r = pick_receiver(n);
+    auto* const s = pick_sender(n);
+    if (!r || !s)
+        return;
+    auto const amount = n / 128 % 5;
+    switch (n / 16 % 8) {
+    case 0: r->reserve(amount, 600); break;
+    case 1: r->stop_drain(); break;
+    case 2: r->repeat_drain(); break;
+    case 3: r->expect_overruns(); break;
+    case 4: r->session().separate_session_flows(); break;
+    case 5: s->set_available(amount); break;
+    case 6: engine.free_spare(); break;
+    default:
+        r->for_each_delivery([&](auto& d) {
+            if (d.state() == e::incoming_state::complete)
+                r->exclude_from_window(d);
+        });
+    }
+    poll();
 }
 
 void world_end::begin_one(unsigned n)
 {
     if (sessions.size() >= 3 || closing)
         return;
-    auto const made = engine.begin(session_options_of(world_.options, n + world_.random()));
+    auto const made =
+        engine.begin(world_.tuned(session_options_of(world_.options, n + world_.random())));
     if (made)
         sessions.push_back(*made);
 }
@@ -382,13 +427,13 @@ void world_end::attach_one(unsigned n)
         o.snd_settle_mode = sender_settle_mode::mixed;
     if (n / 32 % 2 == 0) {
         o.auto_settle = n / 64 % 3 != 0;
-        if (auto const made = s->attach_sender(std::move(o)))
+        if (auto const made = s->attach_sender(world_.tuned(std::move(o))))
             senders.push_back(*made);
     } else {
         o.streamed = n / 64 % 2 == 0;
         o.stream_buffer_max = n / 128 % 2 == 0 ? 700 : 1 << 20;
         o.credit_window = n / 128 % 3;
-        if (auto const made = s->attach_receiver(std::move(o)))
+        if (auto const made = s->attach_receiver(world_.tuned(std::move(o))))
             receivers.push_back(*made);
     }
 }
@@ -534,10 +579,8 @@ void world_end::on_event(e::event const& ev)
             finish(*ev.outgoing, "sent");
         return;
     case e::event_kind::outcome: return on_outcome(ev);
-    case e::event_kind::aborted:
-        if (!ev.code)
-            world_.object("a delivery was aborted without a cause");
-        return finish(*ev.outgoing, "aborted");
+    case e::event_kind::aborted: return on_aborted(ev);
+    case e::event_kind::drain_requested: return static_cast<e::sender*>(ev.link)->drained();
     case e::event_kind::delivery_aborted:
         if (!ev.final)
             std::ignore = ev.incoming->link().settle(*ev.incoming);
@@ -550,6 +593,15 @@ void world_end::on_event(e::event const& ev)
         return world_.object("a flow's next-outgoing-id is not exact");
     default: return;
     }
+}
+
+void world_end::on_aborted(e::event const& ev)
+{
+    if (!ev.code)
+        world_.object("a delivery was aborted without a cause");
+    finish(*ev.outgoing, "aborted");
+    if (ev.outgoing->link().needs_detach() && !ev.link->detach())
+        erase(senders, ev.link);
 }
 
 void world_end::on_outcome(e::event const& ev)
@@ -572,7 +624,8 @@ void world_end::accept(e::event const& ev)
                 ev.session->end({.condition = wanted_error, .description = "no", .info = {}});
             return;
         }
-        std::ignore = ev.session->begin(session_options_of(world_.options, world_.random()));
+        std::ignore =
+            ev.session->begin(world_.tuned(session_options_of(world_.options, world_.random())));
         sessions.push_back(ev.session);
     } else if (refuse) {
         std::ignore = ev.link->refuse({.condition = wanted_error, .description = "no", .info = {}});
@@ -589,7 +642,7 @@ void world_end::accept(e::event const& ev)
                           .streamed = n / 32 % 2 == 0,
                           .stream_buffer_max = n / 64 % 2 == 0 ? 700u : 1u << 20,
                           .auto_settle = n / 128 % 3 != 0};
-        std::ignore = ev.link->attach(std::move(o));
+        std::ignore = ev.link->attach(world_.tuned(std::move(o)));
         if (ev.link->role() == role::sender)
             senders.push_back(static_cast<e::sender*>(ev.link));
         else

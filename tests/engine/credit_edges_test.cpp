@@ -115,5 +115,37 @@ TEST(StateOfATransfer, MayHaveTwoHundredAndFiftySixOctets)
     EXPECT_TRUE(s.send({body}, {.state = {state}}));
 }
 
+TEST(CreditEdges, ADrainEndsWhenItsLastDeliveryIsAborted)
+{
+    engine_peer peer;
+    peer.open_session();
+    auto& r = peer.open_receiver();
+    r.set_credit(1);
+    r.drain();
+    peer.forget_so_far();
+    peer.send(engine_peer::first_frame(0, true), "x");
+    EXPECT_EQ(peer.events(), "");
+    peer.send(transfer{.aborted = true});
+    auto const events = peer.events();
+    EXPECT_TRUE(events.ends_with("drained(R)")) << events;
+}
+
+// The receiver wrote both flows before it saw the sender's attach. [2.6.7]
+TEST(CreditEdges, EveryFlowWithoutADeliveryCountCountsFromTheInitialOne)
+{
+    engine_peer peer;
+    peer.open_session();
+    auto options = link_named("S");
+    options.initial_delivery_count = sequence_number{70};
+    auto& s = peer.open_sender(options);
+    flow const pipelined{.incoming_window = 100, .handle = handle{0}, .link_credit = 3u};
+    peer.send(pipelined);
+    auto const body = octets_of("x");
+    ASSERT_TRUE(s.send({body, {}}));
+    peer.forget_so_far();
+    peer.send(pipelined);
+    EXPECT_EQ(s.credit(), 2u);
+}
+
 }  // namespace
 }  // namespace sluice::test::credit_edges_test

@@ -45,6 +45,11 @@ add_test(NAME house.reference_finds_each_gap
 set_tests_properties(house.links house.links_finds_each_fault house.reference house.reference_finds_each_gap
     PROPERTIES LABELS house TIMEOUT 60)
 
+add_test(NAME house.generators COMMAND Python3::Interpreter -B ${house}/generators.py ${PROJECT_SOURCE_DIR})
+add_test(NAME house.generators_finds_each_gap
+    COMMAND Python3::Interpreter -B -m unittest generators_test WORKING_DIRECTORY ${house})
+set_tests_properties(house.generators house.generators_finds_each_gap PROPERTIES LABELS house TIMEOUT 60)
+
 # C++ in README and docs is what lies in examples/. All of them are compiled; these are run, each with a node of its own,
 # `sluice node` or a broker.
 add_test(NAME house.snippets COMMAND Python3::Interpreter -B ${house}/snippets.py ${PROJECT_SOURCE_DIR})

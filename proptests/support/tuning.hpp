@@ -1,0 +1,54 @@
+// Options that change how the engine works, but not what its user may rely on.
+#pragma once
+
+#include <sluice/engine/options.hpp>
+
+#include <initializer_list>
+#include <random>
+
+namespace sluice::prop {
+
+/// Draws such options from a seed. Seed 0 changes nothing.
+class tuning {
+public:
+    explicit tuning(unsigned seed) : on_{seed != 0}, bits_{seed} {}
+
+    engine::connection_options operator()(engine::connection_options o)
+    {
+        draw(o.events_max, {1, 3, 1024});
+        draw(o.spare_bytes_max, {0, 16u << 20});
+        return o;
+    }
+    engine::session_options operator()(engine::session_options o)
+    {
+        draw(o.incoming_window, {o.incoming_window, o.incoming_window, 20});
+        draw(o.outgoing_window, {100'000, 0xffff'ffff});
+        draw(o.policy, {engine::flow_policy::strict, engine::flow_policy::tolerant});
+        draw(o.stream_window_bytes, {0, 1, 300, 2000});
+        return o;
+    }
+    engine::link_options operator()(engine::link_options o)
+    {
+        draw(o.max_message_size, {0, 8000});  // no parcel is larger
+        draw(o.manual_drain, {false, true});
+        draw(o.aborts_by_detach, {false, false, true});
+        draw(o.repeats_drain, {false, true});
+        draw(o.reports_sender_state, {false, true});
+        draw(o.separates_presettled, {false, true});
+        draw(o.streams_in_parts, {false, o.streamed});
+        return o;
+    }
+
+private:
+    template <class T>
+    void draw(T& option, std::initializer_list<std::type_identity_t<T>> values)
+    {
+        if (on_)
+            option = values.begin()[bits_() % values.size()];
+    }
+
+    bool on_;
+    std::mt19937 bits_;
+};
+
+}  // namespace sluice::prop
