@@ -41,6 +41,11 @@ function(sluice_unite target files_max)
     if(SLUICE_UNIT_FILES_MAX AND (files_max EQUAL 0 OR files_max GREATER SLUICE_UNIT_FILES_MAX))
         set(files_max ${SLUICE_UNIT_FILES_MAX})
     endif()
+    # The linker then inlines across units, and smaller ones keep each compiler process below 2 GB.
+    sluice_detect_lto(lto)
+    if(lto AND (files_max EQUAL 0 OR files_max GREATER 28))
+        set(files_max 28)
+    endif()
     set_target_properties(${target} PROPERTIES UNITY_BUILD ${SLUICE_UNITY} UNITY_BUILD_BATCH_SIZE ${files_max})
     # A unit names its files by their whole paths. Without those in __FILE__, ccache serves a clone in another folder.
     if(NOT MSVC)
@@ -50,20 +55,17 @@ function(sluice_unite target files_max)
     target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endfunction()
 
-# Defines the macro of src/codec/flatten.hpp if CMake's property or any compiler flag turns on link-time optimisation.
-function(sluice_detect_lto target)
-    set(signs "$<BOOL:$<TARGET_PROPERTY:INTERPROCEDURAL_OPTIMIZATION>>"
-        "$<BOOL:$<FILTER:$<TARGET_PROPERTY:COMPILE_OPTIONS>,INCLUDE,-flto>>")
-    foreach(config IN ITEMS "${CMAKE_BUILD_TYPE}" LISTS CMAKE_CONFIGURATION_TYPES)
-        string(TOUPPER "${config}" upper)
-        set(sign "$<BOOL:$<TARGET_PROPERTY:INTERPROCEDURAL_OPTIMIZATION_${upper}>>")
-        if("${CMAKE_CXX_COMPILER_ARG1} ${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${upper}}" MATCHES "-flto")
-            set(sign 1)
+# Whether CMake's property or any compiler flag turns on link-time optimisation, in any configuration.
+function(sluice_detect_lto result)
+    get_directory_property(options COMPILE_OPTIONS)
+    set(${result} OFF PARENT_SCOPE)
+    foreach(config IN ITEMS None ${CMAKE_BUILD_TYPE} ${CMAKE_CONFIGURATION_TYPES})
+        string(TOUPPER ${config} config)
+        if(CMAKE_INTERPROCEDURAL_OPTIMIZATION OR CMAKE_INTERPROCEDURAL_OPTIMIZATION_${config}
+           OR "${CMAKE_CXX_COMPILER_ARG1} ${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${config}} ${options}" MATCHES "-flto")
+            set(${result} ON PARENT_SCOPE)
         endif()
-        list(APPEND signs "$<AND:$<CONFIG:${config}>,${sign}>")
     endforeach()
-    list(JOIN signs "," signs)
-    target_compile_definitions(${target} PRIVATE "$<$<OR:${signs}>:SLUICE_LINK_TIME_OPTIMISATION>")
 endfunction()
 
 function(sluice_add_layer name)
@@ -129,7 +131,10 @@ function(sluice_add_layer name)
             PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
     endif()
     sluice_set_warnings(${target})
-    sluice_detect_lto(${target})
+    sluice_detect_lto(lto)
+    if(lto)
+        target_compile_definitions(${target} PRIVATE SLUICE_LINK_TIME_OPTIMISATION)  # for src/codec/flatten.hpp
+    endif()
     if(SLUICE_FUZZ AND NOT name MATCHES "^(dispatch|channel|redis|test|rabbitmq|azure)$")  # no fuzz target reaches these
         target_compile_options(${target} PRIVATE -fsanitize=fuzzer-no-link)
     endif()
