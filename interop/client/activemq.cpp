@@ -157,17 +157,6 @@ TEST_F(ActiveMqClassic, AnswersARequest)
               "reply");
 }
 
-/// JMS takes the reply-to for an ordinary queue unless the request says that it is temporary.
-TEST_F(ActiveMqClassic, ARequestIsAnsweredByAJmsServer)
-{
-    auto const command = R"(python3 -B "$JMS_SERVER" jms-server )" + url + " " + queue;
-    // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
-    auto server = std::async(std::launch::async, [&] { return std::system(command.c_str()); });
-    auto const asking = client::requester::open(connection.begin(), queue);
-    EXPECT_EQ(asking.request(message{"tea"}, 180s).body_text(), "re: tea");
-    EXPECT_EQ(server.get(), 0);
-}
-
 TEST_F(ActiveMqClassic, LosesNothingAcrossReconnects)
 {
     chaos_proxy proxy{static_cast<std::uint16_t>(std::stoi(port))};

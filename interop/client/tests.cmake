@@ -30,8 +30,6 @@ endif()
 if(TARGET example_ten_lines AND TARGET sluice_command)
     sluice_add_interop_test(client.activemq BROKER activemq TIMEOUT 300
         COMMAND $<TARGET_FILE:interop_client> --gtest_filter=AnyBroker*.*:LargeStreams.*:ActiveMqClassic*.*)
-    set_property(TEST interop.client.activemq APPEND PROPERTY ENVIRONMENT
-        JMS_SERVER=${PROJECT_SOURCE_DIR}/interop/client/jms_server.py)
     sluice_add_interop_test(example.artemis BROKER artemis COMMAND artemis "amqp://guest:guest@127.0.0.1:{port}")
     sluice_add_interop_test(example.broker_j BROKER broker-j
         COMMAND broker_j "amqp://guest:guest@127.0.0.1:{port}" default test.example)
@@ -51,6 +49,21 @@ if(TARGET example_service AND TARGET sluice_command)
         sluice_add_interop_test(example.service.${broker} BROKER ${broker}
             COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/client/service.py
                 $<TARGET_FILE:example_service> $<TARGET_FILE:sluice_command> {port})
+    endforeach()
+endif()
+
+# Request-reply with Proton, rhea and Qpid JMS. The pairings' fixtures build the first two.
+if(TARGET sluice_command)
+    sluice_add_interop_test(requests.build_jms TIMEOUT 420
+        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/clients/build.py java ${PROJECT_BINARY_DIR}/clients/java)
+    set_property(TEST interop.requests.build_jms PROPERTY FIXTURES_SETUP jms_client)
+    foreach(broker IN ITEMS artemis broker-j activemq)
+        sluice_add_interop_test(requests.${broker} BROKER ${broker} TIMEOUT 400
+            COMMAND client --gtest_filter=With/RequestReply.*)
+        set_property(TEST interop.requests.${broker} APPEND PROPERTY FIXTURES_REQUIRED
+            pairing_proton-python pairing_rhea jms_client)
+        set_property(TEST interop.requests.${broker} APPEND PROPERTY ENVIRONMENT
+            REQUEST_PEER=${PROJECT_SOURCE_DIR}/interop/client/request_peer.py CLIENTS=${PROJECT_BINARY_DIR}/clients)
     endforeach()
 endif()
 

@@ -155,6 +155,27 @@ TEST(Requests, AreRejectedAndNotAskedAgainWhenTheirFunctionThrows)
     eventually([&] { return asked == 2 && r.broker.read("angry").value().length == 0; });
 }
 
+TEST(Requests, TakeAReplyWithoutAnIdOnlyOnRequestAndIfItCanBelongToNoOther)
+{
+    rig const r;
+    auto const session = r.session();
+    auto const is_matched = [&](requester const& service, std::uint64_t pending) {
+        for (std::uint64_t i = 0; i < pending; ++i)
+            service.async_request(message{"x"}, [](client::error_code, message const&) {});
+        eventually([&] { return service.counters().waiting == pending; });
+        session.open_sender(service.reply_address()).send("no id").or_throw();
+        eventually([&] { return service.counters().replies + service.counters().unrelated == 1; });
+        return service.counters().replies == 1;
+    };
+    requester_options const lenient{.match_uncorrelated = true};
+    EXPECT_FALSE(is_matched(requester::open(session, "nobody"), 1));
+    EXPECT_TRUE(is_matched(requester::open(session, "nobody", lenient), 1));
+    EXPECT_FALSE(is_matched(requester::open(session, "nobody", lenient), 2));
+    auto const impatient = requester::open(session, "nobody", lenient);
+    EXPECT_EQ(code_of([&] { impatient.request(message{"x"}, milliseconds{1}); }), error::timed_out);
+    EXPECT_FALSE(is_matched(impatient, 1));
+}
+
 TEST(Requests, AreBoundedInNumber)
 {
     rig const r;

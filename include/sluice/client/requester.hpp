@@ -21,6 +21,9 @@ struct requester_options {
     std::string reply_to{};
     milliseconds timeout{0};  ///< of each request, from the call to the reply; 0: the session's
     std::size_t waiting_max = 10'000;  ///< requests without a reply; one more is error::queue_full
+    /// For a server that sets no correlation-id: such a reply completes a request if every other
+    /// request has had its reply. A reply that arrives twice can then complete the wrong request.
+    bool match_uncorrelated = false;
 };
 
 /// What a requester has done so far.
@@ -94,10 +97,10 @@ public:
     }
 #endif
 
-    /// Sends `m` and completes with the message that answers it. Sets its reply-to, and its
-    /// message-id if it has none; a reply's correlation-id has to be that, or the request's own
-    /// correlation-id, which must then be unique among pending requests. An id of your own must not
-    /// be one that waits already: error::invalid_argument.
+    /// Sends `m` and completes with the message that answers it. Sets its reply-to. A missing
+    /// message-id is generated, and a missing correlation-id is set to the message-id. The reply's
+    /// correlation-id must be one of the two. Both must be unique among pending requests:
+    /// error::invalid_argument.
     ///
     /// Errors: error::timed_out and error::operation_aborted (cancelled): the request may be
     /// processed all the same, and its reply is dropped and counted; error::rejected, released,

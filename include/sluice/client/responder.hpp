@@ -34,7 +34,8 @@ public:
     /// is released. A request without reply-to is accepted, and nothing is sent.
     /// @throws boost::system::system_error with error::invalid_argument if the standard forbids `m`
     void reply(sluice::message m) const;
-    /// The request cannot be processed, now or later.
+    /// The request cannot be processed, now or later. Where the broker redelivers a rejected
+    /// message, the rejection waits for a backoff.
     void reject(amqp_error why) const;
 
 private:
@@ -56,7 +57,7 @@ class SLUICE_EXPORT responder {
 public:
     /// Handlers run one after the other on the session's executor.
     using handler = std::function<void(incoming_request)>;
-    /// What it throws rejects the request: amqp:internal-error, with the text of the exception.
+    /// An exception is logged, and rejects the request with amqp:internal-error and its text.
     using function = std::function<message(message const&)>;
 
     responder() noexcept = default;

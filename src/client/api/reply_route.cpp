@@ -1,6 +1,7 @@
 // Replies that are delivered, refused, or that cost their link.
 #include "client/api/reply_route.hpp"
 
+#include "client/driver/give_back.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/threads/library_reply.hpp"
 
@@ -14,6 +15,14 @@ bool was_detached(sender const& link)
 }
 
 }  // namespace
+
+void reject_request(delivery const& request, amqp_error why)
+{
+    if (request.answered())
+        return;
+    delivery_core::of(request).paced = true;
+    std::ignore = request.try_reject(std::move(why));
+}
 
 reply_route::reply_route(sender to, std::shared_ptr<session_core> on,
                          std::optional<sender_options> reopen)
@@ -81,17 +90,17 @@ void reply_route::on_sent(sender const& link, pending p, std::error_code code,
     if (o.code() || ended || refused || code == error::link_detached_by_peer)
         std::ignore = p.request.try_accept();
     else if (code == error::message_size_exceeded)
-        std::ignore = p.request.try_reject(
-            {.condition = condition::internal_error, .description = "the reply is too large"});
+        reject_request(p.request, {.condition = condition::internal_error,
+                                   .description = "the reply is too large"});
     else
-        std::ignore = p.request.try_release();
+        give_back(p.request, return_cause::unwanted);
 }
 
 void reply_route::stop_responder(delivery const& request, client::failure const& why) const
 {
     auto& from = *delivery_core::of(request).link;
     from.handlers()->close();
-    std::ignore = request.try_release();
+    give_back(request, return_cause::link_end);
     from.start_close({}, nullptr);
     if (why.code != error::closed_locally && why.code != error::operation_aborted)
         session_->connection()->container().log()->write(log_level::error, "stopped responders",

@@ -56,7 +56,8 @@ requester_core::requester_core(session on, receiver from, sender to,
       to_{std::move(to)},
       reply_to_{options.reply_to},
       waiting_max_{options.waiting_max},
-      timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout}
+      timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout},
+      matches_uncorrelated_{options.match_uncorrelated}
 {
 }
 
@@ -66,6 +67,9 @@ void requester_core::start(message m, milliseconds timeout, reply_ptr<message> r
 {
     if (m.properties.message_id.is_null())
         m.properties.message_id = from_.name() + '-' + std::to_string(next_id_++);
+    auto const has_own_correlation = !m.properties.correlation_id.is_null();
+    if (!has_own_correlation)  // Some servers copy only this id into the reply.
+        m.properties.correlation_id = m.properties.message_id;
     m.properties.reply_to = reply_address();
     if (reply_to_.empty())
         mark_reply_queue_as_temporary(m);
@@ -73,7 +77,7 @@ void requester_core::start(message m, milliseconds timeout, reply_ptr<message> r
     if (prepared.refusal)
         return answer(std::move(r), prepared.refusal);
     request_call c{core().make_call(std::move(r)), key_of(m.properties.message_id)};
-    if (!m.properties.correlation_id.is_null())
+    if (has_own_correlation)
         c.correlation = key_of(m.properties.correlation_id);
     auto const self = shared_from_this();
     core().submit(
@@ -220,7 +224,7 @@ void requester_core::take(delivery const& d)
     }
     std::ignore = d.try_accept();
     auto const& id = m.properties.correlation_id;
-    if (auto c = id.is_null() ? std::nullopt : take_call(key_of(id))) {
+    if (auto c = id.is_null() ? take_only_call() : take_call(key_of(id))) {
         replies_.fetch_add(1, std::memory_order_relaxed);
         return answer(std::move(c->reply), nullptr, std::move(m));
     }
@@ -247,6 +251,15 @@ std::optional<requester_core::request_call> requester_core::take_call(std::strin
     return std::nullopt;
 }
 
+/// Once a request has failed, a reply without an id could be the answer to that one.
+std::optional<requester_core::request_call> requester_core::take_only_call()
+{
+    if (matches_uncorrelated_ && by_key_.size() == 1 && requests_ - replies_ == 1)
+        return remove(std::string{by_key_.begin()->first});
+    dropped_uncorrelated_ = true;
+    return std::nullopt;
+}
+
 requester_core::request_call requester_core::remove(std::string const& key)
 {
     auto c = calls_.pop(by_key_.at(key));
@@ -269,7 +282,9 @@ void requester_core::give_up(request_call c, std::error_code why)
     auto const* const cause =
         lost ? "its temporary reply queue was lost in a reconnect. The request may have been "
                "processed; requester_options::reply_to names a queue that outlives the connection"
-             : "check that a responder is running. A late reply is dropped";
+        : dropped_uncorrelated_ ? "a reply without a correlation-id was dropped; have the server "
+                                  "set one, or see requester_options::match_uncorrelated"
+                                : "check that a responder is running. A late reply is dropped";
     fail(std::move(c),
          make_failure(why, why == error::timed_out
                                ? "no reply from '" + to_.address() + "' in time; " + cause

@@ -48,6 +48,7 @@ private:
     void on_received(std::error_code code, failure_ptr const& why, delivery d);
     void take(delivery const& d);
     std::optional<request_call> take_call(std::string const& id);
+    std::optional<request_call> take_only_call();
     request_call remove(std::string const& key);
     void forget(request_call const& c);
     void give_up(request_call c, std::error_code why);
@@ -60,6 +61,7 @@ private:
     std::string const reply_to_;  // empty: the reply link has a dynamic source
     std::size_t const waiting_max_;
     milliseconds const timeout_;
+    bool const matches_uncorrelated_;
     std::atomic<std::uint64_t> next_id_{0};
 
     // strand
@@ -68,6 +70,7 @@ private:
     std::unordered_map<std::string, request_list::position> by_key_;
     std::set<std::pair<std::string, std::string>> correlations_;  // correlation-id, key
     failure_ptr ended_;
+    bool dropped_uncorrelated_ = false;
 
     // read anywhere
     std::atomic<std::uint64_t> requests_{0};

@@ -1,10 +1,12 @@
 // Requests in, replies out.
 #include "client/api/reply_route.hpp"
+#include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
 #include "codec/lenient_decoding.hpp"
 
 #include <sluice/client/responder.hpp>
+#include <sluice/codec/printable.hpp>
 #include <sluice/codec/validation.hpp>
 
 #include <atomic>
@@ -22,6 +24,27 @@ public:
     std::shared_ptr<responder_counts> const counts;
 };
 
+namespace {
+
+void log_failed_request(delivery const& request, std::string_view cause)
+{
+    constexpr std::size_t cause_max = 1'200;
+    auto& from = *delivery_core::of(request).link;
+    from.core().container().log()->write(log_level::warning, "failed requests",
+                                         "the responder on '" + from.address()
+                                             + "' rejects a request: "
+                                             + printable(cause, cause_max));
+}
+
+/// Without the type, Artemis creates a missing reply queue as a topic, which drops the reply.
+/// [AMQP JMS Mapping 5.2]
+void copy_reply_address_type(sluice::message const& request, sluice::message& reply)
+{
+    if (auto const* const type = request.message_annotations.find("x-opt-jms-reply-to"))
+        reply.message_annotations[symbol{"x-opt-jms-dest"}] = *type;
+}
+
+}  // namespace
 }  // namespace detail
 
 struct incoming_request::state {
@@ -47,6 +70,7 @@ void incoming_request::reply(sluice::message m) const
     m.properties.to = asked.reply_to;
     m.properties.correlation_id =
         asked.correlation_id.is_null() ? asked.message_id : asked.correlation_id;
+    detail::copy_reply_address_type(state_->message, m);
     if (asked.reply_to)
         detail::require_none(find_violation(m).value_or(""));
     if (!state_->take())
@@ -62,7 +86,7 @@ void incoming_request::reject(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
     if (state_->take())
-        std::ignore = state_->delivery.try_reject(std::move(why));
+        detail::reject_request(state_->delivery, std::move(why));
 }
 
 namespace detail {
@@ -73,8 +97,10 @@ responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> r
 {
     from.on_message([replies = std::move(replies), h = std::move(h)](delivery d) {
         sluice::message m;
-        if (decode_leniently(d.body(), m))
-            return d.settled() ? void() : d.reject({.condition = condition::decode_error});
+        if (auto const malformed = decode_leniently(d.body(), m)) {
+            log_failed_request(d, malformed.message());
+            return reject_request(d, {.condition = condition::decode_error});
+        }
         h(incoming_request{
             std::make_shared<incoming_request::state>(std::move(d), std::move(m), replies)});
     });
@@ -95,11 +121,6 @@ void responder::start_open(session const& on, std::string address, handler h,
     auto const cancelling = detail::step_canceller::of(r.get(), true);
     options.receiver.source.address = std::move(address);
     options.sender.target.address.clear();
-    // A relay may reject an unroutable reply only if the source lists that outcome. Otherwise it
-    // detaches the link. [Anonymous terminus 2.2.2]
-    if (options.sender.source.outcomes.empty())
-        options.sender.source.outcomes = {"amqp:accepted:list", "amqp:rejected:list",
-                                          "amqp:released:list", "amqp:modified:list"};
     auto reopen = options.replies ? std::nullopt : std::optional{options.sender};
     auto finish = [on, reopen = std::move(reopen), h = std::move(h), r = std::move(r)](
                       std::error_code code, failure_ptr why, sender to, receiver from) mutable {
@@ -141,15 +162,16 @@ responder responder::open(session const& on, std::string const& address, functio
 responder::handler responder::as_handler(function f)
 {
     return [f = std::move(f)](incoming_request const& r) {
+        std::string cause;
         try {
-            r.reply(f(r.message()));
+            return r.reply(f(r.message()));
         } catch (std::exception const& e) {
-            r.reject(
-                {.condition = condition::internal_error, .description = detail::as_utf8(e.what())});
-        } catch (...) {  // released, it would come again and throw again
-            r.reject({.condition = condition::internal_error,
-                      .description = "the handler threw something that is not a std::exception"});
+            cause = detail::as_utf8(e.what());
+        } catch (...) {
+            cause = "the handler threw something that is not a std::exception";
         }
+        detail::log_failed_request(r.delivery(), cause);
+        r.reject({.condition = condition::internal_error, .description = std::move(cause)});
     };
 }
 

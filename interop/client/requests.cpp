@@ -1,0 +1,115 @@
+// The requester and the responder with other libraries, through a broker. Runs under
+// interop/with-broker.
+#include "support/recorded_log.hpp"
+
+#include <sluice/client/client.hpp>
+#include <sluice/client/requester.hpp>
+#include <sluice/client/responder.hpp>
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <cstdlib>
+#include <future>
+#include <stdexcept>
+#include <string>
+
+namespace sluice::test::requests {
+namespace {
+
+using namespace std::chrono_literals;
+
+message answer(message const& request)
+{
+    return message{"re: " + request.body_text().value_or("")};
+}
+
+// NOLINTBEGIN(concurrency-mt-unsafe): nothing changes the environment
+struct rig {
+    int run_peer(std::string const& language, std::string const& role) const
+    {
+        auto const command = R"(python3 -B "$REQUEST_PEER" "$CLIENTS" )" + language + ' ' + host
+                             + ' ' + role + ' ' + queue.name + " 3";
+        return std::system(command.c_str());
+    }
+
+    char const* const port = std::getenv("BROKER_PORT");
+    std::string const host =
+        std::string{"127.0.0.1:"} + (port ? port : throw std::runtime_error{"use with-broker"});
+    std::atomic<int> failures{0};
+    recorded_log log;
+    client::container container{client::container_options{.log = log.sink()}};
+    client::connection connection = container.connect("amqp://guest:guest@" + host);
+    client::typed_address const queue = client::queue_address("test.requests." + container.id());
+};
+// NOLINTEND(concurrency-mt-unsafe)
+
+struct RequestReply : rig, testing::TestWithParam<char const*> {};
+INSTANTIATE_TEST_SUITE_P(With, RequestReply, testing::Values("python", "javascript", "java"),
+                         [](auto const& each) { return std::string{each.param}; });
+
+TEST_P(RequestReply, TheRequesterGetsRepliesWithEitherIdOrOnRequestWithNone)
+{
+    auto const usual = client::requester::open(connection.begin(), queue);
+    auto const lenient =
+        client::requester::open(connection.begin(), queue, {.match_uncorrelated = true});
+    auto server = std::async(std::launch::async, [this] { return run_peer(GetParam(), "server"); });
+    EXPECT_EQ(usual.request(message{"message-id"}, 120s).body_text(), "re: message-id");
+    EXPECT_EQ(usual.request(message{"correlation-id"}).body_text(), "re: correlation-id");
+    EXPECT_EQ(lenient.request(message{"none"}).body_text(), "re: none");
+    EXPECT_EQ(server.get(), 0);
+}
+
+TEST_P(RequestReply, TheResponderAnswersTheirRequests)
+{
+    auto const serving = client::responder::open(connection.begin(), queue, answer);
+    EXPECT_EQ(run_peer(GetParam(), "client"), 0);
+    EXPECT_EQ(serving.served(), 3u);
+}
+
+struct BrokerJResponder : rig, testing::Test {
+    /// More bad requests than the prefetch holds are ahead of a good one.
+    template <class Serve>
+    void expect_backoff_and_progress(Serve serve)
+    {
+        constexpr int bad = 8;
+        auto const began = std::chrono::steady_clock::now();
+        auto const to = connection.open_sender(queue);
+        for (int i = 0; i < bad; ++i) to.send("bad").or_throw();
+        client::responder_options options;
+        options.receiver.credit_window = 4;
+        auto const serving = client::responder::open(connection.begin(), queue, serve, options);
+        auto const service = client::requester::open(connection.begin(), queue);
+        for (int i = 0; i < 50; ++i)
+            ASSERT_EQ(service.request(message{"good"}).body_text(), "re: good");
+        serving.stop();
+        // The backoff reaches a second after seven rounds. A slow machine only raises this bound.
+        auto const rounds_max = 10 + 3 * ((std::chrono::steady_clock::now() - began) / 1s);
+        EXPECT_LE(failures, bad * rounds_max);
+    }
+};
+
+TEST_F(BrokerJResponder, LogsAnExceptionAndBacksOffWhileItServesOthers)
+{
+    expect_backoff_and_progress(client::responder::function{[this](message const& m) {
+        if (m.body_text() == "good")
+            return answer(m);
+        ++failures;
+        throw std::runtime_error{"no such tea"};
+    }});
+    EXPECT_THAT(log.wait_for("no such tea"), testing::HasSubstr(queue.name));
+}
+
+TEST_F(BrokerJResponder, BacksOffWhenItsHandlerRejects)
+{
+    expect_backoff_and_progress(client::responder::handler{[this](auto const& request) {
+        if (request.message().body_text() == "good")
+            return request.reply(answer(request.message()));
+        ++failures;
+        request.reject({.condition = condition::not_allowed});
+    }});
+}
+
+}  // namespace
+}  // namespace sluice::test::requests

@@ -1,0 +1,60 @@
+import jakarta.jms.*;
+import org.apache.qpid.jms.JmsConnectionFactory;
+
+/** Request-reply as JMS programs write it: Requests HOST:PORT server|client QUEUE COUNT */
+public final class Requests {
+    private static final long PATIENCE_MS = 120_000;
+
+    public static void main(String[] arguments) throws JMSException {
+        var factory = new JmsConnectionFactory("guest", "guest", "amqp://" + arguments[0]);
+        try (QueueConnection connection = factory.createQueueConnection()) {
+            connection.start();
+            QueueSession session = connection.createQueueSession(false, Session.AUTO_ACKNOWLEDGE);
+            Queue queue = session.createQueue(arguments[2]);
+            int count = Integer.parseInt(arguments[3]);
+            if (arguments[1].equals("server"))
+                serve(session, queue, count);
+            else
+                ask(session, queue, count);
+        }
+    }
+
+    /** The text of a request says which of its ids the reply carries. */
+    private static void serve(Session session, Queue queue, int count) throws JMSException {
+        MessageConsumer requests = session.createConsumer(queue);
+        MessageProducer replies = session.createProducer(null);
+        replies.setDeliveryMode(DeliveryMode.NON_PERSISTENT);
+        for (int i = 0; i < count; i++) {
+            Message request = requests.receive(PATIENCE_MS);
+            String text = request.getBody(String.class);
+            Message reply = session.createTextMessage("re: " + text);
+            if (text.equals("message-id"))
+                reply.setJMSCorrelationID(request.getJMSMessageID());
+            else if (text.equals("correlation-id"))
+                reply.setJMSCorrelationID(request.getJMSCorrelationID());
+            replies.send(request.getJMSReplyTo(), reply);
+        }
+    }
+
+    /** The first reply goes to a named queue, which has no consumer yet. */
+    private static void ask(Session session, Queue queue, int count) throws JMSException {
+        MessageProducer requests = session.createProducer(queue);
+        requests.setDeliveryMode(DeliveryMode.NON_PERSISTENT);
+        Message[] sent = new Message[count];
+        for (int i = 0; i < count; i++) {
+            sent[i] = session.createTextMessage("request " + i);
+            sent[i].setJMSReplyTo(i == 0 ? session.createQueue(queue.getQueueName() + ".replies")
+                                         : session.createTemporaryQueue());
+            if (i % 2 == 1)
+                sent[i].setJMSCorrelationID("own-" + i);
+            requests.send(sent[i]);
+        }
+        for (int i = count - 1; i >= 0; i--) {
+            Message reply = session.createConsumer(sent[i].getJMSReplyTo()).receive(PATIENCE_MS);
+            String id = i % 2 == 1 ? "own-" + i : sent[i].getJMSMessageID();
+            if (reply == null || !id.equals(reply.getJMSCorrelationID())
+                || !reply.getBody(String.class).equals("re: request " + i))
+                throw new AssertionError("wrong reply to request " + i + ": " + reply);
+        }
+    }
+}
