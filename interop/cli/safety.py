@@ -127,10 +127,12 @@ class Shell(unittest.TestCase):
 
     def move_across_a_cut(self, options=""):
         """Moves from $Q.from to $Q. The cut loses acceptances on their way to the source."""
-        relay = self.relay("R")
+        relay, writing = self.relay("R"), self.relay("W")
+        writing.allow(0)
+        mover = self.start(f"exec sluice move $R.from $W --reconnect --window 100 --json {options}")
+        self.assertTrue(writing.pass_only(20_000))
         relay.allow(0)
-        mover = self.start(f"exec sluice move $R.from $Q --reconnect --window 100 --json {options}")
-        self.assertTrue(relay.pass_only(20_000))
+        writing.allow(float("inf"))
         time.sleep(0.5)
         relay.cut()
         relay.allow(float("inf"))
@@ -141,6 +143,16 @@ class Shell(unittest.TestCase):
         self.sh(f"{send} -s 90k")
         self.start("exec sluice recv $Q --capability queue --credit 1").stdout.read(1)
         self.sh(f"{send} -c 20; sluice move $Q $Q.to", 1, "does not deliver")
+
+    def check_move_of_dead_letters_that_fail_again(self, dead_letters, options="--durable"):
+        mark = uuid.uuid4().hex
+        self.environment["S"] = f"run = 'r{mark}'"
+        self.sh(f"sluice send $Q -b same -c 50 -P run=r{mark} --capability queue {options}")
+        self.sh("sluice recv $Q -c 50 --ack reject --capability queue")
+        self.addCleanup(self.sh, f'sluice recv {dead_letters} --selector "$S" --drain --capability queue')
+        self.sh(f'sluice recv {dead_letters} --selector "$S" -c 50 --browse --capability queue')
+        self.start("exec sluice recv $Q --ack reject --format none --capability queue")
+        self.sh(f'sluice move {dead_letters} $Q --selector "$S" --reset-delivery-count', says="moved 50 to")
 
     def check_long_selector(self):
         self.environment["S"] = "tile IN ('x'," + ",".join(f"'{n:097}'" for n in range(1000)) + ")"
@@ -608,6 +620,17 @@ class RabbitMQ4(Shell):
         self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")
         self.assertEqual(sorted(self.sh("sluice recv $Q -c 3").split()), [b"1", b"2", b"3"])
 
+    def test_move_counts_the_expired_messages_of_a_quorum_queue(self):
+        node = Node()
+        self.addCleanup(node.kill)
+        lines = (json.dumps({"value": 1, "properties": {"absolute_expiry_time": {"@timestamp": at}}})
+                 for at in [1000] * 20 + [0, 4_000_000_000_000])
+        self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
+        self.sh("sluice rabbitmq declare $Q --type quorum")
+        self.sh("sluice send $Q --input json -", stdin="\n".join(lines).encode())
+        summary = json.loads(self.sh(f"sluice move $Q {node.url('q')} --json", says="20 messages had expired"))["summary"]
+        self.assertEqual((summary["moved"], summary["expired"]), (22, 20))
+
     def test_sending_during_an_alarm_says_so_and_times_out(self):
         script = Path(__file__).resolve().parents[1] / "brokers/rabbitmq4/rabbitmq4"
         watermark = [script, "ctl", "--dir", os.environ["BROKER_DIR"], "--", "set_vm_memory_high_watermark"]
@@ -617,7 +640,39 @@ class RabbitMQ4(Shell):
         self.assertIn("timed out", self.errors)
 
 
+class RabbitMQ3(Shell):
+    def setUp(self):
+        super().setUp()
+        node = Node()
+        self.addCleanup(node.kill)
+        self.environment["NAME"] = self.environment["Q"].split("/")[1]
+        self.environment["Q"] = node.url("q")
+        self.sh("seq 100 | sluice send $Q -")
+
+    def test_a_missing_queue_is_refused_before_any_message(self):
+        self.sh("sluice move $Q $H --to-address /amq/queue/$NAME", 2, "does not exist")
+        self.sh("sluice send $H --address /amq/queue/$NAME -b x", 2, "does not exist")
+        self.assertEqual(len(self.values()), 100)
+
+    def test_checking_an_auto_delete_queue_does_not_delete_it(self):
+        self.environment["CLIENT"] = str(Path(__file__).resolve().parents[1] / "rabbitmq/amqp091.py")
+        self.sh('python3 "$CLIENT" $BROKER_PORT $NAME auto-delete')
+        self.sh("sluice move $Q $H --to-address /amq/queue/$NAME", says="moved 100")
+        self.assertNotIn("move: warning", self.errors)
+        self.assertEqual(len(self.sh("sluice recv $H --address /amq/queue/$NAME -c 100").split()), 100)
+
+    def test_move_empties_a_queue_that_cannot_be_drained(self):
+        self.sh("seq 5 | sluice send $H/$NAME -; sluice move $H/$NAME $Q", says="moved 5")
+
+    def test_move_warns_of_a_target_that_it_cannot_check(self):
+        for address in ("/exchange/amq.direct/$NAME", "/topic/$NAME"):
+            self.sh(f"sluice move $Q $H --to-address {address} -c 1", says="cannot route")
+
+
 class StockArtemis(Shell):
+    def test_dead_letters_that_fail_again_move_once(self):
+        self.check_move_of_dead_letters_that_fail_again("$H/DLQ")
+
     def test_the_queue_capability_creates_a_queue(self):
         self.sh("sluice send $Q -b hello --capability queue")
         self.assertNotIn("warning", self.errors)
@@ -653,6 +708,16 @@ class StockArtemis(Shell):
         self.assertEqual([m["value"] for m in messages], [9, 0, 1, 2, 0, 3, 4, 5])
         self.assertEqual(messages[2]["application_properties"], {"_AMQ_DUPL_ID": "id1"})
 
+    def test_move_survives_a_cut_while_it_counts_the_source(self):
+        self.sh("seq 1000 | sluice send $Q.from - --capability queue")
+        relay = self.relay("R")
+        relay.allow(0)
+        mover = self.start("exec sluice move $R.from $Q --reconnect")
+        self.assertTrue(relay.pass_only(10_000))
+        relay.cut()
+        relay.allow(float("inf"))
+        self.finish(mover, says="moved 1,000")
+
     def test_move_does_not_take_its_own_redeliveries_for_duplicates(self):
         self.send_with_ids("$Q.from", range(1, 1001))
         self.move_across_a_cut("-c 1000")
@@ -666,6 +731,25 @@ class StockArtemis(Shell):
 
 
 class ActiveMQ(Shell):
+    def test_dead_letters_that_fail_again_move_once(self):
+        # A selector would not get past other tests' messages in ActiveMQ.DLQ, so a second move sends them back.
+        self.sh("sluice send $Q.dead -b same -c 50")
+        self.start("exec sluice move $Q $Q.dead --follow")
+        self.sh("sluice move $Q.dead $Q --reset-delivery-count", says="moved 50 to")
+
+    def test_move_fails_if_the_broker_reads_only_the_start_of_the_source(self):
+        self.sh("sluice send $Q -c 5 -P k=1; sluice send $Q -c 1000 -P k=2; sluice send $Q -c 50 -P k=1")
+        for options in ("--selector k=1", "--selector k=1 --timeout 1"):
+            summary = json.loads(self.sh(f"sluice move $Q $Q.to {options} --json", 1))["summary"]
+            self.assertIn("cannot be confirmed", summary["problem"])
+
+    def test_move_with_a_selector_succeeds_if_less_than_a_page_remains(self):
+        self.sh("sluice send $Q -c 199 -P k=2; sluice send $Q -c 5 -P k=1")
+        self.sh("sluice move $Q $Q.to --selector k=1", says="moved 5")
+
+    def test_move_warns_of_a_topic(self):
+        self.sh("sluice send $Q -b x; sluice move $Q $H --to-address topic://nobody -c 1", says="no subscriber")
+
     def test_drain_takes_every_message(self):
         for options in ("", "--credit 7", "--credit 5000"):
             self.sh("seq 3000 | sluice send $Q -")
@@ -693,6 +777,37 @@ class ActiveMQ(Shell):
 
 
 class BrokerJ(Shell):
+    def declare(self, suffix="", **settings):
+        name = self.environment["Q"].split("/")[1] + suffix
+        url = f"http://127.0.0.1:{os.environ['BROKER_HTTP_PORT']}/api/latest/queue/default/default/{name}"
+        headers = {"Content-Type": "application/json", "Authorization": f"Basic {base64.b64encode(b'guest:guest').decode()}"}
+        request = urllib.request.Request(url, json.dumps(settings).encode(), headers, method="PUT")
+        urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE).close()
+        return name
+
+    def test_move_into_a_full_queue_leaves_each_message_in_one_queue(self):
+        self.declare()
+        self.declare(".full", overflowPolicy="REJECT", maximumQueueDepthMessages=20)
+        self.sh("seq 50 | sluice send $Q -; sluice move $Q $Q.full", 1, "moved 20 to")
+        self.assertEqual(self.values(), [str(n) for n in range(21, 51)])
+        self.assertEqual(self.sh("sluice recv $Q.full --drain").split(), [b"%d" % n for n in range(1, 21)])
+
+    def test_an_exchange_that_discards_gets_a_warning_before_the_first_message(self):
+        self.declare()
+        mover = self.start("exec timeout 60 sluice move $Q $H/amq.direct/ordres --follow")
+        self.assertIn(b"unroutableMessageBehaviour", mover.stderr.readline())
+        self.sh("sluice send $H/amq.direct/ordres -b x", says="unroutableMessageBehaviour")
+
+    def test_dead_letters_that_fail_again_move_once(self):
+        self.declare(maximumDeliveryAttempts=1, alternateBinding={"destination": self.declare(".dead")})
+        self.check_move_of_dead_letters_that_fail_again("$Q.dead", options="")
+
+    def test_move_empties_a_queue_that_allows_no_second_receiver(self):
+        self.declare(exclusive="LINK")
+        self.declare(".to")
+        self.sh("seq 5 | sluice send $Q -; sluice move $Q $Q.to", says="moved 5")
+        self.assertNotIn("move: warning", self.errors)
+
     def test_the_first_cause_of_a_failure_is_reported(self):
         self.sh("sluice send $H/test.cli -c 4 --durable", 1, "Non-durable message store")
 

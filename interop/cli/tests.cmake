@@ -5,8 +5,9 @@ if(TARGET sluice_command)
     set(cli_safety python3 -B ${PROJECT_SOURCE_DIR}/interop/cli/safety.py $<TARGET_FILE:sluice_command>)
     sluice_add_interop_test(cli.safety TIMEOUT 300 COMMAND ${cli_safety} Embedded)
     sluice_add_interop_test(cli.rabbitmq4 BROKER rabbitmq4 OWN COMMAND ${cli_safety} RabbitMQ4)
-    sluice_add_interop_test(cli.artemis BROKER artemis COMMAND ${cli_safety} StockArtemis)
-    sluice_add_interop_test(cli.activemq BROKER activemq COMMAND ${cli_safety} ActiveMQ)
+    sluice_add_interop_test(cli.rabbitmq3 BROKER rabbitmq COMMAND ${cli_safety} RabbitMQ3)
+    sluice_add_interop_test(cli.artemis BROKER artemis TIMEOUT 300 COMMAND ${cli_safety} StockArtemis)
+    sluice_add_interop_test(cli.activemq BROKER activemq TIMEOUT 300 COMMAND ${cli_safety} ActiveMQ)
     sluice_add_interop_test(cli.broker-j BROKER broker-j COMMAND ${cli_safety} BrokerJ)
     sluice_add_interop_test(soak.cli.move SOAK BROKER rabbitmq4 TIMEOUT 900
         COMMAND env RABBITMQ_PORT={port} ${PROJECT_SOURCE_DIR}/interop/with-broker artemis --

@@ -1,6 +1,7 @@
 """A minimal AMQP 0-9-1 client for the test broker on 127.0.0.1.
 
     amqp091.py PORT QUEUE publish           publishes "tea" with text that AMQP 1.0 forbids
+    amqp091.py PORT QUEUE auto-delete       declares an auto-delete queue
     amqp091.py PORT QUEUE expect BODY...    fails unless the next messages have these bodies
 """
 import socket
@@ -73,6 +74,8 @@ def main(port: str, queue: str, action: str, *bodies: str) -> None:
     connection = Connection(int(port))
     if action == 'publish':
         connection.publish(queue.encode())
+    elif action == 'auto-delete':
+        connection.call(50, 10, b'\0\0' + short(queue.encode()) + b'\x08' + long(b''), (50, 11))
     received = [connection.get(queue.encode()) for _ in bodies]
     connection.close()
     if received != [body.encode() for body in bodies]:

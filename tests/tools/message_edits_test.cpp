@@ -1,4 +1,5 @@
 // The changes that `sluice move` makes to a message, and what it takes for the same message.
+#include "client/state/returned_messages.hpp"
 #include "tools/move/message_edits.hpp"
 
 #include <sluice/codec/message.hpp>
@@ -60,6 +61,7 @@ TEST(MoveEdits, AMalformedMessageIsNotChangedOrTrusted)
 
 TEST(MoveEdits, ARedeliveryHasTheSameFingerprint)
 {
+    using client::detail::fingerprint_of;
     auto other = order();
     other.properties.message_id = "order-2";
     auto const first = encoded(order());

@@ -18,6 +18,8 @@ using namespace std::chrono_literals;
 using ms = std::chrono::milliseconds;
 using kind = move_plan::action::kind;
 
+constexpr std::size_t page = 40;  // what a browser sees
+
 enum class counting : std::uint8_t { exact, browsed, none };
 
 struct scenario {
@@ -27,6 +29,7 @@ struct scenario {
     counting counts = counting::exact;
     bool identical = false;
     bool loops = false;
+    ms loop_delay{0};
     bool withholds = false;  // another consumer is the active one
     bool requeues_at_tail = false;
     std::optional<std::size_t> refused{};
@@ -83,6 +86,10 @@ scenario generate(dice d)
     s.cuts.resize(s.traits.reconnects ? d.below(4) : 0);
     for (auto& cut : s.cuts) cut = 1 + d.below(s.sizes.size() + 1);
     s.notice_delay = d.pick({0ms, 6000ms});
+    s.loop_delay = d.pick({0ms, 30ms, 900ms});
+    // A cut duplicates messages, and loop_guard needs this hint to end a long loop of duplicates.
+    s.traits.has_target_name = s.loops && (s.identical || d.one_in(2) || !s.cuts.empty());
+    s.traits.cannot_drain = !s.traits.drains_early && d.one_in(5);
     return s;
 }
 
@@ -109,6 +116,7 @@ private:
     using step = std::function<void()>;
 
     move_plan::time_point time() const { return move_plan::time_point{now_}; }
+    std::uint64_t fingerprint(std::size_t id) const { return s_.identical ? 1 : id + 1; }
     bool is_paused(ms at) const { return at >= s_.pause_begin && at < s_.pause_end; }
     ms awake(ms at) const { return is_paused(at) ? s_.pause_end : at; }
 
@@ -186,7 +194,8 @@ private:
         EXPECT_LT(bytes_, move_plan::bytes_max);
         EXPECT_LT(in_flight_++, s_.limits.window);
         bytes_ += s_.sizes[id];
-        auto const ticket = plan_.on_delivery(s_.sizes[id], s_.identical ? 1 : id + 1, time());
+        plan_.loops().on_taken(fingerprint(id));
+        auto const ticket = plan_.on_delivery(s_.sizes[id], fingerprint(id), time());
         events_.emplace(now_ + s_.target_delay, [this, id, ticket, link = link_] {
             --in_flight_;
             bytes_ -= s_.sizes[id];
@@ -195,13 +204,22 @@ private:
                 target_.insert(id);
             plan_.on_outcome(ticket, id == s_.refused ? failure : send_result::stored, time(),
                              [&] { return accept(id, link); });
-            if (s_.loops && id != s_.refused) {
-                ready_.push_back(id);
-                dispatch();
-            }
+            if (s_.loops && id != s_.refused)
+                events_.emplace(now_ + s_.loop_delay, [this, id] {
+                    ready_.push_back(id);
+                    dispatch();
+                });
         });
         if (std::ranges::count(s_.cuts, ticket.number) != 0)
             cut();
+    }
+
+    source_report browse() const
+    {
+        source_listing seen{.is_whole = ready_.size() < page};
+        for (std::size_t i = 0; i < std::min(ready_.size(), page); ++i)
+            seen.fingerprints.push_back(fingerprint(ready_[i]));
+        return {.ready = seen.fingerprints.size(), .is_estimate = true, .listing = seen};
     }
 
     void inspect(bool must_count)
@@ -214,9 +232,7 @@ private:
         else if (s_.counts == counting::exact)
             report = {.ready = ready_.size(), .other_consumers = lost_links_};
         else if (s_.counts == counting::browsed && must_count)
-            report = {.ready = std::min<std::size_t>(ready_.size(), 40),
-                      .is_estimate = true,
-                      .loops = s_.loops && target_.size() == s_.sizes.size()};
+            report = browse();
         pass(s_.traits.round_trip / 2);
         if (inbox_.size() != before)
             plan_.on_traffic(time());
@@ -225,6 +241,7 @@ private:
 
     void drain()
     {
+        EXPECT_FALSE(s_.traits.cannot_drain);
         draining_ = true;
         to_broker([this] {
             credit_ = 0;
@@ -277,13 +294,15 @@ private:
 bool must_succeed(scenario const& s)
 {
     auto const is_countable = !s.identical || s.cuts.empty();
-    return !s.refused && !s.withholds && !s.limits.timeout
+    auto const hides_its_end =
+        s.loops && s.counts == counting::browsed && (s.sizes.size() >= page || !s.cuts.empty());
+    return !hides_its_end && !s.refused && !s.withholds && !s.limits.timeout
            && (!s.limits.count || (*s.limits.count <= s.sizes.size() && is_countable));
 }
 
 TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
 {
-    auto const seeds = test::seeds_from_environment(1000);
+    auto const seeds = test::seeds_from_environment(2000);
     std::set<move_verdict> seen;
     for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
         SCOPED_TRACE("SLUICE_SEED=" + std::to_string(seed));
@@ -298,6 +317,9 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
         }
         if (s.limits.count && s.cuts.empty()) {
             EXPECT_LE(w.deliveries(), *s.limits.count);
+        }
+        if (s.loops && s.cuts.empty() && s.sizes.size() < page) {
+            EXPECT_LE(w.deliveries(), s.sizes.size());
         }
         if (!s.identical && !s.loops) {
             EXPECT_LE(w.plan().totals().moved, w.stored());
@@ -352,6 +374,39 @@ TEST(MovePlan, AnInterruptedFollowSucceedsUnlessAMessageInFlightFails)
     EXPECT_EQ(plan.verdict(), move_verdict::complete);
     plan.on_outcome(ticket, send_result::refused, {}, [] { return true; });
     EXPECT_EQ(plan.verdict(), move_verdict::failed);
+}
+
+TEST(MoveLoopGuard, DoesNotFinishWhileReturnedMessagesOvertakeAListedOne)
+{
+    loop_guard guard{false};
+    ASSERT_EQ(guard.on_listing({{1, 2}, true}).count, 2u);
+    guard.on_taken(1);
+    guard.on_taken(1);
+    EXPECT_EQ(guard.on_listing({{1, 2}, true}).what, loop_guard::ruling::kind::unsure);
+}
+
+TEST(MoveLoopGuard, DoesNotFinishAtIdenticalMessagesThatAPageMayHaveHidden)
+{
+    loop_guard guard{false};
+    source_listing const twins{.fingerprints = {1, 1}, .is_whole = true, .may_be_cut = true};
+    ASSERT_EQ(guard.on_listing(twins).count, 2u);
+    guard.on_taken(1);
+    guard.on_taken(1);
+    EXPECT_EQ(guard.on_listing(twins).what, loop_guard::ruling::kind::unsure);
+}
+
+TEST(MoveLoopGuard, PassesAProducersDuplicateAndTakesWhatTheBrowserMissed)
+{
+    loop_guard guard{false};
+    auto const take = [&](source_listing const& listing) {
+        auto const count = guard.on_listing(listing).count;
+        for (std::size_t i = 0; i < count; ++i) guard.on_taken(listing.fingerprints[i]);
+        return count;
+    };
+    EXPECT_EQ(take({{1, 2, 3}, false}), 3u);
+    EXPECT_EQ(take({{3, 4}, true}), 2u);
+    EXPECT_EQ(take({{5, 1, 6}, true}), 1u);
+    EXPECT_EQ(guard.on_listing({{1, 6}, true}).what, loop_guard::ruling::kind::finished);
 }
 
 TEST(MoveCommitPlan, StopsAtTheFirstDuplicateAndNeverCallsAStoredMessageRefused)

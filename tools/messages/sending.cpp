@@ -8,6 +8,7 @@
 #include "tools/common/line_reader.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
+#include "tools/common/target_check.hpp"
 #include "tools/json/dump_reader.hpp"
 #include "tools/json/text.hpp"
 #include "tools/messages/body_file.hpp"
@@ -85,6 +86,9 @@ public:
             out_.note(
                 "sluice send: warning: by default Artemis makes a new address a topic, which drops "
                 "messages that have no subscriber; use --capability queue or --capability topic");
+        if (auto const warning = check_routing(s_.peer, *container_, connection_.remote(), sender_);
+            !warning.empty())
+            out_.note("sluice send: " + warning);
         stop_.emplace();
         began_ = advanced_ = unblocked_ = clock::now();
         send_all();

@@ -1,10 +1,9 @@
-// Hashing and splicing the sections of an encoded message.
+// Reading and splicing the sections of an encoded message.
 #include "tools/move/message_edits.hpp"
 
 #include <sluice/codec/message_view.hpp>
 #include <sluice/codec/value.hpp>
 
-#include <functional>
 #include <stdexcept>
 #include <string>
 
@@ -44,24 +43,14 @@ void edit_map(bytes& content, raw_value section, std::string_view name, Edit edi
 
 }  // namespace
 
-std::uint64_t fingerprint_of(bytes_view content, bool with_annotations)
+bool has_expired(bytes_view content, timestamp now)
 {
-    std::uint64_t sum = 0;
-    auto const add = [&](bytes_view part) {
-        constexpr std::uint64_t odd_multiplier = 0x9e37'79b9'7f4a'7c15;
-        sum = sum * odd_multiplier
-              + std::hash<std::string_view>{}(
-                  {reinterpret_cast<char const*>(part.data()), part.size()});
-    };
-    if (message_view view; decode(content, view)) {
-        add(content);
-    } else {
-        add(with_annotations ? view.message_annotations.encoded : bytes_view{});
-        add(encoded(view.properties));
-        add(view.application_properties.encoded);
-        add(view.encoded_body);
-    }
-    return sum | 1;
+    message_view view;
+    if (decode(content, view))
+        return false;
+    // Proton writes 0 for a message that does not expire.
+    auto const expiry = view.properties.absolute_expiry_time.value_or(timestamp{}).milliseconds;
+    return expiry != 0 && expiry <= now.milliseconds;
 }
 
 bool may_have_property(bytes_view content, std::string_view name)

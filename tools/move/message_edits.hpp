@@ -3,14 +3,12 @@
 
 #include <sluice/codec/types.hpp>
 
-#include <cstdint>
 #include <string_view>
 
 namespace sluice::tools {
 
-/// A hash, never 0, of the sections that stay the same when a message is delivered again.
-/// @param with_annotations the source does not change message annotations for a redelivery
-std::uint64_t fingerprint_of(bytes_view content, bool with_annotations);
+/// Whether its absolute-expiry-time has passed.
+bool has_expired(bytes_view content, timestamp now);
 
 /// Whether it has the application property `name`. True if it cannot be decoded.
 bool may_have_property(bytes_view content, std::string_view name);

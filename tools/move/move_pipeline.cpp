@@ -1,11 +1,12 @@
 // The I/O of a move.
 #include "tools/move/move_pipeline.hpp"
 
+#include "client/driver/give_back.hpp"
+#include "client/state/returned_messages.hpp"
 #include "tools/move/message_edits.hpp"
 
 #include <boost/asio/bind_executor.hpp>
 
-#include <tuple>
 #include <utility>
 
 namespace sluice::tools {
@@ -37,6 +38,8 @@ move_pipeline::move_pipeline(boost::asio::io_context& context, source from,
         if (result != send_result::stored) {
             fail("target: " + why);
             refused_.push_back(d);
+        } else if (has_expired(d.body(), timestamp::from(std::chrono::system_clock::now()))) {
+            ++expired_;
         }
     });
 }
@@ -114,11 +117,14 @@ void move_pipeline::receive()
 
 void move_pipeline::take(client::delivery d)
 {
+    using client::detail::fingerprint_of;
     std::uint64_t fingerprint = 0;
     if (from_.traits.reconnects) {
         watch_losses();  // The plan has to know of a loss before it sees a redelivery.
         fingerprint = fingerprint_of(d.body(), from_.keeps_annotations);
     }
+    if (plan_.loops().is_active())  // Dead-lettering changes the annotations.
+        plan_.loops().on_taken(fingerprint_of(d.body(), false));
     auto const ticket = plan_.on_delivery(d.body().size(), fingerprint, clock::now());
     to_.send({std::move(d), ticket});
 }
@@ -155,10 +161,17 @@ void move_pipeline::withdraw_credit()
         from_.receiver.set_credit(0);
 }
 
+void move_pipeline::confirm_end()
+{
+    if (plan_.ran_dry() && inspector_.may_hide_messages())
+        plan_.on_unsearched();
+}
+
 void move_pipeline::release_source()
 {
     withdraw_credit();
-    for (auto const& d : refused_) std::ignore = d.try_release();
+    for (auto const& d : refused_)
+        client::detail::give_back(d, client::detail::return_cause::link_end);
     refused_.clear();
 }
 

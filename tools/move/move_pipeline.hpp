@@ -33,7 +33,9 @@ public:
     /// After either, no more deliveries are taken. Those in flight are still completed.
     void interrupt() { plan_.on_interrupt(); }
     void fail(std::string what);
-    /// Releases the deliveries that the target did not accept.
+    /// Checks that a source which ran dry has shown all its messages. Blocks.
+    void confirm_end();
+    /// Returns the deliveries that the target did not accept. Close the receiver next.
     void release_source();
 
     move_plan const& plan() const noexcept { return plan_; }
@@ -41,6 +43,8 @@ public:
     std::string const& problem() const noexcept { return problem_; }
     /// The ready messages in the source, if the move ended with an exact count.
     std::optional<std::uint64_t> remaining() const noexcept { return remaining_; }
+    /// Messages whose expiry time had passed when the target accepted them.
+    std::uint64_t expired() const noexcept { return expired_; }
 
 private:
     using clock = std::chrono::steady_clock;
@@ -61,6 +65,7 @@ private:
     client::notifications<client::detach_notice> detaches_;
     std::vector<client::delivery> refused_;  // held, or the broker would deliver them again
     std::uint64_t traffic_ = 0;
+    std::uint64_t expired_ = 0;
     bool receiving_ = false;
     bool withdrawn_ = false;
     std::optional<client::error_code> drained_;  // not reported to the plan yet

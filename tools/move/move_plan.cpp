@@ -11,6 +11,7 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr auto silence_before_drain = 50ms;
+constexpr auto silence_without_drain = 3'000ms;
 constexpr auto report_interval = 250ms;
 constexpr auto unavailable_patience = 30'000ms;
 constexpr auto withheld_patience = 3s;
@@ -61,6 +62,8 @@ move_plan::action move_plan::next(time_point now)
 {
     using enum action::kind;
     check_limits(now);
+    if (source_.cannot_drain && (!connected_ || in_flight_ != 0))
+        quiet_since_ = now;
     if (verdict_ || !connected_)
         return {};
     if (in_flight_ == 0 && now >= report_due_) {
@@ -76,11 +79,12 @@ move_plan::action move_plan::next(time_point now)
         quiet_since_ = now;
         return {grant, more};
     }
+    auto const silence = source_.cannot_drain ? silence_without_drain : silence_before_drain;
     if (!limits_.until_empty || in_flight_ != 0
-        || now - quiet_since_ < silence_before_drain + source_.round_trip)
+        || now - quiet_since_ < silence + source_.round_trip)
         return {};
-    drain_ = drain_state::quiet;
-    return {drain};
+    drain_ = source_.cannot_drain ? drain_state::empty : drain_state::quiet;
+    return {source_.cannot_drain ? none : drain};
 }
 
 void move_plan::check_limits(time_point now)
@@ -189,7 +193,7 @@ std::uint32_t move_plan::on_source_lost(bool by_peer, time_point now)
     doubt_.reset();
     if (!source_.keeps_messages) {
         quota_is_current_ = requeued_ = false;
-        if (!by_peer)
+        if (!by_peer && (taken_ != 0 || credit_ != 0))  // Otherwise the link can hold nothing.
             markers_.insert(markers_.size() < markers_max ? marker_ : 0);
     }
     marker_ = 0;
@@ -214,18 +218,32 @@ void move_plan::on_report(source_report const& report, time_point now)
                   now);
     } else if (!has_requeued(report, now)) {
         return;
-    } else if (at_quota && (!quota_is_current_ || (report.is_estimate && !report.loops))) {
-        quota_is_current_ = true;
+    } else if (at_quota && (!quota_is_current_ || report.listing || loops_.is_active())) {
         report_due_ = now;
-        quota_ = report.ready;
-        if (quota_)  // A count of 0 is confirmed by a drain.
-            quota_ = totals_.moved + std::max<std::uint64_t>(*quota_, 1);
+        renew_quota(report);
     } else if (!at_quota && report.ready > 0u && !source_.keeps_messages
                && (!source_.is_filtered || report.is_estimate)) {
         doubt(move_verdict::withheld, withheld_patience, now);
     } else {
         on_exhausted();
     }
+}
+
+void move_plan::renew_quota(source_report const& report)
+{
+    using kind = loop_guard::ruling::kind;
+    if (!std::exchange(quota_is_current_, true))
+        loops_.forget_taken();
+    auto count = report.ready;
+    if (report.listing) {
+        auto const ruling = loops_.on_listing(*report.listing);
+        if (ruling.what != kind::take)
+            return ruling.what == kind::finished ? on_exhausted() : end(move_verdict::came_back);
+        count = ruling.count;
+    }
+    quota_.reset();
+    if (count)  // A count of 0 is confirmed by a drain.
+        quota_ = totals_.moved + std::max<std::uint64_t>(*count, 1);
 }
 
 /// A broker that has not noticed a lost connection still holds its messages, so the source only
@@ -258,6 +276,10 @@ void move_plan::doubt(move_verdict verdict, std::chrono::milliseconds patience, 
 
 void move_plan::on_exhausted()
 {
+    // In a loop, a marker comes back although its link still holds messages.
+    if (lost_at_ && loops_.has_untaken())
+        return end(move_verdict::held_by_lost_link);
+    ran_dry_ = ran_dry_ || !verdict_;
     end(limits_.count ? move_verdict::too_few : move_verdict::complete);
 }
 

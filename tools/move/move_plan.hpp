@@ -1,6 +1,7 @@
 // The decisions of `sluice move`, as a state machine without I/O.
 #pragma once
 
+#include "tools/move/loop_guard.hpp"
 #include "tools/move/redelivery_watch.hpp"
 
 #include <chrono>
@@ -20,10 +21,12 @@ struct move_limits {
 
 /// What is known about the source at the start.
 struct source_traits {
-    bool may_loop = false;        ///< the target may lead back to it
+    bool may_loop = false;  ///< the target may lead back to it
+    bool has_target_name = false;
     bool keeps_messages = false;  ///< it is browsed, or is a stream
     bool is_filtered = false;
     bool drains_early = false;  ///< it can answer a drain while it has messages
+    bool cannot_drain = false;  ///< so only silence shows that it is empty
     bool reconnects = false;
     std::chrono::milliseconds round_trip{0};
     /// How long the broker may take to notice a dead connection and requeue its messages.
@@ -36,7 +39,7 @@ struct source_report {
     std::optional<std::uint64_t> ready{};            ///< unset: this broker does not tell
     std::optional<std::uint64_t> other_consumers{};  ///< a lost link of ours is one
     bool is_estimate = false;                        ///< browsed with the filter; may be too low
-    bool loops = false;  ///< messages of an earlier estimate are back in the source
+    std::optional<source_listing> listing{};         ///< of a count by browsing
 };
 
 /// Where the messages are that were taken from the source.
@@ -60,6 +63,8 @@ enum class move_verdict : std::uint8_t {
     target_stalled,
     withheld,
     held_by_lost_link,
+    came_back,
+    unsearched,
 };
 
 /// Decides how much to request, what to accept, and when the work is complete.
@@ -69,7 +74,8 @@ enum class move_verdict : std::uint8_t {
 ///  2. `complete` means that the target has the requested number of distinct messages or, without
 ///     a count, all that were ready at the start.
 ///  3. No message is taken while the window is full or bytes_max are in flight.
-///  4. A move until the source is empty ends even if the target leads back to the source.
+///  4. A move until the source is empty ends even if the target leads back to the source, within
+///     the limits of loop_guard.
 class move_plan {
 public:
     using time_point = std::chrono::steady_clock::time_point;
@@ -93,6 +99,8 @@ public:
     /// Call it after events and as time passes, until it returns `none`.
     action next(time_point now);
     bool can_take() const noexcept;
+    /// While it is active, tell it of each delivery.
+    loop_guard& loops() noexcept { return loops_; }
 
     /// @param fingerprint a hash of the content; needed only if the source reconnects
     ticket on_delivery(std::size_t size, std::uint64_t fingerprint, time_point now);
@@ -113,6 +121,10 @@ public:
     void on_connection(bool is_open) noexcept { connected_ = is_open; }
     void on_interrupt();
     void on_failure();
+    /// Whether it ended because the source delivered nothing more.
+    bool ran_dry() const noexcept { return ran_dry_ || verdict_ == move_verdict::withheld; }
+    /// The source is longer than the part that the broker reads for this move. @pre ran_dry()
+    void on_unsearched() noexcept { verdict_ = move_verdict::unsearched; }
 
     /// Once it is set, nothing more is taken. A message in flight can still make it `failed`.
     std::optional<move_verdict> verdict() const noexcept { return verdict_; }
@@ -138,6 +150,7 @@ private:
     std::uint32_t credit_due() const noexcept;
     void record(ticket const& message, send_result result, bool accepted, time_point now);
     bool has_requeued(source_report const& report, time_point now);
+    void renew_quota(source_report const& report);
     void doubt(move_verdict verdict, std::chrono::milliseconds patience, time_point now);
     void on_exhausted();
     void end(move_verdict verdict);
@@ -157,6 +170,8 @@ private:
 
     std::optional<std::uint64_t> quota_;  // against loops: the most to move before a new count
     bool quota_is_current_ = false;
+    loop_guard loops_{source_.has_target_name};
+    bool ran_dry_ = false;
     drain_state drain_ = drain_state::none;
     unsigned unanswered_drains_ = 0;
     std::optional<time_point> empty_since_;

@@ -49,6 +49,7 @@ public:
     void flush();
     void on_source_lost();
     client::failure_ptr error() const { return sender_.error(); }
+    client::sender const& link() const noexcept { return sender_; }
 
 private:
     struct entry : item {

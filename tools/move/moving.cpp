@@ -8,6 +8,7 @@
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/common/queue_lookup.hpp"
+#include "tools/common/target_check.hpp"
 #include "tools/common/terminal.hpp"
 #include "tools/json/text.hpp"
 
@@ -57,6 +58,11 @@ struct move_end {
         return broker.product + broker.container_id;
     }
 
+    bool is_topic() const
+    {
+        return address.starts_with("topic://") || std::ranges::count(capabilities, "topic") != 0;
+    }
+
     /// Without the prefix of "queue://NAME" or "ADDRESS::NAME".
     std::string queue_name() const
     {
@@ -94,6 +100,13 @@ char const* explain(move_verdict verdict)
     case move_verdict::held_by_lost_link:
         return "source: the broker may still hold messages for the lost connection; run the "
                "command again";
+    case move_verdict::came_back:
+        return "source: the move cannot be confirmed, because moved messages or their duplicates "
+               "are in the source again; stop what sends them back, and run the command again";
+    case move_verdict::unsearched:
+        return "source: the move cannot be confirmed, because this broker applies a selector only "
+               "to the start of a long queue; move the other messages too, or raise maxPageSize "
+               "and use --count";
     }
     return "";
 }
@@ -110,6 +123,7 @@ public:
         guarded([&] { run(); });
         guarded([&] { await_outcomes(); });
         took_ = clock::now() - began;
+        guarded([&] { pipeline_->confirm_end(); });
         guarded([&] { finish(); });
         if (problem_.empty())
             problem_ = pipeline_->problem();
@@ -153,6 +167,11 @@ private:
         for (auto const* const end : {&source_, &target_})
             note(transient_queue_warning(end->broker, end->address));
         writer_.emplace(here_, target_.connection, target_.address, target_.capabilities, s_.edits);
+        auto const routing =
+            check_routing(s_.target, *target_.container, target_.broker, writer_->link());
+        note(routing.empty() && target_.is_topic()
+                 ? "warning: the target is a topic, which drops a message that has no subscriber"
+                 : routing);
         pipeline_.emplace(here_, open_source(), inspector(), *writer_, s_.limits);
     }
 
@@ -179,9 +198,11 @@ private:
         auto const& chosen = s_.selection;
         auto const profile = client::detail::profile_of(source_.broker);
         source_traits traits{.may_loop = source_.identity() == target_.identity(),
+                             .has_target_name = source_.queue_name() == target_.queue_name(),
                              .keeps_messages = chosen.browse || chosen.offset || chosen.sql,
                              .is_filtered = !chosen.selector.empty(),
                              .drains_early = profile.answers_drain_early,
+                             .cannot_drain = profile.fails_on_drain,
                              .reconnects = s_.source.reconnect};
         // [2.4.5] A peer announces half of its idle timeout.
         if (auto const idle = source_.broker.idle_timeout; idle > 0ms)
@@ -197,21 +218,25 @@ private:
 
     source_inspector inspector()
     {
-        auto open_browser = [this](bool is_stream) {
-            auto browsing = s_.selection;
-            browsing.browse = browsing.browse || !is_stream;
+        using view = source_inspector::view;
+        auto open_browser = [this](view which) {
+            auto browsing = which == view::unfiltered ? source_selection{} : s_.selection;
+            browsing.browse = browsing.browse || which != view::stream;
             return begin_session().open_receiver(source_.address, link_for(browsing));
         };
-        auto const is_topic = source_.address.starts_with("topic://")
-                              || std::ranges::count(source_.capabilities, "topic") != 0;
-        return source_inspector{
-            {.connection = source_.connection,
-             .address = source_.address,
-             .is_browsed = s_.selection.browse,
-             .may_be_target = source_.queue_name() == target_.queue_name(),
-             .can_peek = drains_prematurely(source_.broker) && !is_topic && !s_.selection.browse,
-             .open_browser = open_browser,
-             .is_interrupted = [this] { return stop_->requested(); }}};
+        auto const profile = client::detail::profile_of(source_.broker);
+        auto const empties_queue = !source_.is_topic() && !s_.selection.browse;
+        return source_inspector{{.connection = source_.connection,
+                                 .address = source_.address,
+                                 .is_browsed = s_.selection.browse,
+                                 .may_be_target = source_.queue_name() == target_.queue_name(),
+                                 .can_peek = empties_queue && profile.answers_drain_early,
+                                 .can_list = empties_queue && profile.completes_drains
+                                             && !profile.consumes_when_browsing,
+                                 .is_filtered = !s_.selection.selector.empty(),
+                                 .wanted = s_.limits.count,
+                                 .open_browser = open_browser,
+                                 .is_interrupted = [this] { return stop_->requested(); }}};
     }
 
     void run()
@@ -222,6 +247,7 @@ private:
         std::uint64_t moved = 0;
         auto told_of_target = false;
         auto told_of_source = false;
+        auto told_of_expiry = false;
         for (; !plan().verdict(); pipeline_->advance()) {
             run_handlers();
             auto const now = clock::now();
@@ -233,6 +259,8 @@ private:
                 note("waiting for the target; it may be full, blocking publishers or away");
             if (plan().waits_for_requeue() && !std::exchange(told_of_source, true))
                 note("waiting for the source to requeue the messages of the lost connection");
+            if (pipeline_->expired() != 0 && !std::exchange(told_of_expiry, true))
+                note("warning: moving expired messages, which the target may drop");
             live.set_status(stalled ? "waiting for the target" : "");
             live.show(moved, now);
             if (stop_->requested())
@@ -278,7 +306,11 @@ private:
         if (remaining_ && *remaining_ < plan().totals().returned)
             note("warning: the source has fewer messages than were returned to it; another "
                  "consumer has them, or they reached its delivery limit");
-        if (plan().totals().moved != s_.limits.count)
+        if (auto const expired = pipeline_->expired())
+            note("warning: " + counted(expired, "message")
+                 + " had expired, and may not be in the target");
+        if (plan().totals().moved != s_.limits.count
+            && plan().verdict() != move_verdict::unsearched)
             note(s_.selection.paging_warning(source_.broker));
         if (plan().totals().moved == 0 && problem_.empty() && drains_prematurely(source_.broker))
             note("check the name of the source; this broker may create a missing queue");
@@ -308,6 +340,7 @@ private:
             o.add("unknown", t.unknown).add("reconnects", reconnects_);
             if (remaining_)
                 o.add("remaining", *remaining_);
+            o.add("expired", pipeline_->expired());
             o.add("source_confirmed", confirmed_);
             o.add("seconds", took_.count()).add("messages_per_second", rate);
             o.add("interrupted", stop_->requested());

@@ -1,15 +1,31 @@
 // Counting by a management request, or by browsing.
 #include "tools/move/source_inspector.hpp"
 
+#include "client/state/returned_messages.hpp"
 #include "tools/common/queue_lookup.hpp"
 #include "tools/messages/source_selection.hpp"
-#include "tools/move/message_edits.hpp"
 
-#include <bit>
+#include <algorithm>
+#include <limits>
 #include <stdexcept>
 
 namespace sluice::tools {
 namespace {
+
+// ActiveMQ Classic's defaults for maxPageSize and, on a queue with a policy, maxBrowsePageSize.
+// A memory limit can end a page sooner.
+constexpr std::uint64_t selector_page = 200;
+constexpr std::uint64_t browser_page = 400;
+constexpr std::size_t page_bytes_min = 1 << 19;
+
+constexpr std::uint64_t listed_max = 1 << 22;
+/// A browser never reaches the end of a queue that keeps growing.
+constexpr std::chrono::seconds listing_time_max{10};
+
+bool reads_only_first_page(client::connection const& on)
+{
+    return client::detail::profile_of(on.remote()).reads_only_first_page;
+}
 
 bool is_refusal(boost::system::system_error const& e)
 {
@@ -33,15 +49,27 @@ source_report source_inspector::report(bool must_count)
         // RabbitMQ replies with status 400 while the node of a classic queue is down.
         out.answered = is_refusal(e) && e.code() != make_error_code(error::invalid_argument);
     }
-    if (!must_count || !out.answered || out.ready || (!is_stream && !source_.may_be_target))
+    auto const is_required = is_stream || source_.may_be_target;
+    if (!must_count || !out.answered || out.ready || (!is_required && !source_.can_list))
         return out;
     try {
-        return browse(is_stream);
+        return is_stream            ? count(view::stream)
+               : source_.is_browsed ? count(view::selected)
+                                    : list();
     } catch (boost::system::system_error const& e) {
-        if (is_refusal(e))
+        if (is_refusal(e) && is_required)
             throw;
-        return {.answered = false};
+        return {.answered = is_refusal(e)};
     }
+}
+
+bool source_inspector::may_hide_messages() const
+try {
+    if (!reads_only_first_page(source_.connection) || !source_.is_filtered || !source_.can_list)
+        return false;
+    return !browse(view::unfiltered, selector_page, [](client::delivery const&) { return true; });
+} catch (boost::system::system_error const& e) {
+    return !is_refusal(e);
 }
 
 /// A reply that does not count our own receiver is not the queue's; see confirm_counts().
@@ -68,7 +96,7 @@ source_report source_inspector::ask(bool& is_stream) const
 /// A drain does not bring messages that wait for another consumer, such as those of its group.
 source_report source_inspector::peek() const
 try {
-    auto const browser = source_.open_browser(false);
+    auto const browser = source_.open_browser(view::selected);
     std::uint64_t found = 0;
     for (int round = 0; round < 3 && found == 0; ++round) found = scan_source(browser, 1);
     browser.close();
@@ -77,32 +105,57 @@ try {
     return {.answered = is_refusal(e)};
 }
 
-/// A browser may see only the start of a long queue. So a loop shows only in a message that was
-/// moved and is there again. That message is chosen anew at growing intervals [Brent's algorithm].
-source_report source_inspector::browse(bool is_stream)
+source_report source_inspector::count(view which) const
 {
-    constexpr std::uint32_t round = 100'000;
-    auto const browser = source_.open_browser(is_stream);
-    std::uint64_t count = 0;
-    std::uint64_t first = 0;
-    auto is_back = false;
+    std::uint64_t length = 0;
+    browse(which, std::numeric_limits<std::uint64_t>::max(),
+           [&](client::delivery const&) { return ++length != 0; });
+    return {.ready = length, .is_estimate = which != view::stream};
+}
+
+source_report source_inspector::list() const
+{
+    auto const deadline = std::chrono::steady_clock::now() + listing_time_max;
+    source_listing seen;
+    std::size_t size = 0;
     auto const visit = [&](client::delivery const& d) {
+        seen.fingerprints.push_back(client::detail::fingerprint_of(d.body(), false));
+        size += d.body().size();
+        return source_.may_be_target || std::chrono::steady_clock::now() < deadline;
+    };
+    auto const limit = std::min(source_.wanted.value_or(listed_max), listed_max);
+    seen.is_whole = browse(view::selected, limit, visit);
+    if (reads_only_first_page(source_.connection)) {
+        seen.is_whole = seen.is_whole && seen.fingerprints.size() != browser_page;
+        seen.may_be_cut = seen.fingerprints.size() >= selector_page || size >= page_bytes_min;
+    }
+    return {.ready = seen.fingerprints.size(), .is_estimate = true, .listing = std::move(seen)};
+}
+
+/// @param visit returns whether to ask for more
+/// @returns whether the browser ran out of messages
+bool source_inspector::browse(view which, std::uint64_t limit,
+                              std::function<bool(client::delivery const&)> const& visit) const
+{
+    constexpr std::uint64_t round = 20'000;
+    auto const browser = source_.open_browser(which);
+    auto goes_on = true;
+    auto const on_message = [&](client::delivery const& d) {
         if (source_.is_interrupted())
             throw std::runtime_error{"interrupted while counting the source"};
-        auto const fingerprint = fingerprint_of(d.body(), false);
-        is_back = is_back || fingerprint == first_;
-        if (count++ == 0)
-            first = fingerprint;
+        goes_on = visit(d);
     };
     // An empty round lasts at least 100 ms.
     auto const empty_rounds = drains_prematurely(source_.connection.remote()) ? 5 : 1;
-    for (int empty = 0; empty < empty_rounds;)
-        empty = scan_source(browser, round, visit) == 0 ? empty + 1 : 0;
+    int empty = 0;
+    while (empty < empty_rounds && goes_on && limit != 0) {
+        auto const found =
+            scan_source(browser, static_cast<std::uint32_t>(std::min(round, limit)), on_message);
+        limit -= std::min(limit, found);
+        empty = found == 0 ? empty + 1 : 0;
+    }
     browser.close();
-    if (std::has_single_bit(++rounds_))
-        first_ = first;
-    auto const has_shrunk = count < std::exchange(counted_, count);
-    return {.ready = count, .is_estimate = !is_stream, .loops = is_back && !has_shrunk};
+    return empty == empty_rounds;
 }
 
 }  // namespace sluice::tools

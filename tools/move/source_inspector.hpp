@@ -14,33 +14,41 @@ namespace sluice::tools {
 /// Its calls block. Not thread-safe.
 class source_inspector {
 public:
+    enum class view : std::uint8_t { selected, unfiltered, stream };
+
     struct source {
         client::connection connection;
         std::string address;
         bool is_browsed = false;     ///< by the move itself
         bool may_be_target = false;  ///< both have the same name
         bool can_peek = false;       ///< it is a queue, and only a browser shows what is left in it
-        /// Opens a receiver without credit that leaves the selected messages in the source.
-        std::function<client::receiver(bool is_stream)> open_browser;
+        bool can_list = false;       ///< it is a queue, and the broker is known to browse those
+        bool is_filtered = false;
+        std::optional<std::uint64_t> wanted{};  ///< messages in all
+        /// Opens a receiver without credit that leaves the messages in the source.
+        std::function<client::receiver(view)> open_browser;
         std::function<bool()> is_interrupted;
     };
 
     explicit source_inspector(source s) : source_{std::move(s)} {}
 
-    /// @param must_count browse if the broker has no count and a loop is likely
+    /// @param must_count browse if the broker has no count
     /// @pre the move has a receiver on the source
-    /// @throws std::exception if browsing is refused or interrupted
+    /// @throws std::exception if browsing is interrupted, or is refused where a loop is likely
     source_report report(bool must_count);
+    /// Whether matches may remain behind the part of the queue that the broker searches.
+    /// False if browsing is refused.
+    bool may_hide_messages() const;
 
 private:
     source_report ask(bool& is_stream) const;
     source_report peek() const;
-    source_report browse(bool is_stream);
+    source_report count(view which) const;
+    source_report list() const;
+    bool browse(view which, std::uint64_t limit,
+                std::function<bool(client::delivery const&)> const& visit) const;
 
     source source_;
-    std::uint64_t first_ = 0;    // a fingerprint from an earlier count
-    std::uint64_t counted_ = 0;  // at the previous count
-    std::uint64_t rounds_ = 0;
 };
 
 }  // namespace sluice::tools

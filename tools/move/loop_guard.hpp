@@ -1,0 +1,63 @@
+// Limits a move whose messages may come back, on a broker that reports no queue length.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <unordered_map>
+#include <vector>
+
+namespace sluice::tools {
+
+/// What a browser saw in the source.
+struct source_listing {
+    std::vector<std::uint64_t> fingerprints{};  ///< in the queue's order
+    bool is_whole = false;                      ///< it seems to have reached the end of the queue
+    bool may_be_cut = false;                    ///< but the broker may have ended it early
+};
+
+/// The move alternates between listing the source and taking what was listed. It does no I/O.
+///
+/// Promises, tested through move_plan:
+///  1. `finished` means that a listing was whole, and that its messages have been taken.
+///  2. If the first listing is whole and the queue keeps its order, no message is taken twice.
+///  3. A loop ends, unless no listing is whole and its messages have duplicates.
+class loop_guard {
+public:
+    static constexpr std::size_t remembered_max = 1 << 18;
+
+    struct ruling {
+        enum class kind : std::uint8_t { take, finished, unsure };
+        kind what = kind::take;
+        std::uint64_t count = 0;
+    };
+
+    /// @param loop_is_likely ends a move of identical messages too
+    explicit loop_guard(bool loop_is_likely) : loop_is_likely_{loop_is_likely} {}
+
+    /// @pre as many messages were taken as the previous ruling said
+    ruling on_listing(source_listing const& listing);
+    void on_taken(std::uint64_t fingerprint);
+    /// After a reconnect, whose redeliveries would look like a loop.
+    void forget_taken();
+    bool has_untaken() const;
+    bool is_active() const noexcept { return !listed_.empty(); }
+
+private:
+    struct record {
+        std::uint64_t listing = 0;  // the latest that had it
+        bool is_taken = false;
+        bool has_twin = false;  // so seeing it again proves nothing
+    };
+
+    ruling after_whole(source_listing const& listing) const;
+    ruling before_whole(source_listing const& listing) const;
+    void remember(source_listing const& listing);
+
+    bool loop_is_likely_;
+    bool has_taken_whole_ = false;
+    bool may_be_cut_ = false;
+    std::uint64_t listings_ = 0;
+    std::unordered_map<std::uint64_t, record> listed_;
+};
+
+}  // namespace sluice::tools
