@@ -41,6 +41,12 @@ CHANGING = {
         "round_trip_ms": 50,
     },
 }
+HANDLERS = {
+    "default": "`on_message`",
+    "adaptive": "`on_message`, adaptive",
+    "consumer": "`consume()`",
+    "coroutine": "`consume()`, coroutine",
+}
 AMPLE_CREDIT = "--credit", "65536", "--incoming-window", "131072"
 
 
@@ -135,7 +141,7 @@ def measure(context: Context) -> Results:
         results = backlogs(context, NODE, node.port) | workers(context, NODE, node.port)
         results |= changing(context, node.port)
         queue = Backlog(context, node.port, 100, BACKLOGS[NODE]["100 B"])
-        handlers = {prefetch: partial(queue.empty, 0, prefetch) for prefetch in ("default", "adaptive", "consumer")}
+        handlers = {prefetch: partial(queue.empty, 0, prefetch) for prefetch in HANDLERS}
         results["consumer"] = interleave(replace(context, rounds=3 * context.rounds), "consumer", handlers)
         slowed = {f"{round_trip} ms": partial(queue.slow_down, round_trip) for round_trip in ROUND_TRIPS}
         results["slowdown"] = interleave(context, "slowdown", slowed)
@@ -232,10 +238,9 @@ def render(results: Results) -> str:
         for _, case, rounds in cases_of(results, "fill")
     ]
     handlers = results["consumer"]
-    names = {"default": "`on_message`", "adaptive": "`on_message`, adaptive", "consumer": "`consume()`"}
     consumers = [
         [
-            names[name],
+            HANDLERS[name],
             *medians(samples, "rate"),
             ratio_cell(samples, handlers["default"]),
             ratio_cell(samples, handlers["adaptive"]),
