@@ -210,6 +210,52 @@ TEST(Failover, ATokenIsThePlainPasswordAndIsFetchedForEachLogin)
     EXPECT_EQ(refuse_or_accept_plain(peer, sasl_code::ok), std::string("\0u\0token2", 9));
 }
 
+TEST(Failover, ARefusedTokenIsRetriedOnlyAfterAConnectionHasWorked)
+{
+    scripted_peer peer;
+    client::container container;
+    auto options = recovering();
+    options.reconnect->retry_first_connect = true;
+    options.token = [] { return std::string{"token"}; };
+    auto const connect = [&](sasl_code answer) {
+        auto call = in_background([&] { return container.connect(peer.url("u@", ""), options); });
+        refuse_or_accept_plain(peer, answer);
+        return get(call);
+    };
+    EXPECT_EQ(connect(sasl_code::auth).code, error::sasl_auth_failed);
+    peer.shut();
+    auto const connection = connect(sasl_code::ok).value.value();
+    for (std::uint64_t round = 1; round <= 2; ++round) {
+        peer.send(close{.error = error_view{.condition = "amqp:unauthorized-access"}});
+        for (auto const answer : {sasl_code::auth, sasl_code::auth, sasl_code::ok}) {
+            peer.read_to_end();
+            peer.shut();
+            refuse_or_accept_plain(peer, answer);
+        }
+        await_reconnects(connection, round);
+    }
+}
+
+TEST(Failover, ARefusedPasswordIsFinalAndTheErrorSaysIfItHasWorked)
+{
+    for (auto const is_changed : {false, true}) {
+        scripted_peer peer;
+        client::container container;
+        auto options = recovering();
+        options.token = [] { return std::string{"not used with PLAIN"}; };
+        auto call = in_background([&] { return container.connect(peer.url("u:a@", ""), options); });
+        refuse_or_accept_plain(peer, sasl_code::ok);
+        auto const connection = get(call).value.value();
+        auto const closed = connection.closed();
+        connection.set_credentials("u", is_changed ? "b" : "a");
+        peer.reset();
+        refuse_or_accept_plain(peer, sasl_code::auth);
+        auto const why = closed.next(patience).value();
+        EXPECT_EQ(why->code, error::sasl_auth_failed);
+        EXPECT_THAT(why->text, HasSubstr(is_changed ? "check both" : "authentication backend"));
+    }
+}
+
 TEST(Failover, AnExpiredLoginIsRetriedOnceThereAreNewCredentials)
 {
     scripted_peer peer;

@@ -295,15 +295,15 @@ TEST(Refused, ForATokenThatHasRunOutComesBackWithTheNext)
     auto call = in_background([&] { return c.connect(peer.url("", ""), options); });
     EXPECT_THAT(log_in(peer), HasSubstr("token1"));
     auto const connection = get(call).value.value();
-    auto const ends = connection.closed();
     peer.send(expired);
     peer.read_to_end();
     peer.shut();
-    // Once more and at once: it is not the token's age.
+    // The next one expires just after the login.
     EXPECT_THAT(log_in(peer, scripted_peer::encoded(expired)), HasSubstr("token2"));
-    auto const why = get(in_background([&] { return ends.next(); })).value.value().value();
-    EXPECT_EQ(why->code, make_error_code(error::connection_closed_by_peer));
-    EXPECT_THAT(why->text, HasSubstr("credential expired"));
+    peer.read_to_end();
+    peer.shut();
+    EXPECT_THAT(log_in(peer), HasSubstr("token3"));
+    EXPECT_EQ(connection.error(), nullptr);
 }
 
 }  // namespace

@@ -556,9 +556,7 @@ bool connection_core::is_curable(std::error_code code)
 
 void connection_core::decide_recovery(failure_ptr const& why)
 {
-    auto const login_ended = phase() == detail::phase::open
-                             && why->code == error::connection_closed_by_peer
-                             && why->error.condition == condition::unauthorized_access;
+    auto const login_ended = phase() == detail::phase::open && is_login_refused(*why);
     std::vector<std::shared_ptr<link_core>> links;
     auto any_begun = false;
     for (auto const& s : sessions_) {
@@ -573,7 +571,8 @@ void connection_core::decide_recovery(failure_ptr const& why)
         .call_blamed = blame_a_call(links, why),
         .may_be_stopped =
             pump_ && phase() != detail::phase::open && engine().closed_by_peer()
-            && profile_of(read_open(encoded_remote_open(engine()))).refuses_open_while_stopped};
+            && profile_of(read_open(encoded_remote_open(engine()))).refuses_open_while_stopped,
+        .has_sent_token = login_.has_sent_token()};
     if (known.call_blamed && note_blamed_call())
         dialer_->forgive();
     reports_.on_failure(dialer_->decide(why, known, now()));

@@ -77,7 +77,9 @@ retry_schedule::proposal dialer::propose(failure_ptr const& why, circumstances k
         hosts_.advance();
     // The peer may not have noticed yet that our previous connection is gone.
     auto const is_own_id = has_connected_ && is_container_id_in_use(why->error);
-    auto const passes = is_own_id || known.call_blamed
+    // Unlike a password, a refused token locks no account.
+    auto const is_old_token = has_connected_ && known.has_sent_token && is_login_refused(*why);
+    auto const passes = is_own_id || is_old_token || known.call_blamed
                         || (known.may_be_stopped && !redirection_of(why->error))
                         || (known.credentials_spent && is_first);
     auto const was_working = established_at_ && !known.begins_unanswered;

@@ -18,6 +18,7 @@ public:
         bool begins_unanswered = false;  ///< the peer has answered nothing but the open
         bool call_blamed = false;        ///< one call caused it, and has failed
         bool may_be_stopped = false;     ///< see peer_profile::refuses_open_while_stopped
+        bool has_sent_token = false;     ///< the next attempt fetches another
     };
 
     dialer(connection_options const& options, std::vector<net::url> urls)

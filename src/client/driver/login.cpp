@@ -37,6 +37,7 @@ void login::reset(engine::connection& engine, dialer const& host,
     engine_ = &engine;
     host_ = &host;
     exchange_.reset();
+    has_sent_token_ = false;
     encrypted_ = security.encrypted;
     loopback_ = security.loopback;
 }
@@ -141,6 +142,7 @@ void login::fetch_token(std::string mechanism)
 void login::start(std::string_view mechanism, std::string token)
 {
     auto const& url = host_->url();
+    has_sent_token_ = !token.empty();
     net::credentials who;
     who.user = used_.user.value_or("");
     who.password = token.empty() ? used_.password.value_or("") : token;
@@ -200,6 +202,8 @@ void login::on_success()
     auto const ours = std::exchange(exchange_, nullptr);
     if (auto const failed = ours ? ours->finish(engine_->sasl_bytes()) : std::error_code{})
         owner_.lose(failed, "SASL with " + owner_.where() + ": " + ours->fault());
+    else
+        accepted_ = used_;
 }
 
 std::string login::describe_refusal(std::error_code code) const
@@ -219,8 +223,12 @@ std::string login::describe_refusal(std::error_code code) const
     else if (name == "EXTERNAL" || name == "ANONYMOUS")
         text += " refused the login" + sasl
                 + "); it may require a certificate, or a user and a password; ask its operator";
-    else if (name == "OAUTHBEARER" || name == "XOAUTH2" || token_is_password())
+    else if (has_sent_token_)
         text += " refused the token" + sasl + "); it may have expired, or be for another service";
+    else if (accepted_ == used_)
+        text += " refused the user or password" + sasl
+                + "), although they worked before; the account may have changed, or the peer's "
+                  "authentication backend may be down; reconnect_options::policy can retry";
     else
         text += " refused the user or password" + sasl + "); check both, or ask its operator";
     if (exchange_ && !exchange_->fault().empty())

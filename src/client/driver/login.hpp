@@ -37,6 +37,7 @@ public:
     std::string mechanism() const;
     /// Whether the next exchange would use other credentials than the last one did.
     bool has_new_credentials() const;
+    bool has_sent_token() const noexcept { return has_sent_token_; }
 
 private:
     struct secrets {
@@ -62,10 +63,12 @@ private:
     mutable std::mutex mutex_;
     secrets next_;  // guarded
     secrets used_;
+    std::optional<secrets> accepted_;  // at the last successful login
     std::shared_ptr<net::sasl_client> exchange_;
     std::uint64_t round_ = 0;
     bool encrypted_ = false;
     bool loopback_ = false;
+    bool has_sent_token_ = false;  // in this attempt
 };
 
 }  // namespace sluice::client::detail

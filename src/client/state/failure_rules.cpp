@@ -86,6 +86,13 @@ fault_scope scope_of(failure const& why, bool was_working)
     return is_unsuitable && !was_working ? fault_scope::host : fault_scope::moment;
 }
 
+bool is_login_refused(failure const& why) noexcept
+{
+    return why.code == error::sasl_auth_failed
+           || (why.code == error::connection_closed_by_peer
+               && why.error.condition == condition::unauthorized_access);
+}
+
 /// The extension for sole connections names the field in `info`, as ActiveMQ Classic 6.1 does.
 bool is_container_id_in_use(amqp_error const& why)
 {

@@ -20,6 +20,8 @@ enum class fault_scope : std::uint8_t {
 
 fault_scope scope_of(failure const& why, bool was_working);
 
+/// Whether the peer refused the credentials, in the SASL exchange or with a later close.
+bool is_login_refused(failure const& why) noexcept;
 /// Whether the peer refused an open because another connection has the same container id.
 bool is_container_id_in_use(amqp_error const& why);
 /// Whether `why` objects to one request or message, so that others may still succeed.
