@@ -79,6 +79,7 @@ public:
     amqp_error with;
     std::function<bool(std::string const&)> objects_to_message = [](auto&) { return false; };
     std::function<bool(std::string const&)> objects_to_attach = [](auto&) { return false; };
+    bool ignores_receivers = false;
 
     std::vector<std::uint16_t> dialled;
     unsigned objections = 0;
@@ -159,6 +160,7 @@ public:
         for (int i = 0; i < 20; ++i) inflict(network_fault::silence);  // each picks a direction
     }
     void inflict(network_fault what) { network_->inflict(what); }
+    bool serves_receiver() const { return served_on_ == dialled.size(); }
     /// Whether a new message passes each way.
     bool works()
     {
@@ -205,6 +207,8 @@ private:
     void serve(client::link_request const& r)
     {
         peer_session_ = r.session();
+        if (ignores_receivers && !r.peer_sends())
+            return unanswered_.push_back(r);
         if (objects_to_attach((r.peer_sends() ? r.target() : r.source()).address)) {
             ++objections;
             unanswered_.push_back(r);
@@ -212,6 +216,7 @@ private:
         }
         if (!r.peer_sends()) {
             giver_ = r.accept_sender();
+            served_on_ = dialled.size();
             return;
         }
         auto const at = takers_.size();
@@ -227,6 +232,7 @@ private:
     client::connection peer_;
     client::session peer_session_;
     client::sender giver_;
+    std::size_t served_on_ = 0;  // the number of the connection that has `giver_`
     std::vector<client::receiver> takers_;
     std::vector<client::link_request> unanswered_;
     std::vector<client::delivery> unsettled_;
@@ -471,6 +477,20 @@ TEST(OtherHosts, TakeOverAReceiverThatWasRestoredBefore)
         s.fall_silent();
         s.wait(7s);
         ASSERT_TRUE(s.works()) << "round " << round;
+    }
+}
+
+/// RabbitMQ never answers an attach that arrives before a quorum queue has a new leader.
+TEST(OtherHosts, ServeAReceiverSoonAfterAnElection)
+{
+    for (auto const election : {2s, 7s, 13s}) {
+        scene s{1, {.urls = {"127.0.0.1:2"}}, "RabbitMQ"};
+        s.ignores_receivers = true;
+        s.fall_silent();
+        ASSERT_TRUE(s.wait(10s, [&] { return s.connection.reconnects() == 1; }));
+        s.wait(election);
+        s.ignores_receivers = false;
+        EXPECT_TRUE(s.wait(5s, [&] { return s.serves_receiver(); })) << election.count();
     }
 }
 

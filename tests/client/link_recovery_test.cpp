@@ -228,6 +228,21 @@ TEST(LinkRecovery, OnlyTheFirstAttachOnANewConnectionIsHurried)
     EXPECT_EQ(m.link.on_attach({}), answer_timeout);
 }
 
+TEST(LinkRecovery, APrivateSessionIsHurriedAFewTimesIfChannelsAreSpare)
+{
+    for (auto const spare : {false, true}) {
+        machine m;
+        m.link.on_lost();
+        for (unsigned i = 0; i <= unanswered_max; ++i) {
+            auto const wait =
+                m.link.on_attach({.private_session = true, .has_spare_channels = spare});
+            EXPECT_EQ(wait < answer_timeout, spare && i < unanswered_max);
+            m.timer();
+            m.timer();
+        }
+    }
+}
+
 TEST(LinkRecovery, SilenceCostsALimitedNumberOfConnections)
 {
     machine m;

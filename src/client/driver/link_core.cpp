@@ -20,6 +20,14 @@ bool is_orderly_end_by_peer(failure_ptr const& why)
                || why->code == error::connection_closed_by_peer);
 }
 
+bool uses_at_most_one_channel_in(unsigned count, connection_core& on)
+{
+    auto in_use = std::size_t{0};
+    on.engine().for_each_session([&](engine::session&) { ++in_use; });
+    return in_use
+           <= std::min(on.engine().remote_open().channel_max, on.options().channel_max) / count;
+}
+
 std::shared_ptr<bytes const> without_unsettled(attach theirs)
 {
     theirs.unsettled = {};
@@ -585,9 +593,7 @@ engine::session* link_core::session_for_reattach()
 {
     if (!needs_private_session() && !(is_suspect() && core().profile().ends_session_to_refuse))
         return session_->engine();
-    auto in_use = std::size_t{0};
-    core().engine().for_each_session([&](engine::session&) { ++in_use; });
-    if (in_use <= std::min(core().remote().channel_max, core().options().channel_max) / 2u)
+    if (uses_at_most_one_channel_in(2, core()))
         if (auto const made = core().engine().begin(session_->to_engine()))
             return *made;
     return recovery_.was_unanswered() ? nullptr : session_->engine();
@@ -622,9 +628,11 @@ void link_core::attach_if_waiting()
             return on_ended(why);
         return carry_out(recovery_.on_failed(attempt_that_failed(why), core().now()), why);
     }
-    auto const patience = use(**made, {.private_session = is_private,
-                                       .followed_timeout = core().followed_timeout(),
-                                       .early = is_ahead_of_steps()});
+    auto const patience =
+        use(**made, {.private_session = is_private,
+                     .followed_timeout = core().followed_timeout(),
+                     .early = is_ahead_of_steps(),
+                     .has_spare_channels = is_private && uses_at_most_one_channel_in(4, core())});
     if (attaching_.empty())
         core().arm(again_, patience);
 }

@@ -9,8 +9,8 @@
 namespace sluice::client::detail {
 namespace {
 
-/// Broker-J never answers an attach that meets the end of the link's old connection. The next
-/// connection has to come while the sends that wait still have time.
+/// Broker-J never answers an attach that meets the end of the link's old connection, nor RabbitMQ
+/// one that precedes the election of a queue's leader. Only another attach helps.
 constexpr milliseconds first_patience{5'000};
 
 }  // namespace
@@ -37,9 +37,10 @@ milliseconds link_recovery::on_attach(attach_facts facts)
     assert(accepts(event::attach));
     state_ = recovery_state::attaching;
     latest_ = facts;
-    // Not twice in a row: a peer that is merely slow gets the whole time on the next connection.
-    auto const hurries =
-        with_connection_ && unanswered_ == 0 && !facts.private_session && !facts.followed_timeout;
+    // A peer that is merely slow gets the whole time at a later attempt.
+    auto const hurries = facts.private_session
+                             ? facts.has_spare_channels && unanswered_ < unanswered_max
+                             : with_connection_ && unanswered_ == 0 && !facts.followed_timeout;
     return hurries ? std::min(timeout_, first_patience) : timeout_;
 }
 

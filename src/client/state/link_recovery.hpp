@@ -52,6 +52,7 @@ public:
         bool private_session = false;
         bool followed_timeout = false;  ///< the previous connection was dropped for its silence
         bool early = false;  ///< reconnect steps still run, and may yet create the link's node
+        bool has_spare_channels = false;  ///< each unanswered private session keeps one
     };
 
     /// @param options null: only a renewal restores the link
