@@ -61,8 +61,9 @@ task<connection> connect_task(client::container& container, std::string text,
     auto const target = read_target(text, options);
     auto const tokens = choose_tokens(target, options);
     auto const url = target.url();
+    auto const retries = link_retries::install(options.amqp);
     auto const amqp = co_await container.async_connect(url, options.amqp);
-    auto const on = std::make_shared<service>(amqp, target, tokens, options.amqp.timeout);
+    auto const on = std::make_shared<service>(amqp, target, tokens, options.amqp.timeout, retries);
     co_return co_await prepare(on, target.entity_path);
 }
 
@@ -81,8 +82,10 @@ connection connect(client::container& container, std::string_view text, connecti
 {
     auto const target = detail::read_target(text, options);
     auto const tokens = detail::choose_tokens(target, options);
-    auto const on = std::make_shared<detail::service>(container.connect(target.url(), options.amqp),
-                                                      target, tokens, options.amqp.timeout);
+    auto const retries = detail::link_retries::install(options.amqp);
+    auto const on =
+        std::make_shared<detail::service>(container.connect(target.url(), options.amqp), target,
+                                          tokens, options.amqp.timeout, retries);
     return detail::run_here(detail::prepare(on, target.entity_path));
 }
 

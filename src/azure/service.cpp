@@ -21,11 +21,13 @@ std::shared_ptr<T> share_by_path(std::map<std::string, std::weak_ptr<T>>& all,
 }  // namespace
 
 service::service(client::connection connection, connection_string const& target,
-                 token_source source, milliseconds request_timeout)
+                 token_source source, milliseconds request_timeout,
+                 std::shared_ptr<link_retries> policy)
     : amqp{std::move(connection)},
       get_token{std::move(source)},
       renewable{target.signature.empty()},
       timeout{request_timeout.count() == 0 ? client::default_timeout : request_timeout},
+      retries{std::move(policy)},
       cbs{amqp, "$cbs"},
       endpoint_{target.endpoint},
       entity_path_{target.entity_path}
@@ -56,9 +58,8 @@ std::string service::entity_name(std::string name) const
 std::shared_ptr<token_keeper> service::keeper_for(std::string const& path)
 {
     std::lock_guard const lock{mutex_};
-    return share_by_path(keepers_, path, [&] {
-        return token_keeper::make(shared_from_this(), "sb://" + endpoint_ + '/' + path);
-    });
+    return share_by_path(keepers_, path,
+                         [&] { return token_keeper::make(shared_from_this(), endpoint_, path); });
 }
 
 std::shared_ptr<management_node> service::management_for(std::string const& path)

@@ -1,6 +1,7 @@
 // The state of one connection, and of an entity on it.
 #pragma once
 
+#include "azure/link_retries.hpp"
 #include "azure/management.hpp"
 #include "client/composed/run_here.hpp"
 
@@ -19,7 +20,7 @@ using token_source = std::function<access_token(std::string const& audience)>;
 class service : public std::enable_shared_from_this<service> {
 public:
     service(client::connection connection, connection_string const& target, token_source source,
-            milliseconds request_timeout);
+            milliseconds request_timeout, std::shared_ptr<link_retries> policy);
 
     /// `name`, or the EntityPath if it is empty. @throws if it is not valid here
     std::string entity_name(std::string name) const;
@@ -32,6 +33,7 @@ public:
     token_source const get_token;
     bool const renewable;  // false for a fixed SharedAccessSignature
     milliseconds const timeout;
+    std::shared_ptr<link_retries> const retries;
     management_node cbs;
 
 private:

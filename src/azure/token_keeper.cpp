@@ -20,11 +20,19 @@ milliseconds time_left(access_token const& token)
                         - timestamp::from(time_point::clock::now()).milliseconds};
 }
 
+bool refuses_token(message const& reply)
+{
+    auto const status = status_of(reply);
+    return status / 100 == 4 && status != 408 && status != 429;
+}
+
 }  // namespace
 
-std::shared_ptr<token_keeper> token_keeper::make(std::shared_ptr<service> on, std::string audience)
+std::shared_ptr<token_keeper> token_keeper::make(std::shared_ptr<service> on,
+                                                 std::string const& endpoint,
+                                                 std::string const& path)
 {
-    auto made = std::make_shared<token_keeper>(std::move(on), std::move(audience));
+    auto made = std::make_shared<token_keeper>(std::move(on), endpoint, path);
     std::weak_ptr const weak{made};
     client::detail::token_loop::callbacks calls;
     calls.put = [weak] { return renew(weak); };
@@ -44,8 +52,9 @@ std::shared_ptr<token_keeper> token_keeper::make(std::shared_ptr<service> on, st
     return made;
 }
 
-token_keeper::token_keeper(std::shared_ptr<service> on, std::string audience)
-    : service_{std::move(on)}, audience_{std::move(audience)}
+token_keeper::token_keeper(std::shared_ptr<service> on, std::string const& endpoint,
+                           std::string const& path)
+    : service_{std::move(on)}, path_{path}, audience_{"sb://" + endpoint + '/' + path}
 {
 }
 
@@ -83,7 +92,10 @@ task<message> token_keeper::put(access_token token)
 
 milliseconds token_keeper::adopt(message const& reply, access_token token)
 {
+    if (refuses_token(reply))
+        service_->retries->end_renewal(path_, false);
     require_success(reply, "authorizing '" + audience_ + "'", token.text);
+    service_->retries->end_renewal(path_, true);
     std::lock_guard const lock{mutex_};
     token_ = std::move(token);
     return std::clamp(time_left(token_) / 2, renewal_delay_min, renewal_delay_max);
@@ -103,6 +115,8 @@ task<milliseconds> token_keeper::renew(std::weak_ptr<token_keeper> weak)
     auto const self = weak.lock();
     if (!self)
         co_return milliseconds{0};
+    if (self->service_->renewable)
+        self->service_->retries->begin_renewal(self->path_);
     auto token = self->fetch();
     auto const reply = co_await self->put(token);
     co_return self->adopt(reply, std::move(token));
@@ -125,8 +139,7 @@ task<> token_keeper::restore(std::shared_ptr<token_keeper> self, client::reconne
             self->warn(client::detail::text_of_exception(std::current_exception()));
         }
         auto const reply = co_await self->put(token);
-        auto const status = status_of(reply);
-        temporary = status / 100 != 4 || status == 408 || status == 429;
+        temporary = !refuses_token(reply);
         self->loop_->renew_after(self->adopt(reply, std::move(token)));
     } catch (...) {
         if (temporary)

@@ -9,8 +9,10 @@ namespace sluice::azure::detail {
 /// Renewal stops when the last reference is dropped. Thread-safe.
 class token_keeper : public std::enable_shared_from_this<token_keeper> {
 public:
-    static std::shared_ptr<token_keeper> make(std::shared_ptr<service> on, std::string audience);
-    token_keeper(std::shared_ptr<service> on, std::string audience);
+    static std::shared_ptr<token_keeper> make(std::shared_ptr<service> on,
+                                              std::string const& endpoint, std::string const& path);
+    token_keeper(std::shared_ptr<service> on, std::string const& endpoint, std::string const& path);
+    ~token_keeper() { service_->retries->end_renewal(path_, false); }
 
     /// Gets a new token, puts it and schedules its renewal. @pre this object outlives the task
     task<> refresh();
@@ -28,6 +30,7 @@ private:
     static task<> restore(std::shared_ptr<token_keeper> self, client::reconnect_step step);
 
     std::shared_ptr<service> const service_;
+    std::string const path_;
     std::string const audience_;
     std::shared_ptr<client::detail::token_loop> loop_;
     client::step_registration step_;

@@ -55,6 +55,17 @@ public:
         connection_.async_close(amqp_error{condition::connection_forced},
                                 [](client::error_code) {});
     }
+    /// Detaches the client's latest sender.
+    void detach(amqp_error const& why)
+    {
+        std::lock_guard const lock{mutex_};
+        receivers_.back().async_close(why, [](client::error_code) {});
+    }
+    void forget_tokens()
+    {
+        std::lock_guard const lock{mutex_};
+        authorized_.clear();
+    }
 
 private:
     void attach(client::link_request const& request)
@@ -149,6 +160,61 @@ TEST_F(Connection, AFailedRenewalIsLoggedAndRetried)
     ASSERT_TRUE(gets_tokens(2));
     EXPECT_EQ(service.tokens()[1], "3");
     EXPECT_TRUE(eventually([&] { return warnings == 1; }));
+}
+
+TEST_F(Connection, ALinkWaitsForATokenWhoseProviderIsDown)
+{
+    for (std::string const next_token : {"good", "refused"}) {
+        auto const is_down = std::make_shared<std::atomic<bool>>(true);
+        auto const first = calls + 1;
+        auto const c = connect_with(1s, [=](int call, std::string const&) {
+            if (call > first && *is_down)
+                throw std::runtime_error{"no network"};
+            return call == first ? "first" : next_token;
+        });
+        auto const to = c.open_sender("q");
+        auto const detached = to.link().detached();
+        ASSERT_TRUE(eventually([&] { return calls > first; }));
+        service.forget_tokens();
+        service.detach({condition::detach_forced});
+        for (int i = 0; i < 3; ++i) {
+            ASSERT_TRUE(detached.next(60s).value().comes_back);
+        }
+        *is_down = false;
+        if (next_token == "good") {
+            EXPECT_NO_THROW(to.send(data_message("x")));
+        } else {
+            EXPECT_TRUE(eventually([&] { return to.link().error() != nullptr; }));
+        }
+        c.amqp().close();
+    }
+}
+
+TEST_F(Connection, OnlyAMissingEntityOrDeniedAccessEndsALink)
+{
+    auto const comes_back_after = [&](amqp_error const& why, connection_options const& o = {}) {
+        auto const c = connect(*container, service.with_key(), o);
+        auto const to = c.open_sender("q");
+        auto const detached = to.link().detached();
+        service.detach(why);
+        auto const comes_back = detached.next(60s).value().comes_back;
+        if (comes_back)
+            to.send(data_message("x"));
+        c.amqp().close();
+        return comes_back;
+    };
+    amqp_error const passing{condition::not_found, "The service is being upgraded"};
+    EXPECT_TRUE(comes_back_after(passing));
+    EXPECT_TRUE(comes_back_after({}));
+    EXPECT_FALSE(comes_back_after({condition::unauthorized_access}));
+    for (auto const* text : {"The messaging entity 'q' could not be found.", "Status-Code: 404"}) {
+        EXPECT_FALSE(comes_back_after({condition::not_found, text})) << text;
+    }
+    connection_options impatient;
+    impatient.amqp.reconnect->give_up_after = 1ms;
+    EXPECT_FALSE(comes_back_after(passing, impatient));
+    impatient.amqp.reconnect->policy = [](auto const&) { return std::optional{1ms}; };
+    EXPECT_TRUE(comes_back_after(passing, impatient));
 }
 
 TEST_F(Connection, AReconnectUsesTheLastTokenIfTheCallbackFails)
