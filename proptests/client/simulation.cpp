@@ -3,6 +3,7 @@
 // the network's. So one seed decides everything: SLUICE_SEED=n replays a run, and
 // SLUICE_TRACE=frames shows it.
 #include "support/broker.hpp"
+#include "support/buffer_limits.hpp"
 #include "support/network.hpp"
 #include "support/restless_user.hpp"
 #include "support/shares.hpp"
@@ -100,23 +101,31 @@ protected:
         faults_ += holds ? "" : "not so: " + what + '\n';
     }
 
-    static client::connection_options connection_options()
+    /// Such a run has no heartbeats either, so it cannot notice a silent network.
+    bool has_small_buffers() const { return seed_ % 4 == 3; }
+    template <class Options>
+    Options limited(Options const& o)
     {
-        return {.sasl = client::sasl_choice::none,
-                .timeout = 2s,
-                .max_frame_size = 512,
-                .idle_timeout = 600ms,
-                .output_buffer_size = 2'048,
-                .input_buffer_size = 2'048,
-                .audit = client::audit_mode::off};
+        return has_small_buffers() ? limits_.shrink(o) : o;
+    }
+    client::connection_options connection_options()
+    {
+        return limited(client::connection_options{.sasl = client::sasl_choice::none,
+                                                  .timeout = 2s,
+                                                  .max_frame_size = 512,
+                                                  .idle_timeout = 600ms,
+                                                  .output_buffer_size = 2'048,
+                                                  .input_buffer_size = 2'048,
+                                                  .audit = client::audit_mode::off});
     }
     client::session_options session_options()
     {
-        return {.next_outgoing_id = transfer_id{0xffff'ffffu - below(20)},
-                .next_delivery_id = delivery_number{0xffff'ffffu - below(10)},
-                .incoming_window = 2 + below(30),
-                .policy = engine::flow_policy::strict,
-                .timeout = 30s};
+        return limited(
+            client::session_options{.next_outgoing_id = transfer_id{0xffff'ffffu - below(20)},
+                                    .next_delivery_id = delivery_number{0xffff'ffffu - below(10)},
+                                    .incoming_window = 2 + below(30),
+                                    .policy = engine::flow_policy::strict,
+                                    .timeout = 30s});
     }
 
     client::listener listen(client::container& container)
@@ -200,8 +209,11 @@ protected:
     }
     void maybe_inflict_fault()
     {
-        if (below(60) == 0)
-            network_->inflict(*inflicted_.insert(static_cast<network_fault>(below(3))).first);
+        if (below(60) != 0)
+            return;
+        auto const fault = static_cast<network_fault>(below(3));
+        if (fault != network_fault::silence || !has_small_buffers())
+            network_->inflict(*inflicted_.insert(fault).first);
     }
     void close(client::connection const& connection)
     {
@@ -228,6 +240,7 @@ protected:
 
     unsigned const seed_;
     std::mt19937 random_;
+    test::buffer_limits limits_{seed_};
     std::shared_ptr<simulated_network> network_;
     asio::io_context handlers_;
     asio::io_context* io_ = nullptr;
@@ -276,7 +289,7 @@ private:
             auto o = r.receiver_defaults();
             o.credit_window = 1 + below(8);
             o.target.timeout = 0;  // it remembers no link
-            receivers_.push_back(r.accept_receiver(o));
+            receivers_.push_back(r.accept_receiver(limited(o)));
             receivers_.back().on_message([this, next = std::size_t{0}](auto d) mutable {
                 auto const number = take(d);
                 expect(std::exchange(next, number + 1) <= number, "a link keeps the order");
@@ -312,7 +325,8 @@ private:
         in.rcv_settle_mode = static_cast<receiver_settle_mode>(below(2));
         in.credit_window = 1 + below(8);
         auto const sender = await(session.async_open_sender("q", out, asio::use_future));
-        auto const receiver = await(session.async_open_receiver("q", in, asio::use_future));
+        auto const receiver =
+            await(session.async_open_receiver("q", limited(in), asio::use_future));
         receiver.on_message([this](client::delivery d) { received_.insert(take(d)); });
 
         send_among_faults(connection, sender);
@@ -417,7 +431,7 @@ private:
         o.name = queue;
         o.rcv_settle_mode = mode;
         o.credit_window = 2 + below(6);
-        return await(session.async_open_receiver(queue, o, asio::use_future));
+        return await(session.async_open_receiver(queue, limited(o), asio::use_future));
     }
 
     void step() override

@@ -173,7 +173,7 @@ std::size_t pump::on_sent(std::size_t size) noexcept
 
 bool pump::write(clock_time now)
 {
-    if (!stream_ || waits_to_write_ || write_shut_ || !output_pending())
+    if (!can_write())
         return false;
     net::error_code ec;
     auto const n = send(now, ec);
@@ -217,8 +217,6 @@ clock_time pump::wait(clock_time now)
         return clock_time::max();
     auto const due = engine_.tick(now);
     wait_to_read(now);
-    if (engine_.wants_write() && !waits_to_write_ && !write_shut_)
-        return now;
     return now < brake_.rests_until() ? std::min(due, brake_.rests_until()) : due;
 }
 

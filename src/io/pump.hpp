@@ -58,6 +58,8 @@ public:
     }
     bool output_blocked() const noexcept { return waits_to_write_; }
     bool output_pending() const noexcept { return !output_left_.empty() || engine_.wants_write(); }
+    /// Whether an event waits, or output that the stream may take now.
+    bool has_work() const noexcept { return put_back_ || engine_.has_events() || can_write(); }
     /// No output waits, and no sent delivery is unsettled.
     bool at_rest();
 
@@ -100,6 +102,10 @@ public:
     void close() noexcept;
 
 private:
+    bool can_write() const noexcept
+    {
+        return stream_ && !waits_to_write_ && !write_shut_ && output_pending();
+    }
     bool must_write_first() const noexcept { return write_first_ && engine_.wants_write(); }
     void wait_to_read(clock_time now);
     net::error_code read(clock_time now);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cassert>
+#include <exception>
 #include <utility>
 
 namespace sluice::io {
@@ -26,6 +27,7 @@ turn_loop::turn_guard::turn_guard(turn_loop& whose, std::unique_lock<std::mutex>
 
 turn_loop::turn_guard::~turn_guard()
 {
+    assert(whose_.scheduled_ || !whose_.has_work() || std::uncaught_exceptions() > 0);
     turning = before_;
     auto const ended = std::exchange(whose_.retired_, {});  // The connection may be among them.
     lock_ = {};
@@ -51,6 +53,14 @@ std::unique_lock<std::mutex> turn_loop::try_lock_if_idle() noexcept
     io_->post([self = keep_alive()] { self->enter([] {}); });
 }
 
+/// Ends every turn, because any step can make work for an earlier one. For example, taking a body
+/// lets the engine admit a waiting frame. @returns true if the caller has to see to another round
+bool turn_loop::claim_remaining_work() noexcept
+{
+    return (has_queued_work() || has_work())
+           && !scheduled_.exchange(true, std::memory_order_seq_cst);
+}
+
 void turn_loop::turn()
 {
     now_ = read_clock();
@@ -58,8 +68,11 @@ void turn_loop::turn()
         if (run_round())
             continue;
         scheduled_.store(false, std::memory_order_seq_cst);
-        if (!has_queued_work() || scheduled_.exchange(true, std::memory_order_seq_cst))
-            return set_timer(end_turn());
+        if (has_queued_work() && claim_remaining_work())
+            continue;
+        set_timer(end_turn());
+        if (!claim_remaining_work())
+            return;
     }
     scheduled_.store(true, std::memory_order_seq_cst);
     set_timer(end_turn());

@@ -16,6 +16,8 @@ inline bool is_bad_alloc(std::exception const& e) noexcept
 
 /// A turn repeats run_round() until nothing is left to do, and then sets one timer for all
 /// deadlines. It never blocks. The owner derives from this class and supplies the protocol.
+///
+/// Promise: when any thread leaves a turn, has_work() is false or another turn is scheduled.
 class turn_loop {
 public:
     struct settings {
@@ -82,6 +84,8 @@ protected:
     virtual void continue_guest_turn() {}
     /// @returns true if it made progress
     virtual bool run_round() = 0;
+    /// Whether a round would have something to do without further input, commands or time.
+    virtual bool has_work() const noexcept = 0;
     /// Whether another thread has queued work, which it follows with wake().
     virtual bool has_queued_work() const noexcept { return false; }
     /// @returns when the next turn is due, apart from the deadlines
@@ -109,9 +113,16 @@ protected:
     std::unique_lock<std::mutex> try_lock_if_idle() noexcept;
     /// Whether a deadline was armed that the timer does not cover yet.
     bool needs_timer() const noexcept { return deadlines_.next() < next_turn_; }
+    /// The last step of a turn on another thread.
+    void hand_over_work() noexcept
+    {
+        if (claim_remaining_work())
+            post_turn();
+    }
     void cancel_timer() { timer_.cancel(); }
 
 private:
+    bool claim_remaining_work() noexcept;
     void post_turn() noexcept;
     void turn();
     void set_timer(clock_time due);

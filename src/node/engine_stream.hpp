@@ -63,6 +63,7 @@ protected:
 private:
     std::shared_ptr<turn_loop> keep_alive() final { return shared_from_this(); }
     bool run_round() final;
+    bool has_work() const noexcept final { return connected() && pump_->has_work(); }
     io::clock_time end_turn() final;
     void on_timer() final;
     void on_exception(std::exception const& e) final;

@@ -33,6 +33,6 @@ gtest_discover_tests(sluice_schedules_tests
     DISCOVERY_MODE PRE_TEST
     DISCOVERY_TIMEOUT 60
     PROPERTIES LABELS unit TIMEOUT ${unit_timeout})
-add_test(NAME soak.schedules COMMAND sluice_schedules_tests --gtest_filter=ScheduledShutdown.KeepsTheContract)
+add_test(NAME soak.schedules COMMAND sluice_schedules_tests --gtest_filter=*.KeepsTheContract:*.NeverWaitsForATimer)
 set_tests_properties(soak.schedules PROPERTIES
     LABELS soak TIMEOUT 3600 ENVIRONMENT SLUICE_RUNS=20000)

@@ -75,6 +75,7 @@ struct program {
     int events_max = 0;
     bool waits_for_closes = false;  ///< before that
     bool ends_on_executor = false;  ///< that of the application, if there is one
+    std::uint64_t limits = 0;       ///< the seed of its buffer_limits
 };
 
 inline bool has_handler(kind k)
@@ -161,6 +162,7 @@ public:
         made_.scripts.resize(1 + below(4));
         for (auto& script : made_.scripts)
             for (auto n = 1 + below(5); n > 0; --n) script.push_back(make_step(false));
+        made_.limits = random_();
         return made_;
     }
 

@@ -1,6 +1,7 @@
 // Runs a generated program against a node, and checks the shutdown contract meanwhile.
 #pragma once
 
+#include "support/buffer_limits.hpp"
 #include "support/client.hpp"
 #include "support/shutdown_monitor.hpp"
 #include "support/shutdown_program.hpp"
@@ -211,12 +212,13 @@ private:
 
     // ---- opening
 
-    static client::connection_options connection_options()
+    buffer_limits limits_of(std::size_t i) const { return buffer_limits{program_.limits + i}; }
+    client::connection_options connection_options(std::size_t i) const
     {
-        return {.sasl = client::sasl_choice::none,
-                .output_buffer_size = 8'192,
-                .input_buffer_size = 8'192,
-                .audit = client::audit_mode::off};
+        return limits_of(i).shrink(client::connection_options{.sasl = client::sasl_choice::none,
+                                                              .output_buffer_size = 8'192,
+                                                              .input_buffer_size = 8'192,
+                                                              .audit = client::audit_mode::off});
     }
     std::string address_of(std::size_t i) const
     {
@@ -226,7 +228,7 @@ private:
     {
         client::receiver_options options;
         options.credit_window = program_.objects[i].credit;
-        return options;
+        return limits_of(i).shrink(options);
     }
 
     void open_parent(std::size_t i, std::uint16_t node_port)
@@ -235,16 +237,17 @@ private:
         if (o.is == kind::listener) {
             keep(i, {.listener = container_->listen(
                          "127.0.0.1", 0,
-                         {.connection = connection_options(), .stop_timeout = stop_timeout},
+                         {.connection = connection_options(i), .stop_timeout = stop_timeout},
                          {.on_link = [self = shared_from_this(), i](auto const& request) {
                              self->serve_link(i, request);
                          }})});
         } else if (o.is == kind::connection) {
             auto const port = o.parent == i ? node_port : handles_of(o.parent)->listener.port();
             keep(i, {.connection = container_->connect("amqp://127.0.0.1:" + std::to_string(port),
-                                                       connection_options())});
+                                                       connection_options(i))});
         } else if (o.is == kind::session) {
-            keep(i, {.session = handles_of(o.parent)->connection.begin()});
+            keep(i, {.session = handles_of(o.parent)->connection.begin(
+                         limits_of(i).shrink(client::session_options{}))});
         } else {
             return;
         }
@@ -629,7 +632,7 @@ inline std::string run_program(
     program const& p, step_trace const& trace = [](auto const&) {})
 {
     shutdown_monitor monitor;
-    node::node peer;
+    node::node peer{{.idle_timeout = std::chrono::seconds{0}}};
     auto const port = peer.listen("127.0.0.1", 0).value();
     application_executor executor{p};
     auto const released = std::make_shared<std::promise<void>>();

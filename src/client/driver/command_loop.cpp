@@ -129,8 +129,9 @@ void command_loop::on_batch_end(bool is_idle) noexcept
     if (!has_put_back_event())
         flush_completions();
     lone_.on_turn(std::exchange(sends_in_turn_, 0));
-    if (!finished || needs_timer() || has_queued_work())
+    if (!finished || needs_timer())
         wake();
+    hand_over_work();
 }
 
 void command_loop::report_out_of_memory() noexcept

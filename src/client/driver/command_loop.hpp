@@ -129,6 +129,7 @@ protected:
     virtual bool write_as_guest() = 0;
 
     bool is_guest() const noexcept { return is_guest_; }
+    bool needs_flush() const noexcept { return !flushing_.empty() || !dirty_.empty(); }
     /// As enter(), for a step that reads from the socket. In direct mode the handlers of what it
     /// read run before the turn, so that their responses are written without another wake-up.
     template <class Step>

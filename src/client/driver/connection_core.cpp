@@ -706,7 +706,6 @@ void connection_core::close_for(amqp_error why)
             lose(make_error_code(error::closed_locally), why.to_string());
         else
             begin_close(std::move(why), true);
-        post([](connection_core&) {});  // The turn may be at its end.
     });
 }
 

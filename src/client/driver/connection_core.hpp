@@ -182,6 +182,10 @@ private:
         if (ending_.lost) [[unlikely]]
             start_recovery();
     }
+    bool has_work() const noexcept override
+    {
+        return needs_flush() || ending_.lost || (pump_ && pump_->has_work());
+    }
     bool poll_events() override;
     bool move_bytes() override;
     clock_time wait_for_transport() override;
