@@ -21,7 +21,7 @@ namespace sluice::net {
 /// leader can leave at any time without telling anybody. The end of a stream wakes both.
 class shared_input : public std::enable_shared_from_this<shared_input> {
 public:
-    /// @returns null on systems other than Linux, or if there are no descriptors left
+    /// @returns null on systems without EPOLLEXCLUSIVE, or if there are no descriptors left
     static std::shared_ptr<shared_input> make();
     shared_input(shared_input const&) = delete;
     shared_input& operator=(shared_input const&) = delete;

@@ -100,5 +100,14 @@ TEST(ScheduledTraffic, NeverWaitsForATimer)
     }
 }
 
+TEST(ScheduledTraffic, FlowsOnASystemWithoutExclusiveWakeUps)
+{
+    auto const program = [] {
+        refuse_exclusive_wake_ups();
+        return traffic{1}.run();
+    };
+    EXPECT_EQ(run_schedule(1, program).faults, "");
+}
+
 }  // namespace
 }  // namespace sluice::test::schedules::progress_test

@@ -29,6 +29,7 @@ struct unix_address {
 
 std::map<in_port_t, unix_address> listeners;
 std::map<int, in_port_t> bound_ports;  // by descriptor
+bool refuses_exclusive = false;
 
 int report_loopback(in_port_t port, sockaddr* address, socklen_t* size)
 {
@@ -53,6 +54,8 @@ Result after_io(Result result)
 }
 
 }  // namespace
+
+void schedules::refuse_exclusive_wake_ups() noexcept { refuses_exclusive = true; }
 
 extern "C" {
 
@@ -149,6 +152,10 @@ int close(int descriptor)
 int epoll_ctl(int poller, int operation, int descriptor, epoll_event* event) noexcept
 {
     static auto* const next = next_function<int(int, int, int, epoll_event*)>("epoll_ctl");
+    if (refuses_exclusive && operation == EPOLL_CTL_ADD && (event->events & EPOLLEXCLUSIVE) != 0) {
+        errno = EINVAL;
+        return -1;
+    }
     return after_io(next(poller, operation, descriptor, event));
 }
 

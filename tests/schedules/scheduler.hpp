@@ -32,6 +32,8 @@ schedule_result run_schedule(std::uint64_t seed, std::function<std::string()> co
 void describe_thread(std::string activity);
 /// The number of the calling thread in that report.
 std::size_t thread_number() noexcept;
+/// For the rest of the calling program, epoll_ctl fails for EPOLLEXCLUSIVE.
+void refuse_exclusive_wake_ups() noexcept;
 
 // ---- for the replaced system functions ----------------------------------------------------------
 

@@ -334,7 +334,10 @@ std::shared_ptr<shared_input> shared_input::make()
     std::shared_ptr<shared_input> made{new shared_input};
     made->leaders_set_ = ::epoll_create1(EPOLL_CLOEXEC);
     made->bell_ = ::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    return add_to_set(made->leaders_set_, made->bell_, EPOLLIN | EPOLLET) ? made : nullptr;
+    // The bell tries the flag that sockets need. Some emulations of Linux refuse it.
+    auto const works =
+        add_to_set(made->leaders_set_, made->bell_, EPOLLIN | EPOLLET | EPOLLEXCLUSIVE);
+    return works ? made : nullptr;
 }
 
 shared_input::~shared_input()
