@@ -10,6 +10,7 @@
 #include "client/threads/mailbox.hpp"
 #include "client/threads/reply_flag.hpp"
 #include "io/turn_loop.hpp"
+#include "net/platform/uncancellable.hpp"
 
 namespace sluice::client::detail {
 
@@ -46,6 +47,7 @@ public:
         auto lock = try_lock_if_idle();
         if (!lock || !is_free_for_guest())
             return false;
+        platform::uncancellable const scope;
         turn_guard const guard{*this, std::move(lock)};
         is_guest_ = true;
         auto done = run_guest_commands(with_sends);

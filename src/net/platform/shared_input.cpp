@@ -3,6 +3,8 @@
 
 #ifdef __linux__
 
+#include "net/platform/uncancellable.hpp"
+
 #include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/post.hpp>
 #include <sys/epoll.h>
@@ -342,6 +344,7 @@ std::shared_ptr<shared_input> shared_input::make()
 
 shared_input::~shared_input()
 {
+    platform::uncancellable const scope;
     for (auto const descriptor : {leaders_set_, bell_})
         if (descriptor >= 0)
             ::close(descriptor);
@@ -395,8 +398,10 @@ try {
 
 void shared_input::interrupt(int bell) noexcept
 {
-    if (bell != reading_for_bell)
-        ::eventfd_write(bell, 1);  // Each write is an edge, so the counter is never read.
+    if (bell == reading_for_bell)
+        return;
+    platform::uncancellable const scope;
+    ::eventfd_write(bell, 1);  // Each write is an edge, so the counter is never read.
 }
 
 shared_input::leader::leader(shared_input* of) noexcept
@@ -420,6 +425,7 @@ shared_input::leader::~leader()
 /// after a signal or the timeout.
 bool shared_input::leader::read(std::optional<std::chrono::milliseconds> timeout) noexcept
 {
+    platform::uncancellable const scope;
     --reads_left_;
     std::array<epoll_event, 64> ready;  // NOLINT(*-member-init): the system fills it
     auto const take = [&](int wait_ms) {
