@@ -227,8 +227,10 @@ void command_loop::execute(command& c)
 {
     if (auto* const send = std::get_if<send_command>(&c)) {
         ++sends_in_turn_;
+        send->link->mark_active();
         send->link->queue(std::move(send->call));
     } else if (auto const* const d = std::get_if<delivery_ref>(&c)) {
+        (*d)->link->mark_active();
         (*d)->link->unsettled().on_outcome(*d);
     } else {
         run(*std::get<std::unique_ptr<task>>(c));

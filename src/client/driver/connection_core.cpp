@@ -263,7 +263,9 @@ bool connection_core::poll_events()
         any = true;
         if (e.link && e.link->context
             && (e.outgoing || e.incoming || e.kind == engine::event_kind::credit)) [[likely]] {
-            static_cast<link_core*>(e.link->context)->on_event(e);
+            auto& link = *static_cast<link_core*>(e.link->context);
+            link.mark_active();
+            link.on_event(e);
         } else if (is_guest()) {
             pump_->put_back(e);
             break;
@@ -296,12 +298,21 @@ clock_time connection_core::wait_for_transport()
     return pump_->wait(now());
 }
 
+/// Credit can also change without an event or a message. Among many links, a sweep finds that.
 void connection_core::publish() noexcept
 {
+    constexpr std::size_t few_links = 64;
+    constexpr milliseconds sweep_after{100};
     if (!pump_)
         return;
     reports_.count_traffic(engine());
-    for (auto const& s : sessions_) s->publish();
+    auto const sweeps = std::exchange(sweep_is_due_, false);
+    for (auto const& s : sessions_) {
+        auto const all = sweeps || s->links().size() <= few_links;
+        s->publish(all);
+        if (!all && !sweep_.armed())
+            arm(sweep_, sweep_after);
+    }
 }
 
 bool connection_core::is_free_for_guest() const noexcept
@@ -781,6 +792,7 @@ void connection_core::finish(failure_ptr const& why)
     steps_.stop();
     login_.stop();
     disarm(backoff_);
+    disarm(sweep_);
     if (dialer_)
         dialer_->stop();
     if (has_transport())

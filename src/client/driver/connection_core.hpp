@@ -262,6 +262,8 @@ private:
                               answer(*completions(), std::move(c.reply),
                                      why == error::timed_out ? std::error_code{} : why, nullptr);
                           }};
+    bool sweep_is_due_ = false;
+    timer sweep_{[this] { sweep_is_due_ = true; }};
     timer backoff_{[this] { dial(); }};
     /// Limits the wait for a peer that should close: after our close, or one that it announced.
     timer patience_{[this] { ended() ? end_stream() : abort_now(); }};

@@ -228,6 +228,7 @@ failure_ptr link_core::closed_locally() const
 
 void link_core::handle(engine::event const& e)
 {
+    mark_active();
     switch (e.kind) {
     case engine::event_kind::link_attached:
         if (ended())

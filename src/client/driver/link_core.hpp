@@ -119,6 +119,13 @@ public:
     /// Its connection has ended before the strand saw it. Any thread.
     void end_unattached() noexcept;
     virtual void publish() noexcept = 0;
+    /// Makes sure that publish() follows at the end of this turn.
+    void mark_active() noexcept
+    {
+        if (is_idle) [[unlikely]]
+            session_->mark_active(*this);
+    }
+    bool is_idle = false;  ///< see active_links
     virtual receiver_core* as_receiver() noexcept { return nullptr; }
     tally& counted() noexcept { return tally_; }
     /// After the events at hand: see command_loop::schedule_flush().

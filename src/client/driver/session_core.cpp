@@ -171,7 +171,7 @@ void session_core::give_up_end(call<> c, std::error_code why)
                                       : "the peer did not answer the end in time"));
 }
 
-void session_core::publish() noexcept
+void session_core::publish(bool with_idle_links) noexcept
 {
     if (!engine_)
         return;
@@ -185,7 +185,10 @@ void session_core::publish() noexcept
         published_[i].store(values[i], std::memory_order_relaxed);
         connection_->reports().count_session(i, values[i] - before);
     }
-    for (auto const& l : links_) l->publish();
+    if (with_idle_links)
+        for (auto const& l : links_) l->publish();
+    else
+        active_.visit([](link_core& l) { l.publish(); });
     if (!window_is_closed())
         connection_->disarm(stall_);
     else if (!stall_.armed())
@@ -235,8 +238,17 @@ void session_core::apply(std::uint64_t what)
         engine_->request_flow((what & echo) != 0);
 }
 
+void session_core::add(std::shared_ptr<link_core> l)
+{
+    links_.push_back(std::move(l));
+    active_.add(*links_.back());
+}
+
+[[gnu::noinline]] void session_core::mark_active(link_core& l) noexcept { active_.mark(l); }
+
 void session_core::remove(link_core& l)
 {
+    active_.remove(l);
     connection_->retire(l.shared_from_this());
     std::erase_if(links_, [&](auto const& held) { return held.get() == &l; });
     if (end_is_deferred_ && !ended() && engine_ && !awaits_detach()) {

@@ -3,6 +3,7 @@
 
 #include "client/driver/connection_core.hpp"
 #include "client/driver/session_handlers.hpp"
+#include "client/state/active_links.hpp"
 #include "client/state/session_recovery.hpp"
 
 namespace sluice::client::detail {
@@ -55,7 +56,8 @@ public:
     // ---- strand
 
     engine::session* engine() const noexcept { return engine_; }
-    void add(std::shared_ptr<link_core> l) { links_.push_back(std::move(l)); }
+    void add(std::shared_ptr<link_core> l);
+    void mark_active(link_core& l) noexcept;
     void remove(link_core& l);
     /// The peer detached a link with this error, and may end the session over frames that crossed
     /// the detach.
@@ -95,7 +97,7 @@ public:
     void end_unbegun() noexcept { announce_end(connection_->failure()); }
     /// The handle that a server's user has of one that was adopted; set before it is pushed.
     std::weak_ptr<session_core> user_pointer;
-    void publish() noexcept;
+    void publish(bool with_idle_links = true) noexcept;
     tally& counted() noexcept { return tally_; }
 
 private:
@@ -140,6 +142,7 @@ private:
     call_list<> ending_{connection_->deadlines(), retraction::impossible,
                         std::bind_front(&session_core::give_up_end, this)};
     std::vector<std::shared_ptr<link_core>> links_;
+    active_links<link_core> active_;
     notice_board<failure_ptr> ends_;
     tally tally_;
     static constexpr auto counter_count = session_counter_count;
