@@ -466,7 +466,7 @@ TEST(UnseenFailure, SendsThatACloseFailsAreLoggedWithAddressAndNumber)
     rig.peer.skip_to<close>();
     rig.peer.send(close{});
     get(closing);
-    EXPECT_THAT(rig.log.wait_for("unseen"), HasSubstr("sender to 'out': 5 sends failed"));
+    EXPECT_THAT(rig.log.wait_for("unseen"), HasSubstr("sender to 'out': 6 sends failed"));
     sender.async_send("too late", boost::asio::detached);
     EXPECT_NE(rig.log.wait_for("1 send failed"), "");
 }

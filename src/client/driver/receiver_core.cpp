@@ -796,7 +796,9 @@ void receiver_core::drop_stale_for_handler()
 void receiver_core::close_if_done()
 {
     auto const was_stopped = failure() != nullptr;
-    if (unsettled_.count() == 0 && (was_stopped || !unsettled_.in_transaction()))
+    auto const cannot_send_outcomes = was_stopped && away() && unsettled_.all_have_outcomes();
+    if (cannot_send_outcomes
+        || (unsettled_.count() == 0 && (was_stopped || !unsettled_.in_transaction())))
         close_abandoned();
 }
 

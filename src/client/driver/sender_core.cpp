@@ -271,6 +271,15 @@ void sender_core::refuse_as_full(send_call& call, bool too_many)
                  std::move(o));
 }
 
+/// A dropped future cannot be told from one that is read, so a close logs every send that it fails.
+void sender_core::note_closed_send(send const& s, failure_ptr const& why)
+{
+    if (!s.is_pending() || !s.call.reply || !may_come_back() || is_unasked(why))
+        return;
+    if (!s.call.reply->is_detached() || results_.wanted())  // report() notes the others
+        note_unseen_failure(why->text);
+}
+
 /// Failures come in bursts, so the line waits for a second or for the end of the link.
 void sender_core::note_unseen_failure(std::string_view cause)
 {
@@ -702,6 +711,8 @@ void sender_core::on_aborted(engine::event const& e, send& s)
 {
     if (s.is_pending() && e.outgoing->sent_bytes() > 0)
         tally_.add(tally::sent_aborted);
+    if (e.code == error::closed_locally)
+        note_closed_send(s, closed_locally());
     auto why =
         *(e.code == error::closed_locally ? closed_locally() : make_failure(e.code, refers_to()));
     why.code =
@@ -1083,7 +1094,10 @@ void sender_core::fail_sends(failure_ptr const& why)
 {
     auto const cause = why ? why : make_failure(error::link_not_attached, refers_to());
     auto const unknown = as_unknown(cause);
-    sends_.for_each([&](send& s) { finish(s, s.call.is_written() ? unknown : cause); });
+    sends_.for_each([&](send& s) {
+        note_closed_send(s, cause);
+        finish(s, s.call.is_written() ? unknown : cause);
+    });
     core().disarm(due_);
     serve_room_waiters();
     close_reports(why);

@@ -125,6 +125,7 @@ private:
     /// @param theirs the peer's unsettled map
     void resend(unsettled_reader const& theirs);
     void conclude(send& s, raw_value state);
+    void note_closed_send(send const& s, failure_ptr const& why);
     void report_unseen() { unseen_.report(*core().container().log(), refers_to()); }
 
     void suspend_sends();

@@ -1,4 +1,4 @@
-// Gathers the failures of sends whose results nobody receives, for one line in the log.
+// Gathers the failures of sends whose results may go unseen, for one line in the log.
 #pragma once
 
 #include "client/threads/logger.hpp"
@@ -29,8 +29,8 @@ public:
         if (auto const count = std::exchange(count_, 0))
             log.write(log_level::warning, "unseen send failures",
                       sender + ": " + std::to_string(count) + (count == 1 ? " send" : " sends")
-                          + " failed unseen (asio::detached); use a send_pipeline, and flush it "
-                            "before closing; the first: "
+                          + " failed, perhaps unseen; use a send_pipeline, and flush it before "
+                            "closing; the first: "
                           + first_);
     }
 

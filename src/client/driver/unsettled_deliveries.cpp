@@ -112,6 +112,8 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
             d->transaction->doom(stale_failure());
         d->transaction->end({}, nullptr, {});
     }
+    if (event != delivery_event::lost && link_.abandoned() && link_.away())
+        link_.core().schedule_flush(link_.shared_from_this());
     if (is_away(status))
         return;
     if (status == delivery_status::stale) {

@@ -34,6 +34,7 @@ public:
     void on_aborted(delivery_ref const& d);
     /// The sender has taken `d` back. It is settled, and stale for the application.
     void on_withdrawn(delivery_ref const& d);
+    bool all_have_outcomes() { return ledger_.all_have_outcomes(); }
     /// Whether an outcome was given in a transaction that is not over.
     bool in_transaction() const noexcept { return !transactions_.empty(); }
     /// Makes those transactions roll back if the peer would commit them without their outcomes.

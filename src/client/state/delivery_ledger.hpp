@@ -69,6 +69,12 @@ public:
         auto const* const found = entries_.find(id);
         return found ? found->status : delivery_status::settled;
     }
+    bool all_have_outcomes()
+    {
+        auto all = true;
+        entries_.for_each([&](entry const& e) { all = all && has_outcome(e.status); });
+        return all;
+    }
     delivery_status apply(key id, delivery_event event) noexcept
     {
         auto* const found = entries_.find(id);
