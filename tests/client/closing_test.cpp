@@ -95,5 +95,15 @@ TEST(Closing, LogsTheSendsThatItFailsWhateverTheirToken)
     }
 }
 
+TEST(Closing, TheContainerDetachesBeforeItClosesIfThePeerWouldDropPresettledMessages)
+{
+    sending_rig rig{"RabbitMQ"};
+    rig.to.send("x", {.settled = true});
+    rig.peer.skip_to<transfer>();
+    auto const destroying = in_background([&] { rig.container.reset(); });
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<detach>);
+    rig.peer.shut();
+}
+
 }  // namespace
 }  // namespace sluice::test::closing_test

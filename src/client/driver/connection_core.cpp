@@ -220,8 +220,6 @@ void connection_core::on_opened()
     if (ended() || (!reconnected && engine().closed_by_peer()))
         return;  // The next event says why.
     note_remote_open();
-    if (dialer_ && profile_.announces_close)
-        return arm(patience_, dialer_->time_left(now()));
     advance(life_event::opened);
     if (!reconnected)
         return release_links();
@@ -283,7 +281,7 @@ bool connection_core::move_bytes()
     auto const wrote = pump_->write(now());
     act_on_audit();
     if (ended() && pump_->finish_output())
-        arm(patience_, aborting() ? clock_time{0} : linger);
+        advance_close(close_event::output_written);
     return pump_->feed_unread(now()) || wrote;
 }
 
@@ -546,7 +544,7 @@ void connection_core::lose(std::error_code code, std::string text)
 
 void connection_core::end_stream() noexcept
 {
-    disarm(patience_);
+    disarm(close_timer_);
     login_.stop();
     if (pump_)
         pump_->close();
@@ -676,38 +674,53 @@ void connection_core::begin_close(amqp_error why, bool overtake)
         return;
     auto const closed = make_error_code(error::closed_locally);
     auto const prefix = "connection to " + where() + " closed";
-    if (away() || !pump_ || ending_.lost) {
-        finish(ending_.code == error::audit_violation
-                   ? make_failure(ending_.code, ending_.text)
-                   : make_failure(closed, prefix
-                                              + (phase() == detail::phase::opening
-                                                     ? " while connecting"
-                                                     : " by this side while reconnecting")));
-        return end_stream();
+    auto const opening = phase() == detail::phase::opening;
+    if (!is_connected())
+        ending_.decided =
+            ending_.code == error::audit_violation
+                ? make_failure(ending_.code, ending_.text)
+                : make_failure(
+                    closed,
+                    prefix + (opening ? " while connecting" : " by this side while reconnecting"));
+    else if (opening || !why.empty())
+        explain(prefix + (opening ? " while opening" : " by this side"), closed);
+    advance_close(overtake ? close_event::close_with_error : close_event::close, std::move(why));
+}
+
+void connection_core::advance_close(close_event event, amqp_error why, milliseconds grace)
+{
+    using manner = close_action::manner;
+    auto const action = close_.on(
+        event,
+        {.is_connected = is_connected(),
+         .has_transport = has_transport(),
+         .awaits_detach = closing() && std::ranges::any_of(sessions_, &session_core::awaits_detach),
+         .grace = grace});
+    if (action.timer)
+        arm(close_timer_, *action.timer);
+    if (action.links != manner::none) {
+        advance(life_event::close_requested);
+        steps_.stop();
+        for (auto const& s : std::vector{sessions_}) s->end_links(action.links == manner::in_order);
     }
-    if (phase() == detail::phase::opening)
-        explain(prefix + " while opening", closed);
-    else if (!why.empty())
-        explain(prefix + " by this side", closed);
-    advance(life_event::close_requested);
-    steps_.stop();
-    for (auto const& s : std::vector{sessions_}) s->end_links(!overtake);
-    ending_.close_is_deferred = !overtake && why.empty() && awaits_detach();
-    if (!ending_.close_is_deferred)
-        std::ignore = engine().close(std::move(why), overtake);
+    if (action.frame != manner::none && has_transport())
+        std::ignore = engine().close(std::move(why), action.frame == manner::overtaking);
+    if (action.drops_transport)
+        drop_transport();
+    if (action.finishes)
+        finish(why_closed({}));
+    if (action.links == manner::in_order)
+        advance_close(close_event::links_ended);
 }
 
-bool connection_core::awaits_detach() const noexcept
+/// Writes what the socket takes at once. What the loss ends is over before any caller is woken.
+void connection_core::drop_transport()
 {
-    return std::ranges::any_of(sessions_, [](auto const& s) { return s->awaits_detach(); });
-}
-
-void connection_core::on_link_removed()
-{
-    if (!ending_.close_is_deferred || ended() || !has_transport() || awaits_detach())
-        return;
-    ending_.close_is_deferred = false;
-    std::ignore = engine().close({}, false);
+    if (ended() || !pump_)
+        return end_stream();
+    pump_->write(now());
+    lose(make_error_code(aborting() ? error::operation_aborted : error::closed_locally), {});
+    poll_events();
 }
 
 void connection_core::close_for(amqp_error why)
@@ -723,46 +736,25 @@ void connection_core::close_for(amqp_error why)
 void connection_core::give_up_close(call<> c, std::error_code why)
 {
     auto const unsent = has_transport() && engine().state() == engine::connection_state::opened;
-    auto const* const awaited =
-        ending_.close_is_deferred ? "its links to detach" : what_holds_an_end;
+    auto const* const awaited = close_.state() == close_state::awaiting_detaches
+                                    ? "its links to detach"
+                                    : what_holds_an_end;
     auto const text = unsent ? "the close to " + where() + " still waited for " + awaited
                              : "the peer at " + where() + " did not answer the close in time";
-    if (unsent) {
-        std::ignore = engine().close({}, true);
-        pump_->write(now());
-    }
-    lose(make_error_code(error::closed_locally), text);
-    poll_events();  // What the loss ends is over before the caller is woken.
-    finish(why_closed({}));
+    explain(text, make_error_code(error::closed_locally));
+    advance_close(close_event::given_up);
     complete(std::move(c), make_failure(why, text));
 }
 
-/// Writes a close if the socket takes it at once, and ends the connection or the attempt.
-void connection_core::abort_now()
-{
-    if (!aborting())
-        return lose(make_error_code(error::handshake_timeout),
-                    "the peer at " + where() + " refused the connection and did not say why");
-    if (has_transport()) {
-        std::ignore = engine().close({}, true);
-        pump_->write(now());
-    }
-    lose(ending_.code, {});
-    if (!pump_ || ending_.lost)
-        finish(make_failure(ending_.code, ending_.text));
-}
-
-/// Only the peer's close proves that it has processed the settlements before ours.
+/// Only the peer's close proves that it has processed our settlements and presettled messages.
 void connection_core::start_abort(milliseconds grace) noexcept
 {
     post([grace](connection_core& on) {
         on.ending_.code = make_error_code(error::operation_aborted);
         on.ending_.text = "the container of the connection to " + on.where() + " was destroyed";
-        auto const graceful = std::exchange(on.abort_, abort_need::started) == abort_need::grace;
-        if (!graceful || grace.count() == 0 || !on.has_transport() || on.away() || on.ended())
-            return on.abort_now();
-        on.begin_close({}, false);
-        on.arm(on.patience_, grace);
+        auto const needs_answer = on.has_settled_ || on.reports_.counted().sent().presettled > 0;
+        on.advance_close(close_event::container_destroyed, {},
+                         needs_answer ? grace : milliseconds{0});
     });
     // A connection that has ended may still wait for its peer to read the close.
     boost::asio::post(io().executor(), [self = shared_from_this()] {
@@ -774,10 +766,7 @@ void connection_core::start_abort(milliseconds grace) noexcept
 void connection_core::end_with_context()
 {
     enter([] {});  // writes the settlements that the socket takes at once
-    enter([this] {
-        if (!ended())
-            abort_now();
-    });
+    enter([this] { advance_close(close_event::given_up); });
     end_stream();
 }
 
@@ -795,10 +784,7 @@ void connection_core::finish(failure_ptr const& why)
     disarm(sweep_);
     if (dialer_)
         dialer_->stop();
-    if (has_transport())
-        arm(patience_, aborting() ? clock_time{0} : last_words_max);
-    else
-        end_stream();
+    advance_close(close_event::ended);
     if (auto c = connecting_.pop())
         complete(std::move(*c), why);
     for (auto const& s : std::vector{sessions_}) s->on_ended(why);

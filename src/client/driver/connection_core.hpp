@@ -8,6 +8,7 @@
 #include "client/driver/peer_frames.hpp"
 #include "client/driver/reconnect_steps.hpp"
 #include "client/driver/server_role.hpp"
+#include "client/state/close_sequence.hpp"
 #include "client/state/peer_profile.hpp"
 #include "client/state/send_recovery.hpp"
 #include "client/threads/endpoint.hpp"
@@ -116,10 +117,10 @@ public:
     }
     void add(std::shared_ptr<session_core> s) { sessions_.push_back(std::move(s)); }
     void remove(session_core& s);
-    void on_link_removed();
-    bool aborting() const noexcept { return abort_ == abort_need::started; }
+    void on_link_removed() { advance_close(close_event::link_removed); }
+    bool aborting() const noexcept { return close_.is_aborting(); }
     /// A delivery was settled, so closing abruptly could cause a redelivery.
-    void note_settlement() noexcept { abort_ = std::max(abort_, abort_need::grace); }
+    void note_settlement() noexcept { has_settled_ = true; }
 
     engine::connection_options engine_options() const;
     void start_pump(std::unique_ptr<net::byte_stream> stream, engine::connection_options options);
@@ -151,14 +152,12 @@ public:
     std::string why_too_large(std::error_code code, bool is_attach = false);
 
 private:
-    enum class abort_need : std::uint8_t { nothing, grace, started };
     /// What is known about the end of the current attempt.
     struct ending {
         std::error_code code{};
         std::string text{};
         failure_ptr decided{};
         std::optional<std::error_code> lost{};  ///< the engine's code, if another attempt follows
-        bool close_is_deferred = false;         ///< see session_core::awaits_detach()
     };
 
     std::shared_ptr<connection_handle> hold() override
@@ -224,8 +223,10 @@ private:
     void give_up_connect(call<> c, std::error_code why);
     void give_up_close(call<> c, std::error_code why);
     void begin_close(amqp_error why, bool overtake);
-    bool awaits_detach() const noexcept;
-    void abort_now();
+    bool is_connected() const noexcept { return pump_ && !away() && !ending_.lost; }
+    /// Tells `close_`, and carries out its answer. @param why for the close frame
+    void advance_close(close_event event, amqp_error why = {}, milliseconds grace = {});
+    void drop_transport();
     void end_stream() noexcept;
     void finish(failure_ptr const& why);
 
@@ -252,7 +253,8 @@ private:
     ending ending_;
     trial_turn trials_;
     std::optional<std::uint64_t> accepted_at_blame_;
-    abort_need abort_ = abort_need::nothing;
+    close_sequence close_;
+    bool has_settled_ = false;
     std::uint32_t asked_while_blocked_ = 0;
     call_list<> connecting_{deadlines(), retraction::possible,
                             std::bind_front(&connection_core::give_up_connect, this)};
@@ -265,8 +267,7 @@ private:
     bool sweep_is_due_ = false;
     timer sweep_{[this] { sweep_is_due_ = true; }};
     timer backoff_{[this] { dial(); }};
-    /// Limits the wait for a peer that should close: after our close, or one that it announced.
-    timer patience_{[this] { ended() ? end_stream() : abort_now(); }};
+    timer close_timer_{[this] { advance_close(close_event::timer); }};
 };
 
 }  // namespace sluice::client::detail

@@ -19,7 +19,6 @@ constexpr std::uint32_t first_id = 4294967040;
 #endif
 
 constexpr milliseconds stall_reported_after{5'000};
-constexpr milliseconds end_grace{1'000};
 /// In flight on a short line, where more only delays the other messages.
 constexpr std::size_t stream_window_bytes = 1u << 20;
 
@@ -95,7 +94,8 @@ void session_core::start_end(amqp_error why, reply_ptr<> r)
             if (self->ended())
                 self->complete(std::move(c), nullptr);
             else if (self->ending_.add(std::move(c), self->timeout_, on.now()))
-                self->begin_end(why, !why.empty());
+                self->advance_close(
+                    why.empty() ? close_event::close : close_event::close_with_error, why);
         },
         [self](call<> c) { self->complete(std::move(c), nullptr); });
 }
@@ -104,7 +104,7 @@ void session_core::abandon(std::shared_ptr<session_core> self)
 {
     completions_->handlers()->close_alone();
     auto const queued = connection_->post([self](connection_core&) {
-        self->begin_end({}, false);
+        self->advance_close(close_event::close);
         self->user_.reset();
     });
     if (!queued)
@@ -251,10 +251,7 @@ void session_core::remove(link_core& l)
     active_.remove(l);
     connection_->retire(l.shared_from_this());
     std::erase_if(links_, [&](auto const& held) { return held.get() == &l; });
-    if (end_is_deferred_ && !ended() && engine_ && !awaits_detach()) {
-        end_is_deferred_ = false;
-        send_end({}, false);
-    }
+    advance_close(close_event::link_removed);
     connection_->on_link_removed();
 }
 
@@ -319,36 +316,32 @@ void session_core::adopt(engine::session& s)
         std::ignore = s.end({.condition = std::string{condition::frame_size_too_small}});
 }
 
-void session_core::begin_end(amqp_error why, bool overtake)
+void session_core::advance_close(close_event event, amqp_error why, failure_ptr cause)
 {
-    if (!ended() && !engine_ && (away() || connection_->away()))
-        return on_ended(make_failure(make_error_code(sluice::error::closed_locally),
-                                     "session ended by this side"));
-    if (ended() || !engine_)
+    using manner = close_action::manner;
+    auto const action = close_.on(
+        event, {.is_connected = engine_ != nullptr,
+                .awaits_detach = closing() && awaits_detach(),
+                .answer_is_optional = connection_->profile().drops_frames_at_end && links_.empty(),
+                .frame_is_written = engine_ && engine_->state() != engine::session_state::mapped});
+    if (ended())
         return;
-    end_links(!overtake);
-    advance(life_event::close_requested);
-    end_is_deferred_ = !overtake && awaits_detach();
-    if (!end_is_deferred_)
-        send_end(std::move(why), overtake);
-}
-
-/// A peer that can drop its end gets only a short wait if no link is left. Its detaches have then
-/// confirmed every transfer and disposition, so the end has nothing more to confirm.
-void session_core::send_end(amqp_error why, bool overtake)
-{
-    std::ignore = engine_->end(std::move(why), overtake);
-    if (connection_->profile().drops_frames_at_end && links_.empty() && !end_grace_.armed())
-        connection_->arm(end_grace_, end_grace);
-}
-
-void session_core::end_without_answer()
-{
-    if (ended() || !engine_)
-        return;
-    if (engine_->state() == engine::session_state::mapped)  // The end is not written yet.
-        return connection_->arm(end_grace_, end_grace);
-    fail(make_failure(make_error_code(error::closed_locally), "session ended by this side"));
+    if (action.timer)
+        connection_->arm(close_timer_, *action.timer);
+    if (action.links != manner::none) {
+        end_links(action.links == manner::in_order);
+        advance(life_event::close_requested);
+    }
+    if (action.frame != manner::none && engine_)
+        std::ignore = engine_->end(std::move(why), action.frame == manner::overtaking);
+    if (action.finishes && cause)
+        return fail(cause);
+    if (action.finishes) {
+        cause = make_failure(error::closed_locally, "session ended by this side");
+        return engine_ ? fail(cause) : on_ended(cause);
+    }
+    if (action.links == manner::in_order)
+        advance_close(close_event::links_ended);
 }
 
 bool session_core::awaits_detach() const noexcept
@@ -367,12 +360,9 @@ void session_core::end_links(bool orderly)
 /// say is dropped.
 void session_core::give_up(std::error_code why, char const* what)
 {
-    if (ended())
-        return;
-    if (engine_)
-        std::ignore = engine_->end({}, true);
-    fail(make_failure(why, std::string{"session given up: no answer to "} + what + " from "
-                               + connection_->where()));
+    advance_close(close_event::given_up, {},
+                  make_failure(why, std::string{"session given up: no answer to "} + what + " from "
+                                        + connection_->where()));
 }
 
 /// It is over for the application; the engine's session may still wait for the peer.
@@ -407,11 +397,10 @@ std::string session_core::describe_links() const
 
 void session_core::overflow(amqp_error why)
 {
-    if (ended() || !engine_)
-        return;
-    std::ignore = engine_->end(why, true);
-    fail(make_failure(make_error_code(error::inbox_overflow), "session ended by this side",
-                      std::move(why)));
+    if (engine_)
+        advance_close(close_event::given_up, why,
+                      make_failure(make_error_code(error::inbox_overflow),
+                                   "session ended by this side", why));
 }
 
 void session_core::on_ended(failure_ptr why)
@@ -421,7 +410,8 @@ void session_core::on_ended(failure_ptr why)
         end_as(why);
     connection_->disarm(again_);
     connection_->disarm(stall_);
-    connection_->disarm(end_grace_);
+    connection_->disarm(close_timer_);
+    advance_close(close_event::ended);
     for (auto const& l : std::vector{links_}) l->on_ended(why);
     if (auto* const gone = std::exchange(engine_, nullptr)) {
         gone->context = nullptr;

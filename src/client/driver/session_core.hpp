@@ -86,7 +86,6 @@ public:
     engine::session_options to_engine() const;
     /// The engine's session is gone, or never was.
     void on_ended(failure_ptr why);
-    void begin_end(amqp_error why, bool overtake);
     std::vector<std::shared_ptr<link_core>> const& links() const noexcept { return links_; }
     /// The peer asks for more than its inbox holds: it alone is ended.
     void overflow(amqp_error why);
@@ -106,8 +105,10 @@ private:
     void report_stall();
     failure_ptr why_ended(std::error_code code) const;
     void begin(call<> c);
-    void send_end(amqp_error why, bool overtake);
-    void end_without_answer();
+    /// Tells `close_`, and carries out its answer.
+    /// @param why for the end frame
+    /// @param cause for the application; null: ended by this side
+    void advance_close(close_event event, amqp_error why = {}, failure_ptr cause = nullptr);
     void give_up_end(call<> c, std::error_code why);
     void give_up(std::error_code why, char const* what);
     void fail(failure_ptr const& why);
@@ -150,11 +151,11 @@ private:
     std::uint64_t counted_before_[counter_count]{};  // by engines that are gone
     timer again_{[this] { on_timer(); }};      // the backoff, then the wait for the peer's begin
     timer stall_{[this] { report_stall(); }};  // runs while the incoming window is closed
-    timer end_grace_{[this] { end_without_answer(); }};
+    timer close_timer_{[this] { advance_close(close_event::timer); }};
+    close_sequence close_;
     session_recovery recovery_;
     failure_ptr last_end_;  // that was retried
     std::uint64_t attaches_ = 0;
-    bool end_is_deferred_ = false;  // while awaits_detach()
     [[maybe_unused]] cache_gap before_handlers_;
     session_handlers message_handlers_;
 };

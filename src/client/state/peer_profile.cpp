@@ -55,10 +55,8 @@ peer_profile profile_of(remote_open const& peer) noexcept
     auto const classic = known == engine::known_peer::activemq_classic;
     auto const artemis = known == engine::known_peer::artemis;
     auto const node = known == engine::known_peer::sluice;
-    auto const* const failed = peer.properties.find("amqp:connection-establishment-failed");
 
     auto p = profile_needing(engine::workarounds_for(known));
-    p.announces_close = failed && *failed == value{true};
     p.has_management_node = rabbitmq4;
     p.overruns_frame_size = classic;
     p.drops_frames_at_end = rabbitmq3;

@@ -15,8 +15,6 @@ namespace sluice::client::detail {
 struct peer_profile {
     // ---- connections
 
-    /// The open is only a prelude to a close with the reason.
-    bool announces_close = false;
     /// It answers HTTP-like requests on a link pair to `/management`, and has native streams.
     bool has_management_node = false;
     /// It repeats an attach in its answer even if that exceeds this side's max-frame-size.
