@@ -20,6 +20,9 @@ try {
         // Also wait for a queue that the restarted broker does not have yet.
         if (attempt.is_link && attempt.why->error.condition == "amqp:not-found")
             return std::optional{5'000ms};
+        // Retry a password slowly, in case the broker's authentication backend is down.
+        if (attempt.why->code == sluice::error::sasl_auth_failed && attempt.elapsed < 10min)
+            return std::optional{60'000ms};
         return attempt.next_delay;
     };
     auto const connection = container.connect(url, {.reconnect = reconnect});
