@@ -39,6 +39,14 @@ public:
             consumer_ = connection_.consume(address, [work](client::delivery const&) { work(); });
             return;
         }
+        if (prefetch == "coroutine") {
+            auto const handle = [work](client::delivery const&) -> boost::asio::awaitable<void> {
+                work();
+                co_return;
+            };
+            consumer_ = connection_.consume(address, handle);
+            return;
+        }
         client::session_options session;
         client::receiver_options link;
         link.adaptive_prefetch = prefetch == "adaptive";
@@ -103,7 +111,7 @@ private:
 
 #endif
 
-/// @param prefetch a number of messages, "default", "adaptive", "consumer" or "proton"
+/// @param prefetch a number of messages, "default", "adaptive", "consumer", "coroutine" or "proton"
 inline std::unique_ptr<worker> start_worker(client::container& container, std::string const& url,
                                             std::string const& address, std::string const& prefetch,
                                             job const& work)

@@ -76,6 +76,7 @@ struct AnyBrokerConsumer : testing::Test {
         container.connect(url_at(broker_port()), {.sasl = client::sasl_choice::plain});
 };
 using BrokerJConsumer = AnyBrokerConsumer;
+using ServiceLimit = AnyBrokerConsumer;
 using RabbitMq4Consumer = AnyBrokerConsumer;
 
 TEST_F(AnyBrokerConsumer, LosesNoGoodOrderToPoisonAndAnOutage)
@@ -149,6 +150,74 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfOneWorkerAcrossRollbacks)
         handled.clear();
         distinct.clear();
     }
+}
+
+TEST_F(AnyBrokerConsumer, PassesTheFailedMessagesOfItsPredecessor)
+{
+    for (auto const keeps : {true, false}) {
+        if (!keeps && peer.is("activemq"))  // It forgets a failed delivery at the detach.
+            continue;
+        auto const address = orders(80, queue_type::quorum);
+        auto const handle = [&](delivery const& d) {
+            fail_if(number(d) % 2 == 0);
+            record(d);
+        };
+        client::consumer_options const options{
+            .retry_for = 0ms, .backoff_max = 1h, .keep_failed = keeps};
+        for (auto const good : {40u, 41u}) {
+            auto const consuming = connection.consume(address, handle, options);
+            EXPECT_TRUE(handles(good)) << keeps;
+            consuming.stop();
+            connection.open_sender(address).send("81").or_throw();
+        }
+        distinct.clear();
+    }
+}
+
+TEST_F(ServiceLimit, TheBrokerLetsAConsumerHoldAllThatItMay)
+{
+    auto const handle = [](delivery const& d) { fail_if(number(d) % 2 == 0); };
+    auto const consuming =
+        connection.consume(orders(131'100, queue_type::quorum), handle,
+                           {.retry_for = 0ms, .backoff_max = 1h, .keep_failed = true});
+    for (std::size_t held = 0;
+         held < 65'536 && eventually([&] { return consuming.status().set_aside > held; }, 60s);)
+        held = consuming.status().set_aside;
+    EXPECT_EQ(consuming.status().set_aside, 65'536u);
+    EXPECT_TRUE(consuming.status().stalled);
+    consuming.stop(300s);
+}
+
+TEST_F(BrokerJConsumer, IsNotStalledByMoreThanAThousandRejectedMessages)
+{
+    client::consumer_options const options{.retry_for = 1h, .adaptive_prefetch = false};
+    auto const handle = [&](delivery const& d) { number(d) < 1'300 ? d.reject({}) : record(d); };
+    auto const consuming = connection.consume(orders(1'310, queue_type::classic), handle, options);
+    EXPECT_TRUE(handles(10));
+    consuming.stop();
+}
+
+TEST_F(RabbitMq4Consumer, LeavesAQuorumQueueInOrderWhenItStops)
+{
+    auto const address =
+        orders(40, queue_type::quorum, [](message& m, int) { m.properties.group_id = "g"; });
+    auto const fail_at_the_end = [&](delivery const&) {
+        down.wait(true);
+        fail_if(true);
+    };
+    client::consumer_options const options{.concurrency = 4, .ordered_groups = true};
+    auto const first = connection.consume(address, fail_at_the_end, options);
+    EXPECT_TRUE(eventually([&] { return first.status().waiting_for_group == 39; }));
+    auto stopped = first.async_stop(60s, boost::asio::use_future);
+    EXPECT_TRUE(eventually([&] { return first.status().waiting_for_group == 0; }));
+    down = false;
+    down.notify_all();
+    stopped.get();
+    auto const second = connection.consume(
+        address, [&](delivery const& d) { record(d); }, options);
+    EXPECT_TRUE(handles(40));
+    second.stop();
+    EXPECT_TRUE(std::ranges::is_sorted(handled)) << testing::PrintToString(handled);
 }
 
 // Broker-J redelivers a rejected message at once.

@@ -66,6 +66,7 @@ scenario any_setting()
                .returns_to_tail = one_in(2),
                .shows_count = one_in(2),
                .has_ids = one_in(2)};
+    s.may_release = one_in(2);
     if (one_in(4)) {
         s.rules.retry_for = consumer_rules{}.retry_for;
         s.rules.backoff_max = consumer_rules{}.backoff_max;
@@ -105,6 +106,7 @@ observations play(scenario const& s)
     RC_ASSERT(seen.running_most <= s.rules.concurrency);
     RC_ASSERT(seen.steps_in_pause == 0u);
     RC_ASSERT(seen.takes_without_backoff == 0u);
+    RC_CLASSIFY(seen.releases > 0, "released");
     RC_CLASSIFY(seen.was_full, "full");
     RC_CLASSIFY(std::ranges::any_of(seen.jobs, was_given_back), "returned");
     return seen;
@@ -120,6 +122,29 @@ RC_GTEST_PROP(ConsumerPromise, AnOutageCostsNoGoodMessage, ())
     RC_ASSERT(count_good(s, seen, is_undone) == 0u);
 }
 
+/// The limit leaves one delivery for each reconnect or restart, and one in all for counted
+/// releases.
+RC_GTEST_PROP(ConsumerPromise, WithKeepFailedNoPatternOfOutagesCostsAGoodMessage, ())
+{
+    auto s = any_setting();
+    s.rules.keep_failed = true;
+    s.rules.handover_is_unmarked = one_in(4);
+    s.rules.ordered_groups = one_in(4);
+    s.counts_release = s.may_release && one_in(2);
+    add_jobs(s, s.rules.ordered_groups ? 0 : below(4));
+    for (auto& j : s.jobs) j.fails = one_in(10) ? any_of({1u, 4u}) : 0;
+    add_outages(s, below(4));
+    s.partial_outages = std::exchange(s.outages, {});
+    add_outages(s, below(7));
+    for (auto count = below(3); count > 0; --count) s.restarts.push_back(any_time(5 * cycle_of(s)));
+    s.delivery_limit = static_cast<std::uint32_t>(1 + s.reconnects.size() + s.restarts.size()
+                                                  + (s.counts_release ? 1 : 0));
+    auto const seen = play(s);
+    RC_ASSERT(std::ranges::none_of(seen.jobs, was_given_back));
+    RC_ASSERT(std::ranges::none_of(seen.jobs, &job_record::dead_lettered));
+    RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+}
+
 RC_GTEST_PROP(ConsumerPromise, ItTakesTwoFurtherOutagesToMakeOneMessageLookLikePoison, ())
 {
     auto s = any_setting();
@@ -131,6 +156,7 @@ RC_GTEST_PROP(ConsumerPromise, ItTakesTwoFurtherOutagesToMakeOneMessageLookLikeP
 RC_GTEST_PROP(ConsumerPromise, RollbacksInAnOutageStayWithinTheDeliveryLimit, ())
 {
     auto s = any_setting();
+    s.rules.keep_failed = one_in(3);
     s.rolls_back = true;
     s.shows_count |= s.consumers > 1;
     s.delivery_limit = 10 + static_cast<std::uint32_t>(s.reconnects.size());
@@ -143,6 +169,7 @@ RC_GTEST_PROP(ConsumerPromise, RollbacksInAnOutageStayWithinTheDeliveryLimit, ()
 RC_GTEST_PROP(ConsumerPromise, AFailedMessageOfAStreamIsNeverPassed, ())
 {
     auto s = any_setting();
+    s.rules.keep_failed = one_in(3);
     s.is_stream = true;
     s.consumers = 1;
     s.delivery_limit = 0;
@@ -171,6 +198,7 @@ RC_GTEST_PROP(ConsumerPromise, BadMessagesDoNotStopGoodOnes, ())
 RC_GTEST_PROP(ConsumerPromise, AMessageIsRejectedAfterExactlyItsOwnAttempts, ())
 {
     auto s = any_setting();
+    s.rules.keep_failed = one_in(3);
     s.rules.attempts_max = any_of({1u, 3u, 10u, 15u});
     s.consumers = 1;
     s.delivery_limit = 0;
@@ -189,6 +217,7 @@ RC_GTEST_PROP(ConsumerPromise, AMessageIsRejectedAfterExactlyItsOwnAttempts, ())
 RC_GTEST_PROP(ConsumerPromise, AGroupRunsOneAtATimeAndInOrder, ())
 {
     auto s = any_setting();
+    s.rules.keep_failed = one_in(3);
     s.rules.ordered_groups = true;
     s.rules.attempts_max = any_of({0u, 0u, 3u});
     s.consumers = 1;  // A broker gives a group to one consumer.
@@ -206,7 +235,7 @@ RC_GTEST_PROP(ConsumerPromise, AGroupRunsOneAtATimeAndInOrder, ())
 RC_GTEST_PROP(ConsumerPromise, OneWorkerKeepsTheOrderAcrossRetriesAndRollbacks, ())
 {
     auto s = any_setting();
-    s.rules = {.ordered_groups = one_in(2)};
+    s.rules = {.ordered_groups = one_in(2), .keep_failed = one_in(3)};
     s.consumers = 1;
     s.rolls_back = !one_in(4);
     s.returns_to_tail = false;
@@ -234,6 +263,7 @@ RC_GTEST_PROP(ConsumerPromise, ARollbackThatDoesNotComeBackStopsNoOtherMessage, 
 RC_GTEST_PROP(ConsumerPromise, HeldMessagesAreBoundedInNumberAndBytes, ())
 {
     auto s = any_setting();
+    s.rules.keep_failed = one_in(3);
     s.rules.held_bytes_max = any_of({1u, 3'000u, 10'000u});
     s.rules.ordered_groups = one_in(2);
     add_jobs(s, below(12));
@@ -297,6 +327,51 @@ TEST(ConsumerDefaults, LetTheBrokerDeadLetterMorePoisonThanCanBeHeld)
         auto const seen = world{s}.run(30min, [](observations const&) { return false; });
         EXPECT_EQ(count_good(s, seen, is_undone), 0u) << every;
     }
+}
+
+using client::detail::outage_detector;
+
+TEST(OutageDetector, SlowsDownAfterTwoNewFailuresUntilOneSuccess)
+{
+    outage_detector detector{{}};
+    detector.on_failure({.is_first = true}, 0s);
+    detector.on_failure({}, 1s);
+    EXPECT_EQ(detector.state(false, 1h), outage_detector::health::healthy);
+    detector.on_failure({.is_first = true}, 2s);
+    EXPECT_EQ(detector.next_take(), 2'050ms);
+    EXPECT_EQ(detector.state(false, 29s), outage_detector::health::probing);
+    EXPECT_EQ(detector.state(false, 30s), outage_detector::health::outage);
+    detector.on_success(detector.next_event());
+    EXPECT_EQ(detector.state(true, 1h), outage_detector::health::healthy);
+    EXPECT_EQ(detector.next_take(), 0s);
+}
+
+TEST(OutageDetector, IgnoresAPredecessorsMessagesUnlessTriesAreCostly)
+{
+    auto const slows_down = [](consumer_rules const& rules, outage_detector::failed_try what,
+                               clock_time lasts = 20s) {
+        outage_detector detector{rules};
+        what.is_first = true;
+        for (clock_time now{}; now < lasts; now += 1s) detector.on_failure(what, now);
+        return detector.is_probing();
+    };
+    EXPECT_FALSE(slows_down({}, {.came_before = true}, 1h));
+    EXPECT_FALSE(slows_down({.attempts_max = 14}, {.came_before = true}));
+    EXPECT_TRUE(slows_down({.attempts_max = 13}, {.came_before = true}));
+    EXPECT_TRUE(slows_down({}, {.came_before = true, .is_rollback = true}));
+    EXPECT_TRUE(slows_down({}, {.came_before = true, .is_final = true}));
+    EXPECT_FALSE(slows_down({.handover_is_unmarked = true}, {}));
+    EXPECT_TRUE(slows_down({.handover_is_unmarked = true}, {}, 35s));
+}
+
+TEST(ConsumerDefaults, RejectARunOfFailuresOnlyAtThePaceOfAnOutage)
+{
+    scenario s{.rules = {.concurrency = 8, .attempts_max = 3}, .has_ids = true};
+    s.jobs.resize(100);
+    s.outages = {{0s, 60s}};
+    auto const seen = world{s}.run(1min, [](observations const&) { return false; });
+    EXPECT_LE(count_good(s, seen, is_undone), 26u);
+    EXPECT_EQ(count_good(s, seen, is_pending), 0u);
 }
 
 }  // namespace

@@ -47,6 +47,10 @@ struct scenario {
     std::vector<interval> outages{};
     std::vector<interval> pauses{};
     std::vector<clock_time> reconnects{};
+    std::vector<interval> partial_outages{};  ///< of the jobs with an even number
+    std::vector<clock_time> restarts{};       ///< of the first consumer, as by a crash
+    bool may_release = false;                 ///< a first delivery
+    bool counts_release = false;
 };
 
 struct job_record {
@@ -70,6 +74,7 @@ struct observations {
     std::size_t passed = 0;
     std::size_t steps_in_pause = 0;
     std::size_t takes_without_backoff = 0;
+    std::size_t releases = 0;
     bool was_full = false;
 };
 
@@ -82,6 +87,7 @@ public:
         for (std::size_t i = 0; i < plan.consumers; ++i) consumers_.emplace_back(plan.rules);
         for (auto& c : consumers_) c.prefetch.restart(plan.round_trip);
         for (auto const time : plan.reconnects) at(time, [this] { reconnect(consumers_.front()); });
+        for (auto const time : plan.restarts) at(time, [this] { restart(consumers_.front()); });
         for (auto const& pause : plan.pauses) {
             at(pause.from, [this] { set_paused(true); });
             at(pause.to, [this] { set_paused(false); });
@@ -92,6 +98,8 @@ public:
     observations run(clock_time patience, std::function<bool(observations const&)> const& is_over)
     {
         for (auto const& each : plan_.outages) progress_at_ = std::max(progress_at_, each.to);
+        for (auto const& each : plan_.partial_outages)
+            progress_at_ = std::max(progress_at_, each.to);
         for (auto const& each : plan_.pauses) progress_at_ = std::max(progress_at_, each.to);
         for (at(now_, [] {});
              !events_.empty() && now_ < progress_at_ + patience && !is_over(seen_);) {
@@ -123,6 +131,7 @@ private:
         std::deque<delivery> inbox;
         std::map<slot, delivery> taken;
         unsigned connection = 0;
+        unsigned process = 0;
         clock_time timer{};
         std::size_t first_failures_in_a_row = 0;
         clock_time last_probe{-1h};
@@ -162,9 +171,9 @@ private:
         }
     }
 
-    void requeue(std::size_t n, bool to_tail)
+    void requeue(std::size_t n, bool to_tail, bool counts = true)
     {
-        if (++seen_.jobs[n].failed_deliveries == plan_.delivery_limit)
+        if (counts && ++seen_.jobs[n].failed_deliveries == plan_.delivery_limit)
             return leave(seen_.jobs[n].dead_lettered);
         auto const later = std::ranges::find_if(queue_, [n](auto other) { return other > n; });
         queue_.insert(to_tail ? queue_.end() : later, n);
@@ -194,13 +203,26 @@ private:
         });
     }
 
+    void restart(consumer& c)
+    {
+        reconnect(c);
+        ++c.process;
+        c.taken.clear();
+        c.first_failures_in_a_row = 0;
+        c.last_probe = -1h;
+        c.policy = consumer_policy{plan_.rules};
+        c.policy.set_paused(paused_);
+    }
+
     // ---- the workers
 
     client::detail::message_identity identify(delivery const& d) const
     {
         return {.fingerprint = plan_.has_ids ? d.job : plan_.jobs[d.job].content,
                 .has_id = plan_.has_ids,
-                .delivery_count = d.count};
+                .delivery_count = d.count,
+                .came_before = d.count > 0,
+                .is_releasable = plan_.may_release && seen_.jobs[d.job].failed_deliveries == 0};
     }
 
     void work(consumer& c)
@@ -282,14 +304,19 @@ private:
         if (auto& blocked = seen_.jobs[n].blocked; c.policy.blocks_others(message))
             blocked = interval{blocked ? blocked->from : now_, now_};
         seen_.running_most = std::max(seen_.running_most, c.policy.running());
-        at(now_ + j.takes, [this, &c, message] { end_try(c, message); });
+        at(now_ + j.takes, [this, &c, message, process = c.process] {
+            if (process == c.process)
+                end_try(c, message);
+        });
     }
 
     void end_try(consumer& c, slot message)
     {
         auto const d = c.taken.at(message);
-        auto const is_down = std::ranges::any_of(
-            plan_.outages, [&](interval const& o) { return o.from <= now_ && now_ < o.to; });
+        auto const is_now = [&](interval const& o) { return o.from <= now_ && now_ < o.to; };
+        auto const is_down =
+            std::ranges::any_of(plan_.outages, is_now)
+            || (d.job % 2 == 0 && std::ranges::any_of(plan_.partial_outages, is_now));
         if (is_down || plan_.jobs[d.job].is_bad
             || seen_.jobs[d.job].tries <= plan_.jobs[d.job].fails)
             return fail(c, message, d);
@@ -309,14 +336,19 @@ private:
                            : plan_.rolls_back ? custody::rolled_back
                                               : custody::here;
         c.taken.at(message).failed = true;
-        c.first_failures_in_a_row += c.policy.has_failed(message) ? 0 : 1;
+        c.first_failures_in_a_row +=
+            c.policy.has_failed(message) || d.count > 0 || plan_.rules.handover_is_unmarked ? 0 : 1;
         auto const prefetched = c.inbox.size() + c.link.credit + c.prefetch.window();
         auto const what = c.policy.on_failure(message, identify(d), where, now_, prefetched).what;
         if (where == custody::rolled_back)
             requeue(d.job, plan_.returns_to_tail);
         if (what == verdict::reject)
             leave(seen_.jobs[d.job].rejected);
-        if (what == verdict::reject || what == verdict::gone)
+        if (what == verdict::release) {
+            ++seen_.releases;
+            requeue(d.job, plan_.returns_to_tail, plan_.counts_release);
+        }
+        if (what == verdict::reject || what == verdict::release || what == verdict::gone)
             c.taken.erase(message);
     }
 

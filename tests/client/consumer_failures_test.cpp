@@ -115,6 +115,7 @@ TEST_F(ConsumerFailures, FailedMessagesCountAgainstALimitInBytes)
     client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms};
     options.receiver.prefetch_bytes_max = 80'000;
     auto const consuming = consume_unless_down(options);
+    eventually([&] { return consuming.status().set_aside >= 8; });
     eventually([&] { return consuming.status().stalled && consuming.status().failed_tries > 100; });
     EXPECT_EQ(consuming.status().set_aside, 8u);
     EXPECT_LE(consuming.counters().unsettled, 17u);

@@ -12,26 +12,48 @@ constexpr std::size_t consumer_text_max = 1'200;
 
 }  // namespace
 
+bool consumer_log::allowance::try_take(clock_time now) noexcept
+{
+    if (now >= renewal)
+        *this = {.renewal = now + logger::period};
+    if (used == logger::burst_max)
+        return false;
+    ++used;
+    return true;
+}
+
 std::string consumer_log::about(std::string const& label) const
 {
     return link_ + ", message " + label + ": ";
 }
 
 void consumer_log::on_failure(std::string const& label, std::string const& cause,
-                              consumer_policy::ruling ruling, consumer_policy::custody where)
+                              consumer_policy::ruling ruling, consumer_policy::custody where,
+                              clock_time now)
 {
-    using enum consumer_policy::verdict;
+    using enum failure_verdict;
     using custody = consumer_policy::custody;
+    auto const is_first_poison =
+        ruling.what == return_later && !std::exchange(reported_poison_, true);
     auto const write = [&](char const* topic, char const* consequence) {
-        to_->write(log_level::warning, ruling.is_repeat ? "consumer retries" : topic,
-                   about(label) + "the handler " + printable(cause, consumer_text_max) + "; "
-                       + consequence);
+        auto const line = about(label) + "the handler " + printable(cause, consumer_text_max) + "; "
+                          + consequence;
+        if (is_first_poison || (ruling.is_first && first_failures_.try_take(now)))
+            to_->write(log_level::warning, "first failures", line, logger::rate::unlimited);
+        else
+            to_->write(log_level::warning, ruling.is_repeat ? "consumer retries" : topic, line);
     };
     switch (ruling.what) {
     case retry: return write("consumer retries", "it is tried again");
     case set_aside: return write("set-aside messages", "it is set aside and tried again later");
     case return_later:
-        return write("poison messages", "others succeed, so the message goes back to the broker");
+        return write("poison messages",
+                     "others succeed, so the message goes back to the broker as a failed delivery. "
+                     "In a partial outage, its delivery limit can remove good messages; set "
+                     "consumer_options::keep_failed to keep them");
+    case release:
+        return write("released messages",
+                     "nothing succeeds here, so it is released and tried again by any instance");
     case stall:
         return write("stalled consumers",
                      where == custody::only_here
@@ -49,12 +71,7 @@ void consumer_log::on_failure(std::string const& label, std::string const& cause
 
 void consumer_log::on_rejection(std::string const& label, std::string const& cause, clock_time now)
 {
-    if (now >= rejections_renewal_) {
-        rejections_renewal_ = now + logger::period;
-        rejection_lines_ = 0;
-    }
-    if (rejection_lines_ < logger::burst_max) {
-        ++rejection_lines_;
+    if (rejections_.try_take(now)) {
         return to_->write(log_level::warning, "rejected messages",
                           about(label) + printable(cause, consumer_text_max)
                               + "; the message is rejected",
@@ -103,11 +120,14 @@ void consumer_log::review(consumer_policy const& policy,
     auto const oldest = policy.count().oldest_failed;  // Without one, it is only backpressure.
     next_full_report_ = now + (oldest ? clock_time{logger::period} : clock_time{100});
     if (oldest)
-        to_->write(log_level::warning, "stalled consumers",
-                   link_ + ": the consumer is stalled at its limit, with "
-                       + std::to_string(policy.held().size()) + " held messages of "
-                       + std::to_string(policy.held_bytes())
-                       + " bytes; the oldest that fails is message " + label_of(*oldest));
+        to_->write(
+            log_level::warning, "stalled consumers",
+            link_ + ": the consumer is stalled at its limit, with "
+                + std::to_string(policy.held().size()) + " held messages of "
+                + std::to_string(policy.held_bytes()) + " bytes; the oldest that fails is message "
+                + label_of(*oldest) + "; call reject() for a message that can never succeed"
+                + (policy.keeps_failed() ? ""
+                                         : ", or set consumer_options::keep_failed to hold more"));
 }
 
 void consumer_log::on_thread_shortage()

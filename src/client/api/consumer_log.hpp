@@ -6,8 +6,9 @@
 
 namespace sluice::client::detail {
 
-/// Each kind of line has its own rate limit. Rejections beyond theirs are listed in a summary.
-/// Messages are named by message_label(). Not thread-safe.
+/// Each kind of line has its own rate limit. First failures and rejections have one for each
+/// consumer, and rejections beyond it are listed in a summary. Messages are named by
+/// message_label(). Not thread-safe.
 class consumer_log {
 public:
     /// @param link how the lines name the consumer's receiver
@@ -17,7 +18,7 @@ public:
     }
 
     void on_failure(std::string const& label, std::string const& cause,
-                    consumer_policy::ruling ruling, consumer_policy::custody where);
+                    consumer_policy::ruling ruling, consumer_policy::custody where, clock_time now);
     void on_rejection(std::string const& label, std::string const& cause, clock_time now);
     void on_dropped(std::string const& label);
     /// Reports a full consumer and overlapping groups. @param label_of takes a slot
@@ -30,16 +31,25 @@ public:
     void write_summary();
 
 private:
+    /// As many lines as the logger allows for one topic.
+    struct allowance {
+        clock_time renewal{};
+        unsigned used = 0;
+
+        bool try_take(clock_time now) noexcept;
+    };
+
     std::string about(std::string const& label) const;
 
     std::shared_ptr<logger> to_;
     std::string link_;
-    clock_time rejections_renewal_{};
-    unsigned rejection_lines_ = 0;
+    allowance first_failures_;
+    allowance rejections_;
     std::string summary_;
     std::size_t summarised_ = 0;
     clock_time summary_due_{};
     clock_time next_full_report_{};
+    bool reported_poison_ = false;
     bool reported_overlap_ = false;
     bool reported_shortage_ = false;
 };

@@ -1,48 +1,21 @@
 // What a message's sections say about its identity, its expiry and its source.
 #include "client/api/consumer_source.hpp"
 
-#include "client/driver/stream_probe.hpp"
+#include "client/driver/transaction_posts.hpp"
+#include "client/state/returned_messages.hpp"
 #include "codec/lenient_decoding.hpp"
 
 #include <sluice/codec/printable.hpp>
 
-#include <boost/algorithm/string/predicate.hpp>
-#include <boost/container_hash/hash.hpp>
-
 namespace sluice::client::detail {
 namespace {
+
+/// Tells a successor that the message has failed before, without counting a delivery.
+constexpr char const* handover_annotation = "x-opt-sluice-tried";
 
 raw_value annotation_of(message_view const& sections, std::string_view name)
 {
     return map_reader{sections.message_annotations}.find(name);
-}
-
-/// A log, a partition of an event hub, or a queue that is browsed.
-bool never_redelivers(receiver_options const& options)
-{
-    auto const& source = options.source;
-    return !options.position_annotation.empty()
-           || boost::algorithm::icontains(source.address, "/ConsumerGroups/")
-           || (source.distribution_mode == "copy"
-               && std::ranges::count(source.capabilities, "topic") == 0);
-}
-
-std::uint64_t fingerprint_of(delivery const& d, message_view const& sections)
-{
-    auto const hash = [](bytes_view part) {
-        return std::hash<std::string_view>{}(sluice::detail::as_chars(part));
-    };
-    auto const& id = sections.properties.message_id;
-    if (sections.body == body_kind::none && is_null(id)) {
-        // It may be malformed. A redelivery changes the header, so skip that.
-        auto rest = d.body();
-        sluice::header skipped;
-        return hash(decode(rest, skipped) ? d.body() : rest);
-    }
-    auto sum = hash(encoded(sections.properties));
-    boost::hash_combine(sum, hash(sections.application_properties.encoded));
-    boost::hash_combine(sum, hash(sections.encoded_body));
-    return sum;
 }
 
 raw_value encoded_outcome_given(delivery const& d)
@@ -52,6 +25,13 @@ raw_value encoded_outcome_given(delivery const& d)
     if (core.is_transactional() && !decode(core.encoded_outcome(), state))
         return std::get<transactional_state>(state).outcome;
     return core.encoded_outcome();
+}
+
+bool is_undeliverable_here(raw_value outcome)
+{
+    delivery_state state;
+    auto const* const how = decode(outcome, state) ? nullptr : std::get_if<modified>(&state);
+    return how && how->undeliverable_here.value_or(false);
 }
 
 }  // namespace
@@ -89,10 +69,42 @@ bool has_expired(delivery const& d)
                && *at <= timestamp::from(std::chrono::system_clock::now()));
 }
 
-outcome_kind outcome_given(delivery const& d)
+handling handling_of(delivery const& d)
 {
-    return d.answered() && !d.settled() ? engine::kind_of(encoded_outcome_given(d))
-                                        : outcome_kind::none;
+    if (!d.answered() || d.settled())
+        return handling::none;
+    auto const& transaction = delivery_core::of(d).transaction;
+    if (transaction && transaction->result() == transaction_posts::ending::failed)
+        return handling::rolled_back;
+    auto const given = encoded_outcome_given(d);
+    auto const kind = engine::kind_of(given);
+    if (kind != outcome_kind::released && kind != outcome_kind::modified)
+        return kind == outcome_kind::rejected ? handling::rejected : handling::accepted;
+    return is_undeliverable_here(given) || !return_facts_of(d).comes_again() ? handling::refused
+                                                                             : handling::returned;
+}
+
+bool is_in_undecided_transaction(delivery const& d) noexcept
+{
+    auto const& transaction = delivery_core::of(d).transaction;
+    return transaction && transaction->result() == transaction_posts::ending::undecided;
+}
+
+consumer_policy::custody custody_of(delivery const& d)
+{
+    using custody = consumer_policy::custody;
+    auto const is_final = d.answered() && !is_in_undecided_transaction(d);
+    auto const done = handling_of(d);
+    if (is_final && (done == handling::accepted || done == handling::rejected))
+        return custody::consumed;
+    if (is_taken_back(d))
+        return custody::lost;
+    if (auto const facts = return_facts_of(d);
+        facts.is_from_log() || facts.source.kind == source_kind::browsed)
+        return custody::only_here;
+    if (d.settled())
+        return custody::presettled;
+    return d.answered() ? custody::rolled_back : custody::here;
 }
 
 std::string rejection_by_handler(delivery const& d)
@@ -102,76 +114,71 @@ std::string rejection_by_handler(delivery const& d)
     return "the handler called reject()" + (reason.empty() ? "" : ": " + reason);
 }
 
-consumer_source::consumer_source(receiver_core& link, receiver_options const& options)
+/// A quorum queue does not sort returned messages, and counts each return. A detach returns all of
+/// them in their order, and none comes back to this link to be counted twice.
+consumer_source::consumer_source(receiver_core& link, consumer_options const& options)
     : link_{link},
-      address_{options.source.address},
       peer_{profile_of(link.core().remote())},
       peer_is_anonymous_{link.core().remote().product.empty()},
-      modifies_{link.source().profile().takes_modified},
-      is_log_{never_redelivers(options)}
+      keeps_failed_{options.keep_failed},
+      shares_{options.receiver.release_surplus != surplus_release::never && !link.streamed()},
+      ends_in_one_step_{
+          link.source().profile().counts_release
+          && (options.ordered_groups || options.concurrency == 1 || options.keep_failed)}
 {
+    if (ends_in_one_step_)
+        link.source().return_by_detach();
 }
 
 message_identity consumer_source::identify(delivery const& d, message_view const& sections) const
 {
-    message_identity out{.fingerprint = fingerprint_of(d, sections),
+    message_identity out{.fingerprint = fingerprint_of(d.body(), false),
                          .has_id = !is_null(sections.properties.message_id),
                          .delivery_count = sections.header.prior_deliveries()};
     // Other brokers pass on the producer's value, and a stream does not know.
     if (peer_.sets_first_acquirer && is_null(annotation_of(sections, "x-stream-offset")))
         out.redelivered = !sections.header.is_first_acquirer();
+    out.came_before = out.delivery_count > 0
+                      || (peer_.counts_returned_messages && !sections.header.is_first_acquirer())
+                      || (peer_.keeps_modified_annotations
+                          && !is_null(annotation_of(sections, handover_annotation)));
     return out;
 }
 
-consumer_policy::custody consumer_source::custody_of(delivery const& d,
-                                                     message_view const& sections) const
+bool consumer_source::is_releasable(delivery const& d) const
 {
-    using enum consumer_policy::custody;
-    auto const given = outcome_given(d);
-    if ((given == outcome_kind::accepted || given == outcome_kind::rejected)
-        && !delivery_core::of(d).is_transactional())
-        return consumed;
-    if (is_taken_back(d))
-        return lost;
-    if (d.settled() || is_log_ || is_from_stream(sections))
-        return only_here;
-    return d.answered() ? rolled_back : here;
+    return shares_ && return_facts_of(d).way_for(return_cause::sharing) == way_back::release;
 }
 
-/// A message keeps its offset when it is sent on to a queue, so the broker is asked once. Until it
-/// answers, the safe assumption is a stream.
-bool consumer_source::is_from_stream(message_view const& sections) const
+bool consumer_source::handover_is_unmarked() const noexcept
 {
-    if (!peer_.annotates_stream_offsets || is_null(annotation_of(sections, "x-stream-offset")))
-        return false;
-    auto known = queue_kind::unknown;
-    if (kind_->compare_exchange_strong(known, queue_kind::stream) && peer_.has_management_node
-        && (address_.starts_with("/queues/") || !address_.starts_with('/'))) {
-        auto answered = [kind = kind_](std::error_code code, failure_ptr const&, bool is_stream) {
-            if (!code && !is_stream)
-                *kind = queue_kind::queue;
-        };
-        probe_for_stream(*link_.session(), address_, link_.timeout(), nullptr,
-                         continue_with<bool>(std::move(answered)));
+    return keeps_failed_ && peer_.hides_redelivery;
+}
+
+/// Without `keep_failed` it is a failed delivery. Where a detach is safer than any outcome, that is
+/// risked only for a message that would have been returned as poison.
+void consumer_source::hand_over(delivery const& d, bool others_succeeded) const
+{
+    auto const source = link_.source().profile();
+    if (keeps_failed_ && peer_.keeps_modified_annotations && source.takes_modified) {
+        value_map mark;
+        mark[handover_annotation] = true;
+        std::ignore = d.try_modify({.delivery_failed = false, .message_annotations = mark});
+        return;
     }
-    return known != queue_kind::queue;
-}
-
-void consumer_source::give_back(delivery const& d) const
-{
-    // Broker-J counts `modified` as it does `rejected`, though its source does not list it. A
-    // release would never reach its delivery limit.
-    std::ignore = modifies_ || redelivers_rejected() ? d.try_modify({.delivery_failed = true})
-                                                     : d.try_release();
+    auto const counts =
+        !keeps_failed_ && !ends_in_one_step_ && (others_succeeded || !source.returns_by_detach);
+    give_back(d, counts ? return_cause::failure : return_cause::link_end);
 }
 
 /// Azure Service Bus takes `undeliverable-here` for "defer", and a deferred message does not
 /// expire. It annotates each message with the end of its lock.
 bool consumer_source::try_refuse(delivery const& d, bool came_back) const
 {
-    if (d.settled() || is_log_)
+    auto const source = link_.source().profile();
+    if (d.settled() || source.kind == source_kind::log || source.kind == source_kind::browsed)
         return !d.try_release();
-    if (!modifies_ || (peer_is_anonymous_ && !came_back)
+    if (!source.takes_modified || (peer_is_anonymous_ && !came_back)
         || !is_null(annotation_of(sections_of(d), "x-opt-locked-until")))
         return false;
     std::ignore = d.try_modify({.delivery_failed = true, .undeliverable_here = true});

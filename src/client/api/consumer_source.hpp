@@ -1,8 +1,11 @@
 // Translates between a consumer's deliveries and the terms of its policy.
 #pragma once
 
+#include "client/driver/give_back.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/state/consumer_policy.hpp"
+
+#include <sluice/client/consumer.hpp>
 
 namespace sluice::client::detail {
 
@@ -11,42 +14,51 @@ message_view sections_of(delivery const& d) noexcept;
 /// The message id, or else the stream offset or the delivery id, as printable text.
 std::string message_label(delivery const& d);
 bool has_expired(delivery const& d);
-/// Also one that was given in a transaction. `none` if the handler has not settled the delivery.
-outcome_kind outcome_given(delivery const& d);
-/// The reason, for the log. @pre outcome_given() is `rejected`
+/// What a handler has done with its delivery.
+enum class handling : std::uint8_t {
+    none,
+    accepted,
+    rejected,
+    refused,      ///< it has given the message back, and will not get it again
+    returned,     ///< with release() or modify()
+    rolled_back,  ///< whatever the outcome in the transaction was
+};
+/// In a transaction that is undecided, the outcome counts as given.
+handling handling_of(delivery const& d);
+bool is_in_undecided_transaction(delivery const& d) noexcept;
+/// Where the message is after a failed try.
+consumer_policy::custody custody_of(delivery const& d);
+/// The reason, for the log. @pre handling_of() is `rejected`
 std::string rejection_by_handler(delivery const& d);
 /// Whether the broker has taken the message back, to deliver it again.
 inline bool is_taken_back(delivery const& d) noexcept { return d.stale() && !d.settled(); }
 
-/// Knows how the broker treats a message that is returned to this source. Thread-safe.
+/// Applies what is known about the broker and the source to a consumer's messages. Thread-safe.
 class consumer_source {
 public:
-    consumer_source(receiver_core& link, receiver_options const& options);
+    consumer_source(receiver_core& link, consumer_options const& options);
 
     message_identity identify(delivery const& d, message_view const& sections) const;
+    /// Whether it may go to another instance, as a surplus would.
+    bool is_releasable(delivery const& d) const;
     bool redelivers_rejected() const noexcept { return peer_.redelivers_rejected; }
     bool withholds_rolled_back() const noexcept { return peer_.withholds_rolled_back; }
-    /// After the handler has thrown.
-    consumer_policy::custody custody_of(delivery const& d, message_view const& sections) const;
-    /// Returns it as a failed delivery.
-    void give_back(delivery const& d) const;
+    /// See consumer_rules.
+    bool handover_is_unmarked() const noexcept;
+    /// Returns a failed message at the consumer's end.
+    void hand_over(delivery const& d, bool others_succeeded) const;
     /// Returns an expired message so that it does not come again.
     /// @param came_back an ordinary return has not made the broker expire it
     /// @returns false, and does nothing, if the broker may have no outcome for that
     bool try_refuse(delivery const& d, bool came_back) const;
 
 private:
-    enum class queue_kind : std::uint8_t { unknown, stream, queue };
-    bool is_from_stream(message_view const& sections) const;
-
     receiver_core& link_;
-    std::string const address_;
     peer_profile const peer_;
     bool const peer_is_anonymous_;
-    bool const modifies_;
-    bool const is_log_;
-    std::shared_ptr<std::atomic<queue_kind>> const kind_ =
-        std::make_shared<std::atomic<queue_kind>>(queue_kind::unknown);
+    bool const keeps_failed_;
+    bool const shares_;
+    bool const ends_in_one_step_;
 };
 
 }  // namespace sluice::client::detail

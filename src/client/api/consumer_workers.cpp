@@ -13,15 +13,18 @@ constinit thread_local consumer_workers const* consuming = nullptr;
 
 /// Without a pending receive, nothing reports the end of the link.
 constexpr milliseconds link_check_interval{200};
+constexpr char const* after_rollback = "returned, but its transaction was not committed";
 
-consumer_rules rules_of(consumer_options const& o)
+consumer_rules rules_of(consumer_options const& o, consumer_source const& source)
 {
     return {.concurrency = o.concurrency,
             .retry_for = o.retry_for,
             .backoff_max = o.backoff_max,
             .attempts_max = o.attempts_max,
             .ordered_groups = o.ordered_groups,
-            .held_bytes_max = std::min(o.receiver.prefetch_bytes_max, process_memory_limit() / 8)};
+            .keep_failed = o.keep_failed,
+            .held_bytes_max = std::min(o.receiver.prefetch_bytes_max, process_memory_limit() / 8),
+            .handover_is_unmarked = source.handover_is_unmarked()};
 }
 
 }  // namespace
@@ -31,11 +34,12 @@ consumer_workers::consumer_workers(receiver_core& link, consumer_handler handler
     : link_{link},
       handler_{std::move(handler)},
       is_coroutine_{std::holds_alternative<consumer_coroutine>(handler_)},
+      shares_thread_{is_coroutine_ || link.core().container().handler_threads_max() == 0},
       concurrency_{options.concurrency},
       fixed_prefetch_{options.adaptive_prefetch ? 0 : options.receiver.credit_window},
       skips_expired_{options.skip_expired},
-      source_{link, options.receiver},
-      policy_{rules_of(options)},
+      source_{link, options},
+      policy_{rules_of(options, source_)},
       log_{link.core().container().log(), link.refers_to()}
 {
 }
@@ -75,7 +79,7 @@ consumer_counters consumer_workers::counters() const noexcept
     out.waiting_for_group = held.waiting;
     out.held_bytes = policy_.held_bytes();
     out.paused = policy_.is_paused();
-    out.stalled = policy_.is_stalled() && held.oldest_failed;
+    out.stalled = policy_.is_stalled(read_clock()) && !stopped_;
     out.last_success = last_success_;
     try {
         if (held.oldest_failed)
@@ -103,42 +107,64 @@ void consumer_workers::wake(guard& lock, lease const& alive)
     lock.lock();
 }
 
-/// It keeps a thread of the container's pool while the pool can grow.
 void consumer_workers::work(lease const& alive)
 {
-    using action = consumer_policy::action;
-    constexpr int batch_max = 64;
-    auto const shares_thread = is_coroutine_ || link_.core().container().handler_threads_max() == 0;
     gate::entry const running{*link_.handlers()};
     command_batch together;
     guard lock{mutex_};
     worker_queued_ = false;
-    auto const began = read_clock();
-    auto now = began;
-    for (int steps = 0; !stopped_ && !link_.handlers()->is_closed();) {
+    slice used;
+    while (auto const message = next_try(lock, alive, used)) {
+        if (is_coroutine_)
+            return spawn_coroutine(lock, alive, *message);
+        run_function(lock, *message);
+    }
+}
+
+/// Takes steps until one needs the handler. @returns nothing if this worker has to end
+std::optional<message_slot> consumer_workers::next_try(guard& lock, lease const& alive, slice& used)
+{
+    using action = consumer_policy::action;
+    while (!stopped_ && !link_.handlers()->is_closed()) {
+        auto const now = read_clock();
+        if (must_yield(used, now)) {
+            wake(lock, alive);
+            return std::nullopt;
+        }
         auto const step = next_step(now);
         update_prefetch();
         log_.review(
             policy_, [this](slot message) { return messages_[message].label; }, now);
-        if (step.what == action::wait || step.what == action::take)
-            return rest(lock, alive, step.what == action::take, now);
-        if (step.what == action::run)
-            run(lock, alive, step.message);
-        else if (step.what == action::hold)
-            let_others_pass(step.message);
-        else if (step.what == action::give_back)
-            give_back(lock, step.message);
-        else
-            reject(lock, step.message, step.attempts, "had failed");
-        now = read_clock();
-        auto const yields = shares_thread ? ++steps == batch_max || now > began + milliseconds{1}
-                                          : handler_pool::is_exhausted_here();
-        if (yields && !shares_thread)
-            log_.on_thread_shortage();
-        if (yields && !stopped_ && !link_.handlers()->is_closed())
-            return wake(lock, alive);
+        switch (step.what) {
+        case action::wait:
+        case action::take: rest(lock, alive, step.what == action::take, now); return std::nullopt;
+        case action::hold: let_others_pass(step.message); break;
+        case action::give_back: send_back(lock, step.message, return_cause::failure); break;
+        case action::reject: reject(lock, step.message, step.attempts, "had failed"); break;
+        case action::run:
+            if (!needs_handler(lock, step.message))
+                break;
+            if (policy_.running() < concurrency_)
+                wake(lock, alive);
+            return step.message;
+        }
     }
     stop(lock);
+    return std::nullopt;
+}
+
+/// A worker keeps a thread of the container's pool while the pool can grow.
+bool consumer_workers::must_yield(slice& used, clock_time now)
+{
+    constexpr std::size_t steps_max = 64;
+    if (used.steps++ == 0)
+        return false;
+    if (shares_thread_)
+        return used.is_over || used.steps > steps_max || now > used.began + milliseconds{1};
+    if (!handler_pool::is_exhausted_here())
+        return false;
+    log_.on_thread_shortage();
+    return true;
 }
 
 /// @returns `take` only if there is no message
@@ -147,6 +173,8 @@ consumer_policy::step consumer_workers::next_step(clock_time now)
     using action = consumer_policy::action;
     while (true) {
         drop_lost(now);
+        if (!undecided_.empty())
+            review_transactions(now);
         auto const step = policy_.next(now);
         if (step.what != action::take || receiving_)
             return step;
@@ -180,6 +208,18 @@ consumer_policy::step consumer_workers::admit(delivery d, clock_time now)
     if (step.what == consumer_policy::action::wait)
         let_others_pass(step.message);
     return step;
+}
+
+void consumer_workers::review_transactions(clock_time now)
+{
+    undecided_.review([&](undecided_work::item const& each) {
+        ++failed_tries_;
+        policy_.on_late_rollback(each.identity, each.past, now);
+        log_.on_failure(each.label, after_rollback,
+                        {.what = failure_verdict::gone, .is_first = each.past.failures == 0},
+                        consumer_policy::custody::rolled_back, now);
+        redelivery_is_withheld_ = source_.withholds_rolled_back();
+    });
 }
 
 /// Deliveries become stale in the order of their arrival.
@@ -236,7 +276,7 @@ std::size_t consumer_workers::prefetched() const noexcept
 /// probes, the fault may be local, and other instances should get the untried messages.
 void consumer_workers::update_prefetch()
 {
-    auto const keeps = policy_.is_paused() || policy_.is_stalled();
+    auto const keeps = policy_.is_paused() || policy_.is_blocked();
     if (std::exchange(keeps_prefetch_, keeps) != keeps)
         link_.keep_prefetch(keeps);
     auto const free = concurrency_ - policy_.running();
@@ -274,9 +314,9 @@ void consumer_workers::await_message(guard& lock, lease const& alive)
         guard inner{mutex_};
         receiving_ = false;
         source_ended_ = static_cast<bool>(code);
-        if (!stopped_)
-            received_ = std::move(d);
-        if (code && link_.handlers()->is_closed())  // The handlers' executor may have stopped.
+        received_ = std::move(d);
+        // The handlers' executor may have stopped.
+        if (stopped_ || (code && link_.handlers()->is_closed()))
             stop(inner);
         wake(inner, alive);
     };
@@ -314,7 +354,12 @@ void consumer_workers::stop()
 void consumer_workers::stop(guard& lock)
 {
     stopped_ = true;
-    std::vector<std::pair<delivery, bool>> returned;  // and whether it has failed
+    struct leftover {
+        delivery handle{};
+        bool has_failed = false;
+        bool others_succeeded = false;
+    };
+    std::vector<leftover> returned;
     for (auto at = policy_.held().begin(); at != policy_.held().end();) {
         auto const message = (at++)->second;
         if (policy_.is_running(message))
@@ -322,19 +367,24 @@ void consumer_workers::stop(guard& lock)
         if (auto d = std::exchange(messages_[message].handle, {}); d && d.settled())
             log_.on_dropped(messages_[message].label);
         else if (d)
-            returned.emplace_back(std::move(d), policy_.has_failed(message));
+            returned.push_back(
+                {std::move(d), policy_.has_failed(message), policy_.others_succeeded(message)});
         policy_.on_lost(message, {});
     }
     if (received_)
-        returned.emplace_back(std::exchange(received_, {}), false);
+        returned.push_back({std::exchange(received_, {})});
     log_.write_summary();
     auto const timer = std::exchange(timer_, nullptr);
     lock.unlock();
-    for (auto const& [d, has_failed] : returned)
-        if (has_failed)
-            source_.give_back(d);
+    // With credit left they would come straight back, and a broker counts those that cross the
+    // detach.
+    if (!returned.empty() && !link_.source().profile().returns_by_detach)
+        link_.request_credit(flow_request::set);
+    for (auto const& each : returned)
+        if (each.has_failed)
+            source_.hand_over(each.handle, each.others_succeeded);
         else
-            std::ignore = d.try_release();
+            give_back(each.handle, return_cause::link_end);
     if (timer)
         timer->cancel();
     lock.lock();
@@ -351,29 +401,24 @@ void consumer_workers::on_ended()
 
 // ---- one message
 
-void consumer_workers::run(guard& lock, lease const& alive, slot message)
+/// Disposes of a message that is stale or has expired.
+bool consumer_workers::needs_handler(guard& lock, slot message)
+{
+    auto& d = messages_[message].handle;
+    if (is_taken_back(d)) {
+        d = {};
+        policy_.on_lost(message, read_clock());
+        return false;
+    }
+    if (!skips_expired_ || !has_expired(d))
+        return true;
+    skip_expired(lock, message);
+    return false;
+}
+
+void consumer_workers::run_function(guard& lock, slot message)
 {
     auto const d = messages_[message].handle;
-    if (is_taken_back(d)) {
-        messages_[message].handle = {};
-        return policy_.on_lost(message, read_clock());
-    }
-    if (skips_expired_ && has_expired(d))
-        return skip_expired(lock, message);
-    if (is_coroutine_) {
-        lock.unlock();
-        auto held = gate::hold(link_.handlers(), link_.completions()->get_executor());
-        boost::asio::co_spawn(
-            held.executor, [this, d] { return std::get<consumer_coroutine>(handler_)(d); },
-            [this, alive, message, d, running = held.running](std::exception_ptr const& thrown) {
-                guard inner{mutex_, std::defer_lock};
-                on_result(inner, message, d, thrown);
-                stopped_ || link_.handlers()->is_closed() ? stop(inner) : wake(inner, alive);
-            });
-        return lock.lock();
-    }
-    if (policy_.running() < concurrency_)
-        wake(lock, alive);
     lock.unlock();
     std::exception_ptr thrown;
     auto const* const before = std::exchange(consuming, this);
@@ -383,58 +428,106 @@ void consumer_workers::run(guard& lock, lease const& alive, slot message)
         thrown = std::current_exception();
     }
     consuming = before;
-    on_result(lock, message, d, thrown);
-    if (thrown) {  // Its destructor is the application's code.
+    on_result(lock, message, d, std::move(thrown));
+}
+
+/// The coroutine takes over as this worker.
+void consumer_workers::spawn_coroutine(guard& lock, lease const& alive, slot first)
+{
+    lock.unlock();
+    auto const held = gate::hold(link_.handlers(), link_.completions()->get_executor());
+    boost::asio::co_spawn(held.executor, run_coroutines(alive, first),
+                          [alive, running = held.running](std::exception_ptr const& own_fault) {
+                              if (own_fault)
+                                  std::rethrow_exception(own_fault);
+                          });
+    lock.lock();
+}
+
+/// A spawn costs ten times as much as a message, so one coroutine handles all that are ready. It
+/// ends if a handler may have left work on its executor, which a close would take for a handler.
+boost::asio::awaitable<void> consumer_workers::run_coroutines(lease alive, slot first)
+{
+    auto const stamp = gate::coroutine_stamp();
+    slice used{.steps = 1};
+    guard lock{mutex_};
+    for (std::optional message{first}; message; message = next_try(lock, alive, used)) {
+        auto const d = messages_[*message].handle;
         lock.unlock();
-        thrown = nullptr;
-        lock.lock();
+        std::exception_ptr thrown;
+        try {
+            co_await std::get<consumer_coroutine>(handler_)(d);
+        } catch (...) {
+            thrown = std::current_exception();
+        }
+        on_result(lock, *message, d, std::move(thrown));
+        used.is_over = gate::coroutine_stamp() != stamp;
     }
 }
 
 void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
-                                 std::exception_ptr const& thrown)
+                                 std::exception_ptr thrown)
 {
-    if (thrown)
-        try {
-            std::rethrow_exception(thrown);
+    using custody = consumer_policy::custody;
+    if (thrown) {
+        std::string cause;
+        try {  // Its destructor is the application's code, and runs before the lock is taken.
+            std::rethrow_exception(std::exchange(thrown, nullptr));
         } catch (...) {
-            return on_failure(lock, message, d, what_was_thrown());
+            cause = what_was_thrown();
         }
-    auto const given = outcome_given(d);
+        return on_failure(lock, message, d, cause, custody_of(d));
+    }
+    auto const done = handling_of(d);
+    if (done == handling::returned)
+        return on_failure(lock, message, d, "called release() or modify()", custody::returned);
+    if (done == handling::rolled_back && return_facts_of(d).comes_again())
+        return on_failure(lock, message, d, after_rollback, custody_of(d));
     std::ignore = d.try_accept();  // unless the handler has settled it
     lock.lock();
     auto const now = read_clock();
     messages_[message].handle = {};
-    if (given == outcome_kind::rejected)
+    if (done != handling::none)
+        watch_transaction(message, d);
+    if (done == handling::rejected)
         note_rejection(d, 0, rejection_by_handler(d));
-    if (given == outcome_kind::rejected || given == outcome_kind::released
-        || given == outcome_kind::modified)
+    if (done != handling::none && done != handling::accepted)
         return policy_.on_declined(message, now);
     last_success_ = std::chrono::system_clock::now();
     policy_.on_success(message, now);
 }
 
-void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
-                                  std::string const& cause)
+void consumer_workers::watch_transaction(slot message, delivery const& d)
 {
-    using verdict = consumer_policy::verdict;
-    auto const sections = sections_of(d);
-    auto const identity = source_.identify(d, sections);
-    auto const where = source_.custody_of(d, sections);
+    auto const& transaction = delivery_core::of(d).transaction;
+    if (transaction && transaction->result() != transaction_posts::ending::committed)
+        undecided_.add(transaction, {source_.identify(d, sections_of(d)), policy_.history(message),
+                                     message_label(d)});
+}
+
+void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
+                                  std::string const& cause, consumer_policy::custody where)
+{
+    using custody = consumer_policy::custody;
+    auto identity = source_.identify(d, sections_of(d));
+    identity.is_releasable = where == custody::here && source_.is_releasable(d);
     auto const label = message_label(d);
     lock.lock();
     auto const now = read_clock();
     ++failed_tries_;
     messages_[message].label = label;
+    identity.is_releasable = identity.is_releasable && !stopped_;
     auto const ruling = policy_.on_failure(message, identity, where, now, prefetched());
-    log_.on_failure(label, cause, ruling, where);
-    if (where == consumer_policy::custody::rolled_back && source_.withholds_rolled_back())
+    log_.on_failure(label, cause, ruling, where, now);
+    if (where == custody::rolled_back && source_.withholds_rolled_back())
         redelivery_is_withheld_ = true;
-    if (where == consumer_policy::custody::consumed && outcome_given(d) == outcome_kind::rejected)
+    if (where == custody::consumed && handling_of(d) == handling::rejected)
         note_rejection(d, 0, rejection_by_handler(d));
-    if (ruling.what == verdict::reject)
+    if (ruling.what == failure_verdict::reject)
         reject(lock, message, ruling.attempts, cause);
-    else if (ruling.what == verdict::gone)
+    else if (ruling.what == failure_verdict::release)
+        send_back(lock, message, return_cause::sharing);
+    else if (ruling.what == failure_verdict::gone)
         messages_[message].handle = {};
     else
         let_others_pass(message);
@@ -453,16 +546,16 @@ void consumer_workers::skip_expired(guard& lock, slot message)
     messages_[message].handle = {};
     lock.unlock();
     if (!refused)
-        source_.give_back(d);
+        give_back(d, return_cause::failure);
     lock.lock();
 }
 
-void consumer_workers::give_back(guard& lock, slot message)
+void consumer_workers::send_back(guard& lock, slot message, return_cause cause)
 {
     auto const d = std::exchange(messages_[message].handle, {});
     lock.unlock();
     if (!skips_expired_ || !has_expired(d) || !source_.try_refuse(d, true))
-        source_.give_back(d);
+        give_back(d, cause);
     lock.lock();
 }
 

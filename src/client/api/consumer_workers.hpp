@@ -3,6 +3,7 @@
 
 #include "client/api/consumer_log.hpp"
 #include "client/api/consumer_source.hpp"
+#include "client/api/undecided_work.hpp"
 #include "client/threads/library_reply.hpp"
 
 #include <sluice/client/consumer.hpp>
@@ -12,7 +13,7 @@
 
 namespace sluice::client::detail {
 
-/// A worker is a task that takes steps until there is none. Before it runs a function, it queues
+/// A worker is a task that takes steps until there is none. Before it runs a handler, it queues
 /// one more worker if that could run another. The last one leaves a receive or a timer pending.
 /// Thread-safe. Handlers, settlements and calls that may complete at once run outside the mutex.
 class consumer_workers {
@@ -43,12 +44,21 @@ private:
         std::string label{};  ///< once it has failed
         bool is_outside_window = false;
     };
+    /// How long a worker has had its thread.
+    struct slice {
+        clock_time began = read_clock();
+        std::size_t steps = 0;
+        bool is_over = false;
+    };
 
     // A function with a guard is called and returns with the lock held, but may release it.
     void wake(guard& lock, lease const& alive);
     void work(lease const& alive);
+    std::optional<slot> next_try(guard& lock, lease const& alive, slice& used);
+    bool must_yield(slice& used, clock_time now);
     consumer_policy::step next_step(clock_time now);
     consumer_policy::step admit(delivery d, clock_time now);
+    void review_transactions(clock_time now);
     void drop_lost(clock_time now);
     void let_others_pass(slot message);
     void make_room_for_redelivery();
@@ -60,18 +70,24 @@ private:
     void await_time(guard& lock, lease const& alive, clock_time due, clock_time now);
     void stop(guard& lock);
 
-    void run(guard& lock, lease const& alive, slot message);
+    bool needs_handler(guard& lock, slot message);
+    void run_function(guard& lock, slot message);
+    void spawn_coroutine(guard& lock, lease const& alive, slot first);
+    boost::asio::awaitable<void> run_coroutines(lease alive, slot first);
+    void watch_transaction(slot message, delivery const& d);
     void skip_expired(guard& lock, slot message);
-    void give_back(guard& lock, slot message);
+    void send_back(guard& lock, slot message, return_cause cause);
     void reject(guard& lock, slot message, std::uint64_t attempts, std::string const& cause);
     void note_rejection(delivery const& d, std::uint64_t attempts, std::string const& cause);
     /// These two take the lock.
-    void on_result(guard& lock, slot message, delivery const& d, std::exception_ptr const& thrown);
-    void on_failure(guard& lock, slot message, delivery const& d, std::string const& cause);
+    void on_result(guard& lock, slot message, delivery const& d, std::exception_ptr thrown);
+    void on_failure(guard& lock, slot message, delivery const& d, std::string const& cause,
+                    consumer_policy::custody where);
 
     receiver_core& link_;
     consumer_handler handler_;
     bool const is_coroutine_;
+    bool const shares_thread_;
     std::size_t const concurrency_;
     std::uint32_t const fixed_prefetch_;  // 0: adaptive
     bool const skips_expired_;
@@ -81,6 +97,7 @@ private:
     mutable std::mutex mutex_;  // guards the members below
     consumer_policy policy_;
     consumer_log log_;
+    undecided_work undecided_;
     std::vector<taken_message> messages_;  // by slot
     delivery received_;                    // comes before the messages of the inbox
     std::shared_ptr<step_canceller> timer_;

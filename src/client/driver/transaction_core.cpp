@@ -123,6 +123,8 @@ void transaction_controller::on_declared(place const& at, std::error_code code, 
 void transaction_controller::discharge(std::shared_ptr<transaction_core> const& of, bool fail,
                                        reply_ptr<> r)
 {
+    if (fail)
+        of->posts()->set_result(transaction_posts::ending::failed);
     auto cancelling = step_canceller::of(r.get());
     auto done = [of, fail, cancelling, reply = std::move(r)](std::error_code code, failure_ptr why,
                                                              outcome const& o) mutable {
@@ -245,6 +247,8 @@ void transaction_core::on_discharged(request asked, std::error_code code, failur
         if (!failure_)
             failure_ = why;
     }
+    using ending = transaction_posts::ending;
+    posts_->set_result(fail || out ? ending::failed : ending::committed);
     state_.store(state::over, std::memory_order_release);
     posts_->on_over();
     if (r)

@@ -58,6 +58,11 @@ public:
     void on_over();
     bool is_over() const noexcept { return over_; }
 
+    /// `failed` from the request for a rollback on, and after a commit that is refused or in doubt.
+    enum class ending : std::uint8_t { undecided, committed, failed };
+    void set_result(ending how) noexcept { result_ = how; }
+    ending result() const noexcept { return result_; }
+
 private:
     mutable std::mutex mutex_;
     std::size_t count_ = 0;
@@ -69,6 +74,7 @@ private:
     bool spans_sessions_ = false;
     bool committing_ = false;
     std::atomic<bool> over_{false};
+    std::atomic<ending> result_{ending::undecided};
     enum class fate : std::uint8_t { open, committed, rolled_back };
     std::atomic<fate> fate_{fate::open};
 };

@@ -1,45 +1,26 @@
 // Decides which message a consumer tries next, and what becomes of one that fails.
 #pragma once
 
-#include "client/state/failure_memory.hpp"
-#include "io/backoff.hpp"
-
-#include <list>
-#include <string>
-#include <string_view>
-#include <vector>
+#include "client/state/held_messages.hpp"
+#include "client/state/retry_budget.hpp"
+#include "client/state/rollback_order.hpp"
 
 namespace sluice::client::detail {
 
-/// The first five are those of consumer_options.
-struct consumer_rules {
-    std::size_t concurrency = 1;
-    clock_time retry_for{30'000};
-    clock_time backoff_max{5'000};
-    std::uint32_t attempts_max = 0;
-    bool ordered_groups = false;
-    std::size_t held_bytes_max = std::size_t{64} << 20;
-    std::size_t held_max = 1'024;
-    std::size_t remembered_max = 4'096;
-};
-
 /// A state machine without threads, clock or link. A message is *held* once it has failed or has
 /// had to wait for another. Promises, tested in proptests/client/consumer.cpp:
-///  1. Only a message that fails while others succeed is returned, so an outage uses no deliveries.
-///     A failed message that the source would not redeliver is never passed.
+///  1. With `keep_failed`, no message is returned as a failed delivery. Without it, only one that
+///     fails while others succeed is. A failed message of a log is never passed.
 ///  2. New messages pass failed ones, after one `retry_for` at most, until the limits are reached.
 ///  3. With `ordered_groups`, a group's messages run one at a time, in the order of arrival.
 ///  4. No message is taken while the held ones are at a limit.
 ///  5. One worker keeps the order until a message is set aside. After a rollback that needs a
 ///     prompt redelivery from the head of the queue.
-///
-/// A *strike* is a failed try that directly follows the success of a try which began after the
-/// message's previous strike or first failure. One outage causes no strike, and the start of each
-/// further outage causes at most one among all messages. Two strikes mark a message as poison.
+///  6. A message is released only if it is releasable and nothing has succeeded since it failed.
 class consumer_policy {
 public:
-    /// A small index that names a message. It is reused when the message has left.
-    using slot = std::size_t;
+    using slot = message_slot;
+    using verdict = failure_verdict;
 
     struct arrival {
         std::size_t size = 0;
@@ -62,24 +43,18 @@ public:
     /// Where a message is after a failed try.
     enum class custody : std::uint8_t {
         here,
-        only_here,    ///< its source does not redeliver
+        only_here,    ///< its source is a log or is browsed
+        presettled,   ///< it cannot go back, but others may pass it
         consumed,     ///< the handler has accepted or rejected it
-        rolled_back,  ///< the handler has returned it, so each try costs a delivery
+        rolled_back,  ///< it has gone back, so each try costs a delivery
+        returned,     ///< the same on purpose: it uses no attempt, and later messages pass it
         lost,         ///< the broker has taken it back
-    };
-    enum class verdict : std::uint8_t {
-        retry,
-        set_aside,
-        stall,  ///< `retry_for` is over, and its source or group still has to wait for it
-        return_later,
-        // After these, the caller no longer holds the message.
-        reject,
-        gone,
     };
     struct ruling {
         verdict what = verdict::retry;
         std::uint64_t attempts = 0;
         bool is_repeat = false;  ///< the previous try of this delivery had the same verdict
+        bool is_first = false;   ///< the message had not failed before
     };
     struct census {
         std::size_t retrying = 0;
@@ -96,11 +71,13 @@ public:
 
     // The results of `run`.
     void on_success(slot message, clock_time now);
-    /// It was rejected or returned on purpose, which says nothing about an outage.
+    /// It was rejected or refused on purpose, which says nothing about an outage.
     void on_declined(slot message, clock_time now);
     /// @param prefetched how many messages may arrive before one that was rolled back
     ruling on_failure(slot message, message_identity const& identity, custody where, clock_time now,
                       std::size_t prefetched = 0);
+    /// A transaction has rolled back after on_success(). @param past history() before that
+    void on_late_rollback(message_identity const& identity, failure_history past, clock_time now);
     /// @returns true to return it now; false if it has come back before, and is held for a backoff
     bool on_expired(slot message, message_identity const& identity, clock_time now);
     /// The broker has taken it back. Also for a held message that is not running.
@@ -114,144 +91,82 @@ public:
     /// When next() has more to do without an event. @pre next(now) returned `wait` or `take`
     std::optional<clock_time> deadline(clock_time now) const;
     bool needs_group() const noexcept;
-    bool needs_identity() const noexcept
-    {
-        return memory_.size() > 0 || rolls_back_ || !awaited_.empty() || gap_;
-    }
+    bool needs_identity() const noexcept;
     /// Whether two messages of one group were in progress at once.
     bool groups_overlapped() const noexcept { return groups_overlapped_; }
+    bool keeps_failed() const noexcept { return rules_.keep_failed; }
     bool is_paused() const noexcept { return paused_; }
-    bool is_full() const noexcept { return exceeds_share(1); }
+    bool is_full() const noexcept;
     /// Whether a limit or a failed message keeps it from taking messages.
-    bool is_stalled() const noexcept { return blockers_ > 0 || is_full(); }
+    bool is_blocked() const noexcept { return held_.count(stage::blocking) > 0 || is_full(); }
+    /// See consumer_counters::stalled.
+    bool is_stalled(clock_time now) const noexcept;
     /// Whether it takes only one message for each backoff.
-    bool is_probing() const noexcept { return new_failures_ > 1; }
-    std::size_t running() const noexcept { return running_; }
-    std::size_t held_bytes() const noexcept { return held_bytes_; }
-    /// In the order of arrival.
-    std::map<std::uint64_t, slot> const& held() const noexcept { return held_; }
-    bool is_running(slot message) const { return entries_[message].running; }
-    bool has_failed(slot message) const { return entries_[message].past.failures > 0; }
+    bool is_probing() const noexcept { return outage_.is_probing(); }
+    std::size_t running() const noexcept { return held_.running(); }
+    std::size_t held_bytes() const noexcept { return held_.bytes(); }
+    held_messages::by_arrival const& held() const noexcept { return held_.all(); }
+    bool is_running(slot message) const { return held_.is_running(message); }
+    failure_history const& history(slot message) const { return held_[message].past; }
+    bool has_failed(slot message) const { return history(message).failures > 0; }
+    /// Whether another has succeeded since it first failed.
+    bool others_succeeded(slot message) const;
     /// Such a message keeps its place in a fixed prefetch.
-    bool blocks_others(slot message) const
-    {
-        return entries_[message].blocks || entries_[message].at == stage::in_line;
-    }
+    bool blocks_others(slot message) const;
     /// Whether it takes messages only to reach one that was rolled back, which needs credit.
-    bool seeks_redelivery() const noexcept { return gap_.has_value(); }
-    /// The messages that it took meanwhile, in the order of arrival.
-    std::map<std::uint64_t, slot> const& line() const noexcept { return line_; }
+    bool seeks_redelivery() const noexcept { return order_.has_gap(); }
+    /// The messages that it took meanwhile.
+    held_messages::by_arrival const& line() const noexcept { return held_.line(); }
     census count() const noexcept;
 
 private:
-    enum class stage : std::uint8_t {
-        fresh,
-        in_line,  ///< it arrived ahead of an older message that was rolled back
-        behind_group,
-        ready,  ///< it has become the first of its group
-        retrying,
-        set_aside,
-        returning,
-        awaited,  ///< rolled back; it keeps its place in its group until it comes again
-    };
-    using timetable = std::set<std::pair<clock_time, slot>>;
-    using group_map = std::map<std::string, std::list<slot>, std::less<>>;
-    struct entry {
-        stage at = stage::fresh;
-        bool running = false;
-        bool blocks = false;
-        bool follows_success = false;  ///< a failure of this try is a strike
-        bool begins_round = false;
-        std::optional<verdict> last_verdict{};
-        std::uint32_t rounds = 0;  ///< failed tries with any success between them
-        std::uint64_t round_since = 0;
-        std::optional<std::uint64_t> alternations{};  ///< the count at its first failure
-        std::uint64_t arrived = 0;                    ///< event numbers
-        std::uint64_t started = 0;
-        clock_time started_at{};
-        clock_time due{};  ///< its key in a timetable
-        std::size_t size = 0;
-        std::optional<group_map::iterator> group{};
-        message_identity identity{};
-        failure_history past{};
-    };
-    /// The place in the order of a single worker that a rollback has left open.
-    struct gap {
-        std::uint64_t fingerprint = 0;
-        std::size_t arrivals_left = 0;
-        clock_time retry_until{};
-        std::optional<clock_time> sought_since{};
+    using stage = held_messages::stage;
+    using record = held_messages::record;
 
-        clock_time end() const noexcept;
-    };
-
-    slot admit(arrival const& message);
-    step begin(slot message, clock_time now);
-    void review_gap(clock_time now);
-    void recognise(entry& e, message_identity const& identity, clock_time now);
-    std::optional<slot> next_return(clock_time now);
+    std::optional<step> next_return(clock_time now);
     std::optional<slot> next_retry(clock_time now);
     void review_awaited(clock_time now);
     step start(slot message, clock_time now);
-    void end_try(entry& e) noexcept;
-    void count_failure(entry& e, clock_time now);
+    slot admit(arrival const& message);
+    void recognise(record& e, message_identity const& identity, clock_time now);
+    step begin(slot message, clock_time now);
+    void end_try(slot message) noexcept;
+    void count_failure(record& e, custody where, clock_time now);
+    void remember_rollback(record& e, clock_time now);
     void on_rollback(slot message, clock_time now, std::size_t prefetched);
-    verdict keep_failed(slot message, clock_time now);
+    verdict place_failed(slot message, custody where, clock_time now);
+    bool try_release(slot message, clock_time now);
     void schedule(slot message, clock_time earliest);
-    void move_to(slot message, stage to, clock_time due = {});
-    void unlist(slot message);
+    void set_aside(slot message, clock_time due);
+    void clear_suspicion(slot message);
     void remove(slot message, clock_time successor_due);
-    void leave_group(slot message, clock_time successor_due);
-    timetable* timetable_of(stage at) noexcept;
 
-    bool exceeds_share(std::size_t divisor) const noexcept;
-    bool is_ordered(entry const& e) const noexcept { return rules_.ordered_groups && e.group; }
-    bool is_spent(entry const& e) const noexcept;
-    bool may_retry(entry const& e, clock_time due) const noexcept;
-    bool may_return(entry const& e) const noexcept;
-    bool may_start() const noexcept { return !paused_ && running_ < rules_.concurrency; }
-    bool may_start_set_aside() const noexcept;
-    clock_time return_delay() const noexcept;
+    bool is_ordered(slot message) const
+    {
+        return rules_.ordered_groups && held_.has_group(message);
+    }
+    bool is_budgeted(slot message) const;
+    bool is_spent(record const& e) const noexcept;
+    bool is_quiet(clock_time now) const noexcept;
+    bool is_poison(slot message) const;
+    bool may_retry(slot message, clock_time due) const;
+    bool may_leave(slot message) const;
+    bool may_start() const noexcept { return !paused_ && running() < rules_.concurrency; }
 
     consumer_rules rules_;
-    backoff backoff_;
     failure_memory memory_;
-    std::vector<entry> entries_;
-    std::vector<slot> free_slots_;
-    group_map groups_;
-    std::map<std::uint64_t, slot> held_;
-    std::map<std::uint64_t, slot> line_;
-    std::optional<gap> gap_;
-    bool missed_gap_ = false;  // until the line is empty
-    timetable retries_;        // `ready` and `retrying`
-    timetable set_aside_;
-    timetable returns_;
-    timetable awaited_;
-    std::set<std::pair<std::uint64_t, slot>> suspects_;  // set aside, by `suspect_since`
-    std::size_t held_bytes_ = 0;
-    std::size_t running_ = 0;
-    std::size_t running_set_aside_ = 0;
-    std::size_t blockers_ = 0;
-    bool paused_ = false;
-    bool groups_overlapped_ = false;
-
-    std::uint64_t events_ = 0;
-    std::uint64_t alternations_ = 0;    // how often a new message has failed after a success
-    std::uint64_t latest_success_ = 0;  // the event number of its start
-    std::uint64_t unused_success_ = 0;  // the same, until a failure or a retry follows it
+    held_messages held_;
+    outage_detector outage_;
+    retry_budget budget_;
+    rollback_order order_;
+    std::optional<poison_guess> guess_;  // none with `keep_failed`
     std::optional<clock_time> idle_since_;
     clock_time last_arrival_{};
+    // Returned messages come back first, and could use up a small prefetch. Each return therefore
+    // needs the arrival of a new message, unless there is none to be had.
     std::size_t returns_allowed_ = 0;
-    clock_time rest_until_{};  // Failing set-aside messages get at most half of the time.
-
-    // A success resets these.
-    std::size_t new_failures_ = 0;  // of messages that had not failed before
-    std::size_t probes_ = 0;
-    bool outlasted_retry_ = false;  // Everything has failed for `retry_for`.
-    bool has_struck_ = false;
-    bool rolls_back_ = false;
-    clock_time next_take_{};
-    clock_time next_set_aside_{};
+    bool paused_ = false;
+    bool groups_overlapped_ = false;
 };
 
 }  // namespace sluice::client::detail

@@ -17,6 +17,8 @@ struct message_identity {
     bool has_id = false;
     std::uint32_t delivery_count = 0;
     std::optional<bool> redelivered{};  ///< unset if the broker does not say
+    bool came_before = false;           ///< by any sign, also to another consumer
+    bool is_releasable = false;         ///< it can safely go to another consumer
 };
 
 /// The part of a consumer's knowledge about a message that outlasts a delivery.
@@ -31,6 +33,7 @@ struct failure_history {
     bool redeliverable = true;
     bool expired = false;
     bool rejected = false;
+    bool returned = false;  ///< it went back although its handler did not throw or roll back
 };
 
 /// Holds the histories of messages that are back at the broker. The oldest is forgotten first.

@@ -83,6 +83,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.may_delete_released = artemis;
     p.mishandles_modified = rabbitmq3;
     p.keeps_modified_annotations = node;
+    p.hides_redelivery = broker_j || artemis || classic;
     p.fails_on_early_outcome = classic || artemis;
     p.counts_returned_messages = rabbitmq;
     p.omits_modified_from_outcomes = rabbitmq4 || broker_j;

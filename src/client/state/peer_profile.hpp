@@ -93,6 +93,8 @@ struct peer_profile {
     /// It redelivers a message with the annotations of its `modified` outcome, and counts no
     /// delivery without delivery-failed.
     bool keeps_modified_annotations = false;
+    /// After a release or an orderly detach, a message comes again as if for the first time.
+    bool hides_redelivery = false;
     /// It stops serving a link if a delivery gets its outcome before its last frame.
     bool fails_on_early_outcome = false;
     /// It takes `rejected` for a failed delivery, and delivers the message again at once.

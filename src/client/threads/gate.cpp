@@ -1,6 +1,8 @@
 // The tree of gates, and the marks of handlers that wait in a Sluice call.
 #include "client/threads/gate.hpp"
 
+#include "client/threads/command_batch.hpp"
+
 #include <sluice/client/detail/reply.hpp>
 
 #include <algorithm>
@@ -16,6 +18,8 @@ constinit thread_local gate::entry* outermost_entry = nullptr;
 struct gate::coroutine {
     std::atomic<gate const*> of{nullptr};  ///< null once it has returned
     bool is_closing = false;               ///< guarded by that gate's mutex
+    std::uint64_t resumptions = 0;         ///< on its strand
+    std::weak_ptr<coroutine> self{};       ///< pending work on its executor is an owner
 };
 
 gate::coroutine*& gate::current_coroutine() noexcept
@@ -56,6 +60,8 @@ public:
     void execute(Function f) const
     {
         on_.execute([whose = whose_, f = std::move(f)]() mutable {
+            command_batch const together;
+            ++whose->resumptions;
             restorer const scope{std::exchange(current_coroutine(), whose.get())};
             f();
         });
@@ -144,6 +150,7 @@ gate::held_coroutine gate::hold(std::shared_ptr<gate> const& of, strand const& o
 {
     auto const held = std::make_shared<coroutine>();
     held->of = of.get();
+    held->self = held;
     boost::asio::any_io_executor marking{coroutine_executor{on, held}};
     std::unique_lock lock{of->mutex_};
     ++of->coroutines_;
@@ -161,6 +168,14 @@ gate::held_coroutine gate::hold(std::shared_ptr<gate> const& of, strand const& o
 bool gate::runs_a_coroutine_here() const noexcept
 {
     return current_coroutine() && current_coroutine()->of == this;
+}
+
+std::pair<std::uint64_t, long> gate::coroutine_stamp() noexcept
+{
+    auto const* const running = current_coroutine();
+    if (!running)  // The application has resumed it on another executor.
+        return {};
+    return {running->resumptions, running->self.use_count()};
 }
 
 bool gate::is_in_coroutine() noexcept

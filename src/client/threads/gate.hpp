@@ -12,6 +12,7 @@
 #include <memory>
 #include <mutex>
 #include <thread>
+#include <utility>
 
 namespace sluice::client::detail {
 
@@ -77,6 +78,8 @@ public:
     static held_coroutine hold(std::shared_ptr<gate> const& of, strand const& on);
     /// Whether the caller is one of this gate's coroutines.
     bool runs_a_coroutine_here() const noexcept;
+    /// It stays equal while the calling coroutine neither suspends nor starts work on its executor.
+    static std::pair<std::uint64_t, long> coroutine_stamp() noexcept;
     /// Whether the caller is a coroutine of any gate.
     static bool is_in_coroutine() noexcept;
     /// @param up_to code::completion counts completion handlers too

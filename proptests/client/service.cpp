@@ -1,0 +1,94 @@
+// Limits on what each situation costs a service with the default times.
+#include "client/service_situations.hpp"
+
+#include <gtest/gtest.h>
+
+#include <array>
+#include <cstdlib>
+
+namespace sluice::test::service_world {
+namespace {
+
+/// Otherwise only the short situations run, at a delivery limit of 10.
+bool runs_all()
+{
+    return std::getenv("SLUICE_ALL_SITUATIONS") != nullptr;  // NOLINT(concurrency-mt-unsafe)
+}
+
+/// Lost messages, unhandled messages and the longest wait, for delivery limits of 3, 10, 20 and
+/// none. A single entry applies to all four.
+using ceilings = std::vector<figures>;
+
+/// The order of simultaneous tries moves the large figures, so they have a margin of 5 %.
+void expect_at_most(service const& plan, ceilings const& guessing, ceilings const& keeping,
+                    int line = __builtin_LINE())
+{
+    constexpr std::array limits{3u, 10u, 20u, 0u};
+    for (std::size_t i = 0; i < limits.size(); ++i) {
+        if (limits[i] != 10 && !runs_all())
+            continue;
+        for (auto const keeps : {false, true}) {
+            SCOPED_TRACE(testing::Message{} << "line " << line << ", limit " << limits[i]
+                                            << ", keep_failed " << keeps);
+            auto const& all = keeps ? keeping : guessing;
+            auto const& most = all[i % all.size()];
+            auto const seen = world{plan, keeps, limits[i]}.run();
+            EXPECT_LE(seen.lost, most.lost + most.lost / 20);
+            EXPECT_LE(seen.unhandled, most.unhandled + most.unhandled / 20);
+            EXPECT_LE(seen.wait_s, most.wait_s + most.wait_s / 20);
+        }
+    }
+}
+
+TEST(ConsumerSituations, CostNoMoreThanStated)
+{
+    expect_at_most(tenant_down(10, 8min), {{387, 0, 0}, {149, 0, 0}, {0, 0, 0}, {0, 0, 0}},
+                   {{0, 0, 0}});
+    expect_at_most(deploy(60, 1), {{0, 0, 1}}, {{0, 0, 1}});
+    expect_at_most(deploy(60, 3), {{0, 0, 0}}, {{0, 0, 0}});
+    expect_at_most(slow_failures(5min), {{0, 0, 2}}, {{0, 0, 2}});
+    expect_at_most(broken_instance(releases::free), {{0, 6, 0}}, {{0, 6, 0}});
+    expect_at_most(broken_instance(releases::counted), {{0, 6, 0}}, {{0, 6, 0}});
+    expect_at_most(broken_instance(releases::unsafe), {{0, 713, 0}}, {{0, 857, 0}});
+    expect_at_most(outage_with_restarts(releases::counted),
+                   {{685, 0, 3516}, {190, 0, 3516}, {0, 0, 3516}, {0, 0, 3516}},
+                   {{685, 0, 3516}, {190, 0, 3516}, {0, 0, 3516}, {0, 0, 3516}});
+    expect_at_most(outage_with_restarts(releases::unsafe),
+                   {{627, 0, 3516}, {137, 0, 3516}, {0, 0, 3516}, {0, 0, 3516}}, {{0, 0, 269}});
+    if (!runs_all())
+        return;
+    // Without `keep_failed`, these ceilings are the results of release 1.4.0.
+    expect_at_most(one_percent_bad(500, 3h),
+                   {{0, 0, 0}, {0, 4763589, 9624}, {0, 5148084, 10401}, {0, 5249087, 10605}},
+                   {{0, 0, 0}});
+    expect_at_most(tenant_down(10, 1h), {{3489, 0, 0}, {3272, 0, 0}, {197, 0, 2402}, {0, 0, 2575}},
+                   {{0, 0, 0}});
+    expect_at_most(tenant_down(100, 1h),
+                   {{4205, 0, 3071}, {17, 0, 3497}, {0, 0, 3497}, {0, 0, 3497}}, {{0, 0, 1}});
+    expect_at_most(total_outage(12h), {{0, 0, 42176}}, {{0, 0, 42176}});
+    expect_at_most(flapping(10s, 10s), {{0, 0, 10}}, {{0, 0, 10}});
+    expect_at_most(flapping(1min, 5s), {{0, 0, 58}}, {{0, 0, 58}});
+    expect_at_most(flapping(10min, 1min), {{0, 0, 587}}, {{0, 0, 587}});
+    expect_at_most(nine_tries_in_ten_fail(),
+                   {{8810, 0, 12825}, {1466, 0, 13623}, {260, 0, 13765}, {0, 0, 13789}},
+                   {{0, 0, 3}});
+    expect_at_most(deploy(5'000, 1),
+                   {{0, 92351, 960}, {0, 95793, 998}, {0, 95793, 998}, {0, 95793, 998}},
+                   {{0, 0, 1}});
+    expect_at_most(deploy(5'000, 3),
+                   {{0, 60000, 601}, {0, 77361, 793}, {0, 77361, 793}, {0, 77361, 793}},
+                   {{0, 0, 0}});
+    expect_at_most(run_of_bad(8), {{0, 0, 4937}}, {{0, 0, 4937}});
+    expect_at_most(run_of_bad(1), {{0, 0, 4997}}, {{0, 0, 4997}});
+    expect_at_most(slow_failures(1h),
+                   {{0, 48716, 2564}, {0, 48903, 2574}, {0, 48903, 2574}, {0, 48903, 2574}},
+                   {{0, 0, 2}});
+    expect_at_most(tenant_down(100, 3h),
+                   {{12873, 0, 9410}, {2011, 0, 10496}, {1023, 0, 10595}, {0, 0, 10697}},
+                   {{0, 0, 4224}});
+    expect_at_most(one_percent_bad(20, 12h, 100'000),
+                   {{0, 0, 0}, {0, 0, 0}, {0, 0, 0}, {0, 791096, 39954}}, {{0, 791096, 39954}});
+}
+
+}  // namespace
+}  // namespace sluice::test::service_world

@@ -1,0 +1,61 @@
+// The settings and the vocabulary that the parts of a consumer's policy share.
+#pragma once
+
+#include "client/state/io_names.hpp"
+#include "io/backoff.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+
+namespace sluice::client::detail {
+
+/// A small index that names a message. It is reused when the message has left.
+using message_slot = std::size_t;
+
+/// The first six members are those of consumer_options.
+struct consumer_rules {
+    static constexpr clock_time first_retry_delay{50};
+    static constexpr clock_time redelivery_wait_min{1'000};
+    /// Ten deliveries last 24 minutes.
+    static constexpr backoff rollback_backoff{
+        .first = first_retry_delay, .max = std::chrono::minutes{10}, .factor = 4};
+    /// A lost connection can cost each held message a delivery, so an outage collects no more.
+    static constexpr std::size_t held_in_outage_max = 1'024;
+    static constexpr std::size_t held_in_total_max = 65'536;
+
+    std::size_t concurrency = 1;
+    clock_time retry_for{30'000};
+    clock_time backoff_max{5'000};
+    std::uint32_t attempts_max = 0;
+    bool ordered_groups = false;
+    bool keep_failed = false;
+    std::size_t held_bytes_max = std::size_t{64} << 20;
+    /// Rejected messages that the broker has delivered again count only towards the total.
+    std::size_t held_max = keep_failed ? held_in_total_max : held_in_outage_max;
+    /// More than it holds, so that it recognises all of them after a reconnect.
+    std::size_t remembered_max = keep_failed ? 2 * held_in_total_max : 4'096;
+    /// What a predecessor has held arrives without a sign of its earlier delivery.
+    bool handover_is_unmarked = false;
+
+    backoff retry_backoff() const noexcept
+    {
+        return {.first = first_retry_delay, .max = backoff_max};
+    }
+    /// Most brokers put a returned message at the head of the queue, so it comes straight back.
+    clock_time return_delay() const noexcept { return std::max(retry_for, backoff_max); }
+};
+
+/// What becomes of a message after a failed try.
+enum class failure_verdict : std::uint8_t {
+    retry,
+    set_aside,
+    stall,  ///< `retry_for` is over, and its source or group still has to wait for it
+    return_later,
+    // After these, the consumer no longer holds the message.
+    release,  ///< for another instance to try
+    reject,
+    gone,
+};
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,108 @@
+// The messages that a consumer has taken: their stages, groups, due times and sizes.
+#pragma once
+
+#include "client/state/poison_guess.hpp"
+
+#include <array>
+#include <list>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace sluice::client::detail {
+
+/// Bookkeeping without decisions. A message is *held* once it has left the stage `fresh`.
+class held_messages {
+public:
+    using slot = message_slot;
+    enum class stage : std::uint8_t {
+        fresh,
+        in_line,  ///< it arrived ahead of an older message that was rolled back
+        behind_group,
+        // The rest have a due time.
+        ready,     ///< it has become the first of its group
+        blocking,  ///< it is retried, and new messages wait for it
+        retrying,
+        set_aside,
+        returning,
+        awaited,  ///< rolled back; it keeps its place in its group until it comes again
+    };
+    using group_map = std::map<std::string, std::list<slot>, std::less<>>;
+    using by_arrival = std::map<std::uint64_t, slot>;
+    /// What the policy knows about a message.
+    struct record {
+        std::uint64_t started = 0;  ///< the event number of its latest try
+        clock_time started_at{};
+        clock_time arrived_at{};
+        std::optional<failure_verdict> last_verdict{};
+        message_identity identity{};
+        failure_history past{};
+        poison_evidence evidence{};
+    };
+
+    slot add(std::size_t size, std::optional<std::string_view> group);
+    void move_to(slot message, stage to, clock_time due = {});
+    /// It keeps its stage, but is no longer due.
+    void start(slot message);
+    void end_try(slot message) noexcept;
+    /// It no longer counts towards `held_max`. @pre it is held
+    void exempt(slot message) noexcept;
+    /// @returns the message that has waited for it
+    std::optional<slot> leave_group(slot message);
+    /// Its record stays readable until the next add(). @pre it has left its group
+    void remove(slot message);
+
+    record& operator[](slot message) { return entries_[message].known; }
+    record const& operator[](slot message) const { return entries_[message].known; }
+    stage stage_of(slot message) const { return entries_[message].at; }
+    bool is_running(slot message) const { return entries_[message].running; }
+    bool has_group(slot message) const { return entries_[message].group.has_value(); }
+    bool follows_in_group(slot message) const;
+    std::optional<slot> first_of_group(std::string_view group) const;
+
+    /// clock_time::max() if no message of this stage waits.
+    clock_time next_due(stage at) const noexcept;
+    /// @pre one waits
+    slot first_due(stage at) const noexcept { return timetables_[index(at)].begin()->second; }
+    /// Running ones included.
+    std::size_t count(stage at) const noexcept { return counts_[index(at)]; }
+    /// Those that wait for another message, or for a worker after that.
+    std::size_t waiting() const noexcept;
+    std::size_t running() const noexcept { return running_; }
+    std::size_t bytes() const noexcept { return bytes_; }
+    by_arrival const& all() const noexcept { return held_; }
+    by_arrival const& line() const noexcept { return line_; }
+    /// Whether they take 1/`divisor` of a limit. One message may have any size.
+    bool exceed_share(consumer_rules const& of, std::size_t divisor) const noexcept;
+
+private:
+    static constexpr std::size_t stages = static_cast<std::size_t>(stage::awaited) + 1;
+    struct entry {
+        stage at = stage::fresh;
+        bool running = false;
+        bool is_exempt = false;
+        std::uint64_t arrived = 0;
+        clock_time due{};
+        std::size_t size = 0;
+        std::optional<group_map::iterator> group{};
+        record known{};
+    };
+
+    static std::size_t index(stage at) noexcept { return static_cast<std::size_t>(at); }
+    void unlist(slot message);
+
+    std::vector<entry> entries_;
+    std::vector<slot> free_slots_;
+    group_map groups_;
+    by_arrival held_;
+    by_arrival line_;
+    std::array<std::set<std::pair<clock_time, slot>>, stages> timetables_;
+    std::array<std::size_t, stages> counts_{};
+    std::uint64_t arrivals_ = 0;
+    std::size_t bytes_ = 0;
+    std::size_t running_ = 0;
+    std::size_t exempt_ = 0;
+};
+
+}  // namespace sluice::client::detail

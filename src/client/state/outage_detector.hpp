@@ -1,0 +1,82 @@
+// Notices that nothing succeeds, and slows the intake of new messages.
+#pragma once
+
+#include "client/state/consumer_rules.hpp"
+
+#include <optional>
+
+namespace sluice::client::detail {
+
+/// It sets only the pace, and never costs a message. Promises:
+///  1. After two new failures in a row, one message is taken for each backoff.
+///  2. A redelivery that fails is no new failure, unless tries are costly. What a predecessor has
+///     held arrives as one run, which says nothing about the backend. Where that run is
+///     unmarked, any message may belong to it until the failures have lasted for `retry_for`.
+///  3. One success ends every delay.
+class outage_detector {
+public:
+    enum class health : std::uint8_t {
+        healthy,
+        probing,
+        outage,  ///< several messages, or one that blocks the others, have failed for `retry_for`
+    };
+    struct failed_try {
+        bool is_first = false;  ///< of its message in this consumer
+        bool came_before = false;
+        bool is_rollback = false;
+        bool is_final = false;  ///< the message has left its queue
+    };
+
+    explicit outage_detector(consumer_rules const& rules);
+
+    /// Numbers the starts and the failures of tries, because several can have the same time.
+    std::uint64_t next_event() noexcept { return ++events_; }
+    std::uint64_t latest_event() const noexcept { return events_; }
+    /// The event number of the latest start of a try that has succeeded.
+    std::uint64_t latest_success() const noexcept { return latest_success_; }
+
+    void on_first_try(bool came_before, clock_time now);
+    /// A first try has neither succeeded nor failed, so it was no use as a probe.
+    void on_no_result() noexcept { run_.next_take = {}; }
+    void on_success(std::uint64_t started) noexcept;
+    void on_failure(failed_try const& what, clock_time now);
+    /// A message has failed throughout its `retry_for`.
+    void on_retries_over() noexcept { run_.retries_are_futile |= run_.first_failures > 0; }
+    /// No message has come for `retry_for`, so the failures are out of date.
+    void on_long_idle() noexcept { run_.retries_are_futile = false; }
+
+    health state(bool is_blocked, clock_time now) const noexcept;
+    bool is_probing() const noexcept { return run_.new_failures > 1; }
+    clock_time next_take() const noexcept { return run_.next_take; }
+
+    // These describe the time since the latest success.
+    std::size_t first_failures() const noexcept { return run_.first_failures; }
+    std::size_t new_failures() const noexcept { return run_.new_failures; }
+    bool rolls_back() const noexcept { return run_.rolls_back; }
+    bool retries_are_futile() const noexcept { return run_.retries_are_futile; }
+
+private:
+    struct run_of_failures {
+        std::optional<clock_time> since{};
+        std::size_t first_failures = 0;
+        std::size_t new_failures = 0;  ///< the same without inherited messages
+        std::size_t probes = 0;
+        clock_time next_take{};
+        clock_time handover_until{};
+        bool rolls_back = false;
+        bool is_costly = false;
+        bool retries_are_futile = false;
+    };
+
+    bool is_inherited(bool came_before, clock_time now) const noexcept;
+
+    backoff backoff_;
+    clock_time retry_for_;
+    clock_time unmarked_handover_;
+    bool rejects_soon_;
+    std::uint64_t events_ = 0;
+    std::uint64_t latest_success_ = 0;
+    run_of_failures run_;
+};
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,82 @@
+// Limits what retries take from new messages and from a backend that is down.
+#pragma once
+
+#include "client/state/consumer_rules.hpp"
+
+#include <chrono>
+
+namespace sluice::client::detail {
+
+/// It covers the retries that new messages do not wait for. Promises:
+///  1. They get half of the workers, or the only one.
+///  2. Those that fail get half of these workers' time.
+///  3. While nothing succeeds, each 1,024 set-aside messages share ten tries in one `backoff_max`.
+///
+/// Without `keep_failed`, each try of a set-aside message can bring it closer to its return. Those
+/// tries therefore pause after each failure, and do not speed up after a recovery.
+class retry_budget {
+public:
+    explicit retry_budget(consumer_rules const& rules) noexcept
+        : workers_{std::max<std::int64_t>(1, static_cast<std::int64_t>(rules.concurrency / 2))},
+          spacing_{rules.backoff_max / 10},
+          keeps_failed_{rules.keep_failed}
+    {
+    }
+
+    bool has_worker() const noexcept { return running_ < workers_; }
+    clock_time next_retry() const noexcept
+    {
+        return std::chrono::duration_cast<clock_time>(spent_until_) - burst;
+    }
+    clock_time next_set_aside() const noexcept
+    {
+        return std::max({next_retry(), next_set_aside_, rest_until_});
+    }
+    /// Recent failures and set-aside messages take turns, so neither kind starves the other.
+    bool prefers_set_aside() const noexcept { return prefers_set_aside_; }
+
+    void on_start(bool is_set_aside) noexcept
+    {
+        ++running_;
+        prefers_set_aside_ = !is_set_aside;
+    }
+    /// One of `count` set-aside messages starts because its backoff is over.
+    void space_out(std::size_t count, clock_time now) noexcept
+    {
+        auto const shares = 1 + (count - 1) / consumer_rules::held_in_outage_max;
+        if (!is_recovering_)
+            next_set_aside_ = now + spacing_ / static_cast<std::int64_t>(shares);
+    }
+    void on_end() noexcept { --running_; }
+    void on_failure(bool was_set_aside, clock_time started, clock_time now) noexcept
+    {
+        is_recovering_ = false;
+        if (was_set_aside && !keeps_failed_)
+            rest_until_ = std::max(rest_until_, now + (now - started));
+        spent_until_ =
+            std::max<fine_time>(spent_until_, started) + 2 * fine_time{now - started} / workers_;
+    }
+    /// Of any try, also one outside the budget.
+    void on_success(bool was_set_aside) noexcept
+    {
+        next_set_aside_ = {};
+        is_recovering_ |= was_set_aside && keeps_failed_;
+    }
+
+private:
+    using fine_time = std::chrono::microseconds;
+    /// Retries may be so far ahead of their share, so that a few short ones are never delayed.
+    static constexpr clock_time burst{250};
+
+    std::int64_t workers_;
+    clock_time spacing_;
+    bool keeps_failed_;
+    std::int64_t running_ = 0;
+    fine_time spent_until_{};
+    clock_time next_set_aside_{};
+    clock_time rest_until_{};
+    bool prefers_set_aside_ = false;
+    bool is_recovering_ = false;  // no retry has failed since a set-aside one succeeded
+};
+
+}  // namespace sluice::client::detail
