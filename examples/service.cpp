@@ -1,5 +1,5 @@
 // A service with workers, confirmed results, retries, dead letters and graceful shutdown.
-// usage: service [URL [INPUT [OUTPUT]]]
+// usage: service [URL [INPUT [OUTPUT [OUTPUT_URL]]]]
 // [all]
 #include <sluice/client/client.hpp>
 
@@ -37,20 +37,23 @@ try {
 
     // The log reports each disconnect and reconnect at the level info.
     client::container container{{.log_threshold = client::log_level::info}};
-    auto const connection = container.connect(argc > 1 ? argv[1] : "amqp://localhost",
-                                              {.reconnect = client::reconnect_options{}});
-    auto const results = connection.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"));
+    client::connection_options const options{.reconnect = client::reconnect_options{}};
+    auto const connection = container.connect(argc > 1 ? argv[1] : "amqp://localhost", options);
+    auto const output = argc > 4 ? container.connect(argv[4], options) : connection;
+    auto const results = output.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"));
 
     // Returning accepts the order. An exception retries it, for as long as an outage lasts.
     auto const handle = [&](client::delivery const& order) {
         auto const result = process(order);
         if (!result)
             return order.reject({.condition = "app:invalid-order", .description = "invalid order"});
+        if (results.error())  // The sender has ended for good, so no retry can succeed.
+            main_thread.stop();
         results.send(*result, {.total_timeout = 20s}).or_throw();
         ++processed;
     };
     auto const orders = connection.consume(client::queue_address(argc > 2 ? argv[2] : "in"), handle,
-                                           {.concurrency = 8});
+                                           {.concurrency = 8, .keep_failed = true});
 
     // Run until a signal comes or the consumer ends, for example because its queue was deleted.
     auto const quit = [&](client::error_code, auto const&) { main_thread.stop(); };
@@ -61,6 +64,8 @@ try {
 
     orders.stop(25s);  // Every handler has returned, so `results` and `processed` may go.
     orders.wait();     // Throws the cause if it ended by itself.
+    if (auto const why = results.error())
+        throw std::runtime_error{why->text};
     connection.close();
     std::cout << "processed " << processed << " orders\n";
 } catch (std::exception const& e) {

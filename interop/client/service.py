@@ -38,6 +38,19 @@ with subprocess.Popen([service, url, orders, results], stdout=subprocess.PIPE, s
 assert running.returncode == 0
 assert command('recv', *on(orders), '--drain') == ''
 
+if rabbitmq:  # Without its output queue, the service exits and leaves the order to its successor.
+    with subprocess.Popen([service, url, orders, results], stderr=subprocess.DEVNULL) as running:
+        try:
+            command('send', *on(orders), '-', text='first\n')
+            assert command('recv', *on(results), '--count', '1') == 'first\n'
+            for verb in 'delete', 'declare':
+                command('rabbitmq', verb, url, '--address', results)
+            command('send', *on(orders), '-', text='second\n')
+            assert running.wait(60) == 1
+        finally:
+            running.kill()
+    assert 'second' in command('recv', *on(orders), '--drain')
+
 with running_node(sluice, '--queue', 'out:length_max=1,full=reject') as (node_port, _):
     url = f'amqp://127.0.0.1:{node_port}'
     command('send', *on('in'), '-', text='first\nsecond\n')

@@ -42,3 +42,12 @@ sluice_add_interop_test(soak.forwarder SOAK BROKER rabbitmq4 TIMEOUT 1200
     COMMAND model --gtest_filter=RabbitMq4Forwarder.*)
 set_property(TEST interop.soak.forwarder APPEND PROPERTY ENVIRONMENT
     BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers FORWARD_SECONDS=600)
+
+if(TARGET example_service)
+    foreach(broker IN ITEMS broker-j artemis rabbitmq4)
+        sluice_add_interop_test(soak.service.${broker} SOAK BROKER ${broker} TIMEOUT 1200
+            COMMAND model --gtest_filter=ServiceDeploy.*:ServiceLimit.*)
+        set_property(TEST interop.soak.service.${broker} APPEND PROPERTY ENVIRONMENT
+            SERVICE=$<TARGET_FILE:example_service>)
+    endforeach()
+endif()
