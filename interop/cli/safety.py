@@ -708,6 +708,12 @@ class StockArtemis(Shell):
         self.assertEqual([m["value"] for m in messages], [9, 0, 1, 2, 0, 3, 4, 5])
         self.assertEqual(messages[2]["application_properties"], {"_AMQ_DUPL_ID": "id1"})
 
+    def test_move_makes_progress_while_a_producer_fills_the_source(self):
+        self.start("exec sluice send $Q.from -c 100000 --rate 40 --capability queue")
+        self.sh("sluice recv $Q.from -c 2 --capability queue; sluice send $Q.from -c 2 --capability queue")
+        self.start("exec sluice move $Q.from $Q")
+        self.sh("sluice recv $Q -c 2 --capability queue")
+
     def test_move_survives_a_cut_while_it_counts_the_source(self):
         self.sh("seq 1000 | sluice send $Q.from - --capability queue")
         relay = self.relay("R")

@@ -245,14 +245,18 @@ private:
         progress live{out_, verb(), "", plan().goal() > 0u ? plan().goal() : s_.limits.count};
         auto advanced = clock::now();
         std::uint64_t moved = 0;
+        auto was_idle = true;
         auto told_of_target = false;
         auto told_of_source = false;
         auto told_of_expiry = false;
         for (; !plan().verdict(); pipeline_->advance()) {
             run_handlers();
             auto const now = clock::now();
-            if (auto const n = plan().totals().moved;
-                std::exchange(moved, n) != n || plan().in_flight() == 0)
+            auto const n = plan().totals().moved;
+            auto const is_idle = plan().in_flight() == 0;
+            // Counting the source takes time, during which nothing is in flight.
+            auto const resumes = std::exchange(was_idle, is_idle);
+            if (std::exchange(moved, n) != n || is_idle || resumes)
                 advanced = now;
             auto const stalled = now - advanced > 3s;
             if (stalled && !std::exchange(told_of_target, true))

@@ -22,6 +22,9 @@ constexpr std::uint64_t listed_max = 1 << 22;
 /// A browser never reaches the end of a queue that keeps growing.
 constexpr std::chrono::seconds listing_time_max{10};
 
+/// Leaves a drain, which does not end while messages keep arriving.
+struct browsed_enough : std::exception {};
+
 bool reads_only_first_page(client::connection const& on)
 {
     return client::detail::profile_of(on.remote()).reads_only_first_page;
@@ -132,27 +135,31 @@ source_report source_inspector::list() const
     return {.ready = seen.fingerprints.size(), .is_estimate = true, .listing = std::move(seen)};
 }
 
-/// @param visit returns whether to ask for more
+/// @param visit returns whether to go on
 /// @returns whether the browser ran out of messages
 bool source_inspector::browse(view which, std::uint64_t limit,
                               std::function<bool(client::delivery const&)> const& visit) const
 {
     constexpr std::uint64_t round = 20'000;
     auto const browser = source_.open_browser(which);
-    auto goes_on = true;
     auto const on_message = [&](client::delivery const& d) {
         if (source_.is_interrupted())
             throw std::runtime_error{"interrupted while counting the source"};
-        goes_on = visit(d);
+        if (!visit(d))
+            throw browsed_enough{};
     };
     // An empty round lasts at least 100 ms.
     auto const empty_rounds = drains_prematurely(source_.connection.remote()) ? 5 : 1;
     int empty = 0;
-    while (empty < empty_rounds && goes_on && limit != 0) {
-        auto const found =
-            scan_source(browser, static_cast<std::uint32_t>(std::min(round, limit)), on_message);
-        limit -= std::min(limit, found);
-        empty = found == 0 ? empty + 1 : 0;
+    try {
+        while (empty < empty_rounds && limit != 0) {
+            auto const found = scan_source(
+                browser, static_cast<std::uint32_t>(std::min(round, limit)), on_message);
+            limit -= std::min(limit, found);
+            empty = found == 0 ? empty + 1 : 0;
+        }
+    } catch (browsed_enough const&) {
+        empty = 0;
     }
     browser.close();
     return empty == empty_rounds;
