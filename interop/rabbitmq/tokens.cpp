@@ -89,6 +89,16 @@ TEST_F(RabbitMqNode, AnExpiredPasswordIsFollowedByAnAttemptWithTheNewOne)
     round_trip(fragile.open_sender(address), fragile.open_receiver(address), "x");
 }
 
+TEST_F(RabbitMqNode, AnExpiredTokenIsRetriedUntilItIsReplaced)
+{
+    auto options = recovering();
+    options.token = [old = jwt(5s), calls = 0]() mutable { return ++calls < 3 ? old : jwt(600s); };
+    fragile = container.connect("amqp://" + host_at(broker_port()), options);
+    ASSERT_TRUE(eventually([&] { return fragile.reconnects() > 0 || fragile.error(); }));
+    auto const address = declare(queue_type::classic);
+    round_trip(fragile.open_sender(address), fragile.open_receiver(address), "x");
+}
+
 TEST_F(RabbitMqNode, AnInvalidTokenClosesTheConnectionAndIsNotShown)
 {
     auto const open =

@@ -1,14 +1,15 @@
 // Closing during an outage, with sends in flight, and by the container's destructor.
+#include "support/eventually.hpp"
 #include "support/recorded_log.hpp"
 #include "support/recovery_rig.hpp"
 
 #include <boost/asio/use_future.hpp>
-#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <chrono>
 #include <future>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <tuple>
 
@@ -59,6 +60,16 @@ struct sending_rig {
         peer.grant(1, 0);
         EXPECT_TRUE(get(opening).value);
     }
+    /// A slow close spreads them over several lines.
+    int logged_sends()
+    {
+        constexpr std::string_view prefix = "sender to 'q': ";
+        int sum = 0;
+        for (auto const& line : log.lines())
+            if (line.starts_with(prefix))
+                sum += std::stoi(line.substr(prefix.size()));
+        return sum;
+    }
 
     recorded_log log;
     std::optional<client::container> container{std::in_place,
@@ -91,7 +102,8 @@ TEST(Closing, LogsTheSendsThatItFailsWhateverTheirToken)
         } else {
             rig.container.reset();
         }
-        EXPECT_THAT(rig.log.wait_for("unseen"), testing::HasSubstr("'q': 4 sends failed"));
+        EXPECT_TRUE(eventually([&] { return rig.logged_sends() >= 4; }));
+        EXPECT_EQ(rig.logged_sends(), 4);
     }
 }
 

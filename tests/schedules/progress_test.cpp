@@ -93,7 +93,7 @@ private:
 
 TEST(ScheduledTraffic, NeverWaitsForATimer)
 {
-    auto const seeds = seeds_from_environment(60);
+    auto const seeds = seeds_from_environment(150);
     for (auto seed = seeds.first; seed - seeds.first < seeds.count; ++seed) {
         ASSERT_EQ(run_schedule(~seed, [&] { return traffic{seed}.run(); }).faults, "")
             << "SLUICE_SEED=" << seed << " replays this";
