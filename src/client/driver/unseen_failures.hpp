@@ -29,7 +29,7 @@ public:
         if (auto const count = std::exchange(count_, 0))
             log.write(log_level::warning, "unseen send failures",
                       sender + ": " + std::to_string(count) + (count == 1 ? " send" : " sends")
-                          + " failed, perhaps unseen; use a send_pipeline, and flush it before "
+                          + " failed, perhaps unseen; check and await all outcomes before "
                             "closing; the first: "
                           + first_);
     }
