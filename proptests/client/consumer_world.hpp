@@ -232,7 +232,8 @@ private:
              step = c.policy.next(now_)) {
             seen_.steps_in_pause += paused_ ? 1 : 0;
             if (step.what == action::run && !plan_.rules.ordered_groups
-                && !c.policy.has_failed(step.message))
+                && !c.policy.has_failed(step.message)
+                && !(plan_.rules.keep_failed && c.taken.at(step.message).count > 0))
                 note_probe(c);
             carry_out(c, step.what == action::take ? take(c) : step);
         }
@@ -273,7 +274,7 @@ private:
 
     void note_probe(consumer& c)
     {
-        if (c.first_failures_in_a_row > 1
+        if (c.first_failures_in_a_row >= (plan_.rules.keep_failed ? 64u : 2u)
             && now_ - std::exchange(c.last_probe, now_) < std::min(50ms, plan_.rules.backoff_max))
             ++seen_.takes_without_backoff;
     }

@@ -46,7 +46,7 @@ TEST(ConsumerSituations, CostNoMoreThanStated)
                    {{0, 0, 0}});
     expect_at_most(deploy(60, 1), {{0, 0, 1}}, {{0, 0, 1}});
     expect_at_most(deploy(60, 3), {{0, 0, 0}}, {{0, 0, 0}});
-    expect_at_most(slow_failures(5min), {{0, 0, 2}}, {{0, 0, 2}});
+    expect_at_most(slow_failures(5min), {{0, 0, 2}}, {{0, 40, 2}});
     expect_at_most(broken_instance(releases::free), {{0, 6, 0}}, {{0, 6, 0}});
     expect_at_most(broken_instance(releases::counted), {{0, 6, 0}}, {{0, 6, 0}});
     expect_at_most(broken_instance(releases::unsafe), {{0, 713, 0}}, {{0, 857, 0}});
@@ -82,12 +82,25 @@ TEST(ConsumerSituations, CostNoMoreThanStated)
     expect_at_most(run_of_bad(1), {{0, 0, 4997}}, {{0, 0, 4997}});
     expect_at_most(slow_failures(1h),
                    {{0, 48716, 2564}, {0, 48903, 2574}, {0, 48903, 2574}, {0, 48903, 2574}},
-                   {{0, 0, 2}});
+                   {{0, 40, 2}});
     expect_at_most(tenant_down(100, 3h),
                    {{12873, 0, 9410}, {2011, 0, 10496}, {1023, 0, 10595}, {0, 0, 10697}},
                    {{0, 0, 4224}});
     expect_at_most(one_percent_bad(20, 12h, 100'000),
                    {{0, 0, 0}, {0, 0, 0}, {0, 0, 0}, {0, 791096, 39954}}, {{0, 791096, 39954}});
+}
+
+TEST(ConsumerSituations, WithKeepFailedOneHealthyTenantInTenDoesNotWait)
+{
+    service const plan{.lasts = 3min, .is_bad = [](std::int64_t n) { return n % 10 != 0; }};
+    EXPECT_EQ(world(plan, true, 10).run().wait_s, 0);
+}
+
+TEST(ConsumerSituations, WithKeepFailedARestartAmidSlowFailuresCostsSeconds)
+{
+    auto plan = slow_failures(5min);
+    plan.restarts = {{3min}};
+    EXPECT_LE(world(plan, true, 10).run().wait_s, 15);
 }
 
 }  // namespace

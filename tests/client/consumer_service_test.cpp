@@ -168,6 +168,35 @@ TEST_F(ConsumerService, AGroupGoesOnIfItsHandlerThrowsAfterTheCommit)
     EXPECT_THAT(log.wait_for("message a:"), HasSubstr("it had settled the message"));
 }
 
+TEST_F(ConsumerService, AGroupKeepsItsOrderIfTheRedeliveryOvertakesItsHandler)
+{
+    for (auto const attempts_max : {0u, 1u}) {
+        std::string tried;
+        client::consumer consuming;
+        auto const handle = [&](delivery const& d) {
+            tried += std::to_string(number(d));
+            if (tried.size() > 1)
+                return;
+            eventually([&] { return consuming.status().waiting_for_group == 2; });
+            auto const transaction = session.begin_transaction();
+            transaction.accept(d);
+            transaction.rollback();
+            eventually([&] { return consuming.status().waiting_for_group == 3; });
+        };
+        consuming = connection.consume(
+            "q", handle, {.concurrency = 4, .attempts_max = attempts_max, .ordered_groups = true});
+        auto const to = session.open_sender("q");
+        for (int i = 0; i < 3; ++i) {
+            message m{std::to_string(i)};
+            m.properties.group_id = "g";
+            to.send(m).or_throw();
+        }
+        eventually([&] { return length("q") == 0; });
+        consuming.stop();
+        EXPECT_EQ(tried, attempts_max == 0 ? "0012" : "012");
+    }
+}
+
 TEST_F(ConsumerService, IsStalledOnlyWhenNothingHasSucceededForTheRetryTime)
 {
     fill("q", 3);

@@ -235,6 +235,8 @@ consumer_policy::step consumer_policy::begin(slot message, clock_time now)
         held_.move_to(message, stage::behind_group);
     else if (has_failed(message))
         schedule(message, now);
+    else if (held_[message].identity.came_before && defers_inherited())
+        held_.move_to(message, stage::retrying, now);
     else
         return start(message, now);
     return {action::wait, message};
@@ -381,10 +383,35 @@ void consumer_policy::on_rollback(slot message, clock_time now, std::size_t pref
         outage_.on_retries_over();
     if (rules_.concurrency == 1 && !e.past.returned && may_retry(message, e.past.due))
         order_.on_rollback(e.identity.fingerprint, e.past.retry_until, prefetched);
-    if (is_ordered(message))
+    if (is_ordered(message) && !adopt_early_redelivery(message, now))
         held_.move_to(message, stage::awaited, now + consumer_rules::redelivery_wait_min);
     else
         remove(message, now);
+}
+
+/// The redelivery can arrive before the handler returns, and has then joined the end of its group.
+bool consumer_policy::adopt_early_redelivery(slot message, clock_time now)
+{
+    auto const& e = held_[message];
+    for (auto at = held_.group_of(message).rbegin(); *at != message; ++at) {
+        auto const later = *at;
+        if (held_[later].arrived_at < e.started_at)
+            break;
+        auto const seen = held_[later].identity;
+        auto const may_be_same =
+            seen.has_id || e.past.returned || seen.delivery_count > e.identity.delivery_count;
+        if (seen.fingerprint != e.identity.fingerprint || !may_be_same
+            || !seen.redelivered.value_or(true))
+            continue;
+        recognise(held_[later], seen, now);
+        held_.make_second_in_group(later);
+        if (is_spent(held_[later])) {
+            held_[later].past.rejected = true;
+            held_.move_to(later, stage::returning, now);
+        }
+        return true;
+    }
+    return false;
 }
 
 failure_verdict consumer_policy::place_failed(slot message, custody where, clock_time now)
@@ -472,7 +499,8 @@ bool consumer_policy::needs_group() const noexcept
 bool consumer_policy::needs_identity() const noexcept
 {
     return memory_.size() > 0 || outage_.rolls_back() || is_probing()
-           || held_.count(stage::awaited) > 0 || order_.has_gap();
+           || held_.count(stage::awaited) > 0 || order_.has_gap() || defers_inherited()
+           || (rules_.ordered_groups && running() > 0);
 }
 
 bool consumer_policy::is_full() const noexcept
@@ -500,6 +528,13 @@ bool consumer_policy::blocks_others(slot message) const
 {
     auto const at = held_.stage_of(message);
     return at == stage::blocking || at == stage::in_line;
+}
+
+/// While a predecessor's messages fail, the rest of them are retries, and leave workers to new
+/// ones.
+bool consumer_policy::defers_inherited() const noexcept
+{
+    return rules_.keep_failed && rules_.concurrency > 1 && outage_.is_in_handover();
 }
 
 bool consumer_policy::is_budgeted(slot message) const

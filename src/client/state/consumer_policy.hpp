@@ -134,6 +134,7 @@ private:
     void count_failure(record& e, custody where, clock_time now);
     void remember_rollback(record& e, clock_time now);
     void on_rollback(slot message, clock_time now, std::size_t prefetched);
+    bool adopt_early_redelivery(slot message, clock_time now);
     verdict place_failed(slot message, custody where, clock_time now);
     bool try_release(slot message, clock_time now);
     void schedule(slot message, clock_time earliest);
@@ -145,6 +146,7 @@ private:
     {
         return rules_.ordered_groups && held_.has_group(message);
     }
+    bool defers_inherited() const noexcept;
     bool is_budgeted(slot message) const;
     bool is_spent(record const& e) const noexcept;
     bool is_quiet(clock_time now) const noexcept;

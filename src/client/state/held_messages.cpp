@@ -85,6 +85,12 @@ std::optional<message_slot> held_messages::leave_group(slot message)
     return std::nullopt;
 }
 
+void held_messages::make_second_in_group(slot message)
+{
+    auto& members = (*entries_[message].group)->second;
+    members.splice(std::next(members.begin()), members, std::ranges::find(members, message));
+}
+
 void held_messages::remove(slot message)
 {
     auto const& e = entries_[message];

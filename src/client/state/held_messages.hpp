@@ -50,6 +50,8 @@ public:
     void exempt(slot message) noexcept;
     /// @returns the message that has waited for it
     std::optional<slot> leave_group(slot message);
+    /// Moves it directly behind the first of its group.
+    void make_second_in_group(slot message);
     /// Its record stays readable until the next add(). @pre it has left its group
     void remove(slot message);
 
@@ -58,6 +60,11 @@ public:
     stage stage_of(slot message) const { return entries_[message].at; }
     bool is_running(slot message) const { return entries_[message].running; }
     bool has_group(slot message) const { return entries_[message].group.has_value(); }
+    /// In their order. @pre has_group()
+    std::list<slot> const& group_of(slot message) const
+    {
+        return (*entries_[message].group)->second;
+    }
     bool follows_in_group(slot message) const;
     std::optional<slot> first_of_group(std::string_view group) const;
 

@@ -26,7 +26,8 @@ outage_detector::outage_detector(consumer_rules const& rules)
     : backoff_{rules.retry_backoff()},
       retry_for_{rules.retry_for},
       unmarked_handover_{rules.handover_is_unmarked ? rules.return_delay() : clock_time{0}},
-      rejects_soon_{rejects_within_retry_for(rules)}
+      rejects_soon_{rejects_within_retry_for(rules)},
+      run_after_success_{rules.keep_failed && rules.attempts_max == 0 ? 64u : 2u}
 {
 }
 

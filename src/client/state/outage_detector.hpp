@@ -8,7 +8,9 @@
 namespace sluice::client::detail {
 
 /// It sets only the pace, and never costs a message. Promises:
-///  1. After two new failures in a row, one message is taken for each backoff.
+///  1. After two new failures in a row, one message is taken for each backoff. With
+///     `keep_failed` it takes 64 after a success, unless tries are costly, because a wide partial
+///     outage has such runs all the time.
 ///  2. A redelivery that fails is no new failure, unless tries are costly. What a predecessor has
 ///     held arrives as one run, which says nothing about the backend. Where that run is
 ///     unmarked, any message may belong to it until the failures have lasted for `retry_for`.
@@ -46,7 +48,17 @@ public:
     void on_long_idle() noexcept { run_.retries_are_futile = false; }
 
     health state(bool is_blocked, clock_time now) const noexcept;
-    bool is_probing() const noexcept { return run_.new_failures > 1; }
+    bool is_probing() const noexcept
+    {
+        return run_.new_failures > 1
+               && (run_.new_failures >= run_after_success_ || run_.is_costly
+                   || latest_success_ == 0);
+    }
+    /// Whether the failures in a row include several of a predecessor's messages.
+    bool is_in_handover() const noexcept
+    {
+        return run_.first_failures > run_.new_failures + 1 && !run_.is_costly && !is_probing();
+    }
     clock_time next_take() const noexcept { return run_.next_take; }
 
     // These describe the time since the latest success.
@@ -74,6 +86,7 @@ private:
     clock_time retry_for_;
     clock_time unmarked_handover_;
     bool rejects_soon_;
+    std::size_t run_after_success_;
     std::uint64_t events_ = 0;
     std::uint64_t latest_success_ = 0;
     run_of_failures run_;
