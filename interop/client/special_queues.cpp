@@ -1,9 +1,12 @@
 // Default options lose nothing on special queues, on full queues or with large messages. Runs under
 // interop/with-broker.
+#include "support/recorded_log.hpp"
+
 #include <sluice/client/client.hpp>
 #include <sluice/client/requester.hpp>
 #include <sluice/client/source_filters.hpp>
 #include <sluice/dispatch/dispatcher.hpp>
+#include <sluice/rabbitmq/management.hpp>
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -100,6 +103,19 @@ struct AnyBrokerQueue : testing::Test {
         consuming.stop();
         EXPECT_EQ(handled, range(0, 1'000)) << handled.size();
     }
+    void expect_all_handled_despite_a_rollback(dispatch::redelivery how) const
+    {
+        fill(0, 12);
+        auto const session = connection.begin();
+        dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
+        auto const consumer =
+            d.register_consumer(session.open_receiver(name, with_window(0)), {.redeliver = how});
+        d.start();
+        EXPECT_EQ(number_of(consumer.receive(30s)), 0);
+        d.recover();
+        for (int i = 0; i < 12; ++i) EXPECT_EQ(number_of(consumer.receive(30s)), i);
+        d.acknowledge();
+    }
     bool receives_with_command(std::string const& arguments) const
     {
         return succeeds("\"$SLUICE\" recv " + url + "/" + name + " --format none " + arguments);
@@ -117,7 +133,8 @@ struct AnyBrokerQueue : testing::Test {
         "test.special"
         + std::to_string(std::chrono::steady_clock::now().time_since_epoch().count());
     bool counts_reads = false;
-    client::container container{client::container_options{.log_threshold = client::log_level::off}};
+    recorded_log log;
+    client::container container{client::container_options{.log = log.sink()}};
     client::connection connection = container.connect(url);
 };
 
@@ -243,12 +260,41 @@ TEST_F(ArtemisQueue, NoWayToEndAReceiverLosesALastValueOrCountsADelivery)
     }
 }
 
-TEST_F(ArtemisQueue, AClosedDispatcherLosesNoLastValueAndLeavesItsReceiverUsable)
+TEST_F(ArtemisQueue, AClosedDispatcherLosesNoLastValue)
 {
     declare_last_value();
     fill(0, 150);
     auto const session = connection.begin();
+    dispatch::dispatcher d{session};
+    auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)));
+    d.start();
+    EXPECT_EQ(number_of(consumer.receive(30s)), 0);
+    d.close();
+    expect_content(range(1, 150));
+}
+
+TEST_F(ArtemisQueue, ClosingItsReceiverFirstSavesAllLastValuesOfADispatcher)
+{
+    declare_last_value();
+    fill(0, 30);
+    auto const session = connection.begin();
+    auto const from = session.open_receiver(name, with_window(0));
+    dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
+    auto const consumer = d.register_consumer(from);
+    d.start();
+    EXPECT_EQ(number_of(consumer.receive(30s)), 0);
+    from.close();
+    d.unregister_consumer(consumer);
+    d.close();
+    expect_content(range(0, 30));
+}
+
+TEST_F(ArtemisQueue, AReceiverThatOutlivesItsDispatcherKeepsAPurgingQueue)
+{
+    declare(R"(\"purge-on-no-consumers\":true)");
+    auto const session = connection.begin();
     auto const from = session.open_receiver(client::queue_address(name), with_window(0));
+    fill(0, 30);
     for (int i = 0; i < 3; ++i) {
         dispatch::dispatcher d{session};
         auto const consumer = d.register_consumer(from);
@@ -256,8 +302,22 @@ TEST_F(ArtemisQueue, AClosedDispatcherLosesNoLastValueAndLeavesItsReceiverUsable
         EXPECT_EQ(number_of(consumer.receive(30s)), i);
         d.close();
     }
-    session.end();
-    expect_content(range(3, 150));
+}
+
+TEST_F(ArtemisQueue, AnEndIsAnsweredRightAfterAReceiverHasLeftItsPrefetch)
+{
+    fill(0, 150);
+    for (int round = 0; round < 40; ++round) {
+        auto const session = connection.begin();
+        session.open_receiver(name).receive(30s).accept();
+        ASSERT_NO_THROW(session.end());
+    }
+}
+
+TEST_F(ArtemisQueue, LocalRedeliveryLosesNoLastValue)
+{
+    declare_last_value();
+    expect_all_handled_despite_a_rollback(dispatch::redelivery::local);
 }
 
 TEST_F(ArtemisQueue, TheCommandLeavesLastValuesInTheQueue)
@@ -325,6 +385,44 @@ TEST_F(BrokerJQueue, AConsumerThatPausesSkipsNothingOnANonDestructiveQueue)
     declare(name, R"({"ensureNondestructiveConsumers":true})");
     expect_all_handled_despite_a_pause();
     expect_content(range(0, 1'000));
+}
+
+TEST_F(BrokerJQueue, LocalRedeliverySkipsNothingOnANonDestructiveQueue)
+{
+    declare(name, R"({"ensureNondestructiveConsumers":true})");
+    expect_all_handled_despite_a_rollback(dispatch::redelivery::local);
+}
+
+TEST_F(BrokerJQueue, ADefaultRollbackNamesTheSafeOption)
+{
+    expect_all_handled_despite_a_rollback(dispatch::redelivery::automatic);
+    EXPECT_NE(log.wait_for("a rollback").find("redeliver to local"), std::string::npos);
+}
+
+TEST_F(BrokerJQueue, APresettledSenderStillLearnsOfARefusal)
+{
+    client::sender_options options;
+    options.durable = true;
+    options.snd_settle_mode = sender_settle_mode::settled;
+    auto const to = connection.open_sender(name, options);
+    to.send("0");
+    wait_until([&] { return to.error() != nullptr; });
+}
+
+TEST_F(BrokerJQueue, ATransactionWithARefusedPresettledMessageFailsAsAWhole)
+{
+    declare(name + "full", R"({"overflowPolicy":"REJECT","maximumQueueDepthMessages":0})");
+    for (auto const durable : {false, true}) {
+        auto const session = connection.begin();
+        auto const tx = session.begin_transaction();
+        session.open_sender(name).send("0", tx.posting()).or_throw();
+        message m{"1"};
+        m.header.durable = durable;
+        auto const to = session.open_sender(durable ? name : name + "full");
+        to.send(m, tx.posting({.settled = true}));
+        EXPECT_EQ(code_of([&] { tx.commit(); }), error::transaction_rolled_back) << durable;
+        expect_content({});
+    }
 }
 
 TEST_F(BrokerJQueue, ARefusedMessageIsRejectedAndItsSenderGoesOn)
@@ -407,7 +505,25 @@ TEST_F(BrokerJQueue, AHandlerThatThrowsReachesTheDeliveryLimit)
     EXPECT_EQ(from.counters().messages, 3u);
 }
 
-// ---- RabbitMQ 3
+// ---- RabbitMQ
+
+using RabbitMq4Queue = AnyBrokerQueue;
+
+TEST_F(RabbitMq4Queue, ACloseCostsThePrefetchOnlyOneDelivery)
+{
+    rabbitmq::management::open(connection)
+        .declare_queue({.name = name,
+                        .type = rabbitmq::queue_type::quorum,
+                        .arguments = {{"x-delivery-limit", 3}}});
+    auto const to = connection.open_sender("/queues/" + name);
+    for (int i = 0; i < 12; ++i) to.send(std::to_string(i)).or_throw();
+    for (unsigned closes = 0; closes < 4; ++closes) {
+        auto const from = connection.open_receiver("/queues/" + name);
+        wait_until([&] { return from.counters().messages == 12 - closes; });
+        from.receive(30s).accept();
+        closes % 2 == 0 ? from.close() : from.stop();
+    }
+}
 
 using RabbitMq3Queue = AnyBrokerQueue;
 

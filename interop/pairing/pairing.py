@@ -159,8 +159,6 @@ class Cell:
     def found(self, whose, rules):
         """Ours may be none; theirs those that are known: which of them come is a matter of moments."""
         known = set(expected().get(self.peer, {}).get('findings', []) if whose == 'theirs' else [])
-        if (self.peer, self.name, whose) == ('rabbitmq', 'outcomes', 'ours'):
-            known.add('outcome-not-listed')  # this cell tries `modified`, which RabbitMQ 3.10 does not list
         if (self.peer, self.name, whose) == ('rabbitmq4', 'streamed', 'ours'):
             known.add('delivery-unfinished')  # the message is too large, and a detach takes the place of its abort
         self.fact(THEIRS if whose == 'theirs' else OURS, ', '.join(sorted(rules - known)) or 'none that is new',

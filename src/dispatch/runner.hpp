@@ -129,6 +129,7 @@ private:
     }
     void on_out_of_memory() noexcept;
     client::detail::return_cause cause_of_release(message const& m) const;
+    void warn_if_unsafe(message const& returned);
     void warn_if_skipped(client::delivery const& returned) const;
 
     /// Of all that is guarded, with everything that has come by now taken in: who looks sees no
@@ -186,6 +187,7 @@ private:
     core core_;
     failure_backoff backoff_;
     bool listener_rolled_back_ = false;
+    bool warned_of_rollback_ = false;
     bool close_requested_ = false;
     std::uint64_t listener_turns_ = 0;  // odd while one is running
     std::unordered_map<consumer_id, std::shared_ptr<place>> places_;

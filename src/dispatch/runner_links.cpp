@@ -220,8 +220,10 @@ return_cause runner::cause_of_release(message const& m) const
     auto const& handlers = client::detail::delivery_core::of(m.what).link->handlers();
     if (handlers->is_closed())
         return return_cause::link_end;
+    // An application that keeps the receiver may rely on its link, as a purging queue does.
     auto const at = places_.find(m.to);
-    auto const owns_link = at != places_.end() && at->second->handlers == handlers;
+    auto const owns_link = at != places_.end() && at->second->handlers == handlers
+                           && client::detail::receiver_core::is_only_handle(at->second->receiver);
     return core_.is_closing() && owns_link ? return_cause::reader_end : return_cause::unwanted;
 }
 
@@ -230,8 +232,10 @@ void runner::tell(item& it, answer a)
     auto const& d = static_cast<message&>(it).what;
     if (d.settled() || d.answered())
         return;
-    if (a == answer::release || a == answer::fail)
+    if (a == answer::release || a == answer::fail) {
         warn_if_skipped(d);
+        warn_if_unsafe(static_cast<message&>(it));
+    }
     try {
         switch (a) {
         case answer::accept: return d.accept();
@@ -252,6 +256,21 @@ void runner::tell(item& it, answer a)
         // the rest of its transaction would be done twice.
         lost_ = lost_ || (a == answer::retire && e.code() == error::stale_delivery);
     }
+}
+
+/// A rollback has to count a delivery and keep the order, so it cannot take the safe way by
+/// default.
+void runner::warn_if_unsafe(message const& returned)
+{
+    if (warned_of_rollback_ || close_requested_ || core_.at() == service::idle || !returned.from
+        || returned.from->options.redeliver != redelivery::automatic
+        || !client::detail::return_facts_of(returned.what).source.release_can_lose)
+        return;
+    warned_of_rollback_ = true;
+    session_.log(client::log_level::warning, "dispatcher rollback",
+                 "a rollback returns messages to the broker, and a last-value or non-destructive "
+                 "queue can lose or double them; set consumer_options::redeliver to local for such "
+                 "a queue, and to by_peer for others");
 }
 
 void runner::warn_if_skipped(client::delivery const& returned) const

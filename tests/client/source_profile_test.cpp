@@ -53,7 +53,9 @@ TEST(SourceProfile, EachBrokerAndKindOfSourceHasItsWaysBack)
     std::string const uncounted = " release release release release";
     std::vector<row> const rows{
         {peer_named("sluice"), "release release", usual, usual},
-        {peer_named("RabbitMQ", "4.2.5"), "release release", usual, usual},
+        {peer_named("RabbitMQ", "4.3.0"), "release release", usual, usual},
+        {peer_named("RabbitMQ", "4.2.5"), "release release", " leave release release fail",
+         " leave release release fail"},
         {peer_named("RabbitMQ", "3.10.8"), "release release", uncounted, uncounted},
         {peer_named("Apache Qpid Broker-J Core"), "keep release", usual, usual},
         {peer_named("apache-activemq-artemis"), "keep release", " leave reattach release fail",
@@ -71,7 +73,7 @@ TEST(SourceProfile, EachBrokerAndKindOfSourceHasItsWaysBack)
         SCOPED_TRACE(&r - rows.data());
         EXPECT_EQ(ways(r.peer, {.capabilities = {"queue"}}),
                   "again: " + r.queue_sharing + r.queue_rest);
-        EXPECT_EQ(ways(r.peer, {.address = "q"}), "again: " + r.queue_sharing + r.rest);
+        EXPECT_EQ(ways(r.peer, {.address = "q"}), "again: " + r.queue_sharing + r.queue_rest);
         EXPECT_EQ(ways(r.peer, {}, stream_answer::stream), "once: keep keep" + r.rest);
         for (auto const& source : subscriptions)
             EXPECT_EQ(ways(r.peer, source), "again: keep keep" + r.rest);
@@ -129,7 +131,7 @@ int broken_promise(return_cause cause, source_profile const& source, returned_me
         return 3;
     auto const is_stranded =
         (way == way_back::keep && !shares) || (way == way_back::leave && cause != link_end);
-    return is_stranded || (way == way_back::reattach && !source.survives_detach) ? 4 : 0;
+    return is_stranded || (way == way_back::reattach && !source.is_shared) ? 4 : 0;
 }
 
 TEST(SourceProfile, AReturnKeepsItsPromisesForAllFacts)

@@ -78,6 +78,8 @@ public:
             out_.note("sluice send: " + warning);
         release_cause_ = cause_of_release(connection_.remote(), address);
         client::sender_options options;
+        if (s_.settled)  // A broker then refuses a message by detaching, which can be reported.
+            options.source.outcomes = {"amqp:accepted:list"};
         options.name = s_.peer.link_name;
         options.target.capabilities = s_.peer.capabilities;
         sender_ = connection_.open_sender(address, options);

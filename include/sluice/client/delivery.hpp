@@ -62,8 +62,8 @@ public:
     /// States an outcome and settles (in receiver settle mode second: states it; see
     /// async_settle()).
     /// @throws boost::system::system_error with error::already_settled after an earlier answer,
-    /// error::stale_delivery once the link is gone, or error::invalid_argument, and the delivery
-    /// stays without an answer: an error or a state that cannot be sent.
+    /// error::stale_delivery once the link is gone. It stays unsettled after
+    /// error::invalid_argument, and after error::invalid_state (modify() on an old RabbitMQ 3).
     void accept() const;
     void release() const;
     void reject(amqp_error why = {}) const;

@@ -227,7 +227,7 @@ struct terminus {
     /// and so does not apply it [3.5.8], does not open: error::precondition_failed, naming it.
     encoded_map filter{};
     bytes default_outcome{};              ///< encoded, or empty
-    std::vector<std::string> outcomes{};  ///< such as "amqp:accepted:list"; empty: not said
+    std::vector<std::string> outcomes{};  ///< "amqp:accepted:list"...; a sender's default: all four
 };
 
 /// An address that says whether it names a queue or a topic. Brokers that create addresses on
@@ -301,7 +301,7 @@ struct sender_options : link_options {
 /// Whether adaptive prefetch releases messages that the application will not reach soon, so that
 /// other receivers get them. See docs/guides/flow.md.
 enum class surplus_release : std::uint8_t {
-    automatic,  ///< a receiver: never; a consumer: in_order with one worker, else any_order
+    automatic,  ///< only a consumer, and only on a broker where no kind of queue loses them
     never,
     in_order,  ///< only if the broker delivers them again in their order
     any_order,

@@ -111,9 +111,9 @@ public:
 
     /// Asks the peer to use its credit up or give it back; completes when no delivery can come any
     /// more. Turns the automatic window off. Credit that you grant meanwhile is granted when it is
-    /// over, however it ends. Errors: the link's end, error::timed_out, error::operation_aborted;
-    /// the link stays as it is. Credit that you took back counts again, unless the peer has
-    /// confirmed that in a flow: some peers answer no drain without credit.
+    /// over. Errors: the link's end, error::timed_out, error::operation_aborted, and
+    /// error::invalid_state on an old RabbitMQ 3; the link stays as it is. Credit that you took
+    /// back counts again unless the peer has confirmed that: some answer no drain without credit.
     template <detail::token Token = default_token>
     auto async_drain(Token&& token = {}) const
     {

@@ -29,6 +29,7 @@ public:
     void set_handler(std::function<void(client::delivery)> handler);
     std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
     static std::shared_ptr<gate> handlers_of(client::receiver const& r) { return r.core_->gate_; }
+    static bool is_only_handle(client::receiver const& r) { return r.core_.use_count() == 1; }
     /// The last handle is gone.
     void abandon(std::shared_ptr<link_core> self);
     void start_drain(reply_ptr<> r);

@@ -328,14 +328,16 @@ std::shared_ptr<notice_channel<send_result>> sender_core::results()
 
 /// A peer may use only the outcomes that the source lists [3.5.3], and may otherwise detach to
 /// refuse a message. In the smallest frames, the address needs the room.
+/// For presettled messages, that detach is the only report.
 bool sender_core::lists_default_outcomes() const
 {
     constexpr std::uint32_t roomy_frame = 1'024;
-    auto const fits = core().engine().outgoing_frame_max() >= roomy_frame
-                      && core().options().max_frame_size >= roomy_frame;
     return options_.source.outcomes.empty() && options_.source.default_outcome.empty()
            && options_.encoded_target.empty() && !core().is_server()
-           && (fits || core().profile().rejects_only_if_listed);
+           && options_.snd_settle_mode != sender_settle_mode::settled
+           && (core().profile().rejects_only_if_listed
+               || (core().engine().outgoing_frame_max() >= roomy_frame
+                   && core().options().max_frame_size >= roomy_frame));
 }
 
 engine::link_options sender_core::to_engine()
@@ -437,6 +439,10 @@ void sender_core::admit(send& s)
     if (auto* const extras = s.call.extras.get()) {
         if (!extras->cancel.bind(*this, s.id))
             return fail(s, make_error_code(error::operation_aborted), "send cancelled");
+        // doom_transaction() needs the outcome.
+        if (s.call.is_transactional() && core().profile().rejects_only_if_listed
+            && lists_default_outcomes())
+            s.call.settled = false;
         if (extras->stream)
             extras->stream->on_queued(s.id);
         limit(s, extras->deadline);

@@ -346,8 +346,11 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
 
 bool session_core::awaits_detach() const noexcept
 {
-    return connection_->profile().drops_frames_at_end
-           && std::ranges::any_of(links_, [](auto const& l) { return l->closing(); });
+    auto const& peer = connection_->profile();
+    return (peer.drops_frames_at_end || peer.fails_on_end_with_detach)
+           && std::ranges::any_of(links_, [&](auto const& l) {
+                  return l->closing() && (peer.drops_frames_at_end || l->as_receiver());
+              });
 }
 
 void session_core::end_links(bool orderly)

@@ -295,6 +295,7 @@ void unsettled_deliveries::leave(delivery_ref const& d)
 void unsettled_deliveries::await_last_frame(delivery_ref const& d)
 {
     awaiting_last_frame_ = d;
+    link_.core().note_settlement();
     if (d->transaction)
         d->transaction->begin();
     d->remainder = std::make_unique<stream_remainder>();

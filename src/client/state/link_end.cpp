@@ -55,7 +55,9 @@ end_plan plan_session_end(end_facts const& link, bool orderly, peer_profile cons
     if (!link.has_engine_link)
         return plan;
     auto const needs_detach =
-        peer.drops_frames_at_end || (link.is_receiver && peer.fails_prefetch_without_detach);
+        peer.drops_frames_at_end
+        || (link.is_receiver
+            && (peer.fails_prefetch_without_detach || peer.fails_on_end_with_detach));
     if (orderly && needs_detach && link.phase == phase::open) {
         plan.detach = detach_frame(link, false);
         plan.link = end_plan::result::awaits_peer;

@@ -25,6 +25,13 @@ peer_profile profile_needing(engine::workarounds const& needed) noexcept
             .fails_on_mixed_settlement = needed.separates_presettled};
 }
 
+/// From RabbitMQ 4.3, only failed deliveries count against a quorum queue's limit.
+bool predates_free_release(std::string_view version) noexcept
+{
+    return version.starts_with("4.0.") || version.starts_with("4.1.")
+           || version.starts_with("4.2.");
+}
+
 /// RabbitMQ fixed the drain of a classic queue in 3.10.18 and 3.11.9.
 bool predates_drain_fix(std::string_view version) noexcept
 {
@@ -60,6 +67,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.has_management_node = rabbitmq4;
     p.overruns_frame_size = classic;
     p.drops_frames_at_end = rabbitmq3;
+    p.fails_on_end_with_detach = artemis;
     p.sends_transfers_after_detach = rabbitmq3;
     p.offers_shared_subscriptions = peer.offers("SHARED-SUBS");
     p.consumes_when_browsing = rabbitmq;
@@ -86,6 +94,7 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.hides_redelivery = broker_j || artemis || classic;
     p.fails_on_early_outcome = classic || artemis;
     p.counts_returned_messages = rabbitmq;
+    p.counts_release_like_detach = rabbitmq4 && predates_free_release(peer.version);
     p.omits_modified_from_outcomes = rabbitmq4 || broker_j;
     p.refuses_unsettled_maps = rabbitmq4;
     p.ends_session_to_refuse = rabbitmq;

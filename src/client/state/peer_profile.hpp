@@ -22,6 +22,9 @@ struct peer_profile {
     /// At the end of a session it drops the frames that it has yet to write, also its answers.
     /// At a close it also drops the transfers that it has yet to process.
     bool drops_frames_at_end = false;
+    /// It can stop answering if a session's end comes before it has detached a receiver that has
+    /// unsettled messages.
+    bool fails_on_end_with_detach = false;
     /// Transfers that wait for the session window follow their link's detach. [2.6.6]
     bool sends_transfers_after_detach = false;
 
@@ -103,6 +106,9 @@ struct peer_profile {
     bool omits_modified_from_outcomes = false;
     /// Every returned message counts against a delivery limit, even one that was only prefetched.
     bool counts_returned_messages = false;
+    /// A release and a detach count alike, and a message that is released just before a detach can
+    /// come to the same link again and count twice.
+    bool counts_release_like_detach = false;
     /// It counts every unsettled message as a failed delivery if a session ends before its
     /// receivers.
     bool fails_prefetch_without_detach = false;

@@ -47,19 +47,17 @@ source_profile profile_of(receiver_options const& asked, terminus const& granted
     auto const lists_modified = std::ranges::count(granted.outcomes, "amqp:modified:list") > 0;
     auto const is_shared = peer.requeues_released && kind != source_kind::log
                            && !has_one_reader(asked.source) && !has_one_reader(granted);
-    return {
-        .kind = kind,
-        .is_shared = is_shared,
-        .keeps_order = peer.keeps_order_of_released,
-        .counts_release = peer.counts_returned_messages,
-        .release_can_lose = peer.may_skip_released || peer.may_delete_released,
-        .returns_by_detach = peer.may_delete_released,
-        .survives_detach = is_shared && std::ranges::count(asked.source.capabilities, "queue") > 0,
-        .takes_modified =
-            !peer.mishandles_modified
-            && (lists_modified || granted.outcomes.empty() || peer.omits_modified_from_outcomes),
-        .refuses_modified = peer.mishandles_modified && !lists_modified,
-        .redelivers_rejected = peer.redelivers_rejected};
+    return {.kind = kind,
+            .is_shared = is_shared,
+            .keeps_order = peer.keeps_order_of_released,
+            .counts_release = peer.counts_returned_messages,
+            .release_can_lose = peer.may_skip_released || peer.may_delete_released,
+            .returns_by_detach = peer.may_delete_released || peer.counts_release_like_detach,
+            .takes_modified = !peer.mishandles_modified
+                              && (lists_modified || granted.outcomes.empty()
+                                  || peer.omits_modified_from_outcomes),
+            .refuses_modified = peer.mishandles_modified && !lists_modified,
+            .redelivers_rejected = peer.redelivers_rejected};
 }
 
 way_back plan_return(return_cause cause, source_profile const& source,
@@ -72,7 +70,8 @@ way_back plan_return(return_cause cause, source_profile const& source,
     case return_cause::requested_sharing: return can_share(source, m) ? release : keep;
     case return_cause::link_end: return source.returns_by_detach ? leave : release;
     case return_cause::reader_end:
-        return source.returns_by_detach && source.survives_detach ? reattach : release;
+        return source.release_can_lose && source.returns_by_detach && source.is_shared ? reattach
+                                                                                       : release;
     case return_cause::unwanted: return release;
     case return_cause::failure: return source.takes_modified ? fail : release;
     }

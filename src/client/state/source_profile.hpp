@@ -43,8 +43,6 @@ struct source_profile {
     bool release_can_lose = false;
     /// The link's end returns a message more safely than a release does.
     bool returns_by_detach = false;
-    /// It is known to be a queue that outlives its link. A plain name may be a topic.
-    bool survives_detach = false;
     bool takes_modified = true;
     /// The outcome `modified` would end the session.
     bool refuses_modified = false;
@@ -70,7 +68,7 @@ enum class return_cause : std::uint8_t {
     sharing,            ///< the client would let another receiver have it
     requested_sharing,  ///< the same, and the application has set `release_surplus`
     link_end,           ///< it has not failed, and its receiver is about to detach
-    reader_end,         ///< it has not failed, and its receiver stays open without credit
+    reader_end,         ///< it has not failed, and only a reader that is closing has its receiver
     unwanted,           ///< the application has given it up, and its receiver goes on
     failure,            ///< the application has failed to process it
 };
