@@ -5,6 +5,7 @@
 
 #include <future>
 #include <iostream>
+#include <stdexcept>
 
 namespace client = sluice::client;
 
@@ -12,15 +13,23 @@ namespace {
 
 constexpr std::size_t part_size = 64 * 1024;
 
+sluice::bytes make_part(std::size_t i)
+{
+    return sluice::bytes(part_size, static_cast<std::byte>(i));
+}
+
 void send(client::sender sender, std::size_t parts)
 {
+    // [one section]
     auto const stream = sender.stream();
-    sluice::bytes part(part_size);
-    for (std::size_t i = 0; i < parts; ++i) {
-        std::fill(part.begin(), part.end(), static_cast<std::byte>(i));
-        stream.write_data(part);  // waits while the buffer, the credit or the peer's window is full
-    }
-    std::cout << "outcome: " << stream.finish().or_throw().to_string() << '\n';
+    auto const size = parts * part_size;  // below 4 GiB
+    sluice::bytes section{std::byte{0x00}, std::byte{0x53}, std::byte{0x75}, std::byte{0xb0}};
+    for (int const shift : {24, 16, 8, 0}) section.push_back(static_cast<std::byte>(size >> shift));
+    stream.write(section);
+    for (std::size_t i = 0; i < parts; ++i) stream.write(make_part(i));
+    stream.finish().or_throw();
+    // [one section]
+    std::cout << "outcome: accepted\n";
 }
 
 std::size_t receive(client::receiver receiver)
@@ -47,6 +56,8 @@ try {
     std::string const address = argc > 2 ? argv[2] : "q";
     auto const parts =
         static_cast<std::size_t>(argc > 3 ? std::stoi(argv[3]) : 20) * 1024 * 1024 / part_size;
+    if (parts > 0xffff'ffff / part_size)
+        throw std::invalid_argument{"a data section holds less than 4096 mebibytes"};
 
     auto sender = connection.open_sender(address);
     client::receiver_options options;
