@@ -1,0 +1,331 @@
+// Runs the jobs of the queue comparison with Sluice's default options. README.md has the protocol.
+#include <sluice/client/client.hpp>
+#include <sluice/client/responder.hpp>
+#include <sluice/client/send_pipeline.hpp>
+#include <sluice/client/source_filters.hpp>
+#include <sluice/dispatch/transacted_session.hpp>
+#include <sluice/rabbitmq/stream.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <future>
+#include <iostream>
+#include <list>
+#include <map>
+#include <mutex>
+#include <numeric>
+#include <sstream>
+#include <stdexcept>
+#include <thread>
+
+namespace {
+
+namespace client = sluice::client;
+namespace dispatch = sluice::dispatch;
+using namespace std::chrono_literals;
+
+struct handler_failure : std::runtime_error {
+    handler_failure() : std::runtime_error{"the handler fails"} {}
+};
+
+class job {
+public:
+    job(std::string id, std::istream& words) : id_{std::move(id)}
+    {
+        for (std::string key, value; words >> key >> value;) settings_[key] = value;
+    }
+
+    bool has(std::string const& key) const { return settings_.contains(key); }
+    std::string const& text(std::string const& key) const { return settings_.at(key); }
+    int number(std::string const& key) const { return std::stoi(text(key)); }
+
+    void report(std::string event) const
+    {
+        static std::mutex output;
+        std::ranges::replace(event, '\n', ' ');
+        std::lock_guard const lock{output};
+        std::cout << id_ << ' ' << event << std::endl;
+    }
+
+    /// The application's work. Returns what to do with the message, or throws.
+    std::string handle(sluice::message const& m)
+    {
+        auto const n = std::stoi(m.body_text().value().substr(1, 4));
+        report("seen " + std::to_string(n) + ' '
+               + std::to_string(m.header.delivery_count.value_or(0)));
+        std::string action = "accept";
+        if ((has("once") || n == number("target")) && tries_++ < number("times")) {
+            action = text("action");
+            std::this_thread::sleep_for(1ms * number("pause_ms"));
+        }
+        if (has("once")) {
+            stop();
+            std::this_thread::sleep_for(100ms);  // The close begins while the handler runs.
+        }
+        if (action == "throw")
+            throw handler_failure{};
+        if (action == "accept")
+            report("done " + std::to_string(n));
+        return action;
+    }
+
+    void stop()
+    {
+        if (!stopped_.exchange(true))
+            stop_.set_value();
+    }
+    bool stopped() const { return stopped_; }
+    void wait_for_stop() { stop_.get_future().wait(); }
+
+private:
+    std::string id_;
+    std::map<std::string, std::string> settings_;
+    std::atomic<int> tries_{0};
+    std::atomic<bool> stopped_{false};
+    std::promise<void> stop_;
+};
+
+client::typed_address address_of(job const& j)
+{
+    return j.has("subscription") ? client::topic_address(j.text("address"))
+                                 : client::queue_address(j.text("address"));
+}
+
+client::receiver_options source_of(job const& j)
+{
+    if (j.has("subscription"))
+        return client::subscribe({.name = j.text("subscription"), .durable = true});
+    if (j.has("stream"))
+        return sluice::rabbitmq::read_stream({.offset = sluice::rabbitmq::stream_position::first});
+    client::receiver_options options;
+    if (j.has("no_prefetch"))
+        options.credit_window = 0;
+    return options;
+}
+
+/// A delivery is stale after a cut connection, which is no error.
+void settle(client::delivery const& d, std::string const& action)
+{
+    auto const code = action == "accept"    ? d.try_accept()
+                      : action == "release" ? d.try_release()
+                      : action == "modify"  ? d.try_modify()
+                      : action == "reject"  ? d.try_reject()
+                                            : std::error_code{};
+    if (code && !d.stale())
+        throw std::system_error{code};
+}
+
+/// Returns false after a rollback.
+bool process(job& j, client::connection const& c, client::delivery const& d)
+{
+    auto const action = j.handle(d.message());
+    if (j.text("action") != "rollback") {
+        settle(d, action);
+        if (action != "accept")  // The broker acts on the outcome before it gets more credit.
+            std::this_thread::sleep_for(1ms * j.number("pause_ms"));
+        return true;
+    }
+    auto const work = c.default_session().begin_transaction();
+    work.accept(d);
+    action == "accept" ? work.commit() : work.rollback();
+    return action == "accept";
+}
+
+void close_receiver(job const& j, client::receiver const& from)
+{
+    if (!j.has("subscription"))  // There, close() unsubscribes.
+        from.close();
+}
+
+void run_receive(job& j, client::connection const& c)
+{
+    auto const from = c.open_receiver(address_of(j), source_of(j));
+    auto const request_next = [&] {
+        if (j.has("no_prefetch"))
+            from.add_credit(1);
+    };
+    request_next();
+    client::delivery held;
+    while (!j.stopped()) {
+        try {
+            auto const d = from.receive(200ms);
+            process(j, c, d);
+            request_next();
+            if (j.text("action") == "hold")
+                held = d;
+        } catch (handler_failure const&) {
+            continue;
+        } catch (boost::system::system_error const& e) {
+            if (std::error_code{e.code()} != sluice::error::timed_out)
+                throw;
+        }
+    }
+    close_receiver(j, from);
+}
+
+void run_on_message(job& j, client::connection const& c)
+{
+    auto const from = c.open_receiver(address_of(j), source_of(j));
+    from.on_message([&j, c](client::delivery const& d) { process(j, c, d); });
+    j.wait_for_stop();
+    from.stop();
+}
+
+void run_consume(job& j, client::connection const& c)
+{
+    auto const handler = [&j, c](client::delivery const& d) {
+        if (!process(j, c, d))
+            throw handler_failure{};
+    };
+    auto const consumer = c.consume(address_of(j), handler, {.receiver = source_of(j)});
+    j.wait_for_stop();
+    consumer.stop();
+    consumer.wait();
+}
+
+void listen_with(job& j, dispatch::dispatcher& on, dispatch::listener listener)
+{
+    auto options = source_of(j);
+    options.credit_window = 0;
+    auto from = on.session().open_receiver(address_of(j), options);
+    auto const kept = j.has("keeps_receiver") ? from : client::receiver{};
+    dispatch::consumer_options how;
+    if (j.has("local"))
+        how.redeliver = dispatch::redelivery::local;
+    auto const consumer = on.register_consumer(std::move(from), how, std::move(listener));
+    on.start();
+    j.wait_for_stop();
+    on.stop(client::default_timeout);
+    on.close();
+    if (kept)
+        close_receiver(j, kept);
+}
+
+void run_dispatcher(job& j, client::connection const& c)
+{
+    if (j.text("action") == "rollback") {
+        dispatch::transacted_session work{c.begin()};
+        listen_with(j, work.incoming(), [&](client::delivery const& d) {
+            j.handle(d.message()) == "accept" ? work.commit() : work.rollback();
+        });
+    } else if (j.text("action") == "recover") {
+        dispatch::dispatcher on{c.begin(), {.mode = dispatch::acknowledge::by_user}};
+        listen_with(j, on, [&](client::delivery const& d) {
+            j.handle(d.message()) == "accept" ? on.acknowledge() : on.recover();
+        });
+    } else {
+        dispatch::dispatcher on{c.begin()};
+        listen_with(j, on, [&](client::delivery const& d) {
+            if (auto const action = j.handle(d.message()); action != "accept")
+                settle(d, action);
+        });
+    }
+}
+
+void run_responder(job& j, client::connection const& c)
+{
+    client::responder::function const serve = [&j](sluice::message const& m) {
+        j.handle(m);
+        return sluice::message{"reply"};
+    };
+    auto const serving = client::responder::open(c.default_session(), address_of(j), serve,
+                                                 {.receiver = source_of(j)});
+    j.wait_for_stop();
+    serving.stop();
+}
+
+sluice::message numbered(job const& j, int n)
+{
+    auto const digits = std::to_string(10'000 + n).substr(1);
+    auto body = '#' + digits + '#';
+    body.resize(static_cast<std::size_t>(j.number("bytes")), 'x');
+    sluice::message m{std::move(body)};
+    if (j.has("key"))
+        m.application_properties = {{"k", digits}};
+    if (j.has("group"))
+        m.properties.group_id = std::to_string(n % 3);
+    if (j.has("priority"))
+        m.header.priority = static_cast<std::uint8_t>(9 - 10 * n / j.number("count"));
+    return m;
+}
+
+void run_send(job& j, client::connection const& c)
+{
+    auto const to = c.open_sender(address_of(j));
+    for (int n = 0; n < j.number("count") && !j.stopped();) {
+        if (to.send(numbered(j, n)).accepted()) {
+            j.report("sent " + std::to_string(n++));
+        } else {
+            j.report("refused");
+            std::this_thread::sleep_for(200ms);
+        }
+    }
+}
+
+void run_pipeline(job& j, client::connection const& c)
+{
+    client::send_pipeline const pipeline{c.open_sender(address_of(j))};
+    std::vector<int> waiting(static_cast<std::size_t>(j.number("count")));
+    std::iota(waiting.begin(), waiting.end(), 0);
+    for (std::uint64_t pushed = 0; !waiting.empty() && !j.stopped();) {
+        for (auto const n : waiting) pipeline.push(numbered(j, n));
+        auto const result = pipeline.flush();
+        std::vector<int> refused;
+        for (auto const n : waiting) {
+            if (std::ranges::count(result.failures, pushed++, &client::failed_send::index) > 0)
+                refused.push_back(n);
+            else
+                j.report("sent " + std::to_string(n));
+        }
+        waiting = std::move(refused);
+        if (!waiting.empty()) {
+            j.report("refused");
+            std::this_thread::sleep_for(200ms);
+        }
+    }
+}
+
+void run(std::shared_ptr<job> const& j, std::string const& entry)
+{
+    std::map<std::string, void (*)(job&, client::connection const&)> const entries{
+        {"receive", run_receive},       {"on_message", run_on_message}, {"consume", run_consume},
+        {"dispatcher", run_dispatcher}, {"responder", run_responder},   {"send", run_send},
+        {"pipeline", run_pipeline}};
+    try {
+        auto const log = [j](client::log_level, std::string_view text) {
+            j->report("log " + std::string{text});
+        };
+        client::container container{{.id = j->text("container"), .log = log}};
+        client::connection_options options{.audit = client::audit_mode::off};
+        if (j->has("reconnect"))
+            options.reconnect.emplace();
+        auto const c = container.connect("amqp://127.0.0.1:" + j->text("port"), options);
+        entries.at(entry)(*j, c);
+        c.close();
+    } catch (std::exception const& e) {
+        j->report(std::string{"error "} + e.what());
+    }
+    j->report("end");
+}
+
+}  // namespace
+
+int main()
+{
+    std::cin.tie(nullptr);
+    std::map<std::string, std::shared_ptr<job>> jobs;
+    std::list<std::future<void>> running;
+    for (std::string line; std::getline(std::cin, line);) {
+        std::istringstream words{line};
+        std::string id, entry;
+        words >> id >> entry;
+        if (entry == "stop") {
+            jobs.at(id)->stop();
+            continue;
+        }
+        running.remove_if([](auto& f) { return f.wait_for(0s) == std::future_status::ready; });
+        jobs[id] = std::make_shared<job>(id, words);
+        running.push_back(std::async(std::launch::async, run, jobs[id], entry));
+    }
+    for (auto const& each : jobs) each.second->stop();
+}
