@@ -11,7 +11,7 @@ if(TARGET sluice_command)
         sluice_add_interop_test(soak.queues.${broker} SOAK BROKER ${broker} TIMEOUT 3600 COMMAND ${compare} --all)
         list(APPEND queue_tests interop.queues.${broker} interop.soak.queues.${broker})
     endforeach()
-    # The tests that they wait for build Proton in the same folder.
+    # The tests that they wait for build Proton and JMS in the same folder.
     set_tests_properties(${queue_tests} PROPERTIES ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>
-        DEPENDS "interop.pairing.proton-python.start;interop.audit_client.python")
+        DEPENDS "interop.pairing.proton-python.start;interop.audit_client.python;interop.requests.build_jms")
 endif()
