@@ -314,6 +314,20 @@ TEST_F(ArtemisQueue, AnEndIsAnsweredRightAfterAReceiverHasLeftItsPrefetch)
     }
 }
 
+TEST_F(ArtemisQueue, AnEndIsAnsweredRightAfterADispatcherHasClosed)
+{
+    fill(0, 150);
+    for (int round = 0; round < 20; ++round) {
+        auto const session = connection.begin();
+        dispatch::dispatcher d{session};
+        auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)));
+        d.start();
+        EXPECT_TRUE(consumer.receive(30s));
+        d.close();
+        ASSERT_NO_THROW(session.end());
+    }
+}
+
 TEST_F(ArtemisQueue, LocalRedeliveryLosesNoLastValue)
 {
     declare_last_value();

@@ -73,6 +73,14 @@ TEST(LinkEnd, ASessionEndDetachesAReceiverOnlyToProtectItsMessages)
     EXPECT_EQ(plan(counts_failures), "release closing detach waits");
 }
 
+TEST(LinkEnd, ASessionEndWaitsForAReceiversDetachWhereThePeerCouldHang)
+{
+    peer_profile const fragile{.fails_on_end_with_detach = true};
+    end_facts const link{.phase = phase::open, .is_receiver = true, .has_engine_link = true};
+    EXPECT_EQ(text_of(plan_end(end_cause::session_end, link, fragile)),
+              "release closing close waits");
+}
+
 /// @returns the number of the promise that the plan breaks, or 0
 int broken_promise(end_cause cause, end_facts const& link, peer_profile const& peer)
 {

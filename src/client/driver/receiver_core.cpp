@@ -171,6 +171,8 @@ std::string receiver_core::remote_address(engine::link const& l) const
 void receiver_core::on_attached()
 {
     source_.update_profile();
+    if (core().profile().fails_on_end_with_detach && comes_back() && closes())
+        return end_for(end_cause::session_end);  // The end has waited for this attach.
     auto const& a = engine()->remote_attach();
     auto const resumed =
         comes_back() ? unsettled_.reconcile(unsettled_reader{a.unsettled, a.incomplete_unsettled})
@@ -795,6 +797,10 @@ void receiver_core::drop_stale_for_handler()
 /// after the link has gone. stop() does not wait for it, because its caller may be the committer.
 void receiver_core::close_if_done()
 {
+    // Such a peer also hangs if a detach or an end arrives together with the attach.
+    if (core().profile().fails_on_end_with_detach && phase() == detail::phase::recovering
+        && unanswered_attach())
+        return;
     auto const was_stopped = failure() != nullptr;
     auto const cannot_send_outcomes = was_stopped && away() && unsettled_.all_have_outcomes();
     if (cannot_send_outcomes

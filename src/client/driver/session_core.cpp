@@ -349,7 +349,11 @@ bool session_core::awaits_detach() const noexcept
     auto const& peer = connection_->profile();
     return (peer.drops_frames_at_end || peer.fails_on_end_with_detach)
            && std::ranges::any_of(links_, [&](auto const& l) {
-                  return l->closing() && (peer.drops_frames_at_end || l->as_receiver());
+                  if (peer.drops_frames_at_end)
+                      return l->closing();
+                  auto const is_reattaching =
+                      l->phase() == detail::phase::recovering && l->unanswered_attach();
+                  return l->as_receiver() && (l->closing() || is_reattaching);
               });
 }
 
