@@ -46,6 +46,9 @@ function(sluice_unite target files_max)
     if(lto AND (files_max EQUAL 0 OR files_max GREATER 28))
         set(files_max 28)
     endif()
+    if(lto)  # By default, g++ lets its heap double between two garbage collections.
+        target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-expand=25>)
+    endif()
     set_target_properties(${target} PROPERTIES UNITY_BUILD ${SLUICE_UNITY} UNITY_BUILD_BATCH_SIZE ${files_max})
     # A unit names its files by their whole paths. Without those in __FILE__, ccache serves a clone in another folder.
     if(NOT MSVC)
