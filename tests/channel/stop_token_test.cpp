@@ -41,6 +41,13 @@ TEST_P(ChannelStopToken, WithdrawsACallThatWaits)
              [&](auto const& stop) { c.recv_ack(1h, stop); },
              [&](auto const& stop) { sluice::select(on_recv(c)).wait(stop); },
              [&](auto const& stop) {
+                 sluice::select(on_recv(c))(sluice::client::until_stopped{stop});
+             },
+             [&](auto const& stop) {
+                 sluice::select(std::vector<any_case>{on_send(c, 1)})(
+                     sluice::client::until_stopped{stop});
+             },
+             [&](auto const& stop) {
                  sluice::select(std::vector<any_case>{on_send(c, 1)}).wait(stop);
              }}) {
         EXPECT_EQ(stopped(c, call), error::operation_aborted);

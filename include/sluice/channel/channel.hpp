@@ -331,8 +331,7 @@ private:
     struct next_value {
         basic_channel of;
         milliseconds timeout;
-        template <
-            boost::asio::completion_token_for<void(client::error_code, std::optional<T>)> Token>
+        template <detail::token_for<void(client::error_code, std::optional<T>)> Token>
         auto operator()(Token&& token) const
         {
             return of.async_recv(timeout, std::forward<Token>(token));

@@ -95,6 +95,10 @@ auto call(client::executor const&, blocking, Start start, Convert convert)
     return detail::wait(std::move(start), std::move(convert));
 }
 
+template <class Token, class Signature>
+concept token_for = std::same_as<std::remove_cvref_t<Token>, client::until_stopped>
+                    || boost::asio::completion_token_for<Token, Signature>;
+
 #ifdef __cpp_lib_jthread
 using client::detail::stop_token;
 using client::detail::until_stopped;
