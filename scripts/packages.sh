@@ -11,19 +11,11 @@ has_apt() { has apt-get && has dpkg-query; }
 is_installed() { [[ $(dpkg-query -W -f='${db:Status-Status} ' "$1" 2>/dev/null) =~ (^| )installed ]]; }
 is_offered() { [[ $(LC_ALL=C apt-cache policy "$1" 2>/dev/null) =~ Candidate:\ [0-9] ]]; }
 
-# as_root WHAT COMMAND...: runs the command, which installs WHAT, with sudo if necessary.
-as_root() {
-    local what=$1 with=()
-    shift
-    if [ "$(id -u)" != 0 ]; then
-        has sudo || die "missing $what: no sudo here, so install it as root"
-        with=(sudo)
-    fi
-    "${with[@]}" "$@"
-}
+can_install() { has_apt && { [ "$(id -u)" = 0 ] || has sudo; }; }
+as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
 
-update_lists() {  # what is missing
-    [ -n "${lists_updated:-}" ] || as_root "$1" apt-get update -qq >&2 ||
+update_lists() {
+    [ -n "${lists_updated:-}" ] || ! can_install || as_root apt-get update -qq >&2 ||
         say "apt-get update failed; using the package lists that are there"
     lists_updated=yes
 }
@@ -78,7 +70,7 @@ is_usable() {
         cmake)                    is_at_least 3.25 cmake --version ;;
         python3)                  is_at_least 3.11 python3 --version ;;
         clang-CLANG | libclang-*) installed_clang ;;
-        clang-*-CLANG)            clang_tool "${1%-CLANG}" ;;
+        clang-*-CLANG)            is_at_least $clang_min "$(clang_tool "${1%-CLANG}")" --version ;;
         llvm-CLANG)               clang_tool llvm-symbolizer ;;
         lld-CLANG)                clang_tool ld.lld ;;
         libc++*)                  "$(clang_tool clang++)" -stdlib=libc++ -E -x c++ -include version /dev/null ;;
@@ -116,7 +108,7 @@ is_usable() {
 }
 
 # Toolchains are often installed without apt, and their versions matter.
-is_toolchain() { [[ $1 =~ ^(boost|jdk|g\+\+|cmake|maven|nodejs|npm|golang-go)$ ]]; }
+is_toolchain() { [[ $1 =~ ^(boost|jdk|g\+\+|cmake|python3|maven|nodejs|npm|golang-go)$ ]]; }
 
 is_present() {
     if is_toolchain "$1" || ! has_apt; then
@@ -147,7 +139,7 @@ describe() {
         case $name in
             boost)      name="the headers of Boost 1.$boost_minor_min or later" ;;
             jdk)        name="a JDK, $jdk_min or later (in JAVA_HOME, if that is set)" ;;
-            g++)        name='g++ 12 or later' ;;
+            g++)        name='g++ 12 or later, as the command g++' ;;
             cmake)      name='CMake 3.25 or later' ;;
             python3)    name='Python 3.11 or later' ;;
             libssl-dev) name='libssl-dev (OpenSSL 3 or later)' ;;
@@ -173,31 +165,39 @@ report_missing() {
     [ ${#required[@]} = 0 ] || die "install these first (package names are Debian's):$(describe "${required[@]}")"
 }
 
-# need REQUIREMENT...: installs what is missing, or names all that it cannot install and exits.
-# It downloads nothing if everything is present.
-need() {
-    local name package missing=() packages=() unavailable=() too_old=()
+# install_offered REQUIREMENT...: installs nothing if apt lacks one that is required.
+install_offered() {
+    local name package packages=() unavailable=()
     for name; do
-        [[ " ${missing[*]} " = *" $name "* ]] || is_present "$name" || missing+=("$name")
-    done
-    [ ${#missing[@]} != 0 ] || return 0
-    ! has_apt || update_lists "${missing[*]/-CLANG/}"
-    for name in "${missing[@]}"; do
-        if has_apt && package=$(package_for "$name"); then
+        # If the lists have Boost, they are complete enough to give up on an optional package.
+        if is_optional "$name" && is_offered libboost-dev && ! package_for "$name" >/dev/null; then continue; fi
+        update_lists
+        if package=$(package_for "$name"); then
             packages+=("$package")
         else
-            is_usable "$name" || unavailable+=("$name")
+            is_optional "$name" || is_usable "$name" || unavailable+=("$name")
         fi
     done
     report_missing "${unavailable[@]}"
     [ ${#packages[@]} != 0 ] || return 0
     say "installing ${packages[*]}"
-    as_root "${packages[*]}" env DEBIAN_FRONTEND=noninteractive \
-        apt-get install -y -qq --no-install-recommends "${packages[@]}" >&2 ||
-        die "apt-get could not install ${packages[*]}"
+    # Without --no-remove, apt would remove another version of Boost and all that depends on it.
+    as_root env DEBIAN_FRONTEND=noninteractive \
+        apt-get install -y -qq --no-remove --no-install-recommends "${packages[@]}" >&2 ||
+        say "could not install them; to see why or to replace packages, run: apt-get install ${packages[*]}"
     hash -r
-    for name in "${missing[@]}"; do
-        ! is_toolchain "$name" || is_usable "$name" || too_old+=("$name")
+}
+
+# need REQUIREMENT...: installs what is missing, or names all that it cannot install and exits.
+# It downloads nothing if everything is present.
+need() {
+    local name missing=() unusable=()
+    for name; do
+        [[ " ${missing[*]} " = *" $name "* ]] || is_present "$name" || missing+=("$name")
     done
-    report_missing "${too_old[@]}"
+    ! can_install || install_offered "${missing[@]}"
+    for name in "${missing[@]}"; do
+        is_present "$name" || is_usable "$name" || unusable+=("$name")
+    done
+    report_missing "${unusable[@]}"
 }

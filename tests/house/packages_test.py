@@ -53,9 +53,24 @@ class Packages(unittest.TestCase):
         self.assertNotIn('apt-get install', done.stdout)
 
     def test_an_optional_package_need_not_be_offered(self):
-        done = run('need make chromium', APT, OFFERED='make')
+        done = run('need make chromium', {**APT, 'make': ''}, OFFERED='make')
         self.assertEqual(done.returncode, 0)
-        self.assertRegex(done.stdout, r'(?s)skipped:\n  chromium\n.*apt-get install .* make\n')
+        self.assertRegex(done.stdout, r'(?s)apt-get install .* make\n.*skipped:\n  chromium\n')
+
+    def test_without_root_only_unusable_requirements_stop_the_build(self):
+        programs = {**APT, 'id': 'echo 1000', 'ninja': ''}
+        self.assertEqual(run('need ninja-build ccache', programs, OFFERED='ninja-build ccache').returncode, 0)
+        self.assertIn('Boost 1.81 or later', run('need boost', programs).stdout)
+
+    def test_a_failed_installation_matters_only_for_what_is_required(self):
+        for name, status in ('ccache', 0), ('make', 1):
+            self.assertEqual(run(f'need {name}', {**APT, 'apt-get': 'exit 100'}, OFFERED=name).returncode, status)
+
+    def test_no_package_is_removed(self):
+        self.assertIn('--no-remove', run('need make', APT, OFFERED='make').stdout)
+
+    def test_an_optional_package_that_is_not_offered_needs_no_update(self):
+        self.assertNotIn('apt-get', run('need chromium', APT, OFFERED='libboost-dev').stdout)
 
     def test_a_compiler_that_is_too_old_after_the_installation_is_named(self):
         done = run('need g++', {**APT, 'g++': 'echo 11'}, OFFERED='g++')
