@@ -118,6 +118,20 @@ TEST_F(ConsumerService, AReleaseOrModifyHasABackoffAndUsesNoAttempt)
     expect_backoff([](delivery const& d) { d.modify({}); }, "modify()", {.attempts_max = 1});
 }
 
+TEST_F(ConsumerService, MessagesThatTheHandlerReturnsDelayNoOthers)
+{
+    fill("q", 60);
+    auto const skip_the_first_half = [](delivery const& d) {
+        if (number(d) < 30)
+            d.modify({});
+    };
+    // If they counted as an outage, it would wait for hours.
+    auto const consuming = connection.consume("q", skip_the_first_half, {.backoff_max = 1h});
+    await_accepted(consuming, 30);
+    consuming.stop();
+    EXPECT_GE(consuming.status().failed_tries, 30u);
+}
+
 TEST_F(ConsumerService, ARollbackWithoutAnExceptionHasABackoff)
 {
     for (auto const is_explicit : {true, false}) {

@@ -349,7 +349,8 @@ void consumer_policy::count_failure(record& e, custody where, clock_time now)
         {.is_first = past.failures == 0,
          .came_before = e.identity.came_before,
          .is_rollback = where == custody::rolled_back || past.returned,
-         .is_final = where == custody::consumed || where == custody::presettled || is_spent(e)},
+         .is_final = where == custody::consumed || where == custody::presettled || is_spent(e),
+         .is_return = past.returned},
         now);
     if (past.failures++ == 0) {
         past.suspect_since = outage_.latest_event();

@@ -54,6 +54,8 @@ void outage_detector::on_failure(failed_try const& what, clock_time now)
     run_.is_costly |= what.is_rollback || what.is_final;
     if (what.is_first && ++run_.first_failures == 2)  // The first may have blocked the others.
         run_.handover_until = now + unmarked_handover_;
+    if (what.is_return && run_.first_failures < consumer_rules::held_in_outage_max)
+        return;
     if (what.is_first && !is_inherited(what.came_before, now))
         ++run_.new_failures;
     if (what.is_rollback || (what.is_first && is_probing()))

@@ -15,6 +15,8 @@ namespace sluice::client::detail {
 ///     held arrives as one run, which says nothing about the backend. Where that run is
 ///     unmarked, any message may belong to it until the failures have lasted for `retry_for`.
 ///  3. One success ends every delay.
+///  4. Returns on purpose delay no other message until `held_in_outage_max` have failed in a row.
+///     Programs use them to skip messages.
 class outage_detector {
 public:
     enum class health : std::uint8_t {
@@ -26,7 +28,8 @@ public:
         bool is_first = false;  ///< of its message in this consumer
         bool came_before = false;
         bool is_rollback = false;
-        bool is_final = false;  ///< the message has left its queue
+        bool is_final = false;   ///< the message has left its queue
+        bool is_return = false;  ///< the handler gave it back on purpose
     };
 
     explicit outage_detector(consumer_rules const& rules);
