@@ -132,7 +132,8 @@ source_report source_inspector::list() const
         seen.is_whole = seen.is_whole && seen.fingerprints.size() != browser_page;
         seen.may_be_cut = seen.fingerprints.size() >= selector_page || size >= page_bytes_min;
     }
-    return {.ready = seen.fingerprints.size(), .is_estimate = true, .listing = std::move(seen)};
+    auto const ready = seen.fingerprints.size();
+    return {.ready = ready, .is_estimate = true, .listing = std::move(seen)};
 }
 
 /// @param visit returns whether to go on

@@ -4,8 +4,10 @@
 #include <cstdio>
 #include <cstdlib>
 
-void boost::throw_exception(std::exception const&) { std::abort(); }
-void boost::throw_exception(std::exception const&, source_location const&) { std::abort(); }
+namespace boost {
+void throw_exception(std::exception const&) { std::abort(); }
+void throw_exception(std::exception const&, source_location const&) { std::abort(); }
+}  // namespace boost
 
 int main(int argc, char** argv)
 {
