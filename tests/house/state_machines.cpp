@@ -128,13 +128,13 @@ struct machine {
                    + ", \"meaning\": " + in_quotes(s.text) + "}";
         };
         auto const event = [&](named const& e) {
-            return "{\"name\": " + in_quotes(e.name) + ", \"meaning\": " + quoted(e.text) + "}";
+            return "{\"name\": " + in_quotes(e.name) + ", \"meaning\": " + in_quotes(e.text) + "}";
         };
         auto const row = [&](auto const& r) {
             return "{\"from\": " + in_quotes(states[index(r.from)].name)
-                   + ", \"on\": " + in_quotes(events[index(r.on)].name)
-                   + ", \"to\": " + in_quotes(states[index(r.to)].name)
-                   + ", \"action\": " + in_quotes(r.action) + ", \"user\": " + quoted(r.user) + "}";
+                   + ", \"on\": " + in_quotes(events[index(r.on)].name) + ", \"to\": "
+                   + in_quotes(states[index(r.to)].name) + ", \"action\": " + in_quotes(r.action)
+                   + ", \"user\": " + in_quotes(r.user) + "}";
         };
         return "  {\n    \"name\": " + in_quotes(about.name) + ",\n    \"section\": "
                + in_quotes(about.section) + ",\n    \"states\": " + list(states, state)
