@@ -37,7 +37,7 @@ close_action close_sequence::on(close_event event, close_facts const& facts) noe
     std::abort();
 }
 
-/// An error may overtake an orderly close that is under way.
+/// An error may overtake an orderly close that is in flight.
 close_action close_sequence::begin(close_action::manner how, close_facts const& facts) noexcept
 {
     if (state_ >= close_state::lingering)
