@@ -4,7 +4,7 @@
 # A requirement has the name of its Debian package. In a name, CLANG stands for the version of clang.
 # The names boost and jdk stand for any version that is recent enough.
 
-boost_minor_min=81 clang_min=16 jdk_min=17
+boost_minor_min=81 gcc_min=12 clang_min=16 jdk_min=17
 
 has() { command -v "$1" >/dev/null; }
 has_apt() { has apt-get && has dpkg-query; }
@@ -66,7 +66,7 @@ is_usable() {
     case $1 in
         boost) preprocesses "#include <boost/version.hpp>\n#if BOOST_VERSION < 10${boost_minor_min}00\n#error\n#endif" ;;
         jdk)                      is_at_least $jdk_min "${JAVA_HOME:+$JAVA_HOME/bin/}javac" -version ;;
-        g++)                      is_at_least 12 g++ -dumpversion ;;
+        g++)                      is_at_least $gcc_min g++ -dumpversion ;;
         cmake)                    is_at_least 3.25 cmake --version ;;
         python3)                  is_at_least 3.11 python3 --version ;;
         clang-CLANG | libclang-*) installed_clang ;;
@@ -120,14 +120,16 @@ is_present() {
     fi
 }
 
-# package_for REQUIREMENT: fails if apt offers none.
+# package_for REQUIREMENT: fails if apt offers none that would meet it.
 package_for() {
     local version
     case $1 in
         boost)   version=$(offered_version libboost-dev libboost1. -dev $boost_minor_min) &&
                      echo "libboost1.$version-dev" ;;
         jdk)     version=$(offered_version default-jdk-headless openjdk- -jdk-headless $jdk_min) &&
-                     echo "openjdk-$version-jdk-headless" ;;
+                     [[ -z ${JAVA_HOME:-} || $JAVA_HOME = /usr/lib/jvm/* ]] && echo "openjdk-$version-jdk-headless" ;;
+        g++)     [[ ! $(LC_ALL=C apt-cache depends g++) =~ Depends:\ g\+\+-([0-9]+) || ${BASH_REMATCH[1]} -ge $gcc_min ]] &&
+                     is_offered g++ && echo g++ ;;
         *CLANG*) version=$(chosen_clang) && package_for "${1/CLANG/$version}" ;;
         *)       is_offered "$1" && echo "$1" ;;
     esac
@@ -139,7 +141,7 @@ describe() {
         case $name in
             boost)      name="the headers of Boost 1.$boost_minor_min or later" ;;
             jdk)        name="a JDK, $jdk_min or later (in JAVA_HOME, if that is set)" ;;
-            g++)        name='g++ 12 or later, as the command g++' ;;
+            g++)        name="g++ $gcc_min or later, as the command g++" ;;
             cmake)      name='CMake 3.25 or later' ;;
             python3)    name='Python 3.11 or later' ;;
             libssl-dev) name='libssl-dev (OpenSSL 3 or later)' ;;

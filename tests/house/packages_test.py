@@ -77,6 +77,19 @@ class Packages(unittest.TestCase):
         self.assertEqual(done.returncode, 1)
         self.assertIn('g++ 12 or later', done.stdout)
 
+    def test_nothing_is_installed_if_java_home_would_hide_it(self):
+        done = run('need make jdk', APT, OFFERED=f'make {self.OFFERED}', JAVA_HOME='/missing')
+        self.assertEqual(done.returncode, 1)
+        self.assertIn('JAVA_HOME', done.stdout)
+        self.assertNotIn('apt-get install', done.stdout)
+
+    def test_nothing_is_installed_if_the_offered_compiler_is_too_old(self):
+        done = run('need make g++', APT, OFFERED='make g++', DEFAULTS='g++-11')
+        self.assertEqual(done.returncode, 1)
+        self.assertIn('g++ 12 or later', done.stdout)
+        self.assertNotIn('apt-get install', done.stdout)
+        self.assertIn('apt-get install', run('need g++', APT, OFFERED='g++', DEFAULTS='g++-12').stdout)
+
     def test_without_apt_everything_missing_is_named_before_the_build(self):
         done = run('./dev test', {'cmake': 'echo cmake version 3.22.1', 'ninja': '', 'javac': 'echo javac 11.0.2'})
         self.assertEqual(done.returncode, 1)
