@@ -1,6 +1,7 @@
 // The client with default options on brokers with stock settings. Runs under interop/with-broker,
 // in the build folder.
 #include "support/client_rig.hpp"
+#include "support/eventually.hpp"
 #include "support/recorded_log.hpp"
 
 #include <sluice/client/responder.hpp>
@@ -35,13 +36,7 @@ bool rabbitmq4(std::string const& command, std::string const& arguments = {})
                     + arguments);
 }
 
-bool eventually(std::function<bool()> const& holds)
-{
-    for (int i = 0; i < 2'000; ++i, std::this_thread::sleep_for(10ms))
-        if (holds())
-            return true;
-    return false;
-}
+using sluice::test::eventually;
 
 struct AnyBroker : testing::Test {
     message take(std::string const& address) const

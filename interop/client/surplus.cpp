@@ -2,6 +2,7 @@
 // interop/with-broker.
 #include "client/state/peer_profile.hpp"
 #include "support/delay_relay.hpp"
+#include "support/eventually.hpp"
 #include "support/held_thread.hpp"
 
 #include <sluice/client/client.hpp>
@@ -38,13 +39,7 @@ int number_of(client::delivery const& d)
     return std::stoi(std::string{d.message().body_text().value()});
 }
 
-bool eventually(std::function<bool()> const& holds)
-{
-    for (int i = 0; i < 3'000; ++i, std::this_thread::sleep_for(10ms))
-        if (holds())
-            return true;
-    return false;
-}
+using sluice::test::eventually;
 
 struct AnyBrokerSurplus : testing::Test {
     /// A new queue of each kind that the broker has.

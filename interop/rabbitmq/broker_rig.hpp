@@ -1,6 +1,8 @@
 // The broker that interop/with-broker has started, and a client of it.
 #pragma once
 
+#include "support/eventually.hpp"
+
 #include <sluice/client/client.hpp>
 #include <sluice/rabbitmq/rabbitmq.hpp>
 
@@ -41,14 +43,7 @@ inline std::string script(std::string const& command, std::string const& argumen
     return R"("$BROKERS/rabbitmq4/rabbitmq4" )" + command + R"( --dir "$BROKER_DIR" )" + arguments;
 }
 
-inline bool eventually(std::function<bool()> const& holds, clock::duration patience = 60s)
-{
-    for (auto const end = clock::now() + patience; clock::now() < end;
-         std::this_thread::sleep_for(5ms))
-        if (holds())
-            return true;
-    return false;
-}
+using sluice::test::eventually;
 
 inline std::string failure_of(std::function<void()> const& call)
 {

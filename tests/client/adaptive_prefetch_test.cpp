@@ -46,7 +46,8 @@ TEST_F(AdaptivePrefetch, GrowsBeyondTheSessionWindowOnALongLine)
         largest = std::max(largest, from.counters().prefetch);
         d.accept();
     });
-    eventually([&] { return from.counters().accepted == count; });  // 37 s at 8 for each trip
+    EXPECT_TRUE(
+        eventually([&] { return from.counters().accepted == count; }));  // 37 s at 8 for each trip
     from.close();
     auto const seen = from.counters();
     EXPECT_GT(largest, 8u);
@@ -59,7 +60,7 @@ TEST_F(AdaptivePrefetch, RequestsNothingAheadBeforeItHasMeasuredARate)
     load("q", 100);
     auto const from = session.open_receiver("q", adaptive());
     from.receive(10s).accept();
-    eventually([&] { return length("q") == 99; });
+    EXPECT_TRUE(eventually([&] { return length("q") == 99; }));
     from.drain();
     EXPECT_EQ(from.counters().messages, 1u);
 }
@@ -70,17 +71,17 @@ TEST_F(AdaptivePrefetch, FeedsAnApplicationThatHoldsItsDeliveries)
     std::vector<client::delivery> held;
     auto const from = session.open_receiver("q", adaptive());
     while (held.size() < 300) held.push_back(from.receive(10s));
-    eventually([&] {
+    EXPECT_TRUE(eventually([&] {
         while (auto d = held.size() < 600 ? from.try_receive() : client::delivery{})
             held.push_back(std::move(d));
         return held.size() == 600;
-    });
+    }));
     std::atomic<std::size_t> count{0};
     from.on_message([&](client::delivery d) {
         held.push_back(std::move(d));
         count = held.size();
     });
-    eventually([&] { return count == 900; });
+    EXPECT_TRUE(eventually([&] { return count == 900; }));
     from.close();
     EXPECT_EQ(from.counters().messages, 900u);
 }
@@ -182,7 +183,7 @@ TEST_F(AdaptivePrefetch, GoesOnAfterAReconnect)
         if (++calls % 100 == 0 && calls < 400)
             line.reset_all();
     });
-    eventually([&] { return length("q") == 0; });
+    EXPECT_TRUE(eventually([&] { return length("q") == 0; }));
     from.close();
     EXPECT_GE(calls, 400);
 }

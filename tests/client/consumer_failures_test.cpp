@@ -47,7 +47,7 @@ struct ConsumerFailures : testing::Test, node_rig {
     }
     void finish(client::consumer const& consuming) const
     {
-        eventually([&] { return length("q") == 0; });
+        EXPECT_TRUE(eventually([&] { return length("q") == 0; }));
         consuming.stop();
     }
 
@@ -96,7 +96,7 @@ TEST_F(ConsumerFailures, AnOutageStallsItAtItsLimitAndCostsNoDelivery)
     };
     auto const consuming = connection.consume("q", handle, {.retry_for = 0ms, .backoff_max = 1ms});
     for (std::size_t held = 64; held <= 1'024; held += 64)
-        eventually([&] { return consuming.status().set_aside >= held; });
+        EXPECT_TRUE(eventually([&] { return consuming.status().set_aside >= held; }));
     EXPECT_THAT(log.wait_for("stalled"), HasSubstr("order-0."));
     auto const state = consuming.status();
     EXPECT_TRUE(state.stalled);
@@ -115,8 +115,9 @@ TEST_F(ConsumerFailures, FailedMessagesCountAgainstALimitInBytes)
     client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms};
     options.receiver.prefetch_bytes_max = 80'000;
     auto const consuming = consume_unless_down(options);
-    eventually([&] { return consuming.status().set_aside >= 8; });
-    eventually([&] { return consuming.status().stalled && consuming.status().failed_tries > 100; });
+    EXPECT_TRUE(eventually([&] { return consuming.status().set_aside >= 8; }));
+    EXPECT_TRUE(eventually(
+        [&] { return consuming.status().stalled && consuming.status().failed_tries > 100; }));
     EXPECT_EQ(consuming.status().set_aside, 8u);
     EXPECT_LE(consuming.counters().unsettled, 17u);
     consuming.stop();
@@ -131,7 +132,8 @@ TEST_F(ConsumerFailures, ARejectionByTheHandlerIsNoSignThatAnOutageIsOver)
                       : fail_if(down);
     };
     auto const consuming = connection.consume("q", handle, {.retry_for = 0ms, .backoff_max = 1ms});
-    eventually([&] { return length("dead") >= 39 && consuming.status().failed_tries > 50; });
+    EXPECT_TRUE(
+        eventually([&] { return length("dead") >= 39 && consuming.status().failed_tries > 50; }));
     down = false;
     finish(consuming);
     EXPECT_EQ(consuming.counters().accepted, 1u);
@@ -187,7 +189,7 @@ TEST_F(ConsumerFailures, AFailedMessageIsNotPassedIfItsSourceDoesNotRedeliver)
     };
     auto const consuming = connection.consume("q", handle, options);
     EXPECT_THAT(log.wait_for("does not redeliver"), HasSubstr("order-1."));
-    eventually([&] { return consuming.counters().accepted == 5; });
+    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 5; }));
     consuming.stop();
     EXPECT_EQ(handled, "01234");
 }
@@ -217,7 +219,7 @@ TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
     auto const consuming = connection.consume(
         "q", handle,
         {.concurrency = 4, .retry_for = 0ms, .backoff_max = 2ms, .ordered_groups = true});
-    eventually([&] { return consuming.counters().accepted == 17; });
+    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 17; }));
     EXPECT_THAT(log.wait_for("group is stalled"), HasSubstr("order-1."));
     EXPECT_EQ(consuming.status().waiting_for_group, 6u);
     down = false;
@@ -244,9 +246,9 @@ TEST_F(ConsumerFailures, APauseKeepsItsMessagesAndStartsNoTry)
     limit_deliveries(1);
     fill("q", 10);
     auto const consuming = consume_unless_down({.retry_for = 0ms, .backoff_max = 1ms});
-    eventually([&] { return consuming.status().set_aside > 2; });
+    EXPECT_TRUE(eventually([&] { return consuming.status().set_aside > 2; }));
     consuming.pause();
-    eventually([&] { return consuming.status().running == 0; });
+    EXPECT_TRUE(eventually([&] { return consuming.status().running == 0; }));
     down = false;
     std::this_thread::sleep_for(50ms);
     EXPECT_TRUE(consuming.status().paused);
@@ -260,7 +262,7 @@ TEST_F(ConsumerFailures, APausedConsumerEndsWithItsLink)
 {
     fill("q", 3);
     auto const consuming = consume_unless_down({});
-    eventually([&] { return consuming.status().retrying == 1; });
+    EXPECT_TRUE(eventually([&] { return consuming.status().retrying == 1; }));
     consuming.pause();
     std::ignore = broker.remove("q");
     EXPECT_EQ(consuming.ended().next(20s).value()->code, error::link_detached_by_peer);
@@ -273,9 +275,9 @@ TEST_F(ConsumerFailures, ABrokenInstanceLeavesUntriedMessagesToOthers)
     auto const distant = container->connect("amqp://127.0.0.1:" + std::to_string(relay.port()));
     auto const broken = distant.consume("q", [](delivery const& d) { fail_if(number(d) >= 500); },
                                         {.concurrency = 2});
-    eventually([&] { return broken.status().failed_tries > 0; });
+    EXPECT_TRUE(eventually([&] { return broken.status().failed_tries > 0; }));
     auto const healthy = connection.consume("q", [](delivery const&) {});
-    eventually([&] { return length("q") <= 30; });
+    EXPECT_TRUE(eventually([&] { return length("q") <= 30; }));
     EXPECT_EQ(broken.counters().modified, 0u);
     distant.close();
 }
@@ -293,10 +295,10 @@ TEST_F(ConsumerFailures, BusyConsumersLeaveAThreadToAnother)
     client::consumer_options const options{.concurrency = 5, .adaptive_prefetch = false};
     std::array const busy{connection.consume("q", endless, options),
                           connection.consume("q", endless, options)};
-    eventually([&] { return running == 6; });
+    EXPECT_TRUE(eventually([&] { return running == 6; }));
     fill("other", 1);
     auto const third = connection.consume("other", [](delivery const&) {});
-    eventually([&] { return third.counters().accepted == 1; });
+    EXPECT_TRUE(eventually([&] { return third.counters().accepted == 1; }));
     EXPECT_THAT(log.wait_for("take turns"), HasSubstr("handler_threads_max"));
     for (auto const& each : busy) each.stop();
 }

@@ -37,7 +37,7 @@ struct ConsumerService : testing::Test, node_rig {
     static void await_accepted(client::consumer const& consuming, std::uint64_t count)
     {
         for (std::uint64_t seen = 0; seen < count; seen = consuming.counters().accepted)
-            eventually([&] { return consuming.counters().accepted > seen; });
+            EXPECT_TRUE(eventually([&] { return consuming.counters().accepted > seen; }));
     }
     /// The handler fails twice by `fail`. A slow machine only lengthens the backoff.
     void expect_backoff(std::function<void(delivery const&)> const& fail, char const* logged,
@@ -51,7 +51,7 @@ struct ConsumerService : testing::Test, node_rig {
                 fail(d);
         };
         auto const consuming = connection.consume("q", handle, options);
-        eventually([&] { return length("q") == 0; });
+        EXPECT_TRUE(eventually([&] { return length("q") == 0; }));
         consuming.stop();
         ASSERT_EQ(tries.size(), 3u);
         EXPECT_GE(tries[2] - tries[1], 190ms);
@@ -156,7 +156,7 @@ TEST_F(ConsumerService, ARollbackIsAFailureOfEachMessageOfItsBatch)
         if (tries == 3)
             batch.rollback();
     });
-    eventually([&] { return length("q") == 0; });
+    EXPECT_TRUE(eventually([&] { return length("q") == 0; }));
     consuming.stop();
     EXPECT_EQ(consuming.status().failed_tries, 3u);
 }
@@ -177,7 +177,7 @@ TEST_F(ConsumerService, AGroupGoesOnIfItsHandlerThrowsAfterTheCommit)
     };
     auto const consuming =
         connection.consume("q", handle, {.retry_for = 1h, .ordered_groups = true});
-    eventually([&] { return length("q") == 0; });
+    EXPECT_TRUE(eventually([&] { return length("q") == 0; }));
     consuming.stop();
     EXPECT_THAT(log.wait_for("message a:"), HasSubstr("it had settled the message"));
 }
@@ -191,11 +191,11 @@ TEST_F(ConsumerService, AGroupKeepsItsOrderIfTheRedeliveryOvertakesItsHandler)
             tried += std::to_string(number(d));
             if (tried.size() > 1)
                 return;
-            eventually([&] { return consuming.status().waiting_for_group == 2; });
+            EXPECT_TRUE(eventually([&] { return consuming.status().waiting_for_group == 2; }));
             auto const transaction = session.begin_transaction();
             transaction.accept(d);
             transaction.rollback();
-            eventually([&] { return consuming.status().waiting_for_group == 3; });
+            EXPECT_TRUE(eventually([&] { return consuming.status().waiting_for_group == 3; }));
         };
         consuming = connection.consume(
             "q", handle, {.concurrency = 4, .attempts_max = attempts_max, .ordered_groups = true});
@@ -205,7 +205,7 @@ TEST_F(ConsumerService, AGroupKeepsItsOrderIfTheRedeliveryOvertakesItsHandler)
             m.properties.group_id = "g";
             to.send(m).or_throw();
         }
-        eventually([&] { return length("q") == 0; });
+        EXPECT_TRUE(eventually([&] { return length("q") == 0; }));
         consuming.stop();
         EXPECT_EQ(tried, attempts_max == 0 ? "0012" : "012");
     }
@@ -215,17 +215,17 @@ TEST_F(ConsumerService, IsStalledOnlyWhenNothingHasSucceededForTheRetryTime)
 {
     fill("q", 3);
     auto const patient = fail_every_second({.retry_for = 1h, .backoff_max = 1ms});
-    eventually([&] { return patient.status().failed_tries > 2; });
+    EXPECT_TRUE(eventually([&] { return patient.status().failed_tries > 2; }));
     EXPECT_FALSE(patient.status().stalled);
     patient.stop();
 
     auto const broken =
         connection.consume("q", [&](delivery const&) { fail_if(down); },
                            {.concurrency = 4, .retry_for = 5ms, .backoff_max = 1ms});
-    eventually([&] { return broken.status().stalled; });
+    EXPECT_TRUE(eventually([&] { return broken.status().stalled; }));
     down = false;
     await_accepted(broken, 3);
-    eventually([&] { return !broken.status().stalled; });
+    EXPECT_TRUE(eventually([&] { return !broken.status().stalled; }));
     broken.stop();
 }
 
@@ -234,7 +234,7 @@ TEST_F(ConsumerService, TheRetriesOfOneDoNotHideTheFirstFailureOfAnother)
     fill("q", 1);
     fill("other", 1);
     auto const noisy = fail_every_second({.backoff_max = 1ms});
-    eventually([&] { return noisy.status().failed_tries > 30; });
+    EXPECT_TRUE(eventually([&] { return noisy.status().failed_tries > 30; }));
     auto const other = connection.consume("other", [first = true](delivery const&) mutable {
         if (std::exchange(first, false))
             throw std::runtime_error{"a rare fault"};

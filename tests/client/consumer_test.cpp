@@ -36,7 +36,7 @@ struct overlap {
 struct Consumer : testing::Test, node_rig {
     void await_empty(std::string const& address = "q") const
     {
-        eventually([&] { return length(address) == 0; });
+        EXPECT_TRUE(eventually([&] { return length(address) == 0; }));
     }
     static asio::awaitable<void> run_until(overlap& calls, std::atomic<bool> const& may_end)
     {
@@ -78,7 +78,7 @@ TEST_F(Consumer, RunsSoManyFunctionsAtOnceAndBlocksNoOtherHandler)
         calls.leave();
     };
     auto const consuming = connection.consume("q", blocked, {.concurrency = 8});
-    eventually([&] { return calls.running == 8; });
+    EXPECT_TRUE(eventually([&] { return calls.running == 8; }));
     prefetched("other", 1).on_message([&](delivery const& d) {
         d.accept();
         go.count_down();
@@ -96,7 +96,7 @@ TEST_F(Consumer, RunsSoManyCoroutinesAtOnce)
     std::atomic<bool> may_end{false};
     auto const consuming = connection.consume(
         "q", [&](delivery const&) { return run_until(calls, may_end); }, {.concurrency = 4});
-    eventually([&] { return calls.running == 4; });
+    EXPECT_TRUE(eventually([&] { return calls.running == 4; }));
     may_end = true;
     await_empty();
     consuming.stop();
@@ -131,7 +131,7 @@ TEST_F(Consumer, LetsOtherMessagesPassAPoisonMessage)
     };
     auto const consuming =
         connection.consume("q", picky, {.retry_for = 100ms, .backoff_max = 20ms});
-    eventually([&] { return length("q") == 1 && consuming.counters().modified >= 2; });
+    EXPECT_TRUE(eventually([&] { return length("q") == 1 && consuming.counters().modified >= 2; }));
     consuming.stop();
     EXPECT_EQ(consuming.counters().accepted, 19u);
     EXPECT_GE(session.open_receiver("q").receive(10s).message().header.delivery_count, 2u);
@@ -190,7 +190,7 @@ TEST_F(ConsumerOnTheWire, DoesNotMakeServiceBusDeferAMessageThatExpiredWhilePref
     brief.message_annotations["x-opt-locked-until"] = timestamp{1};
     deliver(encoded(brief), [&](delivery const&) { ++calls; },
             {.skip_expired = true, .adaptive_prefetch = false});
-    node_rig::eventually([&] { return consuming.counters().messages == 1; });
+    EXPECT_TRUE(eventually([&] { return consuming.counters().messages == 1; }));
     sleep_for(5ms);  // Any longer time has the same result.
     consuming.resume();
     auto const settled = rig.peer.skip_to<disposition>();
@@ -217,7 +217,7 @@ TEST_F(Consumer, IsWaitedForByItsStopAndByTheCloseOfItsConnection)
         auto const own = container->connect(url);
         auto const consuming = variant < 2 ? own.consume(address, function, {.concurrency = 2})
                                            : own.consume(address, coroutine, {.concurrency = 2});
-        eventually([&] { return calls.running == 2; });
+        EXPECT_TRUE(eventually([&] { return calls.running == 2; }));
         auto closed = variant % 2 == 0 ? consuming.async_stop(60s, asio::use_future)
                                        : own.async_close(asio::use_future);
         EXPECT_EQ(closed.wait_for(50ms), std::future_status::timeout);
@@ -240,13 +240,13 @@ TEST_F(Consumer, MayBeStoppedByItsOwnHandler)
     fill("q", 5);
     opened.set_value(connection.consume("q", stopping));
     EXPECT_TRUE(self.get().ended().next(20s));
-    eventually([&] { return length("q") == 4; });
+    EXPECT_TRUE(eventually([&] { return length("q") == 4; }));
 
     std::promise<client::consumer> second;
     auto const other = second.get_future().share();
     second.set_value(connection.consume("q", [&](delivery const&) { other.get().stop(60s); }));
     EXPECT_TRUE(other.get().ended().next(20s));
-    eventually([&] { return length("q") == 3; });
+    EXPECT_TRUE(eventually([&] { return length("q") == 3; }));
 }
 
 TEST_F(Consumer, ReturnsAMessageThatWaitsForARetryWhenItsLastHandleGoes)
@@ -257,10 +257,10 @@ TEST_F(Consumer, ReturnsAMessageThatWaitsForARetryWhenItsLastHandleGoes)
         ++*witness;
         throw std::runtime_error{"not now"};
     });
-    eventually([&] { return *witness > 0; });
+    EXPECT_TRUE(eventually([&] { return *witness > 0; }));
     consuming = {};
     EXPECT_EQ(text(session.open_receiver("q").receive(10s)), "0");
-    eventually([&] { return witness.use_count() == 1; });
+    EXPECT_TRUE(eventually([&] { return witness.use_count() == 1; }));
 }
 
 TEST_F(Consumer, ReportsWhyItEnded)

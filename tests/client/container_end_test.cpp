@@ -29,7 +29,7 @@ TEST(ContainerEnd, AbortsTheRequestsOfOtherThreads)
                             return e.code();
                     }
             });
-        node_rig::eventually([&] { return asking.counters().requests >= 4; });
+        EXPECT_TRUE(eventually([&] { return asking.counters().requests >= 4; }));
         rig.container.reset();
         for (auto& c : callers) EXPECT_EQ(get(c), error::operation_aborted);
     }
@@ -118,7 +118,7 @@ TEST(ContainerEnd, MayOverlapCallsThatOtherThreadsStart)
                     from.async_receive(
                         0ms, [witness](error_code, client::delivery const&) { ++*witness; });
             });
-            node_rig::eventually([&] { return *witness > 0; });
+            EXPECT_TRUE(eventually([&] { return *witness > 0; }));
             rig.container.reset();
             destroyed = true;
             get(caller);
@@ -226,7 +226,7 @@ TEST_F(DirectMode, WorksOnAContextWithSeveralThreads)
     client::send_pipeline const to{rig.session.open_sender("q")};
     for (int i = 0; i < count; ++i) to.push(std::to_string(i));
     to.flush().or_throw();
-    node_rig::eventually([&] { return from.counters().accepted == count; });
+    EXPECT_TRUE(eventually([&] { return from.counters().accepted == count; }));
     rig.connection.close();
     EXPECT_EQ(in_order, count);
 }
@@ -252,7 +252,7 @@ TEST_F(DirectMode, GoesOnAfterAnExceptionHasLeftRun)
             throw std::runtime_error{"the first fails"};
     });
     rig.fill("q", 3);
-    node_rig::eventually([&] { return calls == 3; });
+    EXPECT_TRUE(eventually([&] { return calls == 3; }));
     rig.connection.close();
     EXPECT_EQ(escaped, 1);
 }

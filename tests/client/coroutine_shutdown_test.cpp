@@ -28,7 +28,7 @@ struct CoroutineShutdown : testing::Test, node_rig {
         consuming =
             connection.consume("q", [this, stops](client::delivery const&) { return work(stops); });
         fill("q", 1);
-        eventually([&] { return running.load(); });
+        EXPECT_TRUE(eventually([&] { return running.load(); }));
     }
     void expect_a_wait(std::function<void(std::function<void(error_code)>)> const& close)
     {
@@ -39,7 +39,7 @@ struct CoroutineShutdown : testing::Test, node_rig {
                 closed = true;
             });
         });
-        eventually([&] { return closed && !running; });
+        EXPECT_TRUE(eventually([&] { return closed && !running; }));
     }
 
     std::atomic<bool> running{false}, closing{false}, closed{false};

@@ -23,7 +23,7 @@ TEST(HandlerTurns, ADeliveryThatAHandlerDropsComesBackAfterABackoff)
     auto const from = rig.prefetched("q", 1);
     auto const began = clock::now();
     from.on_message([&](client::delivery const&) { ++calls; });
-    node_rig::eventually([&] { return calls >= 6; });
+    EXPECT_TRUE(eventually([&] { return calls >= 6; }));
     EXPECT_GE(clock::now() - began, 300ms);  // 10 ms, doubled four times
     EXPECT_THAT(rig.log.wait_for("without settling"), testing::HasSubstr("receiver from 'q'"));
     from.close();
@@ -108,7 +108,7 @@ TEST(HandlerTurns, TheLinksOfASessionRunInTheOrderOfArrival)
             burst.insert(burst.end(), frame.begin(), frame.end());
         }
         rig.peer.send_octets(burst);
-        node_rig::eventually([&] { return handled == id; });
+        EXPECT_TRUE(eventually([&] { return handled == id; }));
         in_order = std::ranges::is_sorted(ids);
     }
     EXPECT_TRUE(in_order) << testing::PrintToString(ids);
@@ -121,13 +121,13 @@ TEST(HandlerTurns, ARequestIsAcceptedWhileTheNextOneIsServed)
     node_rig rig;
     auto const asking = client::requester::open(rig.connection.begin(), "prices");
     for (int i = 0; i < 100; ++i) asking.async_request(message{"tea"}, asio::detached);
-    node_rig::eventually([&] { return rig.length("prices") == 100; });
+    EXPECT_TRUE(eventually([&] { return rig.length("prices") == 100; }));
     auto const serving = client::responder::open(rig.session, "prices", [&](message const& m) {
         if (++calls == 21)
             checked.wait();
         return m;
     });
-    node_rig::eventually([&] { return rig.session.counters().received.accepted == 20; });
+    EXPECT_TRUE(eventually([&] { return rig.session.counters().received.accepted == 20; }));
     EXPECT_LE(calls, 21);
     checked.count_down();
     serving.stop();
@@ -149,7 +149,7 @@ TEST(HandlerTurns, ARequestWhoseReplyQueueWasLostInAReconnectSaysSo)
     auto asked = in_background([&] { return asking.request(message{"tea"}, 2s); });
     rig.peer.skip_to<transfer>();
     rig.peer.settle(0, 0);
-    node_rig::eventually([&] { return rig.session.counters().sent.accepted == 1; });
+    EXPECT_TRUE(eventually([&] { return rig.session.counters().sent.accepted == 1; }));
     rig.peer.reset();
     auto const result = get(asked);
     EXPECT_EQ(result.code, error::timed_out);

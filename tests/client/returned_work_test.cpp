@@ -47,7 +47,8 @@ struct ReturnedWork : testing::Test, node_rig {
     {
         auto from = distant.open_receiver("q", options);
         while (from.counters().prefetch < 12) take_next(from);
-        eventually([&] { return from.counters().prefetch <= 2 && from.credit() <= 2; });
+        EXPECT_TRUE(
+            eventually([&] { return from.counters().prefetch <= 2 && from.credit() <= 2; }));
         return from;
     }
 
@@ -62,7 +63,7 @@ TEST_F(ReturnedWork, IdleCreditIsWithdrawnAndTheNextMessageStillComes)
     load();
     auto const from = distant.open_receiver("q", adaptive());
     while (taken < total) take_next(from);
-    eventually([&] { return from.credit() <= 2; });
+    EXPECT_TRUE(eventually([&] { return from.credit() <= 2; }));
     fill("q", 1);
     EXPECT_TRUE(from.receive(20s));
 }
@@ -73,7 +74,7 @@ TEST_F(ReturnedWork, TheSurplusGoesBackInOrderAndDoesNotCountTowardsTheTotal)
     auto options = adaptive(surplus_release::in_order);
     options.prefetch_total = total - 100;
     auto const from = after_a_quick_phase(options);
-    eventually([&] { return from.counters().released > 0; });
+    EXPECT_TRUE(eventually([&] { return from.counters().released > 0; }));
     while (taken < total - 100) take_next(from);
     EXPECT_EQ(get(in_background([&] { from.receive(200ms); })).code, error::timed_out);
 }
@@ -103,9 +104,9 @@ TEST_F(ReturnedWork, AConsumerThatIsStuckInAJobLeavesTheRestToOthers)
         if (++calls == total / 2)
             done.get_future().wait();
     });
-    eventually([&] { return calls == total / 2; });
+    EXPECT_TRUE(eventually([&] { return calls == total / 2; }));
     auto const other = connection.consume("q", [](client::delivery const&) {});
-    eventually([&] { return length("q") <= 3; });
+    EXPECT_TRUE(eventually([&] { return length("q") <= 3; }));
     done.set_value();
     stuck.stop();
 }
@@ -128,7 +129,7 @@ TEST_F(ReturnedWork, AnExcludedDeliveryFreesItsPlaceInTheWindowOnce)
     client::detail::delivery_core::of(first).link->exclude_from_window(first);
     auto const second = from.receive(20s);
     first.accept();
-    eventually([&] { return length("q") == 4; });
+    EXPECT_TRUE(eventually([&] { return length("q") == 4; }));
     from.drain();
     EXPECT_EQ(from.counters().messages, 2u);
 }

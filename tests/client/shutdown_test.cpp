@@ -30,7 +30,7 @@ struct worker {
     }
     void await_start() const
     {
-        node_rig::eventually([this] { return started > 0; });
+        EXPECT_TRUE(eventually([this] { return started > 0; }));
     }
 
     std::chrono::milliseconds time = 200ms;
@@ -144,7 +144,7 @@ TEST(Shutdown, DestroyingTheLastHandleStopsTheHandler)
         dropped.wait();
         d.accept();
     });
-    node_rig::eventually([&] { return calls > 0; });
+    EXPECT_TRUE(eventually([&] { return calls > 0; }));
     from = {};
     dropped.count_down();
     let_handlers_run(rig.session);
@@ -160,9 +160,9 @@ TEST(Shutdown, AHandlerOnATemporaryReceiverRunsUntilItsConnectionCloses)
         ++*witness;
     });
     rig.fill("q", 3);
-    node_rig::eventually([&] { return *witness == 3; });
+    EXPECT_TRUE(eventually([&] { return *witness == 3; }));
     rig.connection.close();
-    node_rig::eventually([&] { return witness.use_count() == 1; });
+    EXPECT_TRUE(eventually([&] { return witness.use_count() == 1; }));
     EXPECT_EQ(rig.length("q"), 0u);
 }
 
@@ -340,10 +340,10 @@ TEST(Shutdown, AResponderServesNothingAfterItsLastHandle)
             dropped.wait();
         return m;
     });
-    node_rig::eventually([&] { return calls == 13; });
+    EXPECT_TRUE(eventually([&] { return calls == 13; }));
     serving = {};
     dropped.count_down();
-    node_rig::eventually([&] { return asking.counters().replies >= 13; });
+    EXPECT_TRUE(eventually([&] { return asking.counters().replies >= 13; }));
     let_handlers_run(rig.session);
     EXPECT_EQ(calls, 13);
 }
@@ -399,9 +399,9 @@ std::string handled_despite(std::function<void(scripted_peer&)> const& end)
     rig.peer.deliver(1, octets("b"));
     rig.peer.deliver(2, octets("c"), true);
     get(started.get_future());
-    node_rig::eventually([&] { return from.counters().messages == 3; });
+    EXPECT_TRUE(eventually([&] { return from.counters().messages == 3; }));
     end(rig.peer);
-    node_rig::eventually([&] { return from.error() != nullptr; });
+    EXPECT_TRUE(eventually([&] { return from.error() != nullptr; }));
     for (int i = 0; i < 3; ++i) let_handlers_run(rig.session);
     return bodies;
 }

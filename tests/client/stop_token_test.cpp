@@ -73,7 +73,7 @@ TEST(StopToken, WithdrawsASendThatWaitsForCredit)
     client_rig rig;
     auto const to = rig.sender();
     EXPECT_EQ(stopped([&](auto stop) { to.send(message{"withdrawn"}, stop); },
-                      [&] { node_rig::eventually([&] { return to.outstanding() == 1; }); }),
+                      [&] { EXPECT_TRUE(eventually([&] { return to.outstanding() == 1; })); }),
               error::operation_aborted);
     rig.peer.grant(2, 0);
     to.async_send(client::encoded_message{octets("next")}, asio::detached);
@@ -130,7 +130,7 @@ TEST(StopToken, EndsARequest)
     auto const asking = client::requester::open(rig.session, "nobody");
     EXPECT_EQ(
         stopped([&](auto stop) { asking.request(message{"tea"}, stop); },
-                [&] { node_rig::eventually([&] { return asking.counters().waiting == 1; }); }),
+                [&] { EXPECT_TRUE(eventually([&] { return asking.counters().waiting == 1; })); }),
         error::operation_aborted);
     EXPECT_EQ(asking.counters().waiting, 0u);
 }

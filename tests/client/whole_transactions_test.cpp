@@ -22,13 +22,13 @@ struct WholeTransaction : testing::Test, node_rig {
     }
     void await_outcomes() const
     {
-        eventually([&] { return full.outstanding() == 0; });
+        EXPECT_TRUE(eventually([&] { return full.outstanding() == 0; }));
         connection.begin().end();  // The turn that counted the outcome is over.
     }
     void expect_rollback()
     {
         EXPECT_EQ(get(in_background([&] { tx.commit(); })).code, error::transaction_rolled_back);
-        eventually([this] { return length("q") == 0; });  // The rollback follows.
+        EXPECT_TRUE(eventually([this] { return length("q") == 0; }));  // The rollback follows.
     }
     void expect_commit()
     {

@@ -16,6 +16,7 @@ namespace sluice::dispatch::shutdown_test {
 namespace {
 
 using namespace std::chrono_literals;
+using test::eventually;
 
 client::receiver_options without_credit()
 {
@@ -38,9 +39,9 @@ struct DispatcherShutdown : testing::Test, test::node_rig {
             ++finished;
         });
         d.start(true);
-        eventually([&] { return d.held() == total; });
+        EXPECT_TRUE(eventually([&] { return d.held() == total; }));
         d.start();
-        eventually([&] { return started > 0; });
+        EXPECT_TRUE(eventually([&] { return started > 0; }));
     }
     void expect_no_listener()
     {
@@ -53,7 +54,8 @@ struct DispatcherShutdown : testing::Test, test::node_rig {
     /// What the listener has finished was accepted, and nothing else.
     void expect_the_rest_in_the_queue()
     {
-        eventually([&] { return std::cmp_equal(broker.read("q")->length, total - finished); });
+        EXPECT_TRUE(
+            eventually([&] { return std::cmp_equal(broker.read("q")->length, total - finished); }));
     }
 
     std::atomic<int> started = 0, finished = 0;
@@ -73,12 +75,12 @@ TEST_F(DispatcherShutdown, CloseAndStopWaitForAListenerAfterTheConnectionIsLost)
         lost.register_consumer(doomed.open_receiver(call, without_credit()), {},
                                [&](client::delivery const&) {
                                    ++started;
-                                   eventually([&] { return ending.load(); });
+                                   EXPECT_TRUE(eventually([&] { return ending.load(); }));
                                    std::this_thread::sleep_for(200ms);
                                    ++finished;
                                });
         lost.start();
-        eventually([&] { return started > finished; });
+        EXPECT_TRUE(eventually([&] { return started > finished; }));
         line.reset_all();
         EXPECT_ANY_THROW(lost.barrier());
         ending = true;
@@ -131,7 +133,7 @@ TEST_F(DispatcherShutdown, ClosingTheConnectionEndsItsListeners)
 TEST_F(DispatcherShutdown, AListenerMayEndItsSession)
 {
     start([this] { session.end(); });
-    eventually([&] { return d.closed(); });
+    EXPECT_TRUE(eventually([&] { return d.closed(); }));
     expect_no_listener();
     EXPECT_EQ(finished, 1);
 }

@@ -1,4 +1,6 @@
 // Requests and replies through a node: dynamic reply addresses and the anonymous relay are its.
+#include "support/eventually.hpp"
+
 #include <sluice/client/client.hpp>
 #include <sluice/client/requester.hpp>
 #include <sluice/client/responder.hpp>
@@ -33,14 +35,6 @@ struct rig {
     }
     client::session session() const { return connection.begin(); }
 };
-
-template <class F>
-void eventually(F holds)
-{
-    auto const until = std::chrono::steady_clock::now() + seconds{10};
-    while (!holds() && std::chrono::steady_clock::now() < until) std::this_thread::yield();
-    EXPECT_TRUE(holds());
-}
 
 message doubled(message const& m) { return message{*m.body_text() + *m.body_text()}; }
 
@@ -101,7 +95,7 @@ TEST(Requests, EndAtTheirDeadlineAndDropTheLateReply)
     auto const service = requester::open(r.session(), "slow");
     EXPECT_EQ(code_of([&] { service.request(message{"x"}, milliseconds{500}); }), error::timed_out);
     kept.get_future().get().reply(message{"late"});
-    eventually([&] { return service.counters().late == 1; });
+    EXPECT_TRUE(eventually([&] { return service.counters().late == 1; }));
     EXPECT_EQ(service.counters().waiting, 0u);
 }
 
@@ -127,7 +121,7 @@ TEST(Requests, CanBeCancelled)
                                             signal.slot(), [&](client::error_code c, message) {
                                                 code.set_value(c);
                                             }));
-    eventually([&] { return service.counters().waiting == 1; });
+    EXPECT_TRUE(eventually([&] { return service.counters().waiting == 1; }));
     signal.emit(boost::asio::cancellation_type::terminal);
     EXPECT_EQ(code.get_future().get(), error::operation_aborted);
     // The next one is served as if nothing had been.
@@ -152,7 +146,8 @@ TEST(Requests, AreRejectedAndNotAskedAgainWhenTheirFunctionThrows)
         EXPECT_EQ(code_of([&] { service.request(message{text}, milliseconds{500}); }),
                   error::timed_out);
     // Before the second is in the queue, it is as empty as after.
-    eventually([&] { return asked == 2 && r.broker.read("angry").value().length == 0; });
+    EXPECT_TRUE(
+        eventually([&] { return asked == 2 && r.broker.read("angry").value().length == 0; }));
 }
 
 TEST(Requests, TakeAReplyWithoutAnIdOnlyOnRequestAndIfItCanBelongToNoOther)
@@ -162,9 +157,10 @@ TEST(Requests, TakeAReplyWithoutAnIdOnlyOnRequestAndIfItCanBelongToNoOther)
     auto const is_matched = [&](requester const& service, std::uint64_t pending) {
         for (std::uint64_t i = 0; i < pending; ++i)
             service.async_request(message{"x"}, [](client::error_code, message const&) {});
-        eventually([&] { return service.counters().waiting == pending; });
+        EXPECT_TRUE(eventually([&] { return service.counters().waiting == pending; }));
         session.open_sender(service.reply_address()).send("no id").or_throw();
-        eventually([&] { return service.counters().replies + service.counters().unrelated == 1; });
+        EXPECT_TRUE(eventually(
+            [&] { return service.counters().replies + service.counters().unrelated == 1; }));
         return service.counters().replies == 1;
     };
     requester_options const lenient{.match_uncorrelated = true};
@@ -194,7 +190,7 @@ TEST(Requests, EndWithTheirConnection)
     rig r;
     auto const service = requester::open(r.session(), "nobody");
     auto waiting = service.async_request(message{"x"}, boost::asio::use_future);
-    eventually([&] { return service.counters().waiting == 1; });
+    EXPECT_TRUE(eventually([&] { return service.counters().waiting == 1; }));
     r.broker.stop();
     EXPECT_TRUE(code_of([&] { waiting.get(); }));
 }

@@ -7,10 +7,11 @@
 
 namespace sluice::test {
 
-/// @returns false if `holds` is still false after a minute
-inline bool eventually(std::function<bool()> const& holds)
+/// @returns false if `holds` is still false after `timeout`
+[[nodiscard]] inline bool eventually(std::function<bool()> const& holds,
+                                     std::chrono::nanoseconds timeout = std::chrono::minutes{1})
 {
-    auto const deadline = std::chrono::steady_clock::now() + std::chrono::minutes{1};
+    auto const deadline = std::chrono::steady_clock::now() + timeout;
     while (!holds()) {
         if (std::chrono::steady_clock::now() > deadline)
             return false;

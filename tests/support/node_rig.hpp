@@ -2,9 +2,12 @@
 #pragma once
 
 #include "support/client_rig.hpp"
+#include "support/eventually.hpp"
 #include "support/recorded_log.hpp"
 
 #include <sluice/node/node.hpp>
+
+#include <gtest/gtest.h>
 
 #include <atomic>
 #include <chrono>
@@ -38,18 +41,8 @@ struct node_rig {
     {
         fill(address, count);
         auto from = session.open_receiver(address, options);
-        eventually([&] { return std::cmp_equal(from.counters().unsettled, count); });
+        EXPECT_TRUE(eventually([&] { return std::cmp_equal(from.counters().unsettled, count); }));
         return from;
-    }
-    /// Ends the test program if `condition` is not true within 20 seconds.
-    static void eventually(std::function<bool()> const& condition)
-    {
-        auto const until = std::chrono::steady_clock::now() + std::chrono::seconds{20};
-        for (; !condition(); std::this_thread::sleep_for(std::chrono::milliseconds{1}))
-            if (std::chrono::steady_clock::now() > until) {
-                std::fputs("a condition has not become true within 20 seconds\n", stderr);
-                std::abort();
-            }
     }
 
     node::node broker;
