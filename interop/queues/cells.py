@@ -219,8 +219,6 @@ KNOWN_WORSE = re.compile('|'.join((
     r'broker-j/non-destructive/recover/dispatcher/',
     # A dispatcher must not detach a receiver that the application still has, so it releases the prefetch.
     r'artemis/(last-value|non-destructive)/close receiver last/',
-    # The consumer holds a rejected message that comes back for `retry_for`, so it reaches the limit later.
-    r'broker-j/delivery limit/reject/consume/',
     # Both clients lose the message if the backlog exceeds their prefetch, which is 100 here and 1,000 in JMS.
     r'artemis/last-value/throw/(receive|on_message|dispatcher)/',
 )))

@@ -303,17 +303,45 @@ TEST(ConsumerDefaults, TakeFewMessagesInSearchOfRollbacksThatGoElsewhere)
     EXPECT_LE(seen.taken_most, 20u);
 }
 
-TEST(ConsumerDefaults, DelayARejectedMessageThatComesAgain)
+TEST(ConsumerDefaults, ReturnARejectedMessageThatComesAgainWithABackoffAndWithoutATry)
 {
     using action = consumer_policy::action;
     for (auto const attempts : {0u, 3u}) {
         consumer_policy policy{{.attempts_max = 3}};
         policy.expect_rejected({.fingerprint = 1}, attempts);
-        client::detail::message_identity const again{.fingerprint = 1, .delivery_count = 1};
-        ASSERT_EQ(policy.next(0s).what, action::take);
-        EXPECT_EQ(policy.on_arrival({.identity = again}, 0s).what, action::wait);
-        EXPECT_EQ(policy.next(29s).what, action::take);
-        EXPECT_EQ(policy.next(30s).what, attempts == 0 ? action::run : action::reject);
+        client::detail::message_identity again{.fingerprint = 1};
+        auto now = 0ms;
+        auto last = action::give_back;
+        while (last == action::give_back && again.delivery_count++ < 100) {
+            ASSERT_EQ(policy.next(now).what, action::take);
+            ASSERT_EQ(policy.on_arrival({.identity = again}, now).what, action::wait);
+            while ((last = policy.next(now).what) == action::take)
+                now = policy.deadline(now).value();
+        }
+        EXPECT_EQ(again.delivery_count, 6u);
+        EXPECT_EQ(now, 30s);
+        EXPECT_EQ(last, attempts == 0 ? action::run : action::reject);
+    }
+}
+
+TEST(ConsumerDefaults, KeepToBackoffMaxIfAReturnUsesNoDelivery)
+{
+    using action = consumer_policy::action;
+    for (auto const is_counted : {false, true}) {
+        consumer_policy policy{{}};
+        client::detail::message_identity same{.fingerprint = 1, .has_id = true};
+        auto now = 0ms;
+        for (int i = 0; i < 10; ++i) {
+            ASSERT_EQ(policy.next(now).what, action::take);
+            auto step = policy.on_arrival({.identity = same}, now);
+            while (step.what != action::run) {
+                now = policy.deadline(now).value();
+                step = policy.next(now);
+            }
+            policy.on_failure(step.message, same, consumer_policy::custody::returned, now, 0);
+            same.came_before = is_counted;
+        }
+        EXPECT_TRUE(is_counted ? now > 20min : now < 10 * 5s) << now.count();
     }
 }
 

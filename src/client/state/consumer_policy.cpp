@@ -77,7 +77,7 @@ std::optional<consumer_policy::step> consumer_policy::next_return(clock_time now
             continue;
         }
         --returns_allowed_;
-        if (!std::exchange(e.past.rejected, false)) {
+        if (now < e.past.rejected_until || !std::exchange(e.past.rejected, false)) {
             memory_.remember(e.identity, e.past);
             remove(message, now);
             return step{action::give_back, message};
@@ -183,7 +183,11 @@ consumer_policy::step consumer_policy::on_arrival(arrival const& message, clock_
     if (e.past.rejected) {
         if (auto const successor = held_.leave_group(made))
             schedule(*successor, now);
-        held_.move_to(made, stage::returning, now + rules_.return_delay());
+        if (e.past.rejected_until == clock_time{})
+            e.past.rejected_until = now + rules_.return_delay();
+        // Each return brings it closer to the delivery limit, which is the only way out.
+        auto const delay = consumer_rules::rollback_backoff.delay(e.identity.delivery_count - 1);
+        held_.move_to(made, stage::returning, std::min(now + delay, e.past.rejected_until));
         held_.exempt(made);
         return {action::wait, made};
     }
@@ -371,7 +375,11 @@ void consumer_policy::remember_rollback(record& e, clock_time now)
                         && outage_.first_failures() == 0;
     auto const delay =
         is_bad ? rules_.return_delay() : consumer_rules::rollback_backoff.delay(deliveries);
-    e.past.due = std::max(e.past.due, now + delay);
+    // The long backoff saves deliveries, so a release that uses none keeps to `backoff_max`.
+    auto const is_free =
+        e.past.returned && !e.identity.came_before && e.identity.delivery_count == 0;
+    e.past.due =
+        std::max(e.past.due, now + (is_free ? std::min(delay, rules_.backoff_max) : delay));
     memory_.remember(e.identity, e.past);
 }
 

@@ -82,8 +82,8 @@ public:
     bool on_expired(slot message, message_identity const& identity, clock_time now);
     /// The broker has taken it back. Also for a held message that is not running.
     void on_lost(slot message, clock_time now);
-    /// For a broker that redelivers rejected messages. When this one comes again it is set aside,
-    /// and then rejected again if `attempts` have reached the limit, or else tried again.
+    /// For a broker that redelivers rejected messages. For `retry_for`, this one goes back with a
+    /// backoff. Then it is rejected again if `attempts` have reached the limit, or else tried.
     void expect_rejected(message_identity const& identity, std::uint64_t attempts);
 
     void set_paused(bool paused) noexcept;

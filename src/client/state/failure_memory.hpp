@@ -29,7 +29,8 @@ struct failure_history {
     std::uint32_t strikes = 0;
     std::uint64_t suspect_since = 0;  ///< event number of its first failure or latest strike
     clock_time retry_until{};
-    clock_time due{};  ///< of its next try
+    clock_time due{};             ///< of its next try
+    clock_time rejected_until{};  ///< before that, a rejected message goes back without a try
     bool redeliverable = true;
     bool expired = false;
     bool rejected = false;
