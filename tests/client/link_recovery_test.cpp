@@ -103,7 +103,7 @@ TEST(LinkRecovery, EveryStateMeetsEveryEvent)
         {"-", "attached", "-", retry, "-", "-", "attaching reconnect", "waiting", "waiting"},
         {"-", "-", "suspending", retry, retry, "-", "-", "waiting", "waiting"},
         {"-", "-", "suspending", retry, "-", "-", "-", "waiting", "waiting"},
-        {"-", "-", "renewing", "waiting attach", "-", "-", "renewing withdraw", "waiting",
+        {"-", "-", "renewing", "waiting attach", retry, "-", "renewing withdraw", "waiting",
          "waiting"}};
     ASSERT_EQ(rows.size(), static_cast<std::size_t>(recovery_state::renewing) + 1);
     ASSERT_EQ(rows[0].size(), static_cast<std::size_t>(event::lost) + 1);

@@ -401,8 +401,11 @@ bool link_core::recover_from_detach(std::error_code code)
     auto why = make_failure(code ? code : make_error_code(error::link_detached_by_peer),
                             refers_to() + " detached by the peer", engine_link_->error());
     auto const is_named = is_message_refused(code);
+    auto const was_refused = renewing && refusal_ && why->error.empty();
+    if (was_refused)
+        why = refusal_;
     auto const of_message =
-        is_named
+        is_named || was_refused
         || (core().recovers() && recovery_.state() == recovery_state::attached
             && blame_a_call(std::array{shared_from_this()}, why) && core().note_blamed_call());
     auto const closed = engine_link_->closed_by_peer() && code != error::session_ended_by_peer;

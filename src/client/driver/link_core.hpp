@@ -197,6 +197,8 @@ protected:
     virtual void wind_down(end_plan const& plan, failure_ptr const& why) = 0;
 
     engine::link* engine_link_ = nullptr;
+    /// Of a message, which counts as a detach by the peer. With `reconnect`, renew() follows.
+    failure_ptr refusal_;
     tally tally_;
     cache_gap after_tally_;  // what follows is read by all who send or answer
 

@@ -42,6 +42,7 @@ struct send_call {
     bool settled = false;
     bool only_with_credit = false;
     bool generated_tag = false;
+    bool hides_outcome = false;  ///< presettled for the caller, but unsettled on the wire
 
     send_extras& make_extras()
     {

@@ -466,6 +466,30 @@ void sender_core::admit(send& s)
     call.payload = encoded(m);
 }
 
+/// Broker-J detaches to refuse a presettled message. But once `rejected` is listed, a memory store
+/// drops a durable one in silence.
+[[gnu::noinline]] bool sender_core::needs_hidden_outcome(send_call const& call) const
+{
+    if (stores_durable_ || engine()->snd_settle_mode() != sender_settle_mode::mixed
+        || !lists_default_outcomes())
+        return false;
+    bytes_view sections{call.payload};
+    sluice::header first;
+    return call.stream() || (!decode(sections, first) && first.is_durable());
+}
+
+/// A rejection has the effect of that detach.
+void sender_core::on_hidden_outcome(send_call const& call, outcome const& given)
+{
+    stores_durable_ = stores_durable_ || (given.accepted() && !call.stream());
+    if (!given.rejected() || ended())
+        return;
+    refusal_ = make_failure(make_error_code(error::link_detached_by_peer),
+                            refers_to() + ": the peer refused a presettled message", given.error());
+    recovery_.on_aborted();
+    core().schedule_flush(shared_from_this());
+}
+
 void sender_core::hand_over(send& s)
 {
     auto& call = s.call;
@@ -481,8 +505,10 @@ void sender_core::hand_over(send& s)
         tag = made_tag;
         call.generated_tag = true;
     }
+    call.hides_outcome =
+        call.settled && core().profile().rejects_only_if_listed && needs_hidden_outcome(call);
     engine::send_options const o{
-        .settled = call.settled,
+        .settled = call.settled && !call.hides_outcome,
         .notify_sent = call.settled || link.snd_settle_mode() == sender_settle_mode::settled,
         .resume = s.was_whole(),
         .message_format = call.extras ? call.extras->message_format : 0,
@@ -736,6 +762,8 @@ void sender_core::on_aborted(engine::event const& e, send& s)
 void sender_core::on_outcome(engine::event const& e, send& s)
 {
     auto const kind = e.outgoing->outcome();
+    if (s.call.hides_outcome)
+        finish(s, nullptr, outcome{outcome_kind::none});
     // An unknown state may not be an outcome; its settlement will tell.
     auto const provisional = kind == outcome_kind::received || kind == outcome_kind::unknown;
     if (!e.final && (e.kind == engine::event_kind::sent || provisional))
@@ -749,6 +777,8 @@ void sender_core::on_outcome(engine::event const& e, send& s)
                      : outcome::from(kind, e.final || settles_here, e.outgoing->remote_state());
     if (given.rejected() && core().profile().rejects_only_if_listed && lists_default_outcomes())
         doom_transaction(s.call, given);
+    if (s.call.hides_outcome)
+        on_hidden_outcome(s.call, given);
     finish(s, nullptr, std::move(given));
     if (settles_here) {
         e.outgoing->context = nullptr;
@@ -972,6 +1002,8 @@ void sender_core::on_attached()
 {
     auto const& a = engine()->remote_attach();
     presettled_before_ = tally_.sent().presettled;
+    stores_durable_ = false;
+    refusal_ = nullptr;
     unsettled_reader const theirs{a.unsettled, a.incomplete_unsettled};
     recovery_.on_attached(
         {.sent_map = tells_unsettled(),
@@ -1066,6 +1098,8 @@ void sender_core::conclude(send& s, raw_value state)
 void sender_core::on_events_done()
 {
     serve_room_waiters();  // publish() does it too, but only while there is a transport
+    if (refusal_ && !core().recovers())
+        end_for(end_cause::attach_given_up, refusal_);
     if (engine() && !ended()) {
         on_credit();
         if (!recovery_.is_flowing())

@@ -76,6 +76,8 @@ private:
     void on_cancel(key id, bool only_without_effect) override;
 
     bool lists_default_outcomes() const;
+    bool needs_hidden_outcome(send_call const& call) const;
+    void on_hidden_outcome(send_call const& call, outcome const& given);
     void doom_transaction(send_call const& call, outcome const& refusal) const;
     void start(send_call&& call);
     [[gnu::noinline]] void connect_extras(send_call& call);
@@ -152,6 +154,7 @@ private:
     timer turn_{[this] { continue_recovery(); }};  // runs while another sender has the trial_turn
     timer discharge_due_{[this] { release_discharges(); }};
     timer unseen_due_{[this] { report_unseen(); }};
+    bool stores_durable_ = false;  // the peer has accepted a durable message since the attach
     std::uint64_t presettled_before_ = 0;  // the count at the latest attach
     std::uint32_t next_tag_ = 0;           // unique over the life of a link that may come back
 };

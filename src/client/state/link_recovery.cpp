@@ -22,7 +22,7 @@ bool link_recovery::accepts(event e) const noexcept
     case event::attach:
     case event::failed: return state_ == waiting;
     case event::attached: return state_ == attaching;
-    case event::message_refused: return state_ == attached;
+    case event::message_refused: return state_ == attached || state_ == renewing;
     case event::interrupt: return state_ >= attached;
     case event::detached: return state_ >= attaching;
     case event::timer: return state_ == backing_off || state_ == attaching || state_ == renewing;

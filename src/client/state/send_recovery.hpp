@@ -74,7 +74,7 @@ public:
     bool endangers_session() const noexcept { return isolates_ && ends_session_; }
 
     void on_attached(attach_facts facts) noexcept;
-    /// The engine has aborted a message that only a detach takes back.
+    /// A message was aborted or refused, and that takes a detach.
     void on_aborted() noexcept { state_ = send_mode::discarding; }
     /// @returns true if `sends.first` is to fail with the peer's error
     bool on_objection(objection what, undecided_sends sends) noexcept;
