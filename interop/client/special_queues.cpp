@@ -219,6 +219,25 @@ struct ArtemisQueue : AnyBrokerQueue {
             << reply.body_text().value_or("");
     }
     void declare_last_value() const { declare(R"(\"last-value-key\":\"k\")"); }
+    /// One consumer, which has the only handle of its receiver, takes a message in each dispatcher.
+    void expect_order_across_dispatchers(std::string const& address) const
+    {
+        auto const session = connection.begin();
+        dispatch::consumer consumer;
+        for (int i = 0; i < 4; ++i) {
+            dispatch::dispatcher d{session};
+            if (i == 0) {
+                consumer = d.register_consumer(session.open_receiver(address, with_window(0)));
+                auto const to = connection.open_sender(address);
+                for (auto const n : range(0, 30)) to.send(std::to_string(n)).or_throw();
+            } else {
+                d.register_consumer(consumer);
+            }
+            d.start();
+            EXPECT_EQ(number_of(consumer.receive(30s)), i);
+            d.close();
+        }
+    }
 };
 
 TEST_F(ArtemisQueue, AConsumerThatPausesLosesNoLastValue)
@@ -302,6 +321,54 @@ TEST_F(ArtemisQueue, AReceiverThatOutlivesItsDispatcherKeepsAPurgingQueue)
         EXPECT_EQ(number_of(consumer.receive(30s)), i);
         d.close();
     }
+}
+
+TEST_F(ArtemisQueue, AClosedDispatcherKeepsAPurgingQueue)
+{
+    declare(R"(\"purge-on-no-consumers\":true)");
+    expect_order_across_dispatchers(name);
+}
+
+TEST_F(ArtemisQueue, AClosedDispatcherKeepsAPurgingQueueThatAllowsOneConsumer)
+{
+    declare(R"(\"purge-on-no-consumers\":true,\"max-consumers\":1)");
+    expect_order_across_dispatchers(name);
+}
+
+TEST_F(ArtemisQueue, AClosedDispatcherKeepsItsSubscriptionToAMulticastAddress)
+{
+    expect_order_across_dispatchers("multicast." + name);
+}
+
+TEST_F(ArtemisQueue, AClosedDispatcherLeavesNoFurtherConsumerOnItsQueue)
+{
+    declare(R"(\"max-consumers\":2)");
+    fill(0, 30);
+    auto const session = connection.begin();
+    dispatch::dispatcher d{session};
+    auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)));
+    d.start();
+    EXPECT_EQ(number_of(consumer.receive(30s)), 0);
+    d.close();
+    consumer.receiver().add_credit(1);
+    EXPECT_EQ(number_of(consumer.receiver().receive(30s)), 1);
+    wait_until([&] { return !code_of([&] { session.open_receiver(name).close(); }); });
+}
+
+TEST_F(ArtemisQueue, AnUnregisteredConsumerKeepsItsExclusiveQueue)
+{
+    declare(R"(\"exclusive\":true)");
+    fill(0, 30);
+    auto const session = connection.begin();
+    dispatch::dispatcher d{session};
+    auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)));
+    d.start();
+    EXPECT_EQ(number_of(consumer.receive(30s)), 0);
+    auto const standby = connection.open_receiver(name);
+    d.unregister_consumer(consumer);
+    d.register_consumer(consumer);
+    EXPECT_EQ(number_of(consumer.receive(30s)), 1);
+    EXPECT_EQ(standby.counters().messages, 0u);
 }
 
 TEST_F(ArtemisQueue, AnEndIsAnsweredRightAfterAReceiverHasLeftItsPrefetch)
@@ -423,6 +490,39 @@ TEST_F(BrokerJQueue, APresettledSenderStillLearnsOfARefusal)
     wait_until([&] { return to.error() != nullptr; });
 }
 
+TEST_F(BrokerJQueue, ARefusedPresettledMessageEndsAMixedSender)
+{
+    declare(name + "full", R"({"overflowPolicy":"REJECT","maximumQueueDepthMessages":0})");
+    for (auto const durable : {false, true}) {
+        client::sender_options options;
+        options.durable = durable;
+        auto const to = connection.begin().open_sender(durable ? name : name + "full", options);
+        EXPECT_EQ(to.send("0", {.settled = true}).kind(), client::outcome_kind::none);
+        wait_until([&] { return to.error() != nullptr; });
+        ASSERT_TRUE(to.error()) << durable;
+        EXPECT_EQ(to.error()->code, error::link_detached_by_peer);
+        EXPECT_FALSE(to.error()->error.description.empty());
+        EXPECT_EQ(to.counters().presettled, 1u);
+    }
+}
+
+TEST_F(BrokerJQueue, WithReconnectARefusedPresettledMessageIsReportedAndItsSenderGoesOn)
+{
+    auto const to =
+        container.connect(url, {.reconnect = client::reconnect_options{}}).open_sender(name);
+    auto const detaches = to.detached();
+    message durable{"9"};
+    durable.header.durable = true;
+    for (int i = 0; i < 2; ++i) {
+        to.send(durable, {.settled = true});
+        auto const notice = detaches.next(30s).value();
+        EXPECT_TRUE(notice.comes_back);
+        EXPECT_EQ(notice.why->error.condition, "amqp:precondition-failed");
+        to.send(std::to_string(i)).or_throw();
+    }
+    expect_content({0, 1});
+}
+
 TEST_F(BrokerJQueue, ATransactionWithARefusedPresettledMessageFailsAsAWhole)
 {
     declare(name + "full", R"({"overflowPolicy":"REJECT","maximumQueueDepthMessages":0})");
@@ -519,6 +619,19 @@ TEST_F(BrokerJQueue, AHandlerThatThrowsReachesTheDeliveryLimit)
     EXPECT_EQ(from.counters().messages, 3u);
 }
 
+TEST_F(BrokerJQueue, AMessageThatAConsumerRejectsOnceReachesTheDeliveryLimit)
+{
+    declare(name + "dead", "{}");
+    declare(name, R"({"maximumDeliveryAttempts":3,"alternateBinding":{"destination":")" + name
+                      + R"(dead"}})");
+    fill(0, 1);
+    auto const consuming =
+        connection.consume(name, [](client::delivery const& d) { d.reject(); }, {.retry_for = 1h});
+    EXPECT_EQ(number_of(connection.open_receiver(name + "dead").receive(30s)), 0);
+    consuming.stop();
+    EXPECT_EQ(consuming.counters().rejected, 1u);
+}
+
 // ---- RabbitMQ
 
 using RabbitMq4Queue = AnyBrokerQueue;
@@ -553,12 +666,31 @@ TEST_F(RabbitMq3Queue, AModifyOrADrainFailsOnlyItself)
     EXPECT_EQ(number_of(from.receive(30s)), 1);
 }
 
+TEST_F(RabbitMq3Queue, AQuorumQueueCanBeDrained)
+{
+    ASSERT_TRUE(succeeds(R"("$BROKERS/rabbitmq/rabbitmq" ctl --dir "$BROKER_DIR" -- eval ')"
+                         R"(rabbit_amqqueue:declare({resource, <<"/">>, queue, <<")"
+                         + name
+                         + R"(">>}, true, false, [{<<"x-queue-type">>, longstr, <<"quorum">>}],)"
+                           R"( none, <<"guest">>), ok.')"));
+    auto const address = "/amq/queue/" + name;
+    connection.open_sender(address).send("0").or_throw();
+    auto const from = connection.open_receiver(address, with_window(0));
+    from.add_credit(10);
+    EXPECT_NO_THROW(from.drain());
+    EXPECT_EQ(number_of(from.receive(30s)), 0);
+    // These addresses prove a classic queue, because they cannot name any other.
+    for (auto const& declaring : {name, "/queue/" + name})
+        EXPECT_TRUE(code_of([&] { container.connect(url).open_receiver(declaring).close(); }));
+}
+
 TEST_F(RabbitMq3Queue, ADispatcherRecoversAndClosesWithoutADrain)
 {
     fill(0, 3);
     auto const session = connection.begin();
     dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
-    auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)));
+    auto const consumer =
+        d.register_consumer(session.open_receiver("/amq/queue/" + name, with_window(0)));
     d.start();
     EXPECT_EQ(number_of(consumer.receive(30s)), 0);
     d.recover();

@@ -41,6 +41,8 @@ struct place {
     std::uint64_t round = 0;  // of drains: an answer to an earlier one says nothing
     bool echo_asked = false;
     std::uint64_t flows_before = 0;
+    bool stand_in_asked = false;
+    bool has_stand_in = false;
     std::shared_ptr<client::detail::gate> handlers{};  // of its receiver
 };
 
@@ -151,6 +153,8 @@ private:
     void on_ready(std::shared_ptr<place> const& p, consumer_id id);
     void give_up_stops();
     void on_drained(std::shared_ptr<place> const& p, std::uint64_t round, std::error_code why);
+    bool open_stand_in(std::shared_ptr<place> const& p);
+    void on_stand_in(std::shared_ptr<place> const& p, std::uint64_t round, client::receiver opened);
     void on_discharged(std::uint64_t round, std::error_code why);
     void on_declared(std::uint64_t round, std::error_code why, client::transaction t);
     void listen(place const& p);

@@ -9,6 +9,7 @@
 
 namespace sluice::dispatch::detail {
 
+using client::detail::receiver_core;
 using client::detail::return_cause;
 
 void runner::set_credit(consumer_id of, std::uint32_t credit)
@@ -91,13 +92,18 @@ void runner::give_up_stops()
 void runner::drain(consumer_id of)
 {
     auto const& p = places_.at(of);
-    p->echo_asked = false;
+    p->echo_asked = p->stand_in_asked = p->has_stand_in = false;
     draining_since_ = clock::now();
-    p->receiver.async_drain(
-        [self = weak_from_this(), p, round = ++p->round](client::error_code why) {
-            if (auto const r = self.lock())
-                r->on_drained(p, round, why);
-        });
+    auto done = [self = weak_from_this(), p, round = ++p->round](client::error_code why) {
+        if (auto const r = self.lock())
+            r->on_drained(p, round, why);
+    };
+    // The echo that follows a refusal serves every kind of queue.
+    if (client::detail::profile_of(receiver_core::of(p->receiver).core().remote()).fails_on_drain
+        && !p->receiver.error())
+        return boost::asio::post(session_.get_executor(),
+                                 [done] { done(make_error_code(error::invalid_state)); });
+    p->receiver.async_drain(std::move(done));
 }
 
 /// On the session's queue, where its receivers' handlers run: none is running, but the receiver may
@@ -117,11 +123,43 @@ void runner::on_drained(std::shared_ptr<place> const& p, std::uint64_t round, st
         p->receiver.on_message({});
         while (auto d = p->receiver.try_receive()) take_in(p, std::move(d));
         listen(*p);
-        core_.drained(p->id);
+        if (!open_stand_in(p))
+            core_.drained(p->id);
         look_around();
     });
     wake();
     changed_.notify_all();
+}
+
+/// Where a release can lose messages, a close returns them by a detach. An application that keeps
+/// the receiver may rely on its link, as the owner of an exclusive queue does.
+/// @returns whether the close has to wait for on_stand_in()
+bool runner::open_stand_in(std::shared_ptr<place> const& p)
+{
+    if (!core_.is_closing() || core_.waiting(p->id) == 0
+        || !receiver_core::is_only_handle(p->receiver) || std::exchange(p->stand_in_asked, true))
+        return false;
+    auto const options = receiver_core::of(p->receiver).stand_in_options();
+    if (!options)
+        return false;
+    session_.async_open_receiver(options->source.address, *options,
+                                 [self = weak_from_this(), p, round = p->round](
+                                     client::error_code why, client::receiver const& opened) {
+                                     if (auto const r = self.lock())
+                                         r->on_stand_in(p, round,
+                                                        why ? client::receiver{} : opened);
+                                 });
+    return true;
+}
+
+void runner::on_stand_in(std::shared_ptr<place> const& p, std::uint64_t round,
+                         client::receiver opened)
+{
+    if (auto const l = hold();
+        opened && core_.at() == service::draining && p->round == round && places_.contains(p->id))
+        p->has_stand_in = guarded(
+            [&] { receiver_core::of(p->receiver).keep_until_reattached(std::move(opened)); });
+    on_drained(p, round, {});
 }
 
 /// Where a peer does not answer a drain: no credit, and its next flow says that it knows.
@@ -220,11 +258,10 @@ return_cause runner::cause_of_release(message const& m) const
     auto const& handlers = client::detail::delivery_core::of(m.what).link->handlers();
     if (handlers->is_closed())
         return return_cause::link_end;
-    // An application that keeps the receiver may rely on its link, as a purging queue does.
     auto const at = places_.find(m.to);
-    auto const owns_link = at != places_.end() && at->second->handlers == handlers
-                           && client::detail::receiver_core::is_only_handle(at->second->receiver);
-    return core_.is_closing() && owns_link ? return_cause::reader_end : return_cause::unwanted;
+    auto const is_held =
+        at != places_.end() && at->second->handlers == handlers && at->second->has_stand_in;
+    return core_.is_closing() && is_held ? return_cause::reader_end : return_cause::unwanted;
 }
 
 void runner::tell(item& it, answer a)

@@ -111,6 +111,21 @@ TEST(SourceProfile, OnlyVersionsOfRabbitMqWithTheFaultGetNoDrain)
         EXPECT_FALSE(peer_named("RabbitMQ", version).fails_on_drain) << version;
 }
 
+TEST(SourceProfile, ADrainIsRefusedOnlyForAQueueThatMustBeClassic)
+{
+    auto const refuses = [](char const* address, terminus_durability durable) {
+        client::receiver_options asked;
+        asked.source.address = address;
+        asked.source.durable = durable;
+        return profile_of(asked, asked.source, peer_named("RabbitMQ", "3.10.8"), {}).refuses_drain;
+    };
+    for (auto const* const address : {"q", "/queue/q", "/exchange/x/k", "/topic/k"}) {
+        EXPECT_TRUE(refuses(address, terminus_durability::none)) << address;
+        EXPECT_FALSE(refuses(address, terminus_durability::configuration)) << address;
+    }
+    EXPECT_FALSE(refuses("/amq/queue/q", terminus_durability::none));
+}
+
 /// @returns the number of the promise that the plan breaks, or 0
 int broken_promise(return_cause cause, source_profile const& source, returned_message const& m)
 {

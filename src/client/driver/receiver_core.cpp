@@ -171,6 +171,7 @@ std::string receiver_core::remote_address(engine::link const& l) const
 void receiver_core::on_attached()
 {
     source_.update_profile();
+    stand_in_ = {};
     if (core().profile().fails_on_end_with_detach && comes_back() && closes())
         return end_for(end_cause::session_end);  // The end has waited for this attach.
     auto const& a = engine()->remote_attach();
@@ -349,12 +350,14 @@ void receiver_core::begin_drain(drain_call c)
     if (ended() || (!engine() && !away()))
         return complete(std::move(c.reply), code_of(failure(), error::link_not_attached),
                         failure());
-    if (core().profile().fails_on_drain && (away() || engine()->may_receive()))
-        return complete(std::move(c.reply), make_error_code(error::invalid_state),
-                        make_failure(error::invalid_state,
-                                     refers_to()
-                                         + ": this version of RabbitMQ ends the session for a "
-                                           "drain; receive with a timeout, or upgrade the broker"));
+    if (source_.profile().refuses_drain && (away() || engine()->may_receive()))
+        return complete(
+            std::move(c.reply), make_error_code(error::invalid_state),
+            make_failure(
+                error::invalid_state,
+                refers_to()
+                    + ": this version of RabbitMQ ends the session for the "
+                      "drain of a classic queue; receive with a timeout, or upgrade the broker"));
     if (adaptive_)
         adaptive_->on_drain();
     if (draining_.add(std::move(c), timeout(), core().now()) && plan_.on_drain() && !away())
@@ -733,7 +736,10 @@ void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
         unsettled_.flush_for_end();
         unsettled_.on_link_ending();
         break;
-    case end_plan::work::failed: fail_calls(why); break;
+    case end_plan::work::failed:
+        stand_in_ = {};
+        fail_calls(why);
+        break;
     case end_plan::work::freed: free_deliveries(); break;
     }
     if (plan.detach == end_plan::frame::when_idle)
@@ -751,6 +757,29 @@ way_back receiver_core::way_at_end() const
         std::ignore = engine()->settle(d, {encoded_released});
     else
         engine()->consume(d, SIZE_MAX);
+}
+
+/// With the capability `queue`, Artemis refuses the stand-in for a multicast address, where a
+/// detach would delete the link's subscription. ADDRESS::QUEUE names a queue in any case.
+std::optional<receiver_options> receiver_core::stand_in_options() const
+{
+    if (outlives_link() || gate_->is_closed()
+        || plan_return(return_cause::reader_end, source_.profile(), {}) != way_back::reattach)
+        return std::nullopt;
+    receiver_options out;
+    out.source = options_.source;
+    out.credit_window = 0;
+    if (out.source.address.find("::") == std::string::npos)
+        out.source.capabilities = {"queue"};
+    return out;
+}
+
+void receiver_core::keep_until_reattached(client::receiver stand_in)
+{
+    core().post([link = self(), kept = std::move(stand_in)](connection_core&) {
+        if (!link->ended())
+            link->stand_in_ = kept;
+    });
 }
 
 void receiver_core::reattach()

@@ -12,6 +12,7 @@
 #include <sluice/client/receiver.hpp>
 
 #include <deque>
+#include <optional>
 
 namespace sluice::client::detail {
 
@@ -30,6 +31,11 @@ public:
     std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
     static std::shared_ptr<gate> handlers_of(client::receiver const& r) { return r.core_->gate_; }
     static bool is_only_handle(client::receiver const& r) { return r.core_.use_count() == 1; }
+    static receiver_core& of(client::receiver const& r) { return *r.core_; }
+    /// For a receiver that holds the queue during reattach(), because a queue may be purged or
+    /// deleted when its last consumer leaves. @returns nothing if this link should release instead
+    std::optional<receiver_options> stand_in_options() const;
+    void keep_until_reattached(client::receiver stand_in);
     /// The last handle is gone.
     void abandon(std::shared_ptr<link_core> self);
     void start_drain(reply_ptr<> r);
@@ -168,6 +174,7 @@ private:
     unsettled_deliveries unsettled_{*this, options_.failure_backoff_max};
     streamed_reads reads_{*this};
     link_state_watch link_state_;
+    client::receiver stand_in_;
     std::size_t withdrawn_ = 0;  // by the peer, since the last discard_withdrawn()
     call_list<receive_call> receiving_{core().deadlines(), retraction::possible,
                                        std::bind_front(&receiver_core::give_up_receive, this)};

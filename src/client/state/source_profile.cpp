@@ -17,6 +17,12 @@ bool has_one_reader(terminus const& t)
     return t.dynamic || t.distribution_mode == "copy" || is_exchange(t) || names_topic(t);
 }
 
+/// RabbitMQ 3 declares the queue of any other address, and only a classic queue can be transient.
+bool names_classic_queue(terminus const& t)
+{
+    return !t.address.starts_with("/amq/queue/") && t.durable == terminus_durability::none;
+}
+
 source_kind kind_of_source(receiver_options const& asked, peer_profile const& peer,
                            stream_answer answer)
 {
@@ -57,7 +63,8 @@ source_profile profile_of(receiver_options const& asked, terminus const& granted
                               && (lists_modified || granted.outcomes.empty()
                                   || peer.omits_modified_from_outcomes),
             .refuses_modified = peer.mishandles_modified && !lists_modified,
-            .redelivers_rejected = peer.redelivers_rejected};
+            .redelivers_rejected = peer.redelivers_rejected,
+            .refuses_drain = peer.fails_on_drain && names_classic_queue(asked.source)};
 }
 
 way_back plan_return(return_cause cause, source_profile const& source,

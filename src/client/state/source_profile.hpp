@@ -47,6 +47,8 @@ struct source_profile {
     /// The outcome `modified` would end the session.
     bool refuses_modified = false;
     bool redelivers_rejected = false;
+    /// It is known to be a kind of queue whose drain ends the session.
+    bool refuses_drain = false;
 
     /// A message keeps its offset when it is sent on to a queue, so the offset counts only until
     /// RabbitMQ has answered.
@@ -68,9 +70,9 @@ enum class return_cause : std::uint8_t {
     sharing,            ///< the client would let another receiver have it
     requested_sharing,  ///< the same, and the application has set `release_surplus`
     link_end,           ///< it has not failed, and its receiver is about to detach
-    reader_end,         ///< it has not failed, and only a reader that is closing has its receiver
-    unwanted,           ///< the application has given it up, and its receiver goes on
-    failure,            ///< the application has failed to process it
+    reader_end,  ///< it has not failed, and its reader closes while a stand-in holds the queue
+    unwanted,    ///< the application has given it up, and its receiver goes on
+    failure,     ///< the application has failed to process it
 };
 
 enum class way_back : std::uint8_t {
