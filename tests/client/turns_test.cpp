@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <string>
 #include <thread>
 #include <vector>
 
@@ -77,6 +78,20 @@ TEST(Turns, ALinkAmongManyReportsItsCreditAndItsRoom)
         idle.pop_back();
     }
     EXPECT_EQ(rig.length("q"), 20u);
+}
+
+TEST(Turns, ASessionAmongManyReportsItsCountersAndItsCredit)
+{
+    node_rig const rig;
+    std::vector<client::session> sessions(80);
+    for (auto& session : sessions) session = rig.connection.begin();
+    for (; sessions.size() > 60; sessions.pop_back()) {
+        auto const& session = sessions.back();
+        auto const from = session.open_receiver("q" + std::to_string(sessions.size()));
+        session.open_sender(from.address()).send("x").or_throw();
+        EXPECT_TRUE(eventually([&] { return session.counters().deliveries_received == 1; }));
+        EXPECT_TRUE(eventually([&] { return from.credit() == 99; }));
+    }
 }
 
 }  // namespace

@@ -86,8 +86,17 @@ void connection_core::complete(call<> c, failure_ptr const& why)
     answer(*completions(), std::move(c.reply), why ? why->code : std::error_code{}, why);
 }
 
+void connection_core::add(std::shared_ptr<session_core> s)
+{
+    sessions_.push_back(std::move(s));
+    active_.add(*sessions_.back());
+}
+
+void connection_core::mark_active(session_core& s) noexcept { active_.mark(s); }
+
 void connection_core::remove(session_core& s)
 {
+    active_.remove(s);
     retire(s.shared_from_this());
     std::erase_if(sessions_, [&](auto const& held) { return held.get() == &s; });
 }
@@ -289,28 +298,35 @@ clock_time connection_core::wait_for_transport()
 {
     if (!pump_)
         return clock_time::max();
-    publish();
+    auto const visited_all = publish();
     if (server_)
         server_->on_turn_end();
-    reports_.update_blocked(engine(), pump_->output_blocked());
+    if (visited_all)
+        reports_.update_blocked(engine(), pump_->output_blocked());
     return pump_->wait(now());
 }
 
-/// Credit can also change without an event or a message. Among many links, a sweep finds that.
-void connection_core::publish() noexcept
+/// Among many sessions and links, a turn visits only those with traffic. Credit and counters can
+/// also change without an event or a message, which a sweep finds. @returns true if it visited all
+bool connection_core::publish() noexcept
 {
-    constexpr std::size_t few_links = 64;
+    constexpr std::size_t few_endpoints = 64;
     constexpr milliseconds sweep_after{100};
     if (!pump_)
-        return;
+        return false;
     reports_.count_traffic(engine());
-    auto const sweeps = std::exchange(sweep_is_due_, false);
-    for (auto const& s : sessions_) {
-        auto const all = sweeps || s->links().size() <= few_links;
-        s->publish(all);
-        if (!all && !sweep_.armed())
+    if (!std::exchange(sweep_is_due_, false) && endpoints_ > few_endpoints && !ended()) {
+        active_.visit([](session_core& s) { s.publish(false); });
+        if (!sweep_.armed())
             arm(sweep_, sweep_after);
+        return false;
     }
+    endpoints_ = sessions_.size();
+    for (auto const& s : sessions_) {
+        s->publish();
+        endpoints_ += s->links().size();
+    }
+    return true;
 }
 
 bool connection_core::is_free_for_guest() const noexcept
@@ -335,8 +351,8 @@ bool connection_core::write_as_guest()
     poll_events();
     if (pump_->has_put_back())
         return false;
-    publish();
-    reports_.update_blocked(engine(), pump_->output_blocked());
+    if (publish())
+        reports_.update_blocked(engine(), pump_->output_blocked());
     return pump_->is_free_for_guest() && !(audit_ && audit_->has_fatal())
            && !(server_ && server_->has_work_at_turn_end());
 }

@@ -8,6 +8,7 @@
 #include "client/driver/peer_frames.hpp"
 #include "client/driver/reconnect_steps.hpp"
 #include "client/driver/server_role.hpp"
+#include "client/state/active_links.hpp"
 #include "client/state/close_sequence.hpp"
 #include "client/state/peer_profile.hpp"
 #include "client/state/send_recovery.hpp"
@@ -115,7 +116,8 @@ public:
     {
         return sessions_;
     }
-    void add(std::shared_ptr<session_core> s) { sessions_.push_back(std::move(s)); }
+    void add(std::shared_ptr<session_core> s);
+    void mark_active(session_core& s) noexcept;
     void remove(session_core& s);
     void on_link_removed() { advance_close(close_event::link_removed); }
     bool aborting() const noexcept { return close_.is_aborting(); }
@@ -204,7 +206,7 @@ private:
     void on_stream_error(error_code ec, net::readiness during) override;
     void on_bytes(bool incoming, bytes_view data) override;
     void act_on_audit();
-    void publish() noexcept;
+    bool publish() noexcept;
 
     void handle(engine::event const& e);
     void handle_unowned(engine::event const& e);
@@ -249,6 +251,8 @@ private:
     std::optional<pump> pump_;  // a new one for each attempt
     std::unique_ptr<audit_watch> audit_;
     std::vector<std::shared_ptr<session_core>> sessions_;
+    active_links<session_core> active_;
+    std::size_t endpoints_ = 0;  // sessions and links, when all were last published
     peer_profile profile_;
     ending ending_;
     trial_turn trials_;

@@ -210,6 +210,7 @@ void receiver_core::apply(std::uint64_t what)
 {
     if (ended() || abandoned())
         return;
+    mark_active();
     auto const order = order_of(what);
     auto const attached = engine() && !away();
     auto const withdraws = order == credit_order{credit_order::kind::set, 0} && !draining_.empty();
@@ -493,6 +494,7 @@ void receiver_core::on_withdrawn(engine::incoming_delivery& d)
 
 void receiver_core::on_events_done()
 {
+    mark_active();
     if (withdrawn_ > 0) [[unlikely]]
         discard_withdrawn();
     if (engine())

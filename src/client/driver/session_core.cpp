@@ -173,8 +173,8 @@ void session_core::give_up_end(call<> c, std::error_code why)
 
 void session_core::publish(bool with_idle_links) noexcept
 {
-    if (!engine_)
-        return;
+    if (!engine_)  // A link that stayed marked would not mark its session again.
+        return active_.visit([](link_core&) {});
     std::uint64_t values[counter_count];
     std::memcpy(values, &engine_->counters(), sizeof values);
     for (std::size_t i = 0; i < counter_count; ++i) values[i] += counted_before_[i];
@@ -234,6 +234,7 @@ void session_core::report_stall()
 
 void session_core::apply(std::uint64_t what)
 {
+    connection_->mark_active(*this);
     if (engine_ && !ended() && (what & flow))
         engine_->request_flow((what & echo) != 0);
 }
@@ -244,7 +245,11 @@ void session_core::add(std::shared_ptr<link_core> l)
     active_.add(*links_.back());
 }
 
-[[gnu::noinline]] void session_core::mark_active(link_core& l) noexcept { active_.mark(l); }
+[[gnu::noinline]] void session_core::mark_active(link_core& l) noexcept
+{
+    active_.mark(l);
+    connection_->mark_active(*this);
+}
 
 void session_core::remove(link_core& l)
 {

@@ -97,6 +97,7 @@ public:
     /// The handle that a server's user has of one that was adopted; set before it is pushed.
     std::weak_ptr<session_core> user_pointer;
     void publish(bool with_idle_links = true) noexcept;
+    bool is_idle = false;  ///< see active_links
     tally& counted() noexcept { return tally_; }
 
 private:

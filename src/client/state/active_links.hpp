@@ -1,4 +1,4 @@
-// The links of a session that have had traffic, so that a turn need not visit the idle ones.
+// The links or sessions that have had traffic, so that a turn need not visit the idle ones.
 #pragma once
 
 #include <cstddef>
