@@ -3,6 +3,7 @@
 
 #include "io/clock_time.hpp"
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
@@ -15,7 +16,7 @@ struct buffer_account {
     std::size_t total_max = 0;
     /// How long a connection above its limit is paused while it does not shrink. 0: not at all.
     clock_time patience{0};
-    std::size_t total = 0;
+    std::atomic<std::size_t> total{0};
 };
 
 /// Decides for one connection. It does no I/O; the caller pauses or closes.
@@ -52,6 +53,19 @@ public:
         paused_ = now - shrunk_at_ < account_.patience;
         return paused_ ? verdict::pause : verdict::connection_exceeded;
     }
+    /// As check(), for a thread that can neither pause nor close the connection.
+    /// @returns false if a limit is near, and check() has to follow
+    bool try_pass(std::size_t held, std::uint64_t received) noexcept
+    {
+        if (paused_ || held > account_.connection_max)
+            return false;
+        account(held);
+        if (account_.total > account_.total_max / 2)
+            return false;
+        if (has_grown(received))
+            checked_at_ = received;
+        return true;
+    }
     /// The connection has ended.
     void clear() noexcept { account(0); }
 
@@ -60,7 +74,7 @@ private:
 
     void account(std::size_t held) noexcept
     {
-        account_.total = account_.total - std::exchange(held_, held) + held;
+        account_.total += held - std::exchange(held_, held);  // wraps around to subtract
     }
 
     buffer_account& account_;

@@ -2,14 +2,17 @@
 // it.
 #ifdef __linux__
 
+#include "io/buffer_watch.hpp"
 #include "support/certificates.hpp"
 #include "support/client_rig.hpp"
 #include "support/held_thread.hpp"
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <future>
 #include <thread>
+#include <vector>
 
 namespace sluice::test::waiting_reader_test {
 namespace {
@@ -83,6 +86,81 @@ TEST_P(WaitingReader, AnIdleHandlerThreadReadsTheNextMessage)
     }
     EXPECT_TRUE(read);
     connection.close();
+}
+
+/// Whether `call` ever completes while the I/O thread of `owner` is held. One try can fail, because
+/// a timer is due or no thread leads yet.
+bool completes_without_io_thread(client::container& owner, std::function<void()> const& call)
+{
+    auto completed = false;
+    for (int i = 0; i < 20 && !completed; ++i) {
+        held_thread held{owner};
+        held.wait_until_held();
+        auto done = in_background(call);
+        completed = done.wait_for(500ms * (1 + i / 10)) == std::future_status::ready;
+        held.go_on();
+        EXPECT_TRUE(get(done).value);
+    }
+    return completed;
+}
+
+TEST_P(WaitingReader, AListenerThatHoldsMuchNeedsNoIoThreadBelowItsLimit)
+{
+    auto const unread = servers_in;
+    unread.on_message({});
+    out.send(message{bytes(1'000'000)}, {.settled = true});
+    auto const to = connection.open_sender("in");
+    EXPECT_TRUE(completes_without_io_thread(server, [&] {
+        for (int i = 0; i < 3; ++i) to.send("m").or_throw();
+    }));
+    connection.close();
+}
+
+TEST(WaitingReaders, CountAgainstAListenersLimitsAndLeaveTheVerdictToTheIoThread)
+{
+    using verdict = io::buffer_watch::verdict;
+    constexpr std::size_t mib = 1 << 20;
+    io::buffer_account account{.connection_max = 4 * mib, .total_max = 6 * mib};
+    io::buffer_watch first{account};
+    io::buffer_watch second{account};
+    EXPECT_TRUE(first.try_pass(3 * mib, 3 * mib));
+    EXPECT_FALSE(second.try_pass(4 * mib, 4 * mib));
+    EXPECT_EQ(second.check(4 * mib, 4 * mib, {}), verdict::total_exceeded);
+    second.clear();
+    EXPECT_TRUE(first.try_pass(0, 3 * mib));
+    EXPECT_EQ(account.total, 0u);
+    account.total_max = 100 * mib;
+    EXPECT_FALSE(first.try_pass(4 * mib + 1, 8 * mib));
+    EXPECT_EQ(first.check(4 * mib + 1, 8 * mib, {}), verdict::connection_exceeded);
+}
+
+TEST(WaitingReaders, DoNotReadBeyondAListenersLimit)
+{
+    std::vector<client::receiver> links;
+    client::container server;
+    client::container user;
+    client::listener_options options;
+    options.connection_buffered_max = 1'000'000;
+    auto const on_link = [&](client::link_request const& request) {
+        auto const is_read = request.target().address == "read";
+        links.push_back(request.accept_receiver());
+        if (is_read)
+            links.back().on_message([](client::delivery const& d) { d.accept(); });
+    };
+    auto const listener = server.listen("127.0.0.1", 0, options, {.on_link = on_link});
+    auto const connection = user.connect("amqp://" + listener.address());
+    auto const unread = connection.open_sender("unread");
+    auto const read = connection.open_sender("read");  // keeps a handler thread leading
+    std::size_t taken = 0;
+    auto flood = in_background([&] {
+        for (; taken < 3'000'000; taken += 50'000) {
+            unread.send(message{bytes(50'000)}, {.settled = true});
+            read.send("m").or_throw();
+        }
+    });
+    EXPECT_TRUE(flood.get().code);
+    EXPECT_GE(taken, 950'000u);
+    EXPECT_LE(taken, 1'000'000u + 262'144 + 50'000);  // It is checked for each 256 KiB.
 }
 
 TEST_P(WaitingReader, WhatDoesNotFitIntoOneReadIsLeftToTheIoThread)

@@ -354,7 +354,7 @@ bool connection_core::write_as_guest()
     if (publish())
         reports_.update_blocked(engine(), pump_->output_blocked());
     return pump_->is_free_for_guest() && !(audit_ && audit_->has_fatal())
-           && !(server_ && server_->has_work_at_turn_end());
+           && (!server_ || server_->on_guest_turn_end());
 }
 
 void connection_core::on_timer()

@@ -17,8 +17,8 @@ public:
     /// @returns true if it was a request of the peer, which needs no further handling
     virtual bool on_event(engine::event const& e) = 0;
     virtual void on_turn_end() = 0;
-    /// Whether a guest turn has to be followed by on_turn_end(), which uses the listener's state.
-    virtual bool has_work_at_turn_end() const noexcept = 0;
+    /// @returns false if the I/O thread has to follow with on_turn_end()
+    virtual bool on_guest_turn_end() = 0;
     virtual void on_closed() = 0;
 
     /// Bytes in the inboxes of detached receivers, which no session lists any more. Any thread.

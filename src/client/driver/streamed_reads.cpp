@@ -45,14 +45,15 @@ void streamed_reads::complete(read_call c, std::error_code code, failure_ptr why
 void streamed_reads::start(delivery_ref d, std::span<std::byte> into, reply_ptr<std::size_t> r)
 {
     read_call read{link_.core().make_call(std::move(r)), std::move(d), into};
-    auto const copy_here = [&] {
-        auto const* const incoming = read.delivery->incoming;
-        if (!incoming || incoming->body().empty())
+    auto const begin_here = [&] {
+        if (!read.delivery->incoming)
             return false;
         begin(std::move(read));
         return true;
     };
-    if (link_.core().try_here(copy_here))
+    if (read.reply->blocks())
+        link_.core().expect_reply();
+    if (link_.core().try_here(begin_here))
         return;
     link_.core().submit(
         std::move(read), [this](connection_core&, read_call c) { begin(std::move(c)); },

@@ -158,8 +158,7 @@ void accepted_connection::on_turn_end()
     // What the application has taken since must stop counting against other connections.
     if (owner_.ended() || (!buffers_.has_grown(received) && buffers_.held() == 0))
         return;
-    auto held = detached_bytes_.load();
-    for (auto const& s : owner_.sessions()) held += s->untaken_bytes();
+    auto const held = untaken_bytes();
     auto result = buffers_.check(held, received, owner_.now());
     if (result == verdict::pause && owner_.closing())
         result = verdict::connection_exceeded;
@@ -173,9 +172,18 @@ void accepted_connection::on_turn_end()
         close_for_buffers(held, account.connection_max, "this connection");
 }
 
-bool accepted_connection::has_work_at_turn_end() const noexcept
+bool accepted_connection::on_guest_turn_end()
 {
-    return buffers_.has_grown(owner_.engine().counters().bytes_received) || buffers_.holds_much();
+    auto const received = owner_.engine().counters().bytes_received;
+    return (!buffers_.has_grown(received) && !buffers_.holds_much())
+           || buffers_.try_pass(untaken_bytes(), received);
+}
+
+std::size_t accepted_connection::untaken_bytes() const
+{
+    auto held = detached_bytes_.load();
+    for (auto const& s : owner_.sessions()) held += s->untaken_bytes();
+    return held;
 }
 
 void accepted_connection::hold_input(bool held)

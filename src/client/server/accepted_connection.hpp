@@ -26,7 +26,7 @@ public:
 private:
     bool on_event(engine::event const& e) override;
     void on_turn_end() override;
-    bool has_work_at_turn_end() const noexcept override;
+    bool on_guest_turn_end() override;
     void on_closed() override;
     std::atomic<std::size_t>& detached_bytes() noexcept override { return detached_bytes_; }
     std::shared_ptr<peer_asked> ask(engine::session& s, withdrawn_count withdrawn) override;
@@ -34,6 +34,7 @@ private:
 
     void on_sasl(engine::event_kind kind);
     void on_open();
+    std::size_t untaken_bytes() const;
     void hold_input(bool held);
     void close_for_buffers(std::size_t held, std::size_t limit, char const* where);
 
