@@ -104,6 +104,21 @@ bool completes_without_io_thread(client::container& owner, std::function<void()>
     return completed;
 }
 
+TEST_P(WaitingReader, AdaptivePrefetchRenewsCreditWithoutTheIoThread)
+{
+    attached = {};
+    client::receiver_options options;
+    options.adaptive_prefetch = true;
+    options.prefetch_max = 1;
+    auto const from = connection.open_receiver("adaptive", options);
+    auto const to = attached.get_future().get();
+    from.on_message([](client::delivery const& d) { d.accept(); });
+    EXPECT_TRUE(completes_without_io_thread(user, [&] {
+        for (int i = 0; i < 3; ++i) to.send("m").or_throw();
+    }));
+    connection.close();
+}
+
 TEST_P(WaitingReader, AListenerThatHoldsMuchNeedsNoIoThreadBelowItsLimit)
 {
     auto const unread = servers_in;

@@ -333,7 +333,7 @@ void receiver_core::release_surplus()
 void receiver_core::on_miss()
 {
     if (adaptive_ && adaptive_->on_miss()) [[unlikely]]
-        request_refill();
+        refill();
 }
 
 void receiver_core::start_drain(reply_ptr<> r)
@@ -566,13 +566,27 @@ client::delivery receiver_core::hand_out(inbox::taken taken)
     if (d && d->settled && !streamed() && !d->answered.exchange(true, std::memory_order_acq_rel))
         core().push_outcome(d);
     if (taken.needs_refill)
-        request_refill();
+        adaptive_ ? refill() : request_refill();
     return delivery_core::make_handle(std::move(d));
 }
 
 [[gnu::noinline]] void receiver_core::request_refill()
 {
     core().post([link = self()](connection_core&) { link->on_events_done(); });
+}
+
+/// As request_refill(), but without a wake-up if this thread can have the turn. That can complete a
+/// pending receive here.
+[[gnu::noinline]] void receiver_core::refill()
+{
+    auto const flush = [this] {
+        core().schedule_flush(shared_from_this());
+        return true;
+    };
+    if (core().in_turn())
+        flush();
+    else if (!core().try_here(flush))
+        request_refill();
 }
 
 client::delivery receiver_core::try_receive()
@@ -607,11 +621,10 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
         begin_receive(std::move(waiting));
         return true;
     };
-    if (blocks) {
+    if (blocks)
         core().expect_reply();
-        if (core().try_here(begin_here))
-            return;
-    }
+    if (core().try_here(begin_here))
+        return;
     auto const link = self();
     core().submit(
         std::move(waiting),

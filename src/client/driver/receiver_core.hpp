@@ -139,6 +139,7 @@ private:
     void fill_inbox(bool beyond_limits = false);
     client::delivery hand_out(inbox::taken taken);
     void request_refill();
+    void refill();
     void begin_receive(receive_call c);
     void give_up_receive(receive_call c, std::error_code why);
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
