@@ -354,6 +354,18 @@ RC_GTEST_PROP(WorkSharing, ABacklogIsEmptiedAtTheFullRate, ())
     RC_ASSERT(it.released == 0u);
 }
 
+TEST(WorkSharing, ABacklogGrowsTheWindowInEachRoundTripButNotBeyondTheWorkDone)
+{
+    market it{{.link = {.round_trip = 50ms}}};
+    it.produce(30'000, {1us});
+    auto const& only = it.join();
+    for (int step = 0; step < 65; ++step) {
+        it.run_for(5ms);
+        EXPECT_LE(only.policy.controller().window(), 8 * only.started.size());
+    }
+    EXPECT_GT(only.policy.controller().window(), 10'000u);
+}
+
 TEST(WorkSharing, TheWindowGrowsAlthoughTheApplicationDrainsInEachRoundTrip)
 {
     prefetch_policy policy;

@@ -16,6 +16,8 @@ constexpr double share_to_shrink = 0.25;
 constexpr double share_to_shrink_if_starved = 0.1;
 /// The window grows to at most this multiple of the measured need.
 constexpr double growth_max = 8;
+/// A smaller window grows only at the end of a period, because so few jobs say little.
+constexpr std::uint32_t early_growth_from = 4;
 /// Below this need, waiting for each message costs less than leaving one with a busy worker.
 constexpr double need_for_prefetch = 0.05;
 
@@ -115,6 +117,17 @@ void prefetch_controller::account(prefetch_observation const& o) noexcept
     if (taken > 0 && is_rate && period_->length >= std::max(period_min, credit_cycle())) {
         on_period(*period_);
         period_ = period{};
+        return;
+    }
+    // Workers that have finished most of a window within one round trip have shown their need. The
+    // period would end only with the next message, a round trip later.
+    auto const done = static_cast<double>(period_->taken);
+    auto const trip = std::min(trip_, last_trip_);
+    if (o.waiting && std::max(1u, o.waiters) == workers_ && is_rate && !trial_
+        && window_ >= early_growth_from && done > window_ * share_to_grow
+        && as_number(period_->length) < trip) {
+        auto const busy = std::max(1.0, as_number(period_->length - period_->idle));
+        resize(done * std::min(trip / busy / share_aimed_at, growth_max));
     }
 }
 
