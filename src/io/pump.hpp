@@ -56,6 +56,12 @@ public:
         if (shareable_)
             shareable_->share_input(std::move(reader));
     }
+    /// Needs no lock, because it uses nothing that a guest changes.
+    void lend_input(bool lends)
+    {
+        if (shareable_)
+            shareable_->lend_input(lends);
+    }
     bool output_blocked() const noexcept { return waits_to_write_; }
     bool output_pending() const noexcept { return !output_left_.empty() || engine_.wants_write(); }
     /// Whether an event waits, or output that the stream may take now.

@@ -32,6 +32,9 @@ public:
 
     /// Lets a waiting thread call `reader` in place of the waiter for input, where the system can.
     virtual void share_input(std::weak_ptr<input_reader> /*reader*/) {}
+    /// While lent, input waits for such a thread and does not wake the executor. The stream may
+    /// decline or end the loan; the caller has to end it soon in case no thread comes.
+    virtual void lend_input(bool /*lends*/) {}
     /// Whether the last read may have left bytes, an error or the end.
     virtual bool may_have_input() const noexcept { return true; }
 

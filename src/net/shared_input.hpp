@@ -6,6 +6,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 
+#include <atomic>
 #include <chrono>
 #include <memory>
 #include <mutex>
@@ -19,6 +20,9 @@ namespace sluice::net {
 /// Each socket is in two epoll sets with EPOLLEXCLUSIVE: first in the leader's, then in that of its
 /// I/O thread. The kernel wakes the leader if one is waiting, and otherwise the I/O thread. So a
 /// leader can leave at any time without telling anybody. The end of a stream wakes both.
+///
+/// A lent socket is in the leader's set only. One is lent at a time, because there is one leader:
+/// the other connections keep the parallelism of their I/O threads.
 class shared_input : public std::enable_shared_from_this<shared_input> {
 public:
     /// @returns null on systems without EPOLLEXCLUSIVE, or if there are no descriptors left
@@ -52,6 +56,16 @@ public:
         int reads_left_ = 4;
     };
 
+    /// Whether a thread leads, or will after its current work. Only then is a socket lent.
+    void set_attended(bool attended) noexcept
+    {
+        if (attended_ != attended)
+            attended_ = attended;
+    }
+    bool is_lent() const noexcept { return lent_ >= 0; }
+    /// Makes the lent socket's I/O thread watch it again.
+    void hand_back_lent() noexcept { read_for_leader(lent_, true); }
+
     /// For interrupt(). It is not negative, and is valid as long as this object.
     int bell() const noexcept { return bell_; }
     /// Ends the leader's current or next wait, unless it is the caller.
@@ -72,7 +86,9 @@ private:
 
     int leaders_set_ = -1;
     int bell_ = -1;
-    std::mutex mutex_;  // guards the members below
+    std::atomic<bool> attended_{false};
+    std::atomic<int> lent_{-1};  // a descriptor
+    std::mutex mutex_;           // guards the members below
     std::unordered_map<int, member> members_;
     bool has_leader_ = false;
 };

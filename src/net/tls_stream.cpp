@@ -23,6 +23,10 @@ public:
     {
         static_cast<shareable_stream&>(core().inner()).share_input(std::move(reader));
     }
+    void lend_input(bool lends) override
+    {
+        static_cast<shareable_stream&>(core().inner()).lend_input(lends);
+    }
     bool may_have_input() const noexcept override { return !core().needs_input(); }
 };
 

@@ -149,8 +149,28 @@ public:
             return;
         if (std::lock_guard const lock{all.mutex_}; true)
             all.members_[descriptor_].reader = std::move(reader);
-        add_to_set(all.leaders_set_, descriptor_, EPOLLIN | EPOLLET | EPOLLEXCLUSIVE);
+        join_leaders_set();
         select_or_fail(events_);  // behind the leader's set
+    }
+
+    /// The waiter for input stays. A hand-back calls it, and its next wait selects input again.
+    void lend(bool lends)
+    {
+        auto& all = *on_.all;
+        if (auto none = -1; lends && reader_)
+            all.lent_.compare_exchange_strong(none, descriptor_);
+        if (descriptor_ < 0 || all.lent_ != descriptor_)
+            return;
+        if (!lends || !all.attended_)  // after the claim, which a thread that leaves looks for
+            all.lent_ = -1;
+        auto watches = reader_ && all.lent_ != descriptor_;
+        if (watches == ((events_ & EPOLLIN) != 0))
+            return;
+        if (!watches) {  // A new entry also reports the input that is there already.
+            remove_from_set(all.leaders_set_, descriptor_);
+            watches = !join_leaders_set();
+        }
+        select_or_fail((events_ & EPOLLOUT) | (watches ? event_for(readiness::read) : 0));
     }
 
     /// Any thread. The leader has left input, of which the I/O thread's set may know nothing.
@@ -172,6 +192,8 @@ public:
     {
         if (descriptor_ < 0)
             return;
+        if (on_.all->lent_ == descriptor_)
+            on_.all->lent_ = -1;
         select(0);  // A forked child may keep the socket open.
         remove_from_set(on_.all->leaders_set_, descriptor_);
         if (std::lock_guard const lock{on_.all->mutex_}; true)
@@ -202,6 +224,10 @@ private:
         for (auto const which : {readiness::write, readiness::read})
             if (auto waiter = take(which))
                 post(which, std::move(waiter), ec);
+    }
+    bool join_leaders_set() const noexcept
+    {
+        return add_to_set(on_.all->leaders_set_, descriptor_, EPOLLIN | EPOLLET | EPOLLEXCLUSIVE);
     }
     /// An exclusive entry cannot be modified.
     bool select(std::uint32_t events) noexcept
@@ -302,6 +328,7 @@ public:
     {
         socket_->share(std::move(reader));
     }
+    void lend_input(bool lends) override { socket_->lend(lends); }
     bool may_have_input() const noexcept override { return filled_ || read_error_; }
 
     void shutdown_write() noexcept override { ::shutdown(socket_->descriptor(), SHUT_WR); }
@@ -458,6 +485,7 @@ std::unique_ptr<byte_stream> shared_input::adopt(boost::asio::ip::tcp::socket&, 
 {
     return nullptr;
 }
+void shared_input::read_for_leader(int, bool) noexcept {}
 void shared_input::interrupt(int) noexcept {}
 shared_input::leader::leader(shared_input*) noexcept {}
 shared_input::leader::~leader() = default;
