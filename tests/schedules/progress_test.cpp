@@ -9,12 +9,14 @@
 
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <mutex>
 #include <random>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -96,6 +98,63 @@ TEST(ScheduledTraffic, NeverWaitsForATimer)
     auto const seeds = seeds_from_environment(150);
     for (auto seed = seeds.first; seed - seeds.first < seeds.count; ++seed) {
         ASSERT_EQ(run_schedule(~seed, [&] { return traffic{seed}.run(); }).faults, "")
+            << "SLUICE_SEED=" << seed << " replays this";
+    }
+}
+
+/// Quick handlers get the connection on loan. Then one blocks until its predecessors' outcomes are
+/// processed and another session has had a message.
+std::string block_during_a_loan(std::uint64_t seed)
+{
+    constexpr std::uint64_t count = 600;
+    std::mt19937_64 random{seed};
+    auto const quick = 200 + random() % 400;
+    std::atomic<std::uint64_t> handled{0};
+    std::atomic<bool> other_served{false};
+    std::atomic<bool> released{false};
+    auto const wait_until = [](auto condition) {
+        auto const deadline = virtual_now() + 10s;
+        while (!condition() && virtual_now() < deadline) std::this_thread::sleep_for(1ms);
+        return condition();
+    };
+    node::node broker{{.idle_timeout = 0s}};
+    auto const url = "amqp://127.0.0.1:" + std::to_string(broker.listen("127.0.0.1", 0).value());
+    client::container_options threads;
+    threads.io_threads = random() % 2 == 0 ? 1 : 2;
+    client::container container{threads};
+    client::container producers;
+    client::connection_options const plain{.sasl = client::sasl_choice::none,
+                                           .audit = client::audit_mode::off};
+    auto const producer = producers.connect(url, plain);
+    auto const to = producer.open_sender("quick");
+    for (std::uint64_t i = 1; i < count; ++i) to.async_send("", boost::asio::detached);
+    to.send("").or_throw();
+
+    auto const connection = container.connect(url, plain);
+    auto const other = connection.begin().open_receiver("other");
+    auto const from = connection.begin().open_receiver("quick");
+    from.on_message([&](client::delivery const& d) {
+        if (handled++ == quick)
+            while (!released) std::this_thread::sleep_for(1ms);
+        d.accept();
+    });
+    other.on_message([&](client::delivery const& d) {
+        d.accept();
+        other_served = true;
+    });
+    auto flows = wait_until([&] { return from.counters().accepted == quick; });
+    producer.open_sender("other").send("").or_throw();
+    flows = flows && wait_until([&] { return other_served.load(); });
+    released = true;
+    flows = flows && wait_until([&] { return handled == count; });
+    return flows ? "" : "a blocked handler stalls its connection\n";
+}
+
+TEST(ScheduledTraffic, PassesAHandlerThatBlocksAfterManyQuickOnes)
+{
+    auto const seeds = seeds_from_environment(20);
+    for (auto seed = seeds.first; seed - seeds.first < seeds.count; ++seed) {
+        ASSERT_EQ(run_schedule(~seed, [&] { return block_during_a_loan(seed); }).faults, "")
             << "SLUICE_SEED=" << seed << " replays this";
     }
 }

@@ -8,8 +8,14 @@
 namespace sluice::client::detail {
 namespace {
 
-constexpr milliseconds look_after{1};
+constexpr milliseconds loan_period{1};
 constexpr int passes_max = 64;  // over the mailbox, before the results are written
+
+/// Direct mode: the connection on whose strand this thread runs handlers, between a read and a
+/// turn.
+constinit thread_local command_loop const* runs_handlers_of = nullptr;
+/// This thread is writing the commands of many quick handlers.
+constinit thread_local bool writes_large_batch = false;
 
 void refuse_command(command c) noexcept
 {
@@ -84,10 +90,28 @@ std::shared_ptr<command_batch::target> command_loop::keep_for_batch() noexcept
     return {shared_from_this(), static_cast<target*>(this)};
 }
 
-void command_loop::on_batch_end(bool is_idle) noexcept
+bool command_loop::can_wait_for_batch() noexcept
+{
+    return command_batch::defer(*this, loan_.is_on() || runs_handlers_of == this);
+}
+
+void command_loop::hand_over_batch() noexcept
 {
     if (mailbox_.has_commands())
-        is_idle ? run_here_or_wake(true) : wake();
+        wake();
+}
+
+[[gnu::noinline]] void command_loop::write_batch(unsigned commands) noexcept
+{
+    loan_.on_written(commands);
+    if (!mailbox_.has_commands())
+        return;
+    writes_large_batch = commands >= receiver_core::early_credit_min;
+    if (runs_handlers_of != this)
+        run_here_or_wake(true);
+    else if (writes_large_batch)  // A small rest is left to the turn that follows.
+        enter([] {});
+    writes_large_batch = false;
 }
 
 [[gnu::noinline]] void command_loop::run_here_or_wake(bool with_sends) noexcept
@@ -151,7 +175,7 @@ void command_loop::answer(completion_queue& queue, owned_reply r)
     else if (queue.defer(std::move(r)))
         flush_after_turn(queue);
     else
-        look_soon();
+        lend_to_handlers();
 }
 
 void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool& followed)
@@ -169,10 +193,38 @@ void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool&
 
 // ---- strand
 
-[[gnu::noinline]] void command_loop::arm_look()
+[[gnu::noinline]] void command_loop::begin_loan()
+try {
+    loan_.begin();
+    io().post([this, self = keep_alive()] { await_review(); });
+} catch (std::bad_alloc const&) {
+    loan_.end();
+}
+
+void command_loop::await_review()
+try {
+    loan_timer_.emplace(io().executor(), loan_period);
+    loan_timer_->async_wait([this, self = keep_alive()](error_code) { review_loan(); });
+} catch (std::bad_alloc const&) {
+    end_loan();
+}
+
+/// It takes no turn while the loan lasts, because that would shut the handlers' thread out.
+void command_loop::review_loan()
 {
-    looks_soon_.store(true, std::memory_order_seq_cst);
-    arm(look_, look_after);
+    using extent = connection_loan::extent;
+    auto const next = loan_.review();
+    if (next == extent::none)
+        return end_loan();
+    lend_input(next == extent::output_and_input);
+    await_review();
+}
+
+void command_loop::end_loan()
+{
+    loan_.end();
+    lend_input(false);
+    hand_over_batch();
 }
 
 void command_loop::close_mailbox() noexcept
@@ -231,6 +283,8 @@ void command_loop::execute(command& c)
         send->link->queue(std::move(send->call));
     } else if (auto const* const d = std::get_if<delivery_ref>(&c)) {
         (*d)->link->mark_active();
+        if (writes_large_batch && !(*d)->settled.load(std::memory_order_relaxed))
+            (*d)->link->count_batched_outcome();
         (*d)->link->unsettled().on_outcome(*d);
     } else {
         run(*std::get<std::unique_ptr<task>>(c));
@@ -262,6 +316,10 @@ void command_loop::flush_completions()
 
 void command_loop::run_completions_here()
 {
+    struct restorer {
+        command_loop const* before;
+        ~restorer() { runs_handlers_of = before; }
+    } const scope{std::exchange(runs_handlers_of, this)};
     auto queues = std::exchange(dirty_, {});
     for (auto const& queue : queues) queue->flush(true);
     keep_capacity(queues, dirty_);

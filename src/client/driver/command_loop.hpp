@@ -3,6 +3,7 @@
 
 #include "client/driver/command.hpp"
 #include "client/driver/container_core.hpp"
+#include "client/state/connection_loan.hpp"
 #include "client/state/io_names.hpp"
 #include "client/state/lone_sends.hpp"
 #include "client/threads/command_batch.hpp"
@@ -11,6 +12,10 @@
 #include "client/threads/reply_flag.hpp"
 #include "io/turn_loop.hpp"
 #include "net/platform/uncancellable.hpp"
+
+#include <boost/asio/steady_timer.hpp>
+
+#include <optional>
 
 namespace sluice::client::detail {
 
@@ -100,11 +105,11 @@ public:
 
     /// Calls link_core::on_events_done() once the events at hand are handled.
     void schedule_flush(std::shared_ptr<link_core> l) { flushing_.push_back(std::move(l)); }
-    /// Several handlers start in this turn. For a millisecond, their commands need no wake-up.
-    void look_soon()
+    /// Several handlers start in this turn; see connection_loan.
+    void lend_to_handlers()
     {
-        if (!look_.armed() && !io().direct()) [[unlikely]]
-            arm_look();
+        if (!loan_.is_on() && !io().direct()) [[unlikely]]
+            begin_loan();
     }
     /// While writing: applies the flows that no earlier command is ahead of.
     void apply_flows()
@@ -129,8 +134,11 @@ protected:
     virtual bool has_put_back_event() const noexcept = 0;
     /// @returns false if the I/O thread has to continue
     virtual bool write_as_guest() = 0;
+    /// On the I/O thread, outside a turn. See net::shareable_stream::lend_input().
+    virtual void lend_input(bool lends) = 0;
 
     bool is_guest() const noexcept { return is_guest_; }
+    void note_read() noexcept { loan_.on_read(); }
     bool needs_flush() const noexcept { return !flushing_.empty() || !dirty_.empty(); }
     /// As enter(), for a step that reads from the socket. In direct mode the handlers of what it
     /// read run before the turn, so that their responses are written without another wake-up.
@@ -159,17 +167,18 @@ private:
     clock_time end_turn() final;
 
     std::shared_ptr<target> keep_for_batch() noexcept final;
-    void on_batch_end(bool is_idle) noexcept final;
+    void hand_over_batch() noexcept final;
+    void write_batch(unsigned commands) noexcept final;
 
-    bool can_wait_for_batch() noexcept
-    {
-        return command_batch::defer(*this, looks_soon_.load(std::memory_order_seq_cst));
-    }
+    bool can_wait_for_batch() noexcept;
     void run_here_or_wake(bool with_sends) noexcept;
     bool run_guest_commands(bool with_sends) noexcept;
     void end_guest_turn();
     void report_out_of_memory() noexcept;
-    void arm_look();
+    void begin_loan();
+    void await_review();
+    void review_loan();
+    void end_loan();
     void flush_after_turn(completion_queue& queue);
     bool run_commands();
     void execute(command& c);
@@ -181,7 +190,7 @@ private:
     // any thread
     mailbox<command> mailbox_;
     flow_stack flows_;
-    std::atomic<bool> looks_soon_{false};  // changed on the strand
+    connection_loan loan_;
     lone_sends lone_;
 
     // constant
@@ -193,7 +202,7 @@ private:
     [[maybe_unused]] cache_gap after_constants_;
     std::size_t sends_in_turn_ = 0;
     bool is_guest_ = false;
-    timer look_{[this] { looks_soon_.store(false, std::memory_order_seq_cst); }};
+    std::optional<boost::asio::steady_timer> loan_timer_;  // I/O thread
     std::vector<std::shared_ptr<completion_queue>> dirty_;
     std::vector<std::shared_ptr<link_core>> flushing_;
 };

@@ -255,6 +255,8 @@ void connection_core::release_links()
 
 void connection_core::on_ready(net::readiness which, error_code ec)
 {
+    if (which == net::readiness::read)
+        note_read();
     enter_to_read([&] {
         if (pump_)
             pump_->on_ready(which, ec, now());
@@ -337,6 +339,7 @@ bool connection_core::is_free_for_guest() const noexcept
 
 bool connection_core::try_read() noexcept
 {
+    note_read();
     auto all = false;
     return try_here([&] {
                all = pump_->read_as_guest(now());

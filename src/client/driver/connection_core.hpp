@@ -199,6 +199,11 @@ private:
             poll_events();
     }
     bool write_as_guest() override;
+    void lend_input(bool lends) override
+    {
+        if (pump_)
+            pump_->lend_input(lends);
+    }
     bool try_read() noexcept override;
     void on_exception(std::exception const& e) override;
 

@@ -244,6 +244,20 @@ void receiver_core::apply(std::uint64_t what)
         engine()->add_credit(1);
 }
 
+/// The engine renews a window when half of it is free, so a fast consumer and its peer would take
+/// turns. A write that settles an eighth of it carries the flow at once.
+void receiver_core::renew_credit_early()
+{
+    auto const window = plan_.window();
+    auto const& peer = core().profile();
+    if (std::exchange(batched_outcomes_, 0) < std::max(early_credit_min, window / 8)
+        || peer.ignores_delivery_count || peer.overruns_credit)
+        return;
+    if (plan_.state() == credit_state::flowing && phase() == detail::phase::open && engine()
+        && engine()->attached() && std::uint64_t{engine()->held()} + engine()->credit() < window)
+        engine()->request_flow();
+}
+
 void receiver_core::exclude_from_window(client::delivery const& d)
 {
     if (adaptive_)
@@ -501,6 +515,8 @@ void receiver_core::on_events_done()
         fill_inbox();
     if (adaptive_) [[unlikely]]
         adapt_credit();
+    if (batched_outcomes_ > 0)
+        renew_credit_early();
     if (abandoned())
         close_if_done();
 }
@@ -678,7 +694,7 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
     }
     auto const ready = inbox_.claim_dispatch();
     if (ready > 1 && core().in_turn())
-        core().look_soon();
+        core().lend_to_handlers();
     if (ready > 0)
         core().answer_in_group(*completions(), handler_entry_.for_queue(self()),
                                handler_entry_.followed);
@@ -708,6 +724,8 @@ SLUICE_FLATTEN std::optional<delivery_number> receiver_core::dispatch(
             return std::nullopt;
         }
         auto const next = got->next;
+        if (std::exchange(got->needs_refill, false)) [[unlikely]]
+            refill();
         if (auto const& d = got->delivery) {
             d->on_drop = delivery_core::backoff::always;
             if (!taken_back_.load(std::memory_order_relaxed) || d->settled) [[likely]]

@@ -78,6 +78,14 @@ public:
         if (adaptive_ && adaptive_->on_change()) [[unlikely]]
             core().schedule_flush(shared_from_this());
     }
+    /// The fewest outcomes in one write that take new credit with them.
+    static constexpr std::uint32_t early_credit_min = 32;
+    /// This turn writes an outcome from a batch of quick handlers.
+    void count_batched_outcome()
+    {
+        if (batched_outcomes_++ == 0) [[unlikely]]
+            core().schedule_flush(shared_from_this());
+    }
     /// Detaches and attaches again, so that the peer takes back what is unsettled.
     void reattach();
     std::size_t inbox_bytes() const { return inbox_.filled().bytes; }
@@ -120,6 +128,7 @@ private:
     void apply(std::uint64_t what) override;
     void grant(credit_order order);
     void refund_credit();
+    void renew_credit_early();
     void adapt_credit();
     void start_adapting();
     void release_surplus();
@@ -177,6 +186,7 @@ private:
     link_state_watch link_state_;
     client::receiver stand_in_;
     std::size_t withdrawn_ = 0;  // by the peer, since the last discard_withdrawn()
+    std::uint32_t batched_outcomes_ = 0;  // in this turn
     call_list<receive_call> receiving_{core().deadlines(), retraction::possible,
                                        std::bind_front(&receiver_core::give_up_receive, this)};
     call_list<drain_call> draining_{core().deadlines(), retraction::impossible,

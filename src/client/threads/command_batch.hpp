@@ -18,8 +18,10 @@ public:
     class target {
     public:
         virtual std::shared_ptr<target> keep_for_batch() noexcept = 0;
-        /// @param is_idle the thread has nothing else to do, and holds no lock
-        virtual void on_batch_end(bool is_idle) noexcept = 0;
+        /// Leaves the commands to the I/O thread.
+        virtual void hand_over_batch() noexcept = 0;
+        /// Writes them on this thread if it can. The thread runs no handler and holds no lock.
+        virtual void write_batch(unsigned commands) noexcept = 0;
 
     protected:
         ~target() = default;
@@ -32,41 +34,50 @@ public:
     {
         auto& state = of_thread();
         --state.batches;
+        state.writing_batches -= writes_ ? 1 : 0;
         if (auto* const kept = std::exchange(state.owed, nullptr)) {
             auto const owed = std::move(*kept);
             std::destroy_at(kept);
-            owed->on_batch_end(is_idle_ && state.batches == 0 && state.commands <= light_max);
+            if (writes_ && state.batches == 0)
+                owed->write_batch(state.commands);
+            else
+                owed->hand_over_batch();
         }
     }
 
-    /// See target::on_batch_end().
-    void set_idle() noexcept { is_idle_ = true; }
-
-    /// Whether this thread's handlers have queued many commands since the last call. Under such a
-    /// load the I/O is better left to the I/O thread, whose cache holds the engine's state.
-    static bool take_heavy_load() noexcept
+    /// The thread will call between_handlers(), and hold no lock at the end, so it writes itself.
+    void write_here() noexcept
     {
-        return std::exchange(of_thread().load, 0) > light_max;
+        writes_ = true;
+        ++of_thread().writing_batches;
+    }
+
+    /// The thread runs no handler and holds no lock. Writes a full slice, so that the peer can work
+    /// on it during the next handlers.
+    static void between_handlers() noexcept
+    {
+        if (auto& state = of_thread(); state.owed && state.commands >= slice) [[unlikely]]
+            write_slice(state);
     }
 
     /// This thread has queued a command for `to`. @returns false if it has to wake `to` now
-    /// @param looks_soon `to` will find the command by itself
-    static bool defer(target& to, bool looks_soon) noexcept
+    /// @param is_on_loan `to` will find the command by itself
+    static bool defer(target& to, bool is_on_loan) noexcept
     {
-        constexpr unsigned commands_max = 64;  // so that the I/O thread can work meanwhile
         auto& state = of_thread();
-        ++state.load;
-        if (state.batches == 0 || !looks_soon)
+        if (state.batches == 0 || !is_on_loan)
             return false;
         if (!state.owed) [[unlikely]] {
             state.owed = ::new (&state.storage) std::shared_ptr<target>{to.keep_for_batch()};
             state.commands = 0;
         }
-        return state.owed->get() == &to && ++state.commands % commands_max != 0;
+        // The I/O thread takes over from a long handler, or from a thread that does not write.
+        auto const commands_max = state.writing_batches > 0 ? 4 * slice : slice / 2;
+        return state.owed->get() == &to && (++state.commands & (commands_max - 1)) != 0;
     }
 
 private:
-    static constexpr unsigned light_max = 256;  // commands
+    static constexpr unsigned slice = 128;  // commands; a power of two
 
     /// It has no destructor, so that it can be used while the thread ends.
     struct thread_state {
@@ -74,8 +85,8 @@ private:
             std::shared_ptr<target>) std::array<std::byte, sizeof(std::shared_ptr<target>)> storage;
         std::shared_ptr<target>* owed;  // null, or in `storage`
         int batches;
+        int writing_batches;
         unsigned commands;
-        unsigned load;
     };
 
     static thread_state& of_thread() noexcept
@@ -84,7 +95,13 @@ private:
         return state;
     }
 
-    bool is_idle_ = false;
+    [[gnu::noinline]] static void write_slice(thread_state& state) noexcept
+    {
+        if (auto const owed = *state.owed; state.batches == 1)
+            owed->write_batch(std::exchange(state.commands, 0));
+    }
+
+    bool writes_ = false;
 };
 
 }  // namespace sluice::client::detail

@@ -127,12 +127,13 @@ void completion_queue::run()
     if (!pool_)
         running.emplace(*gate_, gate::code::completion);
     command_batch batch;
+    batch.write_here();
     for (auto until = clock::time_point::max(); run_gathered();) {
         {
             std::lock_guard const lock{mutex_};
             if (gathered_.empty()) {
                 scheduled_ = false;
-                return batch.set_idle();
+                return;
             }
         }
         auto const now = clock::now();
@@ -143,6 +144,8 @@ void completion_queue::run()
     }
     // Behind what others have posted to this executor meanwhile.
     boost::asio::post(executor_, runner{shared_from_this()});
+    if (pool_)
+        handler_pool::continue_here(executor_);
 }
 
 /// @returns false if on_exception has thrown
@@ -165,6 +168,7 @@ SLUICE_FLATTEN bool completion_queue::run_gathered()
             rethrow_later(taken);
             return false;
         }
+        command_batch::between_handlers();
     }
     return true;
 }

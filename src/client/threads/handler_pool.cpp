@@ -1,7 +1,6 @@
 // The pool's threads, and the one that watches whether they are blocked.
 #include "client/threads/handler_pool.hpp"
 
-#include "client/threads/command_batch.hpp"
 #include "net/platform/thread_instance.hpp"
 #include "net/shared_input.hpp"
 
@@ -15,6 +14,7 @@
 #include <deque>
 #include <list>
 #include <mutex>
+#include <optional>
 #include <thread>
 
 namespace sluice::client::detail {
@@ -26,6 +26,13 @@ constexpr auto idle_max = 10s;
 
 thread_local pool_state const* worker_of = nullptr;
 thread_local unsigned running_generation = 0;
+
+/// What a thread runs after its current task; see continue_here().
+struct continuation {
+    std::optional<executor> strand;
+    std::unique_ptr<pool_task> next;
+};
+thread_local continuation* this_task = nullptr;
 
 }  // namespace
 
@@ -55,6 +62,11 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
             if (now == stage::stopped || t->generation > handler_pool::generations_max)
                 return lock.unlock();  // before the task is destroyed
         }
+        if (tasks.empty() && now == stage::running && is_ending_task_here()) {
+            this_task->strand.reset();
+            this_task->next = std::move(t);
+            return;
+        }
         tasks.push_back(std::move(t));
         ++waiting;
         note_load();
@@ -66,6 +78,12 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
             net::shared_input::interrupt(input->bell());
         else if (sleeps)
             work_here.notify_one();
+    }
+
+    bool is_ending_task_here() const noexcept
+    {
+        return worker_of == this && this_task && this_task->strand
+               && !this_task->strand->running_in_this_thread();
     }
 
     /// @pre locked
@@ -150,11 +168,18 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
             // The task may hold the last executor, and a strand needs its pool longer than that.
             auto const keep = pool.lock();
             running_generation = t->generation;
-            try {
-                std::exchange(t, nullptr)->run();
-            } catch (...) {
-                (*sink)(std::current_exception());
+            continuation after;
+            auto* const outer = std::exchange(this_task, &after);
+            for (; t; t = std::move(after.next)) {
+                try {
+                    std::exchange(t, nullptr)->run();
+                    after.strand.reset();
+                } catch (...) {
+                    after.strand.reset();
+                    (*sink)(std::current_exception());
+                }
             }
+            this_task = outer;
         }
         lock.lock();
         --busy;
@@ -165,11 +190,13 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     /// Reads input, unless another thread does. @returns false after idle_max without any
     bool lead(std::unique_lock<std::mutex>& lock)
     {
-        if (!tasks.empty() || command_batch::take_heavy_load() || has_leader)
+        if (!tasks.empty() || has_leader)
             return true;
         net::shared_input::leader leader{input.get()};
         auto in_time = true;
         has_leader = leader.leads();
+        if (has_leader)
+            input->set_attended(true);
         while (in_time && leader.leads() && tasks.empty() && !is_over()) {
             lock.unlock();
             in_time = leader.read(idle_max);
@@ -179,6 +206,19 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         return in_time;
     }
 
+    /// This thread is about to sleep. If no other will come to read, the I/O threads have to.
+    void return_input(std::unique_lock<std::mutex>& lock) const
+    {
+        if (!input || busy > 0 || has_leader)
+            return;
+        input->set_attended(false);
+        if (!input->is_lent())
+            return;
+        lock.unlock();
+        input->hand_back_lent();
+        lock.lock();
+    }
+
     void work()
     {
         worker_of = this;
@@ -186,8 +226,10 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         while (true) {
             ++idle;
             auto const is_called = [this] { return !tasks.empty() || is_over(); };
-            if (lead(lock) && !is_called())
+            if (lead(lock) && !is_called()) {
+                return_input(lock);
                 work_here.wait_for(lock, idle_max, is_called);
+            }
             --idle;
             if (tasks.empty() || is_over())
                 break;
@@ -317,6 +359,12 @@ void handler_pool::push(std::unique_ptr<pool_task> t) { state_->push(std::move(t
 void handler_pool::read_while_idle(std::shared_ptr<net::shared_input> input) noexcept
 {
     state_->input = std::move(input);
+}
+
+void handler_pool::continue_here(executor const& strand)
+{
+    if (this_task)
+        this_task->strand = strand;
 }
 
 void handler_pool::retry()

@@ -83,6 +83,10 @@ public:
     /// @pre no task has been posted
     void read_while_idle(std::shared_ptr<net::shared_input> input) noexcept;
 
+    /// The caller runs in `strand` and has posted to it. When the strand queues itself again, at
+    /// the end of this task, this thread takes it and no other is woken.
+    static void continue_here(boost::asio::strand<boost::asio::any_io_executor> const& strand);
+
     /// Starts a thread if tasks wait for one.
     void retry();
 
