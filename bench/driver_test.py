@@ -58,6 +58,11 @@ class Measuring(unittest.TestCase):
         side = dict.fromkeys(["messages", "cpu_ns", "p50_us", "p99_us", "streamed_bytes", "system_calls", "context_switches"], 100)
         self.assertEqual(combine(side | {"began": 0, "ended": 3}, side | {"began": 3, "ended": 4})["rate"], 25)
 
+    def test_busy_processors_are_both_sides_cpu_time_over_the_elapsed_time(self):
+        side = dict.fromkeys(["began", "p50_us", "p99_us", "streamed_bytes", "system_calls", "context_switches"], 0)
+        side |= {"messages": 1000, "ended": 2}
+        self.assertAlmostEqual(combine(side | {"cpu_ns": 2e6}, side | {"cpu_ns": 1e6})["busy_cpus"], 1.5)
+
     def test_every_tcp_case_delivers_its_messages(self):
         settings = context(rounds=1, smoke=True)
         results = tcp.measure(list(map(with_system_proton, cases.RATES + cases.API + cases.LATENCY)), settings)
@@ -87,7 +92,7 @@ class Measuring(unittest.TestCase):
 
 
 class Publishing(unittest.TestCase):
-    KEYS = "rate sender_ns receiver_ns p50_us p99_us streamed_mib window credit frame input output batch".split()
+    KEYS = "rate busy_cpus sender_ns receiver_ns p50_us p99_us streamed_mib window credit frame input output batch".split()
 
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -139,7 +144,7 @@ class Publishing(unittest.TestCase):
     def test_the_figures_are_those_of_the_round_with_the_median_ratio(self):
         rates = {CLIENT.name: (200, 300, 900), PROTON_40.name: (100, 400, 300)}
         rounds = {name: [dict.fromkeys(self.KEYS, rate) for rate in each] for name, each in rates.items()}
-        Record("one machine", "command", 0, {cases.SMALL.name: rounds}).save(self.root / "rates.json")
+        Record("one machine", "command", 0, {cases.DEFAULT_OPTIONS.name: rounds}).save(self.root / "rates.json")
         self.assertIn("| 200/s | 100/s (Proton-C 0.40) | 2.00 ", self.published())
         self.assertIn(f"| {CLIENT.name} | 200 | 2.00 ", self.published("docs/reference/performance.md"))
 
@@ -156,11 +161,11 @@ class Publishing(unittest.TestCase):
         )
 
     def test_higher_latency_is_slower(self):
-        self.save("latency", cases.FIXED_RATE.name, 400, 100, 200)
+        self.save("latency", cases.ROUND_TRIP.name, 400, 100, 200)
         self.assertIn("| 400 µs | 100 µs (Proton-C 0.37) | 4.00, **slower** |", self.published())
 
     def test_a_tie_has_no_winner(self):
-        self.save("rates", cases.SMALL.name, 100, 100, 50)
+        self.save("rates", cases.DEFAULT_OPTIONS.name, 100, 100, 50)
         self.assertIn("| 1.00, no clear winner |", self.published())
 
     def test_there_is_no_ratio_when_an_opponent_failed(self):
@@ -175,6 +180,15 @@ class Publishing(unittest.TestCase):
 
     def test_publishing_again_changes_nothing(self):
         self.assertEqual(self.published("docs/reference/performance.md"), self.published("docs/reference/performance.md"))
+
+    def test_named_parts_state_their_machine_and_leave_the_other_blocks(self):
+        manual = self.root / "docs/reference/performance.md"
+        before = manual.read_text("utf-8")
+        publish(self.root, self.root, ["rates", "api", "latency"])
+        after = manual.read_text("utf-8")
+        self.assertEqual(after.count("measured on one machine"), 3)
+        self.assertEqual(after.partition("<!-- /bench:latency")[2], before.partition("<!-- /bench:latency")[2])
+        self.assertIn("measured on one machine", (self.root / "README.md").read_text("utf-8"))
 
     def test_results_of_two_machines_are_refused(self):
         self.save("api", "case", 1, 1, 1, machine="another")

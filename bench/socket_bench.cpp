@@ -3,6 +3,7 @@
 #include "support/node_workloads.hpp"
 #include "support/peer_main.hpp"
 #include "support/socket_bare.hpp"
+#include "support/socket_consumer.hpp"
 #include "support/socket_engine.hpp"
 #include "support/socket_loops.hpp"
 #include "support/socket_node.hpp"
@@ -21,6 +22,8 @@ int main(int argc, char** argv)
         {"sluice receive", sluice_receive},
         {"sluice send", sluice_send},
         {"sluice settings", sluice_settings},
+        {"consumer receive", consumer_receive},
+        {"consumer send", consumer_send},
         {"blocking receive", with_receiver<blocking_receive>},
         {"blocking send", with_sender<blocking_send>},
         {"coroutine receive", with_receiver<coroutine_receive>},

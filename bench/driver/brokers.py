@@ -26,8 +26,10 @@ def through(context: Context, server: Server, client: Peer, count: int) -> Sampl
     # Only `test.*` addresses are queues on Artemis.
     before = cpu_seconds(server.pid)
     sample = transfer(context, client, {**WORK, "through": server.url(f"test.{uuid.uuid4().hex}")}, count)
+    broker_seconds = (cpu_seconds(server.pid) - before) / count
     return sample | {
-        "broker_ns": (cpu_seconds(server.pid) - before) / count * 1e9,
+        "broker_ns": broker_seconds * 1e9,
+        "busy_cpus": sample["busy_cpus"] + broker_seconds * sample["rate"],
         "startup_ms": server.startup_ms,
         "idle_mib": server.idle_mib,
         "loaded_mib": memory_mib(server.pid),
@@ -77,6 +79,7 @@ def render(results: Results) -> str:
             ratio_cell(samples, best(rounds, OTHERS, "rate")),
             *medians(samples, "broker_ns"),
             " + ".join(medians(samples, "sender_ns", "receiver_ns")),
+            *medians(samples, "busy_cpus"),
         ]
         for client, rounds in results.items()
         for name, samples in rounds.items()
@@ -85,8 +88,9 @@ def render(results: Results) -> str:
         [name, *medians(samples, "startup_ms", "idle_mib", "loaded_mib")]
         for name, samples in results[CLIENT.name].items()
     ]
+    head = ["Client", "Broker", "Messages/s", "Ratio", "CPU ns, broker", "CPU ns, sender + receiver", "Busy CPUs"]
     return (
-        table(["Client", "Broker", "Messages/s", "Ratio", "CPU ns, broker", "CPU ns, sender + receiver"], rates)
+        table(head, rates)
         + "\n\n"
         + table(["Broker", "Start-up, ms", "Resident MiB after start-up", "Resident MiB after a run"], costs)
     )

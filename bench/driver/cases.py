@@ -7,10 +7,12 @@ to peers.py. Settings start from DEFAULTS; a case overrides them, and a tuned pe
 from dataclasses import dataclass, replace
 
 from .peers import (
+    ADAPTIVE,
     BARE,
     BARE_LOOP,
     BLOCKING,
     CLIENT,
+    CONSUMER,
     COROUTINE,
     DIRECT,
     ENGINE,
@@ -53,6 +55,16 @@ def clients(in_flight: int) -> tuple[Peer, ...]:
 
 SMALL = Case("64 B, prefetch 4,000", {"credit": 4000}, (ENGINE, *clients(4000), *protons(batch=500)))
 SMALL_PREFETCH = Case("64 B, prefetch 1,000", {"credit": 1000}, (*clients(1000), *protons()))
+DEFAULT_OPTIONS = Case("64 B, default options (prefetch 100)", {"credit": 100}, (CLIENT, DIRECT, *protons()))
+PROPERTIES = Case(
+    "64 B with ten properties",
+    {"message": True, "properties": True},
+    (CLIENT, CONSUMER, PROTON_CPP),
+    against="Proton C++",
+)
+PROPERTIES_TLS = replace(
+    PROPERTIES, name="1 KiB with ten properties, TLS", options=PROPERTIES.options | {"size": KIB}, tls=True
+)
 MANY_LINKS = Case("64 B, 8 links", {"links": 8, "credit": 500}, SMALL.peers)
 MEDIUM = Case(
     "1 KiB",
@@ -92,13 +104,14 @@ BLOCKING_ROUND_TRIP = Case(
 BESIDE_BODIES = Case(
     "Beside streamed 100 MiB bodies",
     {"serial": True, "body": True, "window": 2048},  # Sluice's default window
-    (CLIENT, PROTON_40),
+    (CLIENT, DIRECT, PROTON_40),
     count_min=500,
 )
 
 RATES = (
     SMALL,
     SMALL_PREFETCH,
+    DEFAULT_OPTIONS,
     Case("64 B, presettled", SMALL.options | {"presettled": True}, SMALL.peers),
     MEDIUM,
     LARGE,
@@ -111,6 +124,8 @@ RATES = (
 
 API = (
     Case("64 B message objects", SMALL.options | {"message": True}, (*clients(4000), *protons(batch=500), PROTON_CPP)),
+    PROPERTIES,
+    PROPERTIES_TLS,
     QUEUED_SENDS,
     Case(
         "The same, waiting for each write",
@@ -137,5 +152,8 @@ COSTS = (
     counted(MANY_LINKS, "Batches on 8 links", 40_000, CLIENT, PROTON_40),
     counted(MANY_CONNECTIONS, "Batches on 256 connections", 130_000, CLIENT, PROTON_40),
     counted(ROUND_TRIP, "Lone message", 1000, ENGINE, CLIENT, DIRECT, PROTON_40),
+    Case("Lone message, adaptive prefetch", {"serial": True}, (ADAPTIVE, CONSUMER), count_min=1000),
+    Case("Lone message beside 1,000 idle links", {"serial": True, "idle_links": 1000}, (CLIENT,), count_min=1000),
+    Case("Lone message beside 250 idle sessions", {"serial": True, "idle_sessions": 250}, (CLIENT,), count_min=1000),
     counted(BLOCKING_ROUND_TRIP, "Lone message, from an application thread", 1000, BLOCKING, COROUTINE, PROTON_CPP),
 )

@@ -6,19 +6,20 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from . import brokers, cases, tcp
-from .peers import CLIENT, ENGINE, PIPELINES
+from .peers import CLIENT, CONSUMER, ENGINE
 from .process import Sample
 from .rounds import RATE_KEYS, Results, Rounds, best, median_round, medians, ratio_cell, ratios, spread, table, too_noisy
 
 MAIN_CASES = {
     (cases.SMALL.name, ENGINE.name, "rate"),
-    (cases.SMALL.name, CLIENT.name, "rate"),
-    (cases.SMALL_PREFETCH.name, CLIENT.name, "rate"),
-    (cases.MANY_CONNECTIONS.name, CLIENT.name, "rate"),
-    (cases.QUEUED_SENDS.name, PIPELINES[0].name, "rate"),
+    (cases.DEFAULT_OPTIONS.name, CLIENT.name, "rate"),
+    (cases.PROPERTIES.name, CLIENT.name, "rate"),
+    (cases.PROPERTIES.name, CONSUMER.name, "rate"),
+    (cases.PROPERTIES_TLS.name, CLIENT.name, "rate"),
+    (cases.PROPERTIES_TLS.name, CONSUMER.name, "rate"),
     (cases.ROUND_TRIP.name, CLIENT.name, "p50_us"),
-    (cases.FIXED_RATE.name, CLIENT.name, "p50_us"),
 }
+REMARK = "\n\nRatios near 1 change with the processor: one between 0.7 and 1.5 can have another winner on your machine."
 KEYS = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us", "streamed_mib"]}
 WORDING = {
     "rate": ("{}", "/s"),
@@ -92,4 +93,4 @@ def markdown(results: Mapping[str, Results]) -> str:
         rounds = results["brokers"][CLIENT.name]
         theirs = best(rounds, brokers.OTHERS, "rate")
         rows.append(Headline("100 B through a queue", brokers.NODE, rounds, theirs, "rate").row())
-    return table(["Work", "Sluice", "Compared with", "Ratio (range)"], rows)
+    return table(["Work", "Sluice", "Compared with", "Ratio (range)"], rows) + REMARK

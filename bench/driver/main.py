@@ -39,8 +39,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     mode("--publish", action="store_true", help="only write the saved results into the documentation")
     given = parser.parse_intermixed_args(arguments)
 
-    if given.publish and given.parts:
-        parser.error("--publish takes no parts: it writes all saved results")
+    given.named_parts = tuple(given.parts)
     if given.prepare and given.built:
         parser.error("--prepare builds, and --built says not to")
     given.parts = given.parts or [name for name, part in PARTS.items() if part.default]
@@ -134,7 +133,7 @@ def main(arguments: Sequence[str]) -> int:
         signal.signal(number, signal.default_int_handler)  # unwind, so that brokers are stopped
     try:
         if given.publish:
-            publish(context.program("results"), ROOT)
+            publish(context.program("results"), ROOT, given.named_parts)
             return 0
         if not given.built:
             prepare(context, given.parts)

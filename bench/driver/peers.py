@@ -18,6 +18,8 @@ class Peer:
     program: str
     kind: str
     tuning: tuple[tuple[str, int], ...] = ()
+    listens: str = "receive"
+    """The role that listens. The other one connects."""
 
     def tuned(self, **options: int) -> "Peer":
         return replace(self, tuning=tuple((dict(self.tuning) | options).items()))
@@ -38,6 +40,8 @@ CLIENT = Peer("Sluice client, callbacks", "socket_bench", "sluice")
 BLOCKING = Peer("Sluice client, blocking loop", "socket_bench", "blocking")
 COROUTINE = Peer("Sluice client, co_await loop", "socket_bench", "coroutine")
 DIRECT = Peer("Sluice client, direct mode", "socket_bench", "sluice").tuned(direct=True)
+ADAPTIVE = Peer("Sluice client, adaptive prefetch", "socket_bench", "sluice").tuned(adaptive=True)
+CONSUMER = Peer("Sluice client, `consume()`", "socket_bench", "consumer", listens="send").tuned(adaptive=True)
 PIPELINES = (
     Peer("Sluice client, blocking pipeline", "socket_bench", "blocking-pipeline"),
     Peer("Sluice client, co_await pipeline", "socket_bench", "coroutine-pipeline"),
@@ -58,6 +62,7 @@ def combine(sent: Sample, received: Sample) -> Sample:
         "messages": received["messages"],
         "sender_ns": sent["cpu_ns"],
         "receiver_ns": received["cpu_ns"],
+        "busy_cpus": (sent["cpu_ns"] + received["cpu_ns"]) * 1e-9 * received["messages"] / seconds,
         **{
             f"{side}_{key}": figures[key]
             for side, figures in zip(SIDES, (sent, received), strict=True)
@@ -74,10 +79,12 @@ def transfer(
 ) -> Sample:
     """`wrappers` has, by role, the command that runs the peer."""
     options, wrappers = {**options, "count": count}, wrappers or {}
-    with peer.start(context, "receive", options, wrappers.get("receive", ())) as receiver:
-        port = receiver.line().split()[1]
-        with peer.start(context, "send", {**options, "port": port}, wrappers.get("send", ())) as sender:
-            sent, received = sender.sample(), receiver.sample()
+    [connects] = set(ROLES) - {peer.listens}
+    with peer.start(context, peer.listens, options, wrappers.get(peer.listens, ())) as server:
+        port = server.line().split()[1]
+        with peer.start(context, connects, {**options, "port": port}, wrappers.get(connects, ())) as client:
+            samples = {connects: client.sample(), peer.listens: server.sample()}
+    sent, received = samples["send"], samples["receive"]
     if options.get("presettled"):
         # Proton's senders count such a message when they queue it, which would start the clock early.
         sent["began"] = received["began"]

@@ -5,6 +5,7 @@ import os
 import platform
 import re
 import time
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -63,7 +64,7 @@ def fill(page: str, block: str, content: str) -> str:
     return f"{head}{begin}\n{content}\n\n{end}{tail}"
 
 
-def block(part: str, record: Record | None) -> str:
+def block(part: str, record: Record | None, origin: str = "") -> str:
     if not record:
         return f"Run `./dev bench {part}` for these figures."
     busy = record.busy_percent > 20 and part not in {"instructions", "hostile"}
@@ -71,27 +72,30 @@ def block(part: str, record: Record | None) -> str:
     results = record.results
     if part in COMPARED_BY and not isinstance(results, str):
         results = tcp.fastest_opponents(results, *COMPARED_BY[part])
-    return f"`{record.command}`{warning}:\n\n{markdown(part, results)}"
+    return f"`{record.command}`{origin}{warning}:\n\n{markdown(part, results)}"
 
 
-def publish(folder: Path, root: Path) -> None:
-    """Rewrites every block, so that figures from different machines never stand on one page."""
-    paths = {part: folder / f"{part}.json" for part in PARTS if part != "compare"}
-    records = {part: Record(**json.loads(path.read_text())) for part, path in paths.items() if path.exists()}
+def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
+    """Rewrites every block, so that a page names one machine. Between releases, `only` selects the
+    parts: the other blocks stay, and each new one names its own machine."""
+    paths = {part: folder / f"{part}.json" for part in only or PARTS if part != "compare"}
+    records = {part: Record(**json.loads(path.read_text())) for part, path in paths.items() if only or path.exists()}
     if missing := [part for part in COMPARED_BY if part not in records]:
         raise BenchError(f"the README needs more results; run ./dev bench {' '.join(missing)}")
     machine, *others = {record.machine for record in records.values()}
     if others:
         raise BenchError(f"the results in {folder} come from different machines; delete them and measure again")
 
+    version = re.findall(r"project\(\s*sluice\s+VERSION ([\d.]+)", (ROOT / "CMakeLists.txt").read_text("utf-8"))[0]
+    origin = f"{'Development version after' if only else 'Version'} {version}, measured on {machine}"
     pages = {name: (root / name).read_text("utf-8") for name in (MANUAL, BENCH_PAGE, "README.md")}
     for part in paths:
         name = BENCH_PAGE if part in ON_BENCH_PAGE else MANUAL
-        pages[name] = fill(pages[name], part, block(part, records.get(part)))
+        pages[name] = fill(pages[name], part, block(part, records.get(part), f". {origin}" if only else ""))
     samples = {part: record.results for part, record in records.items() if not isinstance(record.results, str)}
     pages["README.md"] = fill(pages["README.md"], "headlines", headlines.markdown(samples))
-    version = re.findall(r"project\(\s*sluice\s+VERSION ([\d.]+)", (ROOT / "CMakeLists.txt").read_text("utf-8"))[0]
-    pages = {name: fill(page, "machine", f"Version {version}, measured on {machine}.") for name, page in pages.items()}
+    for name in ["README.md"] if only else pages:
+        pages[name] = fill(pages[name], "machine", f"{origin}.")
     if "prefetch" in samples:
         pages[CHART] = chart.svg(samples["prefetch"])
     for name, page in pages.items():

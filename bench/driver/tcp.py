@@ -31,7 +31,8 @@ def effective_settings(context: Context, case: Case, peer: Peer) -> Sample:
         defaults = client.sample()
     given = case.settings(peer)
     if peer.name.startswith("Sluice client"):
-        return defaults | {"credit": given["credit"], "batch": given.get("in_flight", 0)}
+        credit = 0 if given.get("adaptive") else given["credit"]
+        return defaults | {"credit": credit, "batch": given.get("in_flight", 0)}
     return {
         **dict.fromkeys(["frame", "input", "output"], given["buffer"]),
         "window": defaults["window"] if peer.name.startswith("Sluice") else given["window"],
@@ -93,7 +94,8 @@ def settings_cell(name: str, samples: Sequence[Sample]) -> str:
     if name in {BARE.name, BARE_LOOP.name}:
         return sizes
     window = f"{s['window']:g}" if s["window"] else "∞"
-    return f"{window}, {s['credit']:g}, {sizes}" + (f", {s['batch']:g}" if s["batch"] else "")
+    credit = f"{s['credit']:g}" if s["credit"] else "adaptive"
+    return f"{window}, {credit}, {sizes}" + (f", {s['batch']:g}" if s["batch"] else "")
 
 
 SETTINGS = "Window, credit, buffers, batch"
@@ -112,12 +114,14 @@ def render_rates(results: Results) -> str:
             figure(case, rounds, name, "rate"),
             ratio_cell(samples, opponent(case, rounds, "rate")),
             " + ".join(medians(samples, "sender_ns", "receiver_ns")),
+            *medians(samples, "busy_cpus"),
             settings_cell(name, samples),
         ]
         for case, rounds in results.items()
         for name, samples in rounds.items()
     ]
-    return table(["Case", "Contender", "Messages/s", "Ratio", "CPU ns, sender + receiver", SETTINGS], rows) + CAPTION
+    head = ["Case", "Contender", "Messages/s", "Ratio", "CPU ns, sender + receiver", "Busy CPUs", SETTINGS]
+    return table(head, rows) + CAPTION
 
 
 def render_latency(results: Results) -> str:
@@ -129,9 +133,10 @@ def render_latency(results: Results) -> str:
             rows.append([case, name, *times, *relative, settings_cell(name, samples)])
             if median(samples, "streamed_mib") > 0:
                 ratio = ratio_cell(samples, opponent(case, rounds, "streamed_mib"), "streamed_mib")
-                bodies.append([name, figure(case, rounds, name, "streamed_mib"), ratio])
+                bodies.append([name, figure(case, rounds, name, "streamed_mib"), ratio, *medians(samples, "busy_cpus")])
     text = table(["Case", "Contender", "p50 µs", "p99 µs", "p50 ratio", "p99 ratio", SETTINGS], rows) + CAPTION
-    return text + ("\n\n" + table(["The streamed bodies", "MiB/s", "Ratio (higher is better)"], bodies) if bodies else "")
+    head = ["The streamed bodies", "MiB/s", "Ratio (higher is better)", "Busy CPUs"]
+    return text + ("\n\n" + table(head, bodies) if bodies else "")
 
 
 PUBLISHED = "Published settings"

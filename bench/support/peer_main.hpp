@@ -74,6 +74,10 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
                                                      {"--body", &w.body},
                                                      {"--direct", &w.direct},
                                                      {"--message", &w.message},
+                                                     {"--properties", &w.properties},
+                                                     {"--adaptive", &w.adaptive},
+                                                     {"--idle_links", &w.idle_links},
+                                                     {"--idle_sessions", &w.idle_sessions},
                                                      {"--observed", &w.observed}});
         if (w.warm_up() == 0 || w.count < w.connections)
             throw std::runtime_error{"--count must be at least 10 and at least --connections"};

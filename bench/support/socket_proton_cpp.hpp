@@ -2,6 +2,7 @@
 // container's by its work_queue.
 #pragma once
 
+#include "order_message.hpp"
 #include "socket_work.hpp"
 
 #include <proton/binary.hpp>
@@ -13,11 +14,13 @@
 #include <proton/listen_handler.hpp>
 #include <proton/listener.hpp>
 #include <proton/message.hpp>
+#include <proton/message_id.hpp>
 #include <proton/messaging_handler.hpp>
 #include <proton/receiver.hpp>
 #include <proton/receiver_options.hpp>
 #include <proton/sender.hpp>
 #include <proton/sender_options.hpp>
+#include <proton/ssl.hpp>
 #include <proton/tracker.hpp>
 #include <proton/work_queue.hpp>
 
@@ -32,6 +35,12 @@ inline proton::connection_options proton_cpp_options(socket_work const& w)
 {
     proton::connection_options o;
     o.max_frame_size(w.buffer).sasl_allow_insecure_mechs(true);
+    if (!w.tls.empty() && w.port.empty()) {
+        proton::ssl_certificate own{w.tls + "/cert.pem", w.tls + "/key.pem"};
+        o.ssl_server_options(proton::ssl_server_options{own});
+    } else if (!w.tls.empty()) {
+        o.ssl_client_options({w.tls + "/cert.pem", proton::ssl::VERIFY_PEER});
+    }
     if (w.through.empty())
         return o.sasl_enabled(false);
     socket_broker const broker{w.through};
@@ -40,7 +49,7 @@ inline proton::connection_options proton_cpp_options(socket_work const& w)
 inline std::string proton_cpp_url(socket_work const& w)
 {
     socket_broker const broker{w.through.empty() ? "127.0.0.1:" + w.port : w.through};
-    return "amqp://" + broker.host_port + "/" + broker.address;
+    return (w.tls.empty() ? "amqp://" : "amqps://") + broker.host_port + "/" + broker.address;
 }
 
 class proton_cpp_receiving final : public proton::messaging_handler {
@@ -84,6 +93,10 @@ private:
     }
     void on_message(proton::delivery&, proton::message& m) override
     {
+        if (work_.properties)
+            order::check(proton::get<std::string>(m.properties().get("tenant")),
+                         proton::get<std::string>(m.properties().get("traceparent")),
+                         proton::get<std::int64_t>(m.properties().get("sequence")));
         if (work_.message) {
             proton::get(m.body(), body_);
             if (body_.size() < work_.size)
@@ -171,9 +184,21 @@ private:
             send_on();
         }
     }
+    /// Reusing the object is Proton's cheaper way.
+    void build_order()
+    {
+        message_.clear();
+        message_.body(proton::binary(work_.size, 'x'));
+        message_.id(order::id);
+        message_.subject(order::subject);
+        for (auto const& [name, text] : order::texts) message_.properties().put(name, text);
+        for (auto const& [name, number] : order::numbers) message_.properties().put(name, number);
+    }
     void send_on()
     {
         while (sent_ < work_.count && sender_.credit() > 0) {
+            if (work_.properties)
+                build_order();
             sender_.send(message_);
             ++sent_;
             if (work_.presettled && meter_.count())

@@ -1,6 +1,7 @@
 // The socket benchmark's two sides on Sluice's client and listener.
 #pragma once
 
+#include "order_message.hpp"
 #include "socket_work.hpp"
 
 #include <sluice/client/client.hpp>
@@ -61,13 +62,34 @@ inline client::connection sluice_connect(client::container& container, socket_wo
     return container.connect("amqps://127.0.0.1:" + w.port, options);
 }
 
-/// Checks the size of a delivery, after decoding it if the work asks for that, and accepts it.
-inline void sluice_consume(socket_work const& w, client::delivery const& d)
+inline message build_order(socket_work const& w)
 {
-    auto const size =
-        w.message ? std::get<data_body>(d.message().body).sections.at(0).size() : d.body().size();
+    message m{bytes(w.size, std::byte{'x'})};
+    m.properties.message_id = order::id;
+    m.properties.subject = order::subject;
+    for (auto const& [name, text] : order::texts) m.application_properties[name] = text;
+    for (auto const& [name, number] : order::numbers) m.application_properties[name] = number;
+    return m;
+}
+
+/// Checks a delivery, after decoding it if the work asks for that.
+inline void sluice_check(socket_work const& w, client::delivery const& d)
+{
+    auto size = d.body().size();
+    if (w.message) {
+        auto m = d.message();
+        size = std::get<data_body>(m.body).sections.at(0).size();
+        if (auto& all = m.application_properties; w.properties)
+            order::check(all["tenant"].text().value(), all["traceparent"].text().value(),
+                         all["sequence"].integer().value());
+    }
     if (size < w.size)
         throw std::runtime_error{"a message arrived truncated"};
+}
+
+inline void sluice_consume(socket_work const& w, client::delivery const& d)
+{
+    sluice_check(w, d);
     if (!d.settled())
         d.accept();
 }
@@ -142,6 +164,7 @@ void sluice_receive_with(socket_work const& w)
             return;
         }
         options.credit_window = w.credit;
+        options.adaptive_prefetch = w.adaptive;
         auto const from = r.accept_receiver(options);
         from.on_message(handle);
         std::lock_guard const lock{mutex};
@@ -245,7 +268,10 @@ private:
                 send(lane);
         };
         auto const& link = lane.links[lane.begun++ % lane.links.size()];
-        if (work_.message)
+        if (work_.properties)
+            link.async_send(build_order(work_), {.settled = work_.presettled},
+                            std::move(on_outcome));
+        else if (work_.message)
             link.async_send(message_, {.settled = work_.presettled}, std::move(on_outcome));
         else
             link.async_send(client::encoded_message{encoded_}, {.settled = work_.presettled},
@@ -281,19 +307,54 @@ inline std::jthread sluice_bodies(client::session const& on)
     }};
 }
 
+/// As sluice_bodies(), from completion handlers, until the connection closes.
+class sluice_body_writer : public std::enable_shared_from_this<sluice_body_writer> {
+public:
+    explicit sluice_body_writer(client::session const& on)
+        : link_{on.open_sender(socket_work::body_address)}
+    {
+    }
+    void next()
+    {
+        if (written_ == 0)
+            body_ = link_.stream();
+        auto again = [self = shared_from_this()](client::error_code ec, auto const&) {
+            if (!ec)
+                self->next();
+        };
+        written_ += part_.size();
+        if (written_ <= socket_work::body_size)
+            return body_.async_write_data(part_, std::move(again));
+        written_ = 0;
+        body_.async_finish(std::move(again));
+    }
+
+private:
+    client::sender link_;
+    client::body_stream body_;
+    bytes const part_ = bytes(socket_work::body_part, std::byte{'x'});
+    std::size_t written_ = 0;
+};
+
 inline void sluice_send(socket_work const& w)
 {
     client::container container{sluice_options(w)};
     socket_broker const broker{w.through.empty() ? "127.0.0.1:" + w.port : w.through};
     std::vector<client::connection> connections;
     std::vector<sluice_lane> lanes(w.connections);
+    std::vector<client::sender> idle;
     std::jthread bodies;
     for (auto& lane : lanes) {
         connections.push_back(sluice_connect(container, w));
         auto const session = connections.back().begin();
         for (unsigned i = 0; i < w.links; ++i)
             lane.links.push_back(session.open_sender(broker.address));
-        if (w.body)
+        for (unsigned i = 0; i < w.idle_links; ++i) idle.push_back(session.open_sender("idle"));
+        for (unsigned i = 0; i < w.idle_sessions; ++i)
+            idle.push_back(connections.back().begin().open_sender("idle"));
+        if (w.body && w.direct)
+            std::make_shared<sluice_body_writer>(session)->next();
+        else if (w.body)
             bodies = sluice_bodies(session);
     }
     if (w.connections > 1)

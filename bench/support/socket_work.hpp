@@ -23,7 +23,7 @@ namespace sluice::bench {
 
 /// One side's part of one run, as its process gets it on its command line.
 struct socket_work {
-    std::string port;  // of senders
+    std::string port;  // of the side that listens, for the other
     bool presettled = false;
     std::size_t size = 64;
     std::uint64_t count = 100'000;  // messages over all links
@@ -36,7 +36,11 @@ struct socket_work {
     bool observed = false;     // our client has an observer that does nothing
     bool direct = false;       // our client runs I/O and handlers on one thread
     bool message = false;      // encode each send from a message object and decode each delivery
-    std::string tls;           // folder with cert.pem and key.pem; empty: plain TCP
+    bool properties = false;   // build each message anew, as in order_message.hpp
+    bool adaptive = false;     // our client's receiver has adaptive prefetch
+    unsigned idle_links = 0;   // these two: opened by our client's sender, and never used
+    unsigned idle_sessions = 0;
+    std::string tls;  // folder with cert.pem and key.pem; empty: plain TCP
     std::uint32_t credit = 1'000;
     std::uint64_t in_flight = 0;  // our client's pending sends; 0: twice the credit
     // The client ignores the next three: it runs with its default options.
