@@ -1,5 +1,6 @@
 // The client with scripted peers that behave as particular brokers do.
 #include "support/client_rig.hpp"
+#include "support/eventually.hpp"
 #include "support/recorded_log.hpp"
 
 #include <sluice/codec/value.hpp>
@@ -312,6 +313,27 @@ TEST(PeerThatFailsOnMixedSettlement, GetsAFlowAtEachChange)
     for (int i = 0; i < 6; ++i)
         wire += rig.peer.next().descriptor() == descriptor_of<flow> ? 'f' : 't';
     EXPECT_EQ(wire, "tfttft");
+}
+
+TEST(PeerThatMayDropDurableMessages, GetsThemPresettledOnceItHasAcceptedOne)
+{
+    product_rig rig{"qpid"};
+    auto const to = rig.sender();
+    auto const goes_settled = [&](bool durable) {
+        message m{"x"};
+        m.header.durable = durable;
+        EXPECT_EQ(to.send(m, {.settled = true}).kind(), client::outcome_kind::none);
+        return rig.peer.skip_to<transfer>()->settled == true;
+    };
+    EXPECT_FALSE(goes_settled(true));
+    EXPECT_TRUE(goes_settled(false));
+    auto const state = encoded(delivery_state{accepted{}});
+    rig.peer.send(disposition{.role = role::receiver, .settled = true, .state = {state}});
+    rig.peer.grant(100, 2);
+    ASSERT_TRUE(eventually([&] { return to.credit() > 10; }));
+    EXPECT_TRUE(goes_settled(true));
+    EXPECT_EQ(to.counters().presettled, 3u);
+    EXPECT_EQ(to.counters().accepted, 0u);
 }
 
 TEST(PeerThatKeepsLinks, SeesTheReceiversCloseBeforeTheirSessionOrConnection)
