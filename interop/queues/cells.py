@@ -193,6 +193,9 @@ class Cell:
             self.scenario.action == 'rollback' and self.broker == 'rabbitmq4',  # It has no transactions.
             self.scenario.action == 'hold' and self.entry == 'move' and self.broker == 'activemq',  # No queue refuses.
             self.scenario.local and self.kind.name not in ('last-value', 'non-destructive'),
+            # With JMS too, that rejection leaves a message without a body, and the queue cannot be read.
+            self.broker == 'artemis' and self.kind.keeps and self.body == 'large'
+            and self.reference().scenario.action == 'reject',
             self.kind == SUBSCRIPTION and self.entry in COMMANDS,
         ))
 

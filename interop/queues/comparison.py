@@ -33,7 +33,11 @@ class Comparison:
         key = cell.reference(), patience
         with self.locks.setdefault(key, threading.Lock()):
             if key not in self.references:
-                result = Trial(key[0], self.admin, self.jms, '', patience).run()
+                try:
+                    result = Trial(key[0], self.admin, self.jms, '', patience).run()
+                except TimeoutError:  # A JMS sender can hang under Broker-J's flow control.
+                    print(f'the other client hung in {cell}, and runs it again', flush=True)
+                    result = Trial(key[0], self.admin, self.jms, '', patience).run()
                 assert result.sent if cell.sends else result.seen, f'the other client did nothing: {result}'
                 self.references[key] = result
             return self.references[key]
