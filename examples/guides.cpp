@@ -45,24 +45,20 @@ void send_one(client::session const& session)
 void send_many(client::session const& session)
 {
     auto const sender = session.open_sender(client::queue_address("orders"));
-    // [pipeline]
     std::vector<std::future<client::outcome>> outcomes;
     for (int i = 0; i < 1000; ++i)
         outcomes.push_back(
             sender.async_send("order " + std::to_string(i), boost::asio::use_future));
     for (auto& o : outcomes) o.get().or_throw();  // throws unless accepted
-    // [pipeline]
     // [presettled]
     sender.send("may get lost", {.settled = true});
     // [presettled]
-    // [try send]
     try {
         sender.try_send("now or never").or_throw();
     } catch (boost::system::system_error const& e) {
         if (e.code() != sluice::error::no_credit)
             throw;
     }
-    // [try send]
 }
 
 void batches(client::session const& session)
@@ -157,7 +153,6 @@ void handler(client::session const& session)
 void deadline(client::session const& session)
 {
     auto const receiver = session.open_receiver("empty");
-    // [deadline]
     try {
         auto const d = receiver.receive(20ms);
         d.accept();
@@ -166,7 +161,6 @@ void deadline(client::session const& session)
             throw;
         std::cout << "nothing within 20 ms\n";
     }
-    // [deadline]
 }
 
 void cancel(client::session const& session)
