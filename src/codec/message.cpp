@@ -413,9 +413,11 @@ void encode(message const& m, bytes& to)
         return append_large(to, m, bound);
     auto* const end = encode(m, scratch.data());
     if (to.empty())
-        to.assign(scratch.data(), end);
-    else
-        to.insert(to.end(), scratch.data(), end);
+        return to.assign(scratch.data(), end);
+    // g++ 14 reports a false overflow for insert() here.
+    auto const offset = to.size();
+    to.resize(offset + static_cast<std::size_t>(end - scratch.data()));
+    std::copy(scratch.data(), end, to.data() + offset);
 }
 
 std::optional<bytes> message::body_bytes() const
