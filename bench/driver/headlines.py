@@ -19,7 +19,7 @@ MAIN_CASES = {
     (cases.PROPERTIES_TLS.name, CONSUMER.name, "rate"),
     (cases.ROUND_TRIP.name, CLIENT.name, "p50_us"),
 }
-REMARK = "\n\nRatios near 1 change with the processor: one between 0.7 and 1.5 can have another winner on your machine."
+REMARK = "\n\nRatios near 1 change with the processor, so your machine can have another winner."
 KEYS = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us", "streamed_mib"]}
 WORDING = {
     "rate": ("{}", "/s"),
