@@ -315,6 +315,30 @@ TEST(PeerThatFailsOnMixedSettlement, GetsAFlowAtEachChange)
     EXPECT_EQ(wire, "tfttft");
 }
 
+TEST(PeerThatResendsWithoutCredit, GetsNoReleaseForWhatArrivesDuringAStop)
+{
+    product_rig rig{"ActiveMQ"};
+    auto const from = rig.receiver();
+    auto const deliver = [&](std::uint32_t id) {
+        auto const tag = std::to_string(id);
+        rig.peer.send_octets(scripted_peer::encoded(
+            transfer{.delivery_id = delivery_number{id}, .delivery_tag = octets(tag)}, 0,
+            octets("a")));
+    };
+    rig.peer.skip_to<flow>();
+    deliver(0);
+    auto const running = from.receive(30s);
+    auto stopping = in_background([&] { from.stop(); });
+    while (rig.peer.skip_to<flow>()->link_credit != 0u) {}
+    deliver(1);
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<flow>);  // the answer to an overrun
+    running.accept();
+    EXPECT_EQ(rig.peer.skip_to<disposition>()->first, delivery_number{0});
+    rig.peer.skip_to<detach>();
+    rig.peer.send(detach{.closed = true});
+    EXPECT_FALSE(get(stopping).code);
+}
+
 TEST(PeerThatMayDropDurableMessages, GetsThemPresettledOnceItHasAcceptedOne)
 {
     product_rig rig{"qpid"};

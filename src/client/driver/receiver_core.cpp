@@ -786,7 +786,10 @@ way_back receiver_core::way_at_end() const
 
 [[gnu::noinline]] void receiver_core::turn_away(engine::incoming_delivery& d)
 {
-    if (d.settled() || way_at_end() == way_back::release)
+    // Such a peer would send a released message straight back, until the link fails for overruns.
+    auto const& peer = core().profile();
+    auto const waits_for_detach = peer.overruns_credit && peer.hides_redelivery;
+    if (d.settled() || (way_at_end() == way_back::release && !waits_for_detach))
         std::ignore = engine()->settle(d, {encoded_released});
     else
         engine()->consume(d, SIZE_MAX);
