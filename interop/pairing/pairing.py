@@ -512,6 +512,9 @@ def start(o, peer):
             subprocess.run([script, 'stop', '--dir', broker_folder(o, peer)], capture_output=True)
         if done.returncode != 0:
             print(done.stderr)
+            if done.returncode == 77:
+                with open(os.path.join(state_folder(o, peer), 'skipped.json'), 'w') as f:
+                    json.dump(done.stderr.strip(), f)
             return 77 if done.returncode == 77 else 1
         state = dict(word.split('=', 1) for word in done.stdout.strip().splitlines()[-1].split())
         # Whoever started this may be killed: then the broker ends too, and its folder goes.
@@ -523,6 +526,16 @@ def start(o, peer):
     with open(os.path.join(state_folder(o, peer), 'state.json'), 'w') as f:
         json.dump(state, f)
     return 0
+
+
+def is_skipped(o: argparse.Namespace, peer: str) -> bool:
+    """Prints the reason if the peer is not installed. CTest runs the tests of a skipped fixture."""
+    try:
+        with open(os.path.join(state_folder(o, peer), 'skipped.json')) as f:
+            print(f'skipped: {json.load(f)}')
+    except FileNotFoundError:
+        return False
+    return True
 
 
 def broker_folder(o, peer):
@@ -544,6 +557,8 @@ def expected():
 
 
 def cell(o, peer, name):
+    if is_skipped(o, peer):
+        return 77
     began = time.monotonic()
     c = Cell(o, peer, name)
     problems = []
@@ -618,6 +633,8 @@ def main():
     if o.command == 'expect':
         return expect(o)
     if o.command == 'table':
+        if any(is_skipped(o, peer) for peer in PEERS):
+            return 77
         import table
         return table.run(o, PEERS, CELLS, cells_of, expected())
     failed = []
