@@ -321,6 +321,7 @@ TEST_F(ArtemisQueue, AReceiverThatOutlivesItsDispatcherKeepsAPurgingQueue)
         EXPECT_EQ(number_of(consumer.receive(30s)), i);
         d.close();
     }
+    EXPECT_NE(log.wait_for("close the receiver first"), "");
 }
 
 TEST_F(ArtemisQueue, AClosedDispatcherKeepsAPurgingQueue)

@@ -136,12 +136,19 @@ void runner::on_drained(std::shared_ptr<place> const& p, std::uint64_t round, st
 /// @returns whether the close has to wait for on_stand_in()
 bool runner::open_stand_in(std::shared_ptr<place> const& p)
 {
-    if (!core_.is_closing() || core_.waiting(p->id) == 0
-        || !receiver_core::is_only_handle(p->receiver) || std::exchange(p->stand_in_asked, true))
+    if (!core_.is_closing() || core_.waiting(p->id) == 0 || std::exchange(p->stand_in_asked, true))
         return false;
     auto const options = receiver_core::of(p->receiver).stand_in_options();
     if (!options)
         return false;
+    if (!receiver_core::is_only_handle(p->receiver)) {
+        session_.log(
+            client::log_level::warning, "dispatcher close",
+            "a closing dispatcher releases the prefetch of a receiver that is still in use, "
+            "and a last-value or non-destructive queue can lose or double it; close the receiver "
+            "first");
+        return false;
+    }
     session_.async_open_receiver(options->source.address, *options,
                                  [self = weak_from_this(), p, round = p->round](
                                      client::error_code why, client::receiver const& opened) {
