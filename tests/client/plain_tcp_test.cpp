@@ -1,5 +1,6 @@
 // The short cuts on plain TCP, and backpressure, between a client and a listener.
 #include "support/client_rig.hpp"
+#include "support/recorded_log.hpp"
 
 #include <gtest/gtest.h>
 
@@ -72,7 +73,8 @@ struct PlainTcp : testing::Test {
     }
 
     std::promise<client::receiver> attached;
-    client::container server;
+    recorded_log log;
+    client::container server{client::container_options{.log = log.sink()}};
     client::container user;
     client::listener listener;
     client::connection connection;
@@ -150,6 +152,17 @@ TEST_F(PlainTcp, LargePresettledMessagesSurvivePartialWrites)
                        [](client::error_code ec, auto const&) { EXPECT_FALSE(ec); });
     for (auto const& m : messages) expect_next(std::get<data_body>(m.body).sections.at(0));
     EXPECT_FALSE(connection.error());
+}
+
+TEST_F(PlainTcp, AListenerLogsACloseForItsBufferLimit)
+{
+    client::listener_options options;
+    options.connection_buffered_max = std::size_t{1} << 20;
+    options.session.buffered_bytes_max = std::size_t{64} << 20;
+    open(std::move(options));
+    message const large{bytes(std::size_t{16} << 20)};
+    EXPECT_THROW(std::ignore = out.send(large), boost::system::system_error);
+    EXPECT_NE(log.wait_for("more than 1048576 on this connection"), "");
 }
 
 TEST_F(PlainTcp, ASlowReaderSlowsAStreamDownAndKeepsItsConnection)

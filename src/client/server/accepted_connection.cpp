@@ -199,9 +199,14 @@ void accepted_connection::hold_input(bool held)
 
 void accepted_connection::close_for_buffers(std::size_t held, std::size_t limit, char const* where)
 {
-    owner_.close_for({condition::resource_limit_exceeded,
-                      "bytes of incomplete or unread messages: " + std::to_string(held)
-                          + ", more than " + std::to_string(limit) + " on " + where});
+    auto const reason = "bytes of incomplete or unread messages: " + std::to_string(held)
+                        + ", more than " + std::to_string(limit) + " on " + where;
+    if (!owner_.closing()) {
+        auto const text = "connection to " + owner_.where() + " closed by this side: " + reason;
+        owner_.container().log()->write(log_level::warning, "buffer limits", text);
+        owner_.explain(text);
+    }
+    owner_.close_for({condition::resource_limit_exceeded, reason});
 }
 
 void accepted_connection::on_closed()
