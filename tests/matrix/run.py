@@ -23,7 +23,8 @@ def guide_with(results: dict[str, dict[str, str]]) -> str:
         result = results.get(name, {})
         groups.setdefault((result.get('toolchain', ''), result.get('result', 'Not tried')), []).append(name)
     for (toolchain, outcome), names in groups.items():
-        rows, targets = ', '.join(f'`{name}`' for name in names), '; '.join(ROWS[name].title for name in names)
+        rows = ', '.join(f'`{name}`' for name in names)
+        targets = '; '.join(dict.fromkeys(ROWS[name].title for name in names))
         lines.append(f'| {rows} | {targets} | {toolchain} | {outcome} |')
     text, tables = TABLE.subn('\n'.join(lines) + '\n', GUIDE.read_text())
     if tables != 1:
