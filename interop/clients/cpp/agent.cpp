@@ -12,6 +12,7 @@
 #include <proton/tracker.hpp>
 #include <proton/transport.hpp>
 
+#include <cstdint>
 #include <cstdlib>
 #include <deque>
 #include <iostream>
