@@ -172,7 +172,9 @@ TEST_F(AnyBrokerSurplus, AnIdleReceiverLeavesNewMessagesToOthers)
         fill(queue, 500);
         auto const idle = distant.open_receiver(queue, adaptive);
         for (int i = 0; i < 500; ++i) idle.receive(30s).accept();
-        EXPECT_TRUE(eventually([&] { return idle.credit() <= 2; })) << queue;
+        // The prefetch shrinks in steps, and the credit is briefly 0 after each drain.
+        EXPECT_TRUE(eventually([&] { return idle.counters().prefetch <= 2 && idle.credit() <= 2; }))
+            << queue;
         distant.open_sender(queue).send("0").or_throw();  // It follows the flow.
         fill(queue, 100);
         auto const other = connection.open_receiver(queue);
