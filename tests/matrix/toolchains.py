@@ -99,7 +99,8 @@ class Toolchain:
 def dependencies(libraries: Path) -> dict[str, object]:
     headers = conda('headers')
     # The compiled fmt suits only libstdc++ on x86-64.
-    fmt = write('fmt/fmt-config.cmake', f'''add_library(fmt::fmt INTERFACE IMPORTED)
+    fmt = write('fmt/fmt-config.cmake', f'''include_guard(DIRECTORY)
+add_library(fmt::fmt INTERFACE IMPORTED)
 target_include_directories(fmt::fmt INTERFACE "{headers}/include")
 target_compile_definitions(fmt::fmt INTERFACE FMT_HEADER_ONLY)
 ''')
