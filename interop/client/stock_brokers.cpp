@@ -160,6 +160,41 @@ TEST_F(Artemis, KeepsADurableSubscriptionForAFixedContainerId)
     EXPECT_EQ(from.receive(10s).message().body_text(), "missed");
 }
 
+void expect_subscription_to_survive_a_large_message(client::container& container,
+                                                    std::string const& topic)
+{
+    auto options = client::subscribe({.name = "strict", .durable = true});
+    options.max_message_size = 1000;
+    std::string const large(2000, 'x');
+    auto const first = container.connect(broker_url());
+    auto const strict = first.open_receiver(topic, options);
+    auto const to = first.open_sender(client::topic_address(topic));
+    to.send(large).or_throw();
+    EXPECT_THAT(get(in_background([&] { std::ignore = strict.receive(10s); })).what,
+                HasSubstr("message-size-exceeded"));
+    std::ignore = to.send("behind");
+    first.close();
+
+    options.max_message_size = 10'000;
+    auto const from = container.connect(broker_url()).open_receiver(topic, options);
+    for (auto const& body : {large, std::string{"behind"}}) {
+        auto const kept = from.receive(10s);
+        EXPECT_EQ(kept.message().body_text(), body);
+        kept.accept();
+    }
+    from.close();
+}
+
+TEST_F(Artemis, KeepsADurableSubscriptionWhoseLinkFails)
+{
+    expect_subscription_to_survive_a_large_message(container, "large-events");
+}
+
+TEST_F(BrokerJ, KeepsADurableSubscriptionWhoseLinkFails)
+{
+    expect_subscription_to_survive_a_large_message(container, "amq.fanout");
+}
+
 TEST_F(BrokerJ, ItsDetachIsNamedAndNotTheEndThatFollows)
 {
     client::sender_options options;

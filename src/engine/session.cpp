@@ -11,6 +11,18 @@
 #include <cassert>
 
 namespace sluice::engine {
+namespace {
+
+/// A closing detach makes the broker delete such a subscription, with all its messages.
+bool is_durable_subscriber(link const& l)
+{
+    bytes_view in{l.options().source};
+    source from;
+    return l.role() == role::receiver && !decode(in, from)
+           && from.durable != terminus_durability::none && from.expiry_policy.text == "never";
+}
+
+}  // namespace
 
 session::session(engine::connection& owner, session_options options)
     : connection_{owner},
@@ -328,7 +340,7 @@ void session::fail_link(link& l, sluice::error code, std::string_view condition,
     l.error_ = why;
     report_link_end(
         l, make_error_code(code));  // first, so that no waiting delivery is told another cause
-    l.detach(true, std::move(why));
+    l.detach(connection_.options().listener || !is_durable_subscriber(l), std::move(why));
 }
 
 void session::fail(sluice::error code, std::string_view condition, std::string text)

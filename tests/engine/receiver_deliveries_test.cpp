@@ -186,6 +186,30 @@ TEST(StrictDeliveries, StayInSequenceAfterOneWithoutTag)
     EXPECT_EQ(peer.events(), "delivery(Q 2 'z')");
 }
 
+TEST(StrictDeliveries, ThatFailTheirLinkDoNotCloseADurableSubscription)
+{
+    using enum terminus_durability;
+    engine_peer peer;
+    peer.open_session({.policy = e::flow_policy::strict});
+    auto id = 0U;
+    for (auto const durable : {none, configuration, unsettled_state})
+        for (std::string_view const expiry : {"session-end", "never"})
+            for (auto const too_large : {false, true}) {
+                auto options = link_named("L" + std::to_string(id), 10);
+                options.source = encoded(source{.durable = durable, .expiry_policy = {expiry}});
+                options.max_message_size = 1;
+                auto faulty = engine_peer::first_frame(id++, false);
+                faulty.handle = peer.open_receiver(std::move(options)).local_handle();
+                if (!too_large)
+                    faulty.delivery_tag.reset();
+                peer.send(faulty, too_large ? "xx" : "x");
+                auto const frames = peer.frames();
+                auto const& sent = frames.at(0).as<detach>();
+                EXPECT_TRUE(sent.error) << id;
+                EXPECT_EQ(sent.closed, durable == none || expiry != "never") << id;
+            }
+}
+
 TEST_F(Deliveries, BeyondOurMaxMessageSizeDetachTheirLink)
 {
     for (auto const in_parts : {false, true}) {
