@@ -47,13 +47,10 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/include/sluice DESTINATION ${CMAKE_INSTA
     COMPONENT dev FILES_MATCHING PATTERN "*.hpp")
 
 if(SLUICE_HAS_NETWORK)
-    if(NOT SLUICE_FOUND_BOOST MATCHES "^([0-9]+)\\.([0-9]+)$")
+    if(NOT SLUICE_FOUND_BOOST)
         message(FATAL_ERROR "SLUICE_INSTALL needs the version of your Boost::headers target; set Boost_VERSION.")
     endif()
-    set(boost_major ${CMAKE_MATCH_1})
-    set(boost_minor ${CMAKE_MATCH_2})
-    configure_file(${PROJECT_SOURCE_DIR}/cmake/boost_version.hpp.in boost_version.hpp @ONLY)
-    install(FILES ${PROJECT_BINARY_DIR}/boost_version.hpp
+    install(FILES ${PROJECT_BINARY_DIR}/boost_check/sluice/net/detail/boost_version.hpp
         DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/sluice/net/detail COMPONENT dev)
 endif()
 

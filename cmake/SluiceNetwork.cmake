@@ -20,6 +20,12 @@ endif()
 
 if(NOT missing)
     set(SLUICE_HAS_NETWORK ON)
+    if(SLUICE_FOUND_BOOST MATCHES "^([0-9]+)\\.([0-9]+)$")
+        set(boost_major ${CMAKE_MATCH_1})
+        set(boost_minor ${CMAKE_MATCH_2})
+        configure_file(${PROJECT_SOURCE_DIR}/cmake/boost_version.hpp.in
+            ${PROJECT_BINARY_DIR}/boost_check/sluice/net/detail/boost_version.hpp @ONLY)
+    endif()
     return()
 endif()
 set(SLUICE_HAS_NETWORK OFF)

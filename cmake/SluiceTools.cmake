@@ -12,6 +12,8 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tools/*.cpp)
 list(REMOVE_ITEM sources ${command_sources})
 add_library(sluice_tools STATIC ${sources})
 target_include_directories(sluice_tools PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
+# The include directory of fmt or CLI11 can hold another Boost, with which the command would link and then crash.
+target_include_directories(sluice_tools PRIVATE ${PROJECT_BINARY_DIR}/boost_check)
 target_link_libraries(sluice_tools PUBLIC
     sluice_client sluice_node sluice_channel sluice_rabbitmq Boost::headers Threads::Threads fmt::fmt CLI11::CLI11
     ZLIB::ZLIB)

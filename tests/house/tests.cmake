@@ -151,3 +151,14 @@ if(layers)
         sluice_skip_test(house.packages install "SLUICE_SHARED, SLUICE_TOOLS, dpkg-dev and file")
     endif()
 endif()
+
+# The command does not compile with another Boost than the library's.
+if(TARGET sluice_tools AND NOT MSVC)
+    add_test(NAME house.command_with_another_boost COMMAND_EXPAND_LISTS
+        COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -fsyntax-only
+            "-I$<JOIN:$<TARGET_PROPERTY:sluice_tools,INCLUDE_DIRECTORIES>,;-I>"
+            -DBOOST_VERSION_HPP -DBOOST_VERSION=199900 [[-DBOOST_LIB_VERSION="1_999"]]
+            ${PROJECT_SOURCE_DIR}/include/sluice/net/error.hpp)
+    set_tests_properties(house.command_with_another_boost PROPERTIES LABELS install TIMEOUT 120
+        PASS_REGULAR_EXPRESSION "Sluice was built with Boost 1_[0-9]+, but this program uses Boost 1_999")
+endif()

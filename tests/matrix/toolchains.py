@@ -16,7 +16,8 @@ CONDA = {
     **{f'gcc{major}': f'gxx_linux-64={major} libboost-headers={boost}' for major, boost in BOOST_OF_GCC.items()},
     'compilers': 'gxx_linux-64 clangxx libcxx-devel',
     'cmake': 'cmake',
-    'headers': '--no-deps libboost-headers cli11 fmt',
+    'headers': '--no-deps libboost-headers',
+    'command': '--no-deps cli11 fmt',  # apart from the newest Boost, which would hide a row's own
     'linux-64': 'openssl zlib libpcap libhiredis',
     'linux-aarch64': '--platform linux-aarch64 --no-deps openssl',
     'osx-arm64': '--platform osx-arm64 --no-deps openssl',
@@ -97,14 +98,14 @@ class Toolchain:
 
 
 def dependencies(libraries: Path) -> dict[str, object]:
-    headers = conda('headers')
+    headers, command = conda('headers'), conda('command')
     # The compiled fmt suits only libstdc++ on x86-64.
     fmt = write('fmt/fmt-config.cmake', f'''include_guard(DIRECTORY)
 add_library(fmt::fmt INTERFACE IMPORTED)
-target_include_directories(fmt::fmt INTERFACE "{headers}/include")
+target_include_directories(fmt::fmt INTERFACE "{command}/include")
 target_compile_definitions(fmt::fmt INTERFACE FMT_HEADER_ONLY)
 ''')
-    return {'CMAKE_PREFIX_PATH': f'{libraries};{headers}', 'Boost_ROOT': headers, 'OPENSSL_ROOT_DIR': libraries,
+    return {'CMAKE_PREFIX_PATH': f'{libraries};{command}', 'Boost_ROOT': headers, 'OPENSSL_ROOT_DIR': libraries,
             'fmt_DIR': fmt.parent, 'CMAKE_DISABLE_FIND_PACKAGE_Proton': 'ON',
             'CMAKE_DISABLE_FIND_PACKAGE_PkgConfig': 'ON'}
 
@@ -116,7 +117,7 @@ def described(compiler: str, platform: str) -> str:
 
 def native(name: str, description: str, compiler: str, flags: str = '') -> Toolchain:
     programs = conda('compilers') / 'bin'
-    description = (f'{described(description, "linux-64")}, fmt {conda_version("headers", "fmt")}, '
+    description = (f'{described(description, "linux-64")}, fmt {conda_version("command", "fmt")}, '
                    f'CMake {conda_version("cmake", "cmake")}')
     return Toolchain(name, description, {'CMAKE_CXX_COMPILER': programs / compiler, 'CMAKE_CXX_FLAGS': flags,
                                          'CMAKE_BUILD_RPATH': programs.parent / 'lib'}, conda('linux-64'))
@@ -130,9 +131,8 @@ def gcc_of_version(major: int) -> Toolchain:
     name = f'gcc{major}'
     prefix = conda(name)
     description = f'g++ {conda_version(name, "gxx_linux-64")}, Boost {conda_version(name, "libboost-headers")}'
-    # The flag puts this Boost before the newest one, which shares a folder with CLI11 and fmt.
     variables = {'CMAKE_CXX_COMPILER': prefix / 'bin' / CONDA_GCC, 'CMAKE_BUILD_RPATH': prefix / 'lib',
-                 'Boost_INCLUDE_DIR': prefix / 'include', 'CMAKE_CXX_FLAGS': f'-isystem {prefix}/include'}
+                 'Boost_INCLUDE_DIR': prefix / 'include'}
     return Toolchain(name, description, variables, conda('linux-64'))
 
 
