@@ -54,8 +54,8 @@ def clients(in_flight: int) -> tuple[Peer, ...]:
 
 
 SMALL = Case("64 B, prefetch 4,000", {"credit": 4000}, (ENGINE, *clients(4000), *protons(batch=500)))
-SMALL_PREFETCH = Case("64 B, prefetch 1,000", {"credit": 1000}, (*clients(1000), *protons()))
-DEFAULT_OPTIONS = Case("64 B, default options (prefetch 100)", {"credit": 100}, (CLIENT, DIRECT, *protons()))
+SMALL_PREFETCH = Case("64 B, prefetch 1,000", {"credit": 1000}, (*clients(1000), *protons(batch=500)))
+DEFAULT_OPTIONS = Case("64 B, default options (prefetch 100)", {"credit": 100}, (CLIENT, DIRECT, *protons(batch=50)))
 PROPERTIES = Case(
     "64 B with ten properties",
     {"message": True, "properties": True},
@@ -138,7 +138,7 @@ API = (
 
 LATENCY = (ROUND_TRIP, BLOCKING_ROUND_TRIP, FIXED_RATE, BESIDE_BODIES)
 
-TUNING = (SMALL, MEDIUM, LARGE, HUGE)
+TUNING = (SMALL, SMALL_PREFETCH, DEFAULT_OPTIONS, MEDIUM, LARGE, HUGE)
 
 
 def counted(case: Case, name: str, count: int, *peers: Peer) -> Case:

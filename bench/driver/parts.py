@@ -46,7 +46,7 @@ PARTS = {
         "adaptive and fixed prefetch over a round trip", ("prefetch_bench", "sluice"), prefetch.measure, prefetch.render
     ),
     "tuning": Part(
-        "Proton with window, buffers or credit quadrupled", PEERS, tcp.measure_tuning, tcp.render_tuning, default=False
+        "Proton with another batch, buffer, credit or window", PEERS, tcp.measure_tuning, tcp.render_tuning, default=False
     ),
     "prefetch-brokers": Part(
         "prefetch on Broker-J, Artemis and RabbitMQ",

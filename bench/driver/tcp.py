@@ -146,6 +146,8 @@ def variations(case: Case, peer: Peer) -> Case:
     given = case.settings(peer)
     changes = {
         "Unchanged (noise)": {},
+        "Batch ÷ 2": {"batch": max(given["batch"] // 2, 1)},
+        "Batch × 2": {"batch": 2 * given["batch"]},
         "Buffers × 4": {"buffer": 4 * given["buffer"]},
         PUBLISHED: {},
         "Credit × 4": {"credit": 4 * given["credit"]},
