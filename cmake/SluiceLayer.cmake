@@ -135,7 +135,7 @@ function(sluice_add_layer name)
     endif()
     sluice_set_warnings(${target})
     sluice_detect_lto(lto)
-    if(lto)
+    if(lto AND layer_DEPENDS)
         target_compile_definitions(${target} PRIVATE SLUICE_LINK_TIME_OPTIMISATION)  # for src/codec/flatten.hpp
     endif()
     if(SLUICE_FUZZ AND NOT name MATCHES "^(dispatch|channel|redis|test|rabbitmq|azure)$")  # no fuzz target reaches these
