@@ -277,6 +277,8 @@ void connection::on_amqp_frame(std::uint16_t channel, bytes_view body)
         return fail(error::frame_out_of_state, condition::illegal_state,
                     frame_name(descriptor) + " before open [2.4.1]");
     auto* const s = find_remote(channel);
+    if (!s && ignores_late_flows_ && descriptor == 0x13 && channel == 0xffff)
+        return;
     if (!s && channel > options_.channel_max)
         return fail(error::channel_max_exceeded, condition::framing_error,
                     (descriptor == 0x11 ? "begin on channel " : "frame on channel ")

@@ -5,6 +5,16 @@
 #include <sluice/engine/workarounds.hpp>
 
 namespace sluice::engine {
+namespace {
+
+workarounds needed_by_peer_of(connection const& c)
+{
+    map_reader const properties{c.remote_open().properties};
+    return workarounds_for(identify_peer(as_text(properties.find("product")).value_or(""),
+                                         as_text(properties.find("version")).value_or("")));
+}
+
+}  // namespace
 
 known_peer identify_peer(std::string_view product, std::string_view version) noexcept
 {
@@ -25,9 +35,13 @@ workarounds workarounds_for(known_peer peer) noexcept
     switch (peer) {
     case known_peer::broker_j:
         return {.separates_presettled = true, .separates_session_flows = true};
-    case known_peer::artemis: return {.repeats_drain = true, .expects_overruns = true};
+    case known_peer::artemis:
+        return {.repeats_drain = true, .expects_overruns = true, .ignores_late_flows = true};
     case known_peer::activemq_classic:
-        return {.aborts_by_detach = true, .repeats_drain = true, .expects_overruns = true};
+        return {.aborts_by_detach = true,
+                .repeats_drain = true,
+                .expects_overruns = true,
+                .ignores_late_flows = true};
     case known_peer::rabbitmq3: return {.aborts_by_detach = true, .expects_overruns = true};
     case known_peer::rabbitmq4: return {.aborts_by_detach = true};
     case known_peer::sluice:
@@ -47,6 +61,8 @@ std::error_code apply_workarounds(connection& c)
 void detail::workaround_switches::enable(connection& c)
 {
     c.applies_workarounds_ = true;
+    if (needed_by_peer_of(c).ignores_late_flows)
+        c.ignore_late_flows();
     c.for_each_session([](session& s) { s.for_each_link(&workaround_switches::apply); });
 }
 
@@ -55,10 +71,7 @@ void detail::workaround_switches::apply(link& l)
     auto const& c = l.session().connection();
     if (!c.applies_workarounds_)
         return;
-    map_reader const properties{c.remote_open().properties};
-    auto const needed =
-        workarounds_for(identify_peer(as_text(properties.find("product")).value_or(""),
-                                      as_text(properties.find("version")).value_or("")));
+    auto const needed = needed_by_peer_of(c);
     if (l.role() == role::sender) {
         l.options_.separates_presettled |= needed.separates_presettled;
         l.options_.aborts_by_detach |= needed.aborts_by_detach;

@@ -197,6 +197,19 @@ TEST(PeerThatIgnoresADrain, IsAskedAgain)
     EXPECT_TRUE(get(draining).value);
 }
 
+TEST(PeerThatAnswersADrainAfterItsSessionEnded, KeepsItsConnection)
+{
+    for (auto const* const product : {"ActiveMQ", "apache-activemq-artemis"}) {
+        product_rig rig{product};
+        auto const from = rig.receiver();
+        rig.peer.skip_to<flow>();
+        flow const late{.delivery_count = sequence_number{100}, .link_credit = 0u, .drain = true};
+        rig.peer.send(late, 65535);
+        rig.peer.deliver(0, octets("next"));
+        EXPECT_EQ(text_of(from.receive(10s).body()), "next") << product;
+    }
+}
+
 TEST(PeerThatMishandlesLoweredCredit, HasItsMessageWithoutCreditDelivered)
 {
     product_rig rig{"ActiveMQ"};

@@ -110,5 +110,44 @@ TEST(Workarounds, KeepTheOwnersSwitchesForAPeerWithoutProperties)
     EXPECT_EQ(switches_of(peer, r, peer.open_sender(options)), "presettled abort drain ");
 }
 
+/// Whether the connection is still open after this frame.
+template <class Performative>
+bool survives(std::string_view product, bool applied, Performative const& frame,
+              std::uint16_t channel, std::uint16_t channel_max = 255)
+{
+    engine_peer peer{{.channel_max = channel_max}};
+    open_as(peer, product);
+    EXPECT_FALSE(applied && e::apply_workarounds(peer.engine));
+    peer.open_session();
+    peer.send(frame, {}, channel);
+    return peer.engine.error().condition.empty();
+}
+
+TEST(Workarounds, IgnoreALateFlowOnlyFromBrokersThatUseProtonJ)
+{
+    flow const late{.delivery_count = sequence_number{100}, .link_credit = 0u, .drain = true};
+    for (auto const& b : brokers) {
+        auto const proton_j = b.product == "ActiveMQ" || b.product.ends_with("artemis");
+        EXPECT_EQ(survives(b.product, true, late, 65535), proton_j) << b.product;
+        EXPECT_EQ(survives(b.product, true, late, 65535, 65535), proton_j) << b.product;
+        EXPECT_FALSE(survives(b.product, false, late, 65535)) << b.product;
+        EXPECT_FALSE(survives(b.product, true, late, 1)) << b.product;
+        EXPECT_FALSE(survives(b.product, true, engine_peer::first_frame(0), 65535)) << b.product;
+    }
+}
+
+TEST(Workarounds, KeepTheFlowsOfASessionOnTheLastChannel)
+{
+    engine_peer peer{{.channel_max = 65535}};
+    open_as(peer, "apache-activemq-artemis");
+    ASSERT_FALSE(e::apply_workarounds(peer.engine));
+    ASSERT_TRUE(peer.engine.begin());
+    peer.forget_so_far();
+    peer.send(begin{.remote_channel = std::uint16_t{0}}, {}, 65535);
+    peer.forget_so_far();
+    peer.send(flow{.next_incoming_id = transfer_id{0}, .echo = true}, {}, 65535);
+    EXPECT_TRUE(peer.wire().starts_with("flow("));
+}
+
 }  // namespace
 }  // namespace sluice::test::workarounds_test

@@ -222,8 +222,7 @@ private:
         auto open_browser = [this](view which) {
             auto browsing = which == view::unfiltered ? source_selection{} : s_.selection;
             browsing.browse = browsing.browse || which != view::stream;
-            browser_session_ = begin_session();
-            return browser_session_.open_receiver(source_.address, link_for(browsing));
+            return begin_session().open_receiver(source_.address, link_for(browsing));
         };
         auto const profile = client::detail::profile_of(source_.broker);
         auto const empties_queue = !source_.is_topic() && !s_.selection.browse;
@@ -387,9 +386,6 @@ private:
         here_.get_executor()};
     move_end source_;
     move_end target_;
-    /// Outlives its browser. Artemis can still write for a closed browser, and uses an invalid
-    /// channel if the session has ended, which fails the connection.
-    client::session browser_session_;
     client::receiver receiver_;
     std::optional<move_target> writer_;
     std::optional<interrupt> stop_;

@@ -112,6 +112,9 @@ public:
     void recycle(bytes spent) noexcept;
     /// Frees the spare buffers now, for an owner that is short of memory.
     void free_spare() noexcept;
+    /// Ignores flows on channel 65535 while it has no session, instead of closing the connection.
+    /// Proton-J uses that channel if it answers a drain after the session has ended.
+    void ignore_late_flows() noexcept { ignores_late_flows_ = true; }
 
     // SASL [5.3]: each answers the event of its name in event.hpp; error::invalid_state out of
     // turn.
@@ -315,6 +318,7 @@ private:
     bool heartbeat_due_ = false;
     bool must_write_first_ = false;
     bool applies_workarounds_ = false;
+    bool ignores_late_flows_ = false;
     std::error_code close_code_;
     amqp_error close_error_;  // ours, to be sent
     amqp_error error_;

@@ -32,6 +32,7 @@ struct workarounds {
     bool repeats_drain = false;            ///< link_options::repeats_drain
     bool expects_overruns = false;         ///< receiver::expect_overruns()
     bool separates_session_flows = false;  ///< session::separate_session_flows(), with a receiver
+    bool ignores_late_flows = false;       ///< connection::ignore_late_flows()
 };
 
 SLUICE_EXPORT workarounds workarounds_for(known_peer peer) noexcept;

@@ -217,6 +217,8 @@ void connection_core::note_remote_open()
 {
     set_shared(remote_open_, encoded_remote_open(engine()));
     profile_ = profile_of(remote());
+    if (profile_.answers_drain_after_end)
+        engine().ignore_late_flows();
     // A selector cannot be split over frames. An answer that is too large would end the connection.
     engine().allow_attach_size(profile_.overruns_frame_size
                                    ? options_.max_frame_size

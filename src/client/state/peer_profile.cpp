@@ -20,6 +20,7 @@ peer_profile profile_needing(engine::workarounds const& needed) noexcept
 {
     return {.mishandles_aborted = needed.aborts_by_detach,
             .answers_drain_early = needed.repeats_drain,
+            .answers_drain_after_end = needed.ignores_late_flows,
             .overruns_credit = needed.expects_overruns,
             .needs_session_flow_to_resume = needed.separates_session_flows,
             .fails_on_mixed_settlement = needed.separates_presettled};

@@ -68,6 +68,8 @@ struct peer_profile {
     bool fails_on_drain = false;
     /// It answers a drain before it has written its deliveries, and then stops writing them.
     bool answers_drain_early = false;
+    /// It can answer a drain after the session has ended, on channel 65535.
+    bool answers_drain_after_end = false;
     /// It can send beyond its credit if that changes while deliveries are in flight.
     bool overruns_credit = false;
     /// It ignores a flow's delivery-count, so deliveries in flight come on top of the new credit.
