@@ -1,6 +1,7 @@
 // Messages on their way out, and what their receivers say of them.
 #include "node/consumer.hpp"
 
+#include "node/bytes_less.hpp"
 #include "node/checks.hpp"
 #include "node/node_core.hpp"
 #include "node/outcomes.hpp"
@@ -200,7 +201,7 @@ void consumer::on_attached()
 {
     attached_ = true;
     if (before_) {
-        std::map<bytes, raw_value> known;
+        std::map<bytes, raw_value, bytes_less> known;
         for (map_reader map{{remote_unsettled_}}; auto const e = map.next();)
             if (auto const tag = as<bytes_view>(e->key))
                 known.emplace(bytes(tag->begin(), tag->end()), e->value);

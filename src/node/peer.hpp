@@ -3,6 +3,7 @@
 
 #include "io/buffer_watch.hpp"
 #include "io/sasl_acceptor.hpp"
+#include "node/bytes_less.hpp"
 #include "node/connection_metadata.hpp"
 #include "node/engine_stream.hpp"
 #include "node/late_outcomes.hpp"
@@ -80,9 +81,10 @@ public:
     bool has_room() noexcept;
     void count_unsettled(int change) noexcept { unsettled_ += static_cast<std::size_t>(change); }
 
-    bool due = false;                // in the core's list of those to run
-    std::set<bytes> transactions{};  // declared and not discharged, those that timed out too
-    std::size_t replies = 0;         // of all its ports: the peer has not taken them yet
+    bool due = false;  // in the core's list of those to run
+    /// Declared and not discharged, including those that timed out.
+    std::set<bytes, bytes_less> transactions{};
+    std::size_t replies = 0;  // of all its ports: the peer has not taken them yet
     std::size_t reply_octets = 0;
 
 private:

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "node/address_space.hpp"
+#include "node/bytes_less.hpp"
 #include "node/node_link.hpp"
 #include "node/producer_credit.hpp"
 #include "node/suspended.hpp"
@@ -25,7 +26,7 @@ public:
 
     /// Tags of an earlier link of this name that were accepted and not settled: they are here
     /// already.
-    void resume(std::set<bytes> accepted) noexcept { accepted_ = std::move(accepted); }
+    void resume(std::set<bytes, bytes_less> accepted) noexcept { accepted_ = std::move(accepted); }
 
     // node_link
     void on_event(engine::event const& e) override;
@@ -51,7 +52,7 @@ private:
     std::optional<producer_credit> adaptive_;
     bytes presettled_in_;  // the transaction of the latest settled transfer
     bool added_ = false;
-    std::set<bytes> accepted_;  // in mode second: not settled by the sender yet
+    std::set<bytes, bytes_less> accepted_;  // in mode second: not settled by the sender yet
 };
 
 }  // namespace sluice::node::detail

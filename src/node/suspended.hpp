@@ -1,6 +1,7 @@
 // Links that are detached, not closed: what they had not settled, until they come back or expire.
 #pragma once
 
+#include "node/bytes_less.hpp"
 #include "node/node_link.hpp"
 #include "node/queues/queue.hpp"
 
@@ -49,8 +50,9 @@ struct suspended {
     terminus end;
     std::shared_ptr<queue> from;       // of one that we send on
     std::deque<remembered> unsettled;  // in the order they were sent
-    std::set<bytes> accepted;          // of one that we receive on: tags the peer has not settled
-    void const* session = nullptr;     // of which it was part, while that lives
+    /// For a receiving link: the tags that the peer has not settled.
+    std::set<bytes, bytes_less> accepted;
+    void const* session = nullptr;  // of which it was part, while that lives
     void const* connection = nullptr;
     clock_time ends_at = clock_time::max();
 

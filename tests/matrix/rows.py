@@ -106,8 +106,9 @@ def gcc_version(major: int, folder: Path) -> Outcome:
     return toolchain.description, 'Built: library and examples. Tested: the command'
 
 
-def link_time_optimised(folder: Path, *options: str) -> Outcome:
-    run('cmake', '-S', ROOT, '-B', folder, *PRODUCT_OPTIONS, *options)
+def link_time_optimised(folder: Path, *options: str, link_flags: str = '') -> Outcome:
+    run('cmake', '-S', ROOT, '-B', folder, *PRODUCT_OPTIONS, *options,
+        *(f'-DCMAKE_{kind}_LINKER_FLAGS={link_flags} -Werror' for kind in ('EXE', 'SHARED')))
     run('bash', '-c', f'ulimit -v {ADDRESS_SPACE_MAX_KIB} && cmake --build "$0" -j {JOBS} -- -k 0', folder)
     command.check([str(folder / 'tools/sluice')], {})
     run('g++', '-std=c++20', f'-I{ROOT}/include', ROOT / 'examples/ten_lines.cpp', folder / 'libsluice.so',
@@ -127,7 +128,7 @@ def buildflags(folder: Path) -> Outcome:
 
     return link_time_optimised(folder, '-DCMAKE_BUILD_TYPE=None',
                                f'-DCMAKE_CXX_FLAGS={flags("CXXFLAGS")} {flags("CPPFLAGS")}',
-                               *(f'-DCMAKE_{kind}_LINKER_FLAGS={flags("LDFLAGS")}' for kind in ('EXE', 'SHARED')))
+                               link_flags=flags('LDFLAGS'))
 
 
 def on_bare_debian(suite: str, script: str, compiler: str = 'g++') -> str:

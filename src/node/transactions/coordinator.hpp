@@ -1,6 +1,7 @@
 // The coordinator's end of a controller link: transactions declared and discharged. [4.2, 4.3]
 #pragma once
 
+#include "node/bytes_less.hpp"
 #include "node/node_link.hpp"
 
 #include <sluice/codec/types.hpp>
@@ -29,7 +30,7 @@ private:
 
     engine::receiver& receiver_;
     bool can_reject_;
-    std::set<bytes> open_;
+    std::set<bytes, bytes_less> open_;
 };
 
 }  // namespace sluice::node::detail
