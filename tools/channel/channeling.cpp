@@ -16,6 +16,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
+#include <memory>
 #include <span>
 #include <stdexcept>
 #include <stop_token>
@@ -352,10 +353,11 @@ int run_channel_send(channel_settings const& s)
 int run_channel_recv(channel_settings const& s)
 {
     return with_channel(s, [&](auto const& c) {
-        std::stop_source source;
+        // With -Og, g++ 12 reports a stop_source on the stack as uninitialised.
+        auto const source = std::make_shared<std::stop_source>();
         interrupt stop;
-        stop.on_request([&source] { source.request_stop(); });
-        return print_values(c, s, source.get_token());
+        stop.on_request([source] { source->request_stop(); });
+        return print_values(c, s, source->get_token());
     });
 }
 
