@@ -19,6 +19,7 @@
 #include <functional>
 #include <numeric>
 #include <thread>
+#include <tuple>
 
 namespace sluice::test::special_queues {
 namespace {
@@ -209,8 +210,11 @@ TEST_F(ActiveMqClassicStreams, TheNextMessageFollowsAnEarlyRejectionInANarrowWin
 struct ArtemisQueue : AnyBrokerQueue {
     void declare(std::string const& setting) const
     {
-        message request{R"(["{\"name\":\")" + name + R"(\",\"routing-type\":\"ANYCAST\",)" + setting
-                        + R"(}"])"};
+        create_queue(name, R"(\"routing-type\":\"ANYCAST\",)" + setting);
+    }
+    void create_queue(std::string const& queue, std::string const& settings) const
+    {
+        message request{R"(["{\"name\":\")" + queue + R"(\",)" + settings + R"(}"])"};
         request.application_properties["_AMQ_ResourceName"] = "broker";
         request.application_properties["_AMQ_OperationName"] = "createQueue";
         auto reply = client::requester::open(connection.default_session(), "activemq.management")
@@ -328,6 +332,32 @@ TEST_F(ArtemisQueue, AClosedDispatcherLosesNoLastValue)
     EXPECT_EQ(number_of(consumer.receive(30s)), 0);
     d.close();
     expect_content(range(1, 150));
+}
+
+TEST_F(ArtemisQueue, LocalRedeliveryLosesNoLastValueOfADurableSubscription)
+{
+    auto const id = name.substr(name.find('.') + 1);  // A dot would be escaped in the queue's name.
+    create_queue(id + ".prices", R"(\"routing-type\":\"MULTICAST\",\"max-consumers\":1,)"
+                                 R"(\"last-value-key\":\"k\",\"address\":\")"
+                                     + name + R"(\")");
+    fill(0, 30);
+    auto const session = container.connect(url, {.container_id = id}).begin();
+    auto const kept = session.open_receiver(
+        name, client::subscribe({.name = "prices", .durable = true}, with_window(0)));
+    for (auto const unregisters : {false, true, false}) {
+        dispatch::transacted_session work{session};
+        auto const from =
+            work.incoming().register_consumer(kept, {.redeliver = dispatch::redelivery::local});
+        work.incoming().start();
+        std::ignore = from.receive(20s);
+        wait_until([&] { return from.waiting() == 29; });
+        if (unregisters) {
+            work.incoming().unregister_consumer(from);
+            work.rollback();
+        }
+        work.incoming().close();
+    }
+    kept.close();
 }
 
 TEST_F(ArtemisQueue, ClosingItsReceiverFirstSavesAllLastValuesOfADispatcher)

@@ -247,6 +247,24 @@ TEST_F(Transacted, AFailedCommitKeepsTheOrderWhileItsMessageHasAHandle)
     EXPECT_EQ(take(from, 20), from_to(1, 20));
 }
 
+TEST_F(Transacted, KeptMessagesDoNotOvertakeThoseThatTheProgramSettledInTheTransaction)
+{
+    fill(in, 150);
+    dispatch::transacted_session work{session};
+    auto const from = work.incoming().register_consumer(
+        without_credit(session, in), {.prefetch = 200, .redeliver = dispatch::redelivery::local});
+    work.incoming().start();
+    for (auto const count : {1, 3, 140}) {  // The dispatcher holds only 64 settled messages.
+        for (auto const n : from_to(1, count)) {
+            auto const d = from.receive(patience);
+            ASSERT_EQ(number_of(d), n);
+            n == 2 ? work.transaction().reject(d) : work.transaction().accept(d);
+        }
+        work.rollback();
+    }
+    EXPECT_EQ(take(from, 150), from_to(1, 150));
+}
+
 TEST_F(Transacted, AnExceptionBeforeOrAfterTheSendForwardsItsMessageOnce)
 {
     for (auto const after_send : {true, false}) {

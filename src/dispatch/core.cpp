@@ -382,8 +382,9 @@ void core::sweep()
     for (auto* it = first_; it;) {
         auto* const after = it->after;
         if (it->at == item::stage::delivered && !it->retired && world_.answered(*it)) {
+            note_if_retired(*it);
             if (how_.transacted)  // A rollback may undo its outcome.
-                note_return(*it, seat_of(it->to), false);
+                note_return(*it, seat_of(it->to), it->retired);
             finish(*it);
         }
         it = after;

@@ -133,6 +133,7 @@ void core::begin_commit()
     serving_ = request_kind::commit;
     needs_discharge_ = false;
     advance(service_event::commit);
+    for (auto* it = first_; it; it = it->after) note_if_retired(*it);
     if (!transaction_.is_open() || transaction_.is_doomed() || !retire_all())
         world_.doom();
     if (transaction_.begin_discharge(current_transaction::ending::commit))
@@ -163,6 +164,16 @@ bool core::retire_all()
     return true;
 }
 
+/// The program may settle a message in the transaction itself.
+void core::note_if_retired(item& it)
+{
+    if (it.at == item::stage::waiting || !world_.answered_in_transaction(it))
+        return;
+    it.retired = true;
+    if (auto* const s = seat_of(it.to))
+        s->has_retired = true;
+}
+
 void core::after_commit()
 {
     if (transaction_.result()) {
@@ -181,7 +192,10 @@ void core::after_commit()
             finish(*it);
         it = after;
     }
-    for (auto& [id, s] : seats_) s.order.forget_notes();
+    for (auto& [id, s] : seats_) {
+        s.order.forget_notes();
+        s.has_retired = false;
+    }
     review_transaction();
 }
 
@@ -192,6 +206,7 @@ void core::begin_rollback(request_kind kind)
     serving_ = kind;
     needs_discharge_ = how_.transacted;
     advance(service_event::rollback);
+    for (auto* it = first_; it; it = it->after) note_if_retired(*it);
     begin_draining();
 }
 
@@ -275,6 +290,8 @@ void core::release(item& it, seat* s)
                     it.retired ? (s && s->how.local)
                                      || transaction_.result() != error::transaction_in_doubt
                                : !world_.answered(it));
+    else if (s && s->has_retired && it.at != item::stage::waiting)  // It may precede those.
+        s->order.note({world_.fingerprint(it), it.arrival, false});
     give_back(it, s);
     finish(it);
 }

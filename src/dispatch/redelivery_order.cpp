@@ -8,8 +8,8 @@ namespace sluice::dispatch::detail {
 
 void redelivery_order::note(returned message)
 {
-    constexpr std::size_t unawaited_max = 100'000;  // the others were all held at once
-    if (message.is_awaited || noted_.size() < unawaited_max)
+    constexpr std::size_t noted_max = 1'000'000;
+    if (noted_.size() < noted_max)
         noted_.push_back(message);
 }
 

@@ -117,6 +117,7 @@ private:
     void declare() override;
     void tell(item& it, answer a) override;
     bool answered(item const& it) const override;
+    bool answered_in_transaction(item const& it) const override;
     validity validity_of(item const& it) const override;
     std::uint64_t fingerprint(item const& it) const override;
     void reassign(item& it) override;
@@ -222,7 +223,7 @@ private:
     std::map<consumer_id, removed_consumer> removed_;
     std::map<consumer_id, client::receiver> stand_ins_;
     clock::time_point next_tick_{};
-    std::string text_;                    // what a discharge or the session's end said
+    std::string text_;  // what a discharge or the session's end said
     std::thread thread_;
     std::thread::id thread_id_{};
 };

@@ -100,7 +100,8 @@ void runner::ask_for_echo(consumer_id of)
 
 bool runner::returns_by_detach(consumer_id of) const
 {
-    return receiver_core::of(link_of(of)).stand_in_options().has_value();
+    auto const& link = receiver_core::of(link_of(of));
+    return link.reattaches_alone() || link.stand_in_options().has_value();
 }
 
 /// An application that keeps the receiver may rely on its link, as the owner of an exclusive queue
@@ -109,6 +110,16 @@ bool runner::open_stand_in(consumer_id of)
 {
     auto const& link = link_of(of);
     auto const choice = place_of(of)->options.redeliver;
+    auto done = event([of](runner& r, client::error_code why, client::receiver const& opened) {
+        if (!why && r.place_of(of))
+            r.stand_ins_[of] = opened;
+        r.core_.stand_in_opened(of, !why);
+    });
+    if (choice == redelivery::local && receiver_core::of(link).reattaches_alone()) {
+        boost::asio::post(session_.get_executor(),
+                          [done] { done(client::error_code{}, client::receiver{}); });
+        return true;
+    }
     auto const options = receiver_core::of(link).stand_in_options();
     if (!options || choice == redelivery::by_peer || link.error())
         return false;
@@ -120,13 +131,7 @@ bool runner::open_stand_in(consumer_id of)
             "first, or set consumer_options::redeliver to local");
         return false;
     }
-    session_.async_open_receiver(
-        options->source.address, *options,
-        event([of](runner& r, client::error_code why, client::receiver const& opened) {
-            if (!why && r.place_of(of))
-                r.stand_ins_[of] = opened;
-            r.core_.stand_in_opened(of, !why);
-        }));
+    session_.async_open_receiver(options->source.address, *options, std::move(done));
     return true;
 }
 
@@ -357,6 +362,13 @@ bool runner::keeps_after_failure(item const& it) const
 bool runner::answered(item const& it) const
 {
     return static_cast<message const&>(it).what.answered();
+}
+
+bool runner::answered_in_transaction(item const& it) const
+{
+    auto const& held = delivery_core::of(static_cast<message const&>(it).what);
+    return held.has_transaction.load(std::memory_order_acquire) && transaction_
+           && held.transaction == transaction_core::of(transaction_).posts();
 }
 
 void runner::end_session()

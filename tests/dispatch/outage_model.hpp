@@ -24,6 +24,7 @@ struct situation {
     bool deletes_released = false;
     bool ignores_drain = false;
     bool local = false;
+    bool accepts_itself = false;  ///< in the transaction, before each commit or rollback
     int batch = 1;  ///< messages in a transaction; beyond 1, with rollback_on_exception
     bool fast_network = false;
 };
@@ -109,6 +110,7 @@ private:
         outage_model& model;
         int n;
         bool told = false;
+        int accepted_in_call = -1;
         validity is = validity::valid;
     };
 
@@ -165,9 +167,18 @@ private:
     {
         ++calls_;
         in_batch_ = 0;
+        if (is_.accepts_itself)
+            accept_in_transaction();
         core_.ask(call_.emplace(kind));
         core_.serve_now(*call_);
         return true;
+    }
+    void accept_in_transaction()
+    {
+        for (auto* const m : held_)
+            if (m->at == item::stage::in_hand && m->is == validity::valid && !m->told
+                && core_.use_transaction(true) && retire(*m))
+                m->accepted_in_call = calls_;
     }
     bool end_call()
     {
@@ -368,6 +379,10 @@ private:
         });
     }
     bool answered(item const& it) const override { return static_cast<message const&>(it).told; }
+    bool answered_in_transaction(item const& it) const override
+    {
+        return static_cast<message const&>(it).accepted_in_call == calls_;
+    }
     validity validity_of(item const& it) const override
     {
         return static_cast<message const&>(it).is;

@@ -92,6 +92,12 @@ TEST(DispatcherOutages, ALastValueQueueWithLocalRedelivery)
 {
     expect_promises({.sends_after_drain = true, .deletes_released = true, .local = true});
 }
+TEST(DispatcherOutages, AListenerThatAcceptsInTheTransaction)
+{
+    expect_promises({.sends_after_drain = true, .accepts_itself = true});
+    expect_promises({.local = true, .accepts_itself = true});
+    expect_promises({.deletes_released = true, .local = true, .accepts_itself = true});
+}
 
 TEST(LinkStop, BecomesQuietOnlyByAnAnswerOfItsOwn)
 {

@@ -73,6 +73,7 @@ std::error_code delivery_core::answer(outcome_kind kind, bytes encoded_state,
         return refused;
     outcome = kind;
     transaction = std::move(in);
+    has_transaction.store(transaction != nullptr, std::memory_order_release);
     outcome_state.swap(encoded_state);
     return queue_outcome();
 }

@@ -91,7 +91,8 @@ public:
     std::atomic<bool> answered{false};
     std::atomic<bool> stale{false};  ///< these two mirror the ledger
     std::atomic<bool> away{false};
-    std::atomic<bool> unseen{false};  ///< in the prefetch of a dispatcher
+    std::atomic<bool> unseen{false};           ///< in the prefetch of a dispatcher
+    std::atomic<bool> has_transaction{false};  ///< then any thread may read `transaction`
 
     // Written by the thread that has claimed it, before it is queued.
     outcome_kind outcome = outcome_kind::none;

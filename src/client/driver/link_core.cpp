@@ -526,7 +526,7 @@ void link_core::renew()
 {
     if (!recovery_.on_interrupt(recovery_state::renewing))
         return;
-    std::ignore = engine_link_->detach(true);
+    std::ignore = engine_link_->detach(!is_durable());
     core().arm(again_, timeout_);
 }
 

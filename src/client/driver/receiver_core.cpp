@@ -837,6 +837,13 @@ std::optional<receiver_options> receiver_core::stand_in_options() const
     return out;
 }
 
+bool receiver_core::reattaches_alone() const
+{
+    auto const profile = source_.profile();
+    return profile.release_can_lose && profile.returns_by_detach && !gate_->is_closed() && !ended()
+           && has_own_durable_queue(options_);
+}
+
 void receiver_core::reattach_beside(client::receiver stand_in)
 {
     core().post(

@@ -37,6 +37,9 @@ public:
     /// or deleted when its last consumer leaves.
     /// @returns nothing if this link should release instead
     std::optional<receiver_options> stand_in_options() const;
+    /// Whether it should detach instead of releasing, and its queue outlasts that without a
+    /// stand-in.
+    bool reattaches_alone() const;
     /// Detaches and attaches again, so that the peer takes back what is unsettled. Credit that is
     /// requested later waits for the new link.
     void reattach_beside(client::receiver stand_in);

@@ -60,6 +60,13 @@ bool is_durable_subscription(receiver_options const& asked, terminus const& gran
     return asks_to_be_kept(source) && may_be_topic && !asked.name.empty() && !source.dynamic;
 }
 
+bool has_own_durable_queue(receiver_options const& asked)
+{
+    auto const& source = asked.source;
+    return is_durable_subscription(asked, {}, {}) && source.durable != terminus_durability::none
+           && has_capability(source, "topic") && source.address.find("::") == std::string::npos;
+}
+
 terminus source_for(peer_profile const& peer, terminus asked)
 {
     if (peer.expires_subscription_queues && asked.expiry_policy == "session-end" && !asked.dynamic)

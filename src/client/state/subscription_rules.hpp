@@ -19,6 +19,9 @@ bool asks_to_be_kept(terminus const& source);
 bool is_durable_subscription(receiver_options const& asked, terminus const& granted,
                              peer_profile const& peer);
 
+/// Whether Artemis gives the receiver a queue that stays when its last consumer detaches.
+bool has_own_durable_queue(receiver_options const& asked);
+
 /// A receiver's source in the form in which this peer does what it asks for.
 terminus source_for(peer_profile const& peer, terminus asked);
 

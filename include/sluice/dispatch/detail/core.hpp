@@ -40,7 +40,7 @@ struct SLUICE_EXPORT item {
     bool over = false;      // answered while in hand
     bool awaited = false;   // by barriers: a listener is to see it
     bool repeated = false;  // its user has seen it, and it was queued again here
-    bool retired = false;   // accepted in the transaction that is being committed
+    bool retired = false;   // its outcome is part of the transaction
     bool lined_up = false;  // held back by its seat's redelivery_order
     consumer_id to = 0;
     std::uint64_t number = 0;
@@ -91,6 +91,7 @@ public:
 
     virtual void tell(item& it, answer a) = 0;  ///< unless its user has answered it
     virtual bool answered(item const& it) const = 0;
+    virtual bool answered_in_transaction(item const&) const { return false; }
     virtual validity validity_of(item const& it) const = 0;
     /// The same for each delivery of one message.
     virtual std::uint64_t fingerprint(item const& it) const = 0;
@@ -145,7 +146,7 @@ struct seat {
     bool removed = false;          // it stays until its link is quiet and its messages are returned
     bool detaches = false;         // removed, and its messages wait for a detach
     bool handed_back = false;
-    bool has_retired = false;  // in the commit that is under way
+    bool has_retired = false;  // a rollback of the transaction returns messages to the peer
     std::uint64_t last_arrival = 0;
     link_stop stop{};
     redelivery_order order{};
@@ -289,6 +290,7 @@ private:
     void begin_commit();
     void begin_draining();
     bool retire_all();
+    void note_if_retired(item& it);
     void after_commit();
     void quiet();
     void after_rollback();
