@@ -15,6 +15,7 @@ import time
 import unittest
 from collections.abc import Callable
 from pathlib import Path
+from unittest import mock
 
 INTEROP = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(INTEROP / "cli"))
@@ -64,8 +65,8 @@ class TwoBrokers(Shell):
 
 
 class Pair(TwoBrokers):
-    def launch_as(self, name: str, role: str) -> None:
-        self.launch(name, "--role", role, "--store", str(self.folder / "store"))
+    def launch_as(self, name: str, role: str, *options: str) -> None:
+        self.launch(name, "--role", role, "--store", str(self.folder / "store"), *options)
 
     def seen(self, name: str) -> set[int]:
         return {int(line) for line in self.text(name).split("\n")[:-1] if line.isdigit()}
@@ -105,6 +106,28 @@ class Pair(TwoBrokers):
         service.terminate()
         self.finish(service)
         print(len(produced), "messages;", len(self.text("results").split()), "results;", summaries)
+
+    def test_a_client_keeps_the_advertised_backup_while_the_primary_stands_by(self) -> None:
+        def expect_delivery(broker: str, number: int) -> None:
+            self.sh(f"sluice send ${broker}/orders --capability queue --durable --body {number}")
+            self.wait_for(f"message {number}", lambda: number in self.seen("results"))
+
+        self.enterContext(mock.patch.dict(os.environ, ARTEMIS_FAILBACK="false"))
+        way_to_backup = self.enterContext(Relay(self.ports["B"] + 3))
+        self.launch_as("A", "primary")
+        self.launch_as("B", "backup", "--via", str(way_to_backup.port))
+        self.start("exec sluice recv $A/orders --capability queue --reconnect --advertised-hosts > results 2>> log")
+        expect_delivery("A", 1)
+        os.kill(int(self.text("A/pid")), signal.SIGKILL)
+        self.wait_for("the takeover", lambda: "AMQ221010" in self.text("B/broker.log"))
+        expect_delivery("B", 2)
+        self.launch_as("A", "primary")
+        for number in (3, 4, 5):
+            targets, way_to_backup.targets = way_to_backup.targets, ()
+            way_to_backup.cut()
+            time.sleep(2)
+            way_to_backup.targets = targets
+            expect_delivery("B", number)
 
 
 class Cluster(TwoBrokers):
