@@ -86,10 +86,10 @@ def prepare(context: Context, parts: Sequence[str]) -> None:
     if "brokers" in parts:
         optional |= {name: [servers.script(script), "fetch"] for name, script in brokers.OTHERS.items()}
     if "broker-j" in parts:
-        optional["Broker-J"] = [servers.script("broker-j"), "jars"]
+        optional["Broker-J"] = [servers.script("broker-j"), "fetch"]
     if "prefetch-brokers" in parts:
         for name, script in prefetch.SCRIPTS.items():
-            optional[name] = [servers.script(script), "jars" if script == "broker-j" else "fetch"]
+            optional[name] = [servers.script(script), "fetch"]
     for name, command in optional.items():
         if subprocess.run(command, stdout=sys.stderr, check=False).returncode != 0:
             context.fail(name, "could not be downloaded or built")
