@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <future>
 #include <tuple>
+#include <utility>
 
 namespace sluice::test::topics::subscriptions {
 namespace {
@@ -115,6 +116,66 @@ TEST_F(BrokerJSubscription, ANewInstanceWithTheGuidesOptionsWaitsForTheOldOne)
     auto const next = successor.get();
     expect_numbers(next, 5, 20);
     next.close();
+}
+
+TEST_F(BrokerJSubscription, AnotherSessionTakesItOverWithItsBacklog)
+{
+    for (auto const& subscriber : {connection, container.connect(url, reconnecting())}) {
+        auto from = subscriber.open_receiver(topic, audit());
+        send_numbers(publisher(topic), 0, 20);
+        expect_numbers(from, 0, 5);
+        auto const first = std::exchange(from, subscriber.begin().open_receiver(topic, audit()));
+        ASSERT_TRUE(eventually([&] { return first.error() != nullptr; }));
+        EXPECT_EQ(first.error()->error.condition, "amqp:link:stolen");
+        expect_numbers(from, 5, 10);
+        auto const in_hand = from.receive(20s);  // It keeps the link attached.
+        from = {};
+        from = subscriber.begin().open_receiver(topic, audit());
+        expect_numbers(from, 10, 20);
+        from.close();
+    }
+}
+
+TEST_F(BrokerJSubscription, AStopReturnsTheMessagesThatCrossItsDetach)
+{
+    auto const subscriber = container.connect(url, reconnecting());
+    subscriber.open_receiver(topic, audit()).stop();
+    send_numbers(publisher(topic), 0, 50);
+    for (auto pause = 0us; pause < 5ms; pause += 200us) {
+        auto const from = subscriber.open_receiver(topic, audit());
+        std::this_thread::sleep_for(pause);
+        from.stop();
+    }
+    auto const from = subscriber.open_receiver(topic, audit());
+    expect_numbers(from, 0, 50);
+    from.close();
+}
+
+TEST_F(BrokerJSubscription, AStopThatTimesOutReturnsTheMessageInHand)
+{
+    auto const first = connection.open_receiver(topic, audit());
+    send_numbers(publisher(topic), 0, 3);
+    auto const in_hand = first.receive(20s);
+    EXPECT_THAT(failure_of([&] { first.stop(100ms); }), HasSubstr("unsettled deliveries"));
+    auto const from = connection.begin().open_receiver(topic, audit());
+    expect_numbers(from, 0, 3);
+    from.close();
+}
+
+TEST_F(BrokerJSubscription, ACloseThatCannotUnsubscribeGetsAWarning)
+{
+    auto options = reconnecting();
+    options.reconnect = {.initial_delay = 1h, .max_delay = 1h};
+    auto const subscriber = container.connect(url_at(line.port()), options);
+    subscriber.open_receiver(topic, client::subscribe({.name = "closed", .durable = true})).close();
+    auto const stopped =
+        subscriber.open_receiver(topic, client::subscribe({.name = "stopped", .durable = true}));
+    auto const from = subscriber.open_receiver(topic, audit());
+    line.reset_all(10min);
+    ASSERT_TRUE(eventually([&] { return !log.lines().empty(); }));
+    stopped.stop();
+    from.close();
+    EXPECT_THAT(log.wait_for("to unsubscribe"), HasSubstr("'audit'"));
 }
 
 TEST_F(BrokerJSubscriptionHost, ASharedDurableOneOutlastsReconnectsAndLeavesNoQueue)

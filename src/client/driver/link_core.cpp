@@ -274,7 +274,8 @@ void link_core::on_detach(std::error_code code)
                                    && recovery_.state() <= recovery_state::attached;
     if (!reason_may_follow && recover_from_detach(code))
         return;
-    if (phase() == detail::phase::closing && error.empty())
+    close_is_confirmed_ = phase() == detail::phase::closing && error.empty();
+    if (close_is_confirmed_)
         return on_ended(closed_locally());
     auto text = code == sluice::error::link_refused || !attaching_.empty()
                     ? refers_to() + " refused by the peer"
@@ -330,6 +331,10 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
                                 .is_dynamic = kind_.is_dynamic},
                                core().profile());
     wind_down(plan, why);
+    if (plan.detach == frame::non_closing && error.empty() && kind_.never_expires
+        && core().profile().locks_messages_after_detach)
+        error = {.condition = condition::detach_forced,
+                 .description = "the receiver has stopped and returns its unsettled messages"};
     if (plan.detach == frame::closing || plan.detach == frame::non_closing)
         std::ignore =
             engine_link_->detach(plan.detach == frame::closing, std::move(error), plan.overtakes);
@@ -387,6 +392,8 @@ void link_core::on_ended(failure_ptr why)
     end_for(end_cause::released);
     if (gone)
         release_engine_link(*gone);
+    if (kind_.never_expires)
+        core().subscriptions().on_link_ended();
     session_->remove(*this);
     session_user_.reset();
     connection_user_.reset();
@@ -396,6 +403,10 @@ void link_core::settle_calls(failure_ptr const& why)
 {
     if (auto c = attaching_.pop())
         complete(std::move(c->reply), code_of(why, error::link_not_attached), why);
+    if (!closing_.empty() && !abandoned() && !close_is_confirmed_ && comes_back() && is_durable())
+        warn_of_grant("the broker has not confirmed the close, so the durable subscription '"
+                      + name_
+                      + "' may still collect messages; open and close it again to unsubscribe");
     while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
 }
 
@@ -627,6 +638,18 @@ bool link_core::waits_for_guard()
     return kind_.never_expires && !kind_.is_dynamic && core().profile().unsubscribes_stolen_links
            && (!comes_back() || has_capability(remote().source, "topic"))
            && !core().subscriptions().admits(*this);
+}
+
+bool link_core::yield_to(link_core const& other)
+{
+    if (!engine_link_ || !kind_.never_expires || name_ != other.name_)
+        return false;
+    if (!closes())
+        end_for(end_cause::attach_given_up,
+                make_failure(make_error_code(error::link_detached_by_peer),
+                             refers_to() + " was taken over by a receiver of another session",
+                             {.condition = std::string{condition::link_stolen}}));
+    return true;
 }
 
 void link_core::back_off(failure_ptr const& why)

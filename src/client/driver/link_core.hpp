@@ -103,6 +103,9 @@ public:
     bool is_for_management() const noexcept { return for_management_; }
     /// Its session is back, or the reconnect steps are done.
     void attach_if_waiting();
+    /// Detaches without unsubscribing if `other` is to attach to the same durable subscription.
+    /// @returns whether `other` has to wait for the end of this link
+    bool yield_to(link_core const& other);
     /// A waiting link cannot attach yet, which counts as a failed attempt.
     void back_off(failure_ptr const& why);
     /// @returns false if the session ended with its connection, which the link learns separately
@@ -159,7 +162,7 @@ protected:
     bool tells_unsettled() const noexcept { return recovery_.sends_unsettled_map(); }
     /// Detaches without closing and attaches again, to exchange unsettled maps anew. [2.6.13]
     void suspend();
-    /// Closes the link on the wire and attaches it again at once, with or without `reconnect`.
+    /// Detaches and attaches again at once without its deliveries, with or without `reconnect`.
     void renew();
     /// Asks the peer to remember the link while it is away.
     terminus kept(terminus t) const;
@@ -255,6 +258,7 @@ private:
     link_kind const kind_;
     bool const attach_first_;
     bool const for_management_;
+    bool close_is_confirmed_ = false;
     std::uint64_t attach_number_ = 0;
     std::weak_ptr<link_core> dependent_;
     link_recovery recovery_{core().reconnect(), core().profile(), timeout_};

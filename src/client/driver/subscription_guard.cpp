@@ -30,10 +30,26 @@ bool subscription_guard::is_needed() const
 
 bool subscription_guard::admits(link_core& link)
 {
+    for (auto const& session : owner_.sessions())
+        if (session != link.session()
+            && std::ranges::any_of(session->links(),
+                                   [&](auto const& holder) { return holder->yield_to(link); })) {
+            successors_.push_back(link.weak_from_this());
+            return false;
+        }
     if (!is_needed() || start(markers_.on_request()) == step::attach)
         return true;
     waiting_.push_back(link.weak_from_this());
     return false;
+}
+
+void subscription_guard::on_link_ended()
+{
+    for (auto& each : std::exchange(successors_, {}))
+        owner_.post([successor = std::move(each)](connection_core&) {
+            if (auto const link = successor.lock())
+                link->attach_if_waiting();
+        });
 }
 
 /// The capability makes the marker exclusive, so a receiver of another connection is refused with
@@ -146,6 +162,7 @@ void subscription_guard::stop() noexcept
     owner_.disarm(silence_);
     session_ = nullptr;
     waiting_.clear();
+    successors_.clear();
 }
 
 }  // namespace sluice::client::detail

@@ -25,6 +25,8 @@ public:
     void on_connected();
     /// @returns false if `link` has to wait. It is then told to attach, or to back off.
     bool admits(link_core& link);
+    /// A durable subscription's link is gone, for which a link of another session may be waiting.
+    void on_link_ended();
     /// An event of a session or link that has no owner.
     void on_event(engine::event const& e);
     /// The connection ends with `why`. @returns true if that is the refusal of a request
@@ -44,8 +46,9 @@ private:
 
     connection_core& owner_;
     connection_markers markers_;
-    engine::session* session_ = nullptr;  // of the request in flight
-    std::vector<std::weak_ptr<link_core>> waiting_;
+    engine::session* session_ = nullptr;                // of the request in flight
+    std::vector<std::weak_ptr<link_core>> waiting_;     // for the request in flight
+    std::vector<std::weak_ptr<link_core>> successors_;  // for another session's detach
     io::timer silence_{[this] { on_silence(); }};
 };
 

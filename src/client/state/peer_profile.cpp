@@ -59,6 +59,7 @@ void describe_sources(peer_profile& p, engine::known_peer known) noexcept
     p.infers_topics = broker_j || classic || known == peer::artemis;
     p.expires_subscription_queues = broker_j;
     p.unsubscribes_stolen_links = broker_j;
+    p.locks_messages_after_detach = broker_j;
     p.keeps_dynamic_nodes = broker_j;
     p.needs_symbolic_direct_binding = broker_j;
     p.ignores_filters = known == peer::rabbitmq3;

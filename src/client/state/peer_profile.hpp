@@ -40,6 +40,9 @@ struct peer_profile {
     bool expires_subscription_queues = false;
     /// It deletes a durable subscription if a second connection attaches the same link.
     bool unsubscribes_stolen_links = false;
+    /// After a detach that neither closes nor has an error, the link's unsettled messages stay
+    /// locked until the session ends, although the link cannot be resumed.
+    bool locks_messages_after_detach = false;
     /// Without a lifetime policy, a dynamic node stays until its connection ends. With
     /// `delete-on-close` it stays for ever, if its link has taken the name of an earlier one.
     bool keeps_dynamic_nodes = false;
