@@ -202,8 +202,11 @@ TEST_F(BrokerJ, ItsDetachIsNamedAndNotTheEndThatFollows)
     options.source.outcomes = {"amqp:accepted:list"};
     auto const to = container.connect(broker_url() + "?hostname=memory").open_sender("q", options);
     for (int i = 0; i < 3; ++i) to.async_send("x", [](error_code, client::outcome const&) {});
-    EXPECT_THAT(get(in_background([&] { to.send("x"); })).what,
-                HasSubstr("Non-durable message store"));
+    for (auto const pause : {0ms, 300ms}) {  // The connection ends with its only link.
+        std::this_thread::sleep_for(pause);
+        EXPECT_THAT(get(in_background([&] { to.send("x"); })).what,
+                    HasSubstr("Non-durable message store"));
+    }
 }
 
 TEST_F(RabbitMq4, RunsTheAtLeastOnceExample)

@@ -139,6 +139,17 @@ failure_ptr link_core::visible_end() const
     return connection()->end_reason();
 }
 
+/// A link's failure can end its connection: by dropping the last handle, or by a frame that crosses
+/// the detach.
+failure_ptr link_core::why_disconnected() const
+{
+    auto const own = end_reason();
+    auto const other = core().failure();
+    return is_unasked(own) && (!is_unasked(other) || is_about_a_detached_link(other->error))
+               ? own
+               : other;
+}
+
 // ---- strand
 
 void link_core::begin_attach(call<> c)

@@ -63,6 +63,8 @@ public:
     std::shared_ptr<notice_channel<detach_notice>> detaches();
     /// Why the link has ended, or else the session or connection that is about to end it.
     failure_ptr visible_end() const;
+    /// For a call that finds the connection ended.
+    failure_ptr why_disconnected() const;
     /// What the observer is told of it.
     link_facts facts() const;
 

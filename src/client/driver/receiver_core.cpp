@@ -378,7 +378,7 @@ void receiver_core::start_drain(reply_ptr<> r)
         drain_call{core().make_call(std::move(r)), keep_credit_in_order()},
         [this](connection_core&, drain_call c) { begin_drain(std::move(c)); },
         [this](drain_call c) {
-            complete(std::move(c.reply), core().failure()->code, core().failure());
+            complete(std::move(c.reply), why_disconnected()->code, why_disconnected());
         });
 }
 
@@ -675,7 +675,7 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
         [link](receive_call c) {
             if (auto last = link->try_receive())  // It came with the end.
                 return link->complete(std::move(c.reply), {}, nullptr, std::move(last));
-            link->fail_receive(std::move(c.reply), link->core().failure());
+            link->fail_receive(std::move(c.reply), link->why_disconnected());
         });
 }
 

@@ -228,7 +228,7 @@ void sender_core::refuse_as_full(send_call& call, bool too_many)
 
 [[gnu::noinline]] void sender_core::refuse(send_call call) noexcept
 {
-    auto const why = core().failure();
+    auto const why = why_disconnected();
     report(call, why->code, why, {});
 }
 
@@ -311,7 +311,7 @@ void sender_core::start_wait_for_room(milliseconds timeout, reply_ptr<> r)
             self->room_waiters_.add(std::move(c), timeout, on.now());
             self->serve_room_waiters();
         },
-        [self](call<> c) { self->complete(std::move(c), self->core().failure()); });
+        [self](call<> c) { self->complete(std::move(c), self->why_disconnected()); });
 }
 
 sender_counters sender_core::counters() const noexcept

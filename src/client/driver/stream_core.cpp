@@ -86,7 +86,7 @@ void stream_core::start_write(bytes_view data, bool as_section, reply_ptr<std::s
                     self->feed_engine();
                 },
                 [self](write_call w) {
-                    auto const cause = self->link_->core().failure();
+                    auto const cause = self->link_->why_disconnected();
                     self->complete_write(std::move(w), cause->code, cause);
                 });
             return;
@@ -114,7 +114,7 @@ void stream_core::start_finish(reply_ptr<outcome> r)
         link_->core().make_call(std::move(r)),
         [self](connection_core&, call<outcome> c) { self->begin_finish(std::move(c)); },
         [self](call<outcome> c) {
-            if (auto const why = self->link_->core().failure(); !self->complete_if_done(c))
+            if (auto const why = self->link_->why_disconnected(); !self->complete_if_done(c))
                 self->link_->complete(std::move(c.reply), why->code, why, outcome{});
         });
 }

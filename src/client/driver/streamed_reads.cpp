@@ -58,7 +58,7 @@ void streamed_reads::start(delivery_ref d, std::span<std::byte> into, reply_ptr<
     link_.core().submit(
         std::move(read), [this](connection_core&, read_call c) { begin(std::move(c)); },
         [this](read_call c) {
-            auto const why = link_.core().failure();
+            auto const why = link_.why_disconnected();
             if (c.delivery->remainder)
                 return read_remainder(std::move(c));
             complete(std::move(c), why->code, why);
