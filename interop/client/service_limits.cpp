@@ -34,6 +34,7 @@ struct rig : testing::Test {
 };
 
 struct ArtemisService : rig {
+    bool takes_settings_as_json() const { return !connection.remote().version.starts_with("2.2"); }
     std::string manage(char const* operation, std::string const& arguments) const
     {
         message request{"[" + arguments + "]"};
@@ -59,6 +60,8 @@ struct ArtemisService : rig {
 
 TEST_F(ArtemisService, AFullReplyQueueHoldsUpNoOtherCaller)
 {
+    if (!takes_settings_as_json())
+        GTEST_SKIP() << "this version cannot configure the address";
     configure(R"(\"addressFullMessagePolicy\":\"FAIL\",\"maxSizeMessages\":20)");
     connection.open_sender(queue_address(name)).send("creates the queue").or_throw();
     auto const serving = serve();
@@ -89,6 +92,8 @@ TEST_F(ArtemisService, AReplyToATemporaryQueueThatIsGoneCreatesNoQueue)
 
 TEST_F(ArtemisService, AConsumerIsStalledWhenItsFailedMessagesStopThePaging)
 {
+    if (!takes_settings_as_json())
+        GTEST_SKIP() << "this version cannot configure the address";
     constexpr std::uint64_t pairs = 500;
     configure(R"(\"maxSizeMessages\":10)");
     auto const to = connection.open_sender(queue_address(name));

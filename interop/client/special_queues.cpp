@@ -767,6 +767,8 @@ using RabbitMq3Queue = AnyBrokerQueue;
 
 TEST_F(RabbitMq3Queue, AModifyOrADrainFailsOnlyItself)
 {
+    if (!connection.remote().version.starts_with("3.10."))
+        GTEST_SKIP() << "later versions accept modified and drain";
     fill(0, 1);
     auto const from = connection.open_receiver(name);
     auto const d = from.receive(30s);
@@ -813,6 +815,8 @@ TEST_F(RabbitMq3Queue, ADispatcherRecoversAndClosesWithoutADrain)
 
 TEST_F(RabbitMq3Queue, TheCommandReportsModifyAndEmptiesAQueueWithoutADrain)
 {
+    if (!connection.remote().version.starts_with("3.10."))
+        GTEST_SKIP() << "later versions accept modified and drain";
     fill(0, 3);
     EXPECT_FALSE(receives_with_command("-n 1 --ack modify"));
     EXPECT_TRUE(receives_with_command("--drain"));

@@ -48,7 +48,8 @@ public:
     }
 
     bool is(std::string const& name) const { return name_ == name; }
-    bool has_transactions() const { return !admin_; }
+    bool has_transactions() const { return !name_.starts_with("rabbitmq"); }
+    bool has_temporary_queues() const { return !is("rabbitmq"); }
     /// Whether a rejected message comes back to its queue as a dead letter.
     bool returns_dead_letters() const { return admin_.valid(); }
     /// Valid on RabbitMQ only.

@@ -130,7 +130,7 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfOneWorkerAcrossRollbacks)
     int tries = 0;
     auto const handle = [&](delivery const& d) {
         auto const fails = ++tries % 20 == 3;  // The last message is among them.
-        if (peer.admin()) {                    // RabbitMQ has no transactions.
+        if (!peer.has_transactions()) {
             fails ? d.release() : record(d);
             return fail_if(fails);
         }

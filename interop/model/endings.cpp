@@ -127,6 +127,8 @@ TEST_F(AnyBrokerEnding, ATransactionIsWholeAlthoughItsReceiverGoesFirst)
 
 TEST_F(AnyBrokerEnding, AResponderOutlivesACallerThatHasLeft)
 {
+    if (!peer.has_temporary_queues())
+        GTEST_SKIP() << "a requester needs a temporary queue";
     for (auto const reconnects : {false, true}) {
         std::latch left{1};
         std::atomic<int> calls{0};
@@ -177,6 +179,8 @@ TEST_F(BrokerJEnding, AResponderGetsItsReplyLinkBack)
 
 TEST_F(AnyBrokerEnding, OneOfTwoRespondersServesARequestThatNamesItsReplyQueueForJms)
 {
+    if (!peer.has_temporary_queues())
+        GTEST_SKIP() << "a requester needs a temporary queue";
     std::atomic<int> calls{0};
     auto const serve = [&](message const& m) {
         ++calls;

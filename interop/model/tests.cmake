@@ -26,6 +26,11 @@ if(TARGET sluice_command)
     endforeach()
 endif()
 
+# RabbitMQ 3 fails the random calls, because it keeps a message locked that crosses a receiver's detach.
+sluice_add_interop_test(soak.model.rabbitmq SOAK BROKER rabbitmq OWN TIMEOUT 900
+    COMMAND model --gtest_filter=AnyBroker*-AnyBrokerModel.*)
+set_property(TEST interop.soak.model.rabbitmq APPEND PROPERTY ENVIRONMENT BROKER_VERSION=3.13.7)
+
 # These brokers have a store that outlasts a restart.
 sluice_add_interop_test(model.restart BROKER broker-j OWN TIMEOUT 300 COMMAND model --gtest_filter=RestartModel.*)
 set_property(TEST interop.model.restart APPEND PROPERTY ENVIRONMENT
