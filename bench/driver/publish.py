@@ -78,7 +78,7 @@ def block(part: str, record: Record | None, origin: str = "") -> str:
 
 
 def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
-    """Rewrites every block, so that a page names one machine. Between releases, `only` selects the
+    """Rewrites every block, so that a page names one machine. `only` selects some
     parts: the other blocks stay, and each new one names its own machine. The README's main
     table changes only with all the parts that it compares."""
     paths = {part: folder / f"{part}.json" for part in only or PARTS if part != "compare"}
@@ -91,7 +91,8 @@ def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
         raise BenchError(f"the results in {folder} come from different machines; delete them and measure again")
 
     version = re.findall(r"project\(\s*sluice\s+VERSION ([\d.]+)", (ROOT / "CMakeLists.txt").read_text("utf-8"))[0]
-    origin = f"{'Development version after' if only else 'Version'} {version}, measured on {machine}"
+    unreleased = "\n## Unreleased" in (ROOT / "CHANGELOG.md").read_text("utf-8")
+    origin = f"{'Development version after' if unreleased else 'Version'} {version}, measured on {machine}"
     pages = {name: (root / name).read_text("utf-8") for name in (MANUAL, BENCH_PAGE, "README.md")}
     for part in paths:
         name = BENCH_PAGE if part in ON_BENCH_PAGE else MANUAL
