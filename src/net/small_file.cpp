@@ -67,11 +67,16 @@ result<std::string> read_small_file(std::string const& file, file_kinds kinds, s
     auto const pipes = kinds == file_kinds::pipes_too;
     platform::file_guard const in{platform::open_file(
         file, pipes ? platform::open_mode::read : platform::open_mode::read_without_waiting)};
-    auto const about = in.descriptor < 0 ? std::nullopt : platform::status_of(in.descriptor);
-    if (about ? about->type == directory : errno == EISDIR)
+    auto const is_folder = [&] {
         return refuse(make_error_code(std::errc::is_a_directory), "it is a folder");
+    };
+    if (in.descriptor < 0)
+        return errno == EISDIR ? is_folder() : failed();
+    auto const about = platform::status_of(in.descriptor);
     if (!about)
         return failed();
+    if (about->type == directory)
+        return is_folder();
     if (about->type != regular && !(pipes && about->type == pipe))
         return refuse(make_error_code(std::errc::invalid_argument), "it is not a regular file");
     auto const too_large = [&] {
