@@ -65,6 +65,8 @@ def misbehave(port, offset):
     )
     for name, step in steps:
         step()
+        if name.endswith('flow'):  # A busy broker can be slow to send its echo or its end.
+            p.read(20)
         how = ended(p.settle())
         if how:
             break

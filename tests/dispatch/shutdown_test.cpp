@@ -133,7 +133,7 @@ TEST_F(DispatcherShutdown, ClosingTheConnectionEndsItsListeners)
 TEST_F(DispatcherShutdown, AListenerMayEndItsSession)
 {
     start([this] { session.end(); });
-    EXPECT_TRUE(eventually([&] { return d.closed(); }));
+    EXPECT_TRUE(eventually([&] { return d.closed() && finished > 0; }));
     expect_no_listener();
     EXPECT_EQ(finished, 1);
 }
