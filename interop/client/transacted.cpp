@@ -265,6 +265,25 @@ TEST_F(Transacted, KeptMessagesDoNotOvertakeThoseThatTheProgramSettledInTheTrans
     EXPECT_EQ(take(from, 150), from_to(1, 150));
 }
 
+TEST_F(Transacted, EachRollbackKeepsTheOrderWhicheverMessagesItSettled)
+{
+    fill(in, 10);
+    dispatch::transacted_session work{session};
+    auto const from = work.incoming().register_consumer(without_credit(session, in),
+                                                        {.redeliver = dispatch::redelivery::local});
+    work.incoming().start();
+    for (auto const settled : {0b010, 0b001, 0b010, 0b101, 0b000, 0b100, 0b110}) {
+        for (auto const n : from_to(1, 3)) {
+            auto const d = from.receive(patience);
+            ASSERT_EQ(number_of(d), n);
+            if ((settled >> (n - 1) & 1) != 0)
+                work.transaction().accept(d);
+        }
+        work.rollback();
+    }
+    EXPECT_EQ(take(from, 10), from_to(1, 10));
+}
+
 TEST_F(Transacted, AnExceptionBeforeOrAfterTheSendForwardsItsMessageOnce)
 {
     for (auto const after_send : {true, false}) {

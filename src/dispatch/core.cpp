@@ -218,7 +218,7 @@ void core::note_return(item const& it, seat* s, bool is_awaited)
 {
     if (s && !s->removed && !it.browsed && !it.settled && !s->stop.has_stand_in()
         && (s->how.sends_after_drain || (s->how.local && it.retired)))
-        s->order.note({world_.fingerprint(it), it.arrival, is_awaited});
+        s->order.note({world_.fingerprint(it), it.arrival, is_awaited, it.insertion});
 }
 
 /// Barriers that are requested from now on wait until the listener has seen the message.
@@ -446,6 +446,7 @@ void core::awaited_no_more(item& it)
 /// Nearly always at the end: links take turns within a session, and so do their inboxes.
 void core::insert(item& it) noexcept
 {
+    it.insertion = ++insertions_;
     auto* before = last_;
     while (before && before->arrival > it.arrival) before = before->before;
     it.before = before;

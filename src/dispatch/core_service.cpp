@@ -291,7 +291,7 @@ void core::release(item& it, seat* s)
                                      || transaction_.result() != error::transaction_in_doubt
                                : !world_.answered(it));
     else if (s && s->has_retired && it.at != item::stage::waiting)  // It may precede those.
-        s->order.note({world_.fingerprint(it), it.arrival, false});
+        s->order.note({world_.fingerprint(it), it.arrival, false, it.insertion});
     give_back(it, s);
     finish(it);
 }
@@ -314,7 +314,8 @@ void core::restart(seat& s)
     std::deque<item*> kept;
     if (s.has_retired)  // The peer has older messages again.
         kept.swap(s.waiting);
-    for (auto* const it : kept) s.order.note({world_.fingerprint(*it), it->arrival});
+    for (auto* const it : kept)
+        s.order.note({world_.fingerprint(*it), it->arrival, true, it->insertion});
     for (auto* const it : lined_up) {
         if (stays_after_rollback(*it, s)) {
             kept.push_back(it);

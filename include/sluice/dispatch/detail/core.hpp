@@ -44,6 +44,7 @@ struct SLUICE_EXPORT item {
     bool lined_up = false;  // held back by its seat's redelivery_order
     consumer_id to = 0;
     std::uint64_t number = 0;
+    std::uint64_t insertion = 0;  ///< orders equal arrivals
     item* before = nullptr;
     item* after = nullptr;
 };
@@ -353,6 +354,7 @@ private:
     std::size_t sweep_at_ = 64;
     item* hand_ = nullptr;
     std::uint64_t arrival_shift_ = 0;  // delivery-ids start over after a reconnect
+    std::uint64_t insertions_ = 0;
 
     std::uint64_t numbers_ = 0;
     std::size_t awaited_ = 0;

@@ -23,7 +23,8 @@ public:
     struct returned {
         std::uint64_t fingerprint = 0;
         std::uint64_t arrival = 0;
-        bool is_awaited = true;  ///< false: it may not come again, so nothing waits for it
+        bool is_awaited = true;       ///< false: it may not come again, so nothing waits for it
+        std::uint64_t insertion = 0;  ///< orders equal arrivals
     };
 
     /// Remembers a message for the next begin().
