@@ -462,3 +462,10 @@ if(SLUICE_TESTS)
     include(${PROJECT_SOURCE_DIR}/tests/exit/tests.cmake)
     include(${PROJECT_SOURCE_DIR}/tests/tsan/tests.cmake)
 endif()
+
+# These tests spend their time in the compiler, which runs faster on huge pages.
+get_directory_property(compiling_tests TESTS)
+list(FILTER compiling_tests INCLUDE REGEX
+    "^(bench.syntax.*|compat.(build|interface)|house.(another_compiler|compiler_options|.*_consumer|packages|plugin))$")
+set_property(TEST ${compiling_tests} APPEND PROPERTY
+    ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864)

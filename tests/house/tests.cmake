@@ -142,6 +142,7 @@ if(layers)
     find_program(SLUICE_FILE file)
     mark_as_advanced(SLUICE_DPKG_SHLIBDEPS SLUICE_FILE)
     if(TARGET sluice_shared AND TARGET sluice_command AND SLUICE_DPKG_SHLIBDEPS AND SLUICE_FILE)
+        target_compile_options(sluice_audit PRIVATE -g1)  # gives the test something that has to be stripped
         add_test(NAME house.packages
             COMMAND ${house}/packages ${CMAKE_COMMAND} ${CMAKE_CPACK_COMMAND} ${PROJECT_BINARY_DIR}
                 ${CMAKE_CXX_COMPILER})
