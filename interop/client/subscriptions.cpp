@@ -178,6 +178,20 @@ TEST_F(BrokerJSubscription, ACloseThatCannotUnsubscribeGetsAWarning)
     EXPECT_THAT(log.wait_for("to unsubscribe"), HasSubstr("'audit'"));
 }
 
+TEST_F(BrokerJSubscription, ACloseAfterTheConnectionHasEndedGetsThatWarningToo)
+{
+    auto const subscriber = container.connect(url_at(line.port()));
+    auto const closed =
+        subscriber.open_receiver(topic, client::subscribe({.name = "closed", .durable = true}));
+    closed.close();
+    closed.close();
+    auto const from = subscriber.open_receiver(topic, audit());
+    line.reset_all();
+    ASSERT_TRUE(eventually([&] { return from.error() != nullptr; }));
+    from.close();
+    EXPECT_THAT(log.wait_for("to unsubscribe"), HasSubstr("'audit'"));
+}
+
 TEST_F(BrokerJSubscriptionHost, ASharedDurableOneOutlastsReconnectsAndLeavesNoQueue)
 {
     expect_backlog_to_outlast_cuts(

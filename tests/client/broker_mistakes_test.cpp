@@ -98,6 +98,47 @@ TEST(OldBrokerJ, GetsAPayloadInTheLastTransferOfAStream)
     EXPECT_FALSE(get(finishing).code);
 }
 
+struct StoppingReceiver : testing::Test {
+    void expect_stop()
+    {
+        auto asked = rig.peer.expect<flow>();
+        while (!asked->echo) asked = rig.peer.expect<flow>();
+        EXPECT_EQ(asked->link_credit, 0u);
+    }
+
+    product_rig rig{"Apache Qpid Broker-J Core", {}, "10.1.0"};
+    client::receiver from = rig.receiver();
+};
+
+TEST_F(StoppingReceiver, DetachesEvenIfThePeerIgnoresTheEcho)
+{
+    auto closing = in_background([&] { from.close(); });
+    expect_stop();
+    EXPECT_TRUE(rig.peer.expect<detach>()->closed);
+    rig.peer.send(detach{.closed = true});
+    EXPECT_FALSE(get(closing).code);
+}
+
+TEST_F(StoppingReceiver, EndsWithItsConnectionAndSoDoesItsSuccessor)
+{
+    auto closing = in_background([&] { from.close(); });
+    expect_stop();
+    auto opening = in_background([&] { return rig.session.open_receiver("q"); });
+    rig.peer.reset();
+    EXPECT_FALSE(get(closing).code);
+    EXPECT_TRUE(get(opening).code);
+}
+
+TEST_F(StoppingReceiver, LetsItsSessionEndWhenThePeerDetaches)
+{
+    auto ending = in_background([&] { rig.session.end(); });
+    expect_stop();
+    rig.peer.send(detach{.closed = true});
+    rig.peer.skip_to<sluice::end>();
+    rig.peer.send(sluice::end{});
+    EXPECT_FALSE(get(ending).code);
+}
+
 struct PeerThatMishandlesAborted : testing::TestWithParam<char const*> {
     product_rig rig{GetParam()};
 };

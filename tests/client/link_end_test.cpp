@@ -107,6 +107,12 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
         return 5;
     if (cause == session_end && closes && !link.is_dynamic && !link.is_reserving)
         return 6;
+    auto const is_orderly = cause == close || cause == session_end;
+    auto const must_stop = works && is_orderly && link.is_receiver && !link.is_server
+                           && peer.fails_crossing_messages
+                           && !(closes && (link.is_durable || link.is_dynamic));
+    if (plan.awaits_stop ? !is_orderly || plan.detach != end_plan::frame::none : must_stop)
+        return 7;
     auto const drops = plan.unseen == end_plan::messages::drop
                        || plan.unseen == end_plan::messages::release_and_drop;
     return drops && cause != stop && cause != last_handle && cause != orphaned ? 4 : 0;
@@ -115,9 +121,9 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
 TEST(LinkEnd, KeepsItsPromisesForAllFacts)
 {
     for (unsigned cause = 0; cause < causes; ++cause)
-        for (unsigned bits = 0; bits < phases << 12; ++bits) {
+        for (unsigned bits = 0; bits < phases << 14; ++bits) {
             auto const bit = [&](unsigned n) { return (bits >> n & 1) != 0; };
-            end_facts const link{static_cast<phase>(bits >> 12),
+            end_facts const link{static_cast<phase>(bits >> 14),
                                  bit(0),
                                  bit(1),
                                  bit(2),
@@ -127,9 +133,11 @@ TEST(LinkEnd, KeepsItsPromisesForAllFacts)
                                  bit(6),
                                  bit(7),
                                  bit(8),
-                                 bit(11)};
+                                 bit(11),
+                                 bit(12)};
             peer_profile peer{.fails_prefetch_without_detach = bit(9)};
             peer.drops_frames_at_end = bit(10);
+            peer.fails_crossing_messages = bit(13);
             ASSERT_EQ(broken_promise(static_cast<end_cause>(cause), link, peer), 0)
                 << "cause " << cause << ", facts " << bits;
         }

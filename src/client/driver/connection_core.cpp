@@ -791,7 +791,9 @@ void connection_core::start_abort(milliseconds grace) noexcept
     post([grace](connection_core& on) {
         on.ending_.code = make_error_code(error::operation_aborted);
         on.ending_.text = "the container of the connection to " + on.where() + " was destroyed";
-        auto const needs_answer = on.has_settled_ || on.reports_.counted().sent().presettled > 0;
+        auto const needs_answer =
+            on.has_settled_ || on.reports_.counted().sent().presettled > 0
+            || std::ranges::any_of(on.sessions_, &session_core::has_prefetch_at_risk);
         on.advance_close(close_event::container_destroyed, {},
                          needs_answer ? grace : milliseconds{0});
     });

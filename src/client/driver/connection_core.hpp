@@ -1,6 +1,7 @@
 // A connection on its strand: routes the engine's events, and opens, recovers and closes.
 #pragma once
 
+#include "client/driver/attach_order.hpp"
 #include "client/driver/close_hooks.hpp"
 #include "client/driver/command_loop.hpp"
 #include "client/driver/connection_reports.hpp"
@@ -146,6 +147,7 @@ public:
     bool has_attached_link() const;
     trial_turn& trials() noexcept { return trials_; }
     subscription_guard& subscriptions() noexcept { return subscriptions_; }
+    attach_order& attaches() noexcept { return attaches_; }
     /// Writes what the socket takes at once, so that the next frame cannot overtake it. A failed
     /// write ends or suspends everything before this returns.
     void write_queued();
@@ -270,6 +272,7 @@ private:
     ending ending_;
     trial_turn trials_;
     subscription_guard subscriptions_{*this};
+    attach_order attaches_{*this};
     std::optional<std::uint64_t> accepted_at_blame_;
     close_sequence close_;
     bool has_settled_ = false;

@@ -70,20 +70,25 @@ void link_core::start_attach(call<> c)
         });
 }
 
-void link_core::submit_close(reply_ptr<> r, std::function<void(call<>)> start)
+void link_core::submit_close(reply_ptr<> r, bool unsubscribes, std::function<void(call<>)> start)
 {
     auto const self = shared_from_this();
+    auto const too_late = [self, unsubscribes](call<> c) {
+        if (unsubscribes)
+            self->warn_if_subscribed();
+        self->complete(std::move(c), nullptr);
+    };
     core().submit(
         core().make_call(std::move(r)),
-        [self, start = std::move(start)](connection_core&, call<> c) {
-            self->ended() ? self->complete(std::move(c), nullptr) : start(std::move(c));
+        [self, too_late, start = std::move(start)](connection_core&, call<> c) {
+            self->ended() ? too_late(std::move(c)) : start(std::move(c));
         },
-        [self](call<> c) { self->complete(std::move(c), nullptr); });
+        too_late);
 }
 
 void link_core::start_close(amqp_error why, reply_ptr<> r)
 {
-    submit_close(std::move(r), [this, why = std::move(why)](call<> c) {
+    submit_close(std::move(r), true, [this, why = std::move(why)](call<> c) {
         if (closing_.add(std::move(c), timeout_, core().now()))
             end_for(why.empty() ? end_cause::close : end_cause::close_with_error, nullptr, why);
     });
@@ -91,7 +96,7 @@ void link_core::start_close(amqp_error why, reply_ptr<> r)
 
 void link_core::start_stop(milliseconds timeout, reply_ptr<> r)
 {
-    submit_close(std::move(r), [this, timeout](call<> c) {
+    submit_close(std::move(r), false, [this, timeout](call<> c) {
         abandoned_ = true;
         if (closing_.add(std::move(c), timeout, core().now()))
             end_for(end_cause::stop);
@@ -198,7 +203,8 @@ void link_core::give_up_attach(call<> c, std::error_code why)
 
 void link_core::give_up_close(call<> c, std::error_code why)
 {
-    auto const unsent = engine_link_ && engine_link_->state() == engine::link_state::attached;
+    auto const unsent =
+        !is_stopping_ && engine_link_ && engine_link_->state() == engine::link_state::attached;
     auto const text = unsent ? "the detach of the " + refers_to() + " still waited for "
                                    + (abandoned() ? "unsettled deliveries" : what_holds_an_end)
                              : "no answer to the detach of the " + refers_to();
@@ -339,7 +345,8 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
                                 .is_reserving = engine_link_ && is_reserving(),
                                 .is_server = core().is_server(),
                                 .reconnects = core().recovers(),
-                                .is_dynamic = kind_.is_dynamic},
+                                .is_dynamic = kind_.is_dynamic,
+                                .is_stopping = is_stopping_},
                                core().profile());
     wind_down(plan, why);
     if (plan.detach == frame::non_closing && error.empty() && kind_.never_expires
@@ -356,6 +363,31 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
     case end_plan::result::ends:
         return on_ended(why ? why : reason_is_late() ? held_back_ : closed_locally());
     }
+}
+
+void link_core::await_stop()
+{
+    if (!std::exchange(is_stopping_, true))
+        core().attaches().on_stop_begun();
+    core().arm(stop_silence_, stop_silence_max);
+}
+
+bool link_core::leave_stop()
+{
+    if (!std::exchange(is_stopping_, false))
+        return false;
+    core().disarm(stop_silence_);
+    core().attaches().on_stop_ended();
+    return true;
+}
+
+void link_core::on_stopped()
+{
+    if (!leave_stop())
+        return;
+    if (closing())
+        end_for(end_cause::close);
+    session_->resume_close();
 }
 
 /// The detach goes out; its answer is nobody's business, so the session need not wait for it
@@ -394,6 +426,7 @@ void link_core::on_ended(failure_ptr why)
 {
     core().disarm(late_);
     core().disarm(again_);
+    leave_stop();
     if (why && held_back_ && !held_back_->error.empty() && is_about_a_detached_link(why->error))
         why = held_back_;
     fail(std::move(why));
@@ -405,6 +438,7 @@ void link_core::on_ended(failure_ptr why)
         release_engine_link(*gone);
     if (kind_.never_expires)
         core().subscriptions().on_link_ended();
+    core().attaches().on_link_ended();
     session_->remove(*this);
     session_user_.reset();
     connection_user_.reset();
@@ -414,11 +448,19 @@ void link_core::settle_calls(failure_ptr const& why)
 {
     if (auto c = attaching_.pop())
         complete(std::move(c->reply), code_of(why, error::link_not_attached), why);
-    if (!closing_.empty() && !abandoned() && !close_is_confirmed_ && comes_back() && is_durable())
+    auto const was_closed = !closing_.empty() && !abandoned();
+    stays_subscribed_ = comes_back() && is_durable() && !(was_closed && close_is_confirmed_);
+    if (was_closed)
+        warn_if_subscribed();
+    while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
+}
+
+void link_core::warn_if_subscribed()
+{
+    if (stays_subscribed_.exchange(false))
         warn_of_grant("the broker has not confirmed the close, so the durable subscription '"
                       + name_
                       + "' may still collect messages; open and close it again to unsubscribe");
-    while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
 }
 
 // ---- recovery
@@ -428,7 +470,8 @@ bool link_core::recover_from_detach(std::error_code code)
 {
     using kind = recovery_action::kind;
     auto const renewing = recovery_.state() == recovery_state::renewing;
-    if (!may_come_back() || closing() || (renewing ? closes() : abandoned()) || session_->ended()
+    if (!may_come_back() || closing() || is_stopping_ || (renewing ? closes() : abandoned())
+        || session_->ended()
         || (session_->engine() && session_->engine()->state() != engine::session_state::mapped))
         return false;
     auto why = make_failure(code ? code : make_error_code(error::link_detached_by_peer),
@@ -602,7 +645,7 @@ void link_core::lose(loss what)
     held_back_ = nullptr;
     if (ended())
         return on_ended(failure());
-    if (phase() == detail::phase::closing)
+    if (closing() || is_stopping_)
         return on_ended(closed_locally());
     if (!may_come_back()) {
         assert(what == loss::connection);
@@ -646,6 +689,8 @@ bool link_core::waits_for_steps() const noexcept
 /// Only the peer's first answer tells whether the address is a topic.
 bool link_core::waits_for_guard()
 {
+    if (kind_.side == role::receiver && !comes_back() && !core().attaches().admits(*this))
+        return true;
     return kind_.never_expires && !kind_.is_dynamic && core().profile().unsubscribes_stolen_links
            && (!comes_back() || has_capability(remote().source, "topic"))
            && !core().subscriptions().admits(*this);

@@ -120,6 +120,8 @@ public:
     /// @param why for the calls that fail; null: closed by this side
     /// @param error for the detach
     void end_for(end_cause cause, failure_ptr why = nullptr, amqp_error error = {});
+    /// See end_plan::awaits_stop.
+    bool is_stopping() const noexcept { return is_stopping_; }
     /// Whether it has been attached more than once.
     bool reattached() const noexcept { return recovery_.attaches() > 1; }
     /// A link that the peer attached is this one's from here on.
@@ -150,6 +152,10 @@ protected:
     void start_attach(call<> c);
     /// Nobody holds the link and nothing waits on it.
     void close_abandoned();
+    /// Starts the wait for the peer's echo, or extends it because a message has arrived.
+    void await_stop();
+    /// Sends the frames that have waited for the stop.
+    void on_stopped();
     void give_up(std::error_code why, std::string what);
     failure_ptr closed_locally() const;
     bool is_unfit() const noexcept { return unfit_ != nullptr; }
@@ -216,10 +222,12 @@ protected:
 
 private:
     void begin_attach(call<> c);
-    void submit_close(reply_ptr<> r, std::function<void(call<>)> start);
+    void submit_close(reply_ptr<> r, bool unsubscribes, std::function<void(call<>)> start);
     void give_up_attach(call<> c, std::error_code why);
     void give_up_close(call<> c, std::error_code why);
     void end_orphaned();
+    /// @returns whether the link was stopping
+    bool leave_stop();
     void on_detach(std::error_code code);
     void on_no_late_reason();
     bool is_message_refused(std::error_code code);
@@ -236,6 +244,7 @@ private:
     void on_timer();
     void tell_dependent();
     void settle_calls(failure_ptr const& why);
+    void warn_if_subscribed();
     void tell_attached();
     void tell_detached(detach_notice what);
 
@@ -257,10 +266,14 @@ private:
     /// sends both.
     timer late_{[this] { on_no_late_reason(); }};
     std::atomic<bool> abandoned_{false};
+    std::atomic<bool> stays_subscribed_{false};  // after its end
     link_kind const kind_;
     bool const attach_first_;
     bool const for_management_;
     bool close_is_confirmed_ = false;
+    bool is_stopping_ = false;
+    static constexpr milliseconds stop_silence_max{1'000};
+    timer stop_silence_{[this] { on_stopped(); }};
     std::uint64_t attach_number_ = 0;
     std::weak_ptr<link_core> dependent_;
     link_recovery recovery_{core().reconnect(), core().profile(), timeout_};

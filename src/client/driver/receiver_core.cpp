@@ -200,6 +200,8 @@ void receiver_core::on_attached()
         comes_back() ? unsettled_.reconcile(unsettled_reader{a.unsettled, a.incomplete_unsettled})
                      : 0;
     tell_watcher(link_news::attached);
+    if (closes())
+        plan_.stop();
     grant(plan_.on_attached(resumed, inbox_.filled().count));
     if (adaptive_)
         start_adapting();
@@ -465,6 +467,8 @@ void receiver_core::on_event(engine::event const& e)
         return;
     case kind::delivery_withdrawn: return on_withdrawn(*e.incoming);
     case kind::link_state:
+        if (is_stopping())  // Transfers that wait in the session come first.
+            core().post([link = self()](connection_core&) { link->on_stopped(); });
         if (watcher_ && engine()->credit() == 0) {
             fill_inbox(true);
             tell_watcher(link_news::flow);
@@ -489,7 +493,7 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     }
     if (d.resumed() && !ended())
         return unsettled_.on_resumed(d);
-    if (abandoned() || ended())
+    if (abandoned() || ended() || (is_stopping() && !d.settled()))
         return turn_away(d);
     if (backlog_.empty())
         core().schedule_flush(shared_from_this());
@@ -802,8 +806,19 @@ void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
         break;
     case end_plan::work::freed: free_deliveries(); break;
     }
+    if (plan.awaits_stop && !is_stopping())
+        begin_stop();
     if (plan.detach == end_plan::frame::when_idle)
         close_if_done();
+}
+
+void receiver_core::begin_stop()
+{
+    plan_.stop();
+    engine()->stop_drain();  // The engine reports no echo during a drain.
+    engine()->set_credit(0);
+    engine()->request_flow(true);
+    await_stop();
 }
 
 way_back receiver_core::way_at_end() const
@@ -813,6 +828,8 @@ way_back receiver_core::way_at_end() const
 
 [[gnu::noinline]] void receiver_core::turn_away(engine::incoming_delivery& d)
 {
+    if (is_stopping())
+        await_stop();
     // Such a peer would send a released message straight back, until the link fails for overruns.
     auto const& peer = core().profile();
     auto const waits_for_detach = peer.overruns_credit && peer.hides_redelivery;

@@ -165,6 +165,7 @@ private:
     way_back way_at_end() const;
     void turn_away(engine::incoming_delivery& d);
     void release_unseen();
+    void begin_stop();
     void prepare_late_end();
     void release_and_drop_unseen();
     void suspend_deliveries();

@@ -261,6 +261,11 @@ void session_core::remove(link_core& l)
     active_.remove(l);
     connection_->retire(l.shared_from_this());
     std::erase_if(links_, [&](auto const& held) { return held.get() == &l; });
+    resume_close();
+}
+
+void session_core::resume_close()
+{
     advance_close(close_event::link_removed);
     connection_->on_link_removed();
 }
@@ -357,6 +362,8 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
 bool session_core::awaits_detach() const noexcept
 {
     auto const& peer = connection_->profile();
+    if (peer.fails_crossing_messages)
+        return std::ranges::any_of(links_, &link_core::is_stopping);
     return (peer.drops_frames_at_end || peer.fails_on_end_with_detach)
            && std::ranges::any_of(links_, [&](auto const& l) {
                   if (peer.drops_frames_at_end)
@@ -365,6 +372,13 @@ bool session_core::awaits_detach() const noexcept
                       l->phase() == detail::phase::recovering && l->unanswered_attach();
                   return l->as_receiver() && (l->closing() || is_reattaching);
               });
+}
+
+bool session_core::has_prefetch_at_risk() const noexcept
+{
+    return connection_->profile().fails_prefetch_on_loss
+           && std::ranges::any_of(links_,
+                                  [](auto const& l) { return l->as_receiver() != nullptr; });
 }
 
 void session_core::end_links(bool orderly)

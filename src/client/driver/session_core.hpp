@@ -81,8 +81,13 @@ public:
     /// @param orderly queued frames are still written
     void end_links(bool orderly);
     /// An orderly end or close has to wait, because the peer would drop frames. Its answer to a
-    /// detach proves that it has processed and written everything of that link.
+    /// detach proves that it has processed and written everything of that link. It also waits for
+    /// a receiver that is stopping.
     bool awaits_detach() const noexcept;
+    /// Whether the peer would count a receiver's messages as failed after an abrupt close.
+    bool has_prefetch_at_risk() const noexcept;
+    /// Lets an end or close continue that has waited for a link.
+    void resume_close();
     engine::session_options to_engine() const;
     /// The engine's session is gone, or never was.
     void on_ended(failure_ptr why);

@@ -66,6 +66,18 @@ end_plan plan_session_end(end_facts const& link, bool orderly, peer_profile cons
     return link.is_reserving && !link.is_durable ? plan_close(link, true) : plan;
 }
 
+end_plan after_stop(end_plan plan, end_facts const& link, peer_profile const& peer) noexcept
+{
+    auto const deletes_source =
+        plan.detach == end_plan::frame::closing && (link.is_durable || link.is_dynamic);
+    auto const needs_stop = link.is_receiver && peer.fails_crossing_messages
+                            && plan.unseen == end_plan::messages::release;
+    plan.awaits_stop = !deletes_source && (needs_stop || link.is_stopping);
+    if (plan.awaits_stop)
+        plan.detach = end_plan::frame::none;
+    return plan;
+}
+
 }  // namespace
 
 end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept
@@ -79,9 +91,9 @@ end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& pe
         return {.unseen = messages::release_and_drop,
                 .pending = cause == end_cause::stop ? work::stopped : work::continues,
                 .detach = end_plan::frame::when_idle};
-    case end_cause::close: return plan_close(link, true);
+    case end_cause::close: return after_stop(plan_close(link, true), link, peer);
     case end_cause::close_with_error: return plan_close(link, false);
-    case end_cause::session_end: return plan_session_end(link, true, peer);
+    case end_cause::session_end: return after_stop(plan_session_end(link, true, peer), link, peer);
     case end_cause::session_abort: return plan_session_end(link, false, peer);
     case end_cause::attach_given_up: return plan_withdrawal(link, false);
     case end_cause::close_given_up: return plan_withdrawal(link, true);

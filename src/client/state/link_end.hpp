@@ -35,7 +35,8 @@ struct end_facts {
     bool is_reserving = false;    ///< the peer would keep unsettled messages for it (`keep_links`)
     bool is_server = false;
     bool reconnects = false;
-    bool is_dynamic = false;  ///< its node is temporary, and a closing detach frees it
+    bool is_dynamic = false;   ///< its node is temporary, and a closing detach frees it
+    bool is_stopping = false;  ///< see end_plan::awaits_stop
 };
 
 /// The link carries out the members in their order.
@@ -69,6 +70,9 @@ struct end_plan {
 
     messages unseen = messages::keep;
     work pending = work::continues;
+    /// The credit is withdrawn, and what still arrives is released until the peer's echo. The
+    /// session's end waits for that, and a link that is closing then meets `close` again. [2.6.10]
+    bool awaits_stop = false;
     frame detach = frame::none;
     bool overtakes = false;  ///< the detach does not wait for queued transfers
     result link = result::unchanged;
@@ -81,6 +85,8 @@ struct end_plan {
 ///  4. Unseen messages are dropped only if no handle can receive them.
 ///  5. If a peer can drop its end, an orderly end of the session detaches every open link.
 ///  6. A detach that only prepares the end of a session closes no link but a dynamic one.
+///  7. If the peer would count crossing messages as failed, an orderly end stops the receiver
+///     before its detach, unless that deletes the source. No other end waits for a stop.
 end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept;
 
 }  // namespace sluice::client::detail

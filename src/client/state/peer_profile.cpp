@@ -123,6 +123,8 @@ peer_profile profile_of(remote_open const& peer) noexcept
     p.ends_session_to_refuse = rabbitmq;
     p.attach_can_stall_session = rabbitmq4;
     p.fails_prefetch_without_detach = classic;
+    p.fails_crossing_messages = broker_j || node;
+    p.fails_prefetch_on_loss = broker_j || node || artemis || classic;
     p.drops_transactional_outcomes_on_detach = classic;
     p.withholds_rolled_back = classic;
     p.transacts_only_accepted = classic || artemis;

@@ -137,6 +137,11 @@ struct peer_profile {
     /// It counts every unsettled message as a failed delivery if a session ends before its
     /// receivers.
     bool fails_prefetch_without_detach = false;
+    /// It counts a message that crosses the end of its link as a failed delivery. It answers a flow
+    /// with `echo`, so the link can be stopped first.
+    bool fails_crossing_messages = false;
+    /// It counts every unsettled message as a failed delivery if the connection is lost.
+    bool fails_prefetch_on_loss = false;
     /// A commit leaves out the outcomes that were given on a link that has detached since.
     bool drops_transactional_outcomes_on_detach = false;
     /// After a rollback on another session, it redelivers only with the link's next delivery,
