@@ -117,6 +117,61 @@ TEST_F(StoppingReceiver, DetachesEvenIfThePeerIgnoresTheEcho)
     EXPECT_TRUE(rig.peer.expect<detach>()->closed);
     rig.peer.send(detach{.closed = true});
     EXPECT_FALSE(get(closing).code);
+    EXPECT_THAT(rig.log.wait_for("has not confirmed"), HasSubstr("'q'"));
+}
+
+TEST_F(StoppingReceiver, DelaysNoOpenOfAnotherAddress)
+{
+    auto closing = in_background([&] { from.close(); });
+    expect_stop();
+    auto opening = in_background([&] { return rig.session.open_receiver("other"); });
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<attach>);
+    rig.peer.reset();
+}
+
+TEST_F(StoppingReceiver, OnceDroppedDetachesBeforeALaterOpen)
+{
+    from = {};
+    expect_stop();
+    auto opening = in_background([&] { return rig.session.open_sender("other"); });
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<detach>);
+    rig.peer.reset();
+}
+
+TEST_F(StoppingReceiver, AndItsSuccessorStayAheadOfALaterSend)
+{
+    auto opening = in_background([&] { return rig.session.open_sender("q"); });
+    rig.peer.grant(10, 0, 2048, 0, rig.peer.attach_link()->handle);
+    auto const to = get(opening).value.value();
+    rig.synchronise();
+    from = {};
+    expect_stop();
+    rig.session.async_open_receiver("q", [](auto&&...) {});
+    to.async_send("later", [](auto&&...) {});
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<detach>);
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<attach>);
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<transfer>);
+}
+
+TEST_F(StoppingReceiver, ReleasesAMessageThatTheEchoInterrupts)
+{
+    auto closing = in_background([&] { from.close(); });
+    expect_stop();
+    auto const tag = octets("t");
+    rig.peer.send(transfer{
+        .delivery_id = delivery_number{0}, .delivery_tag = tag, .message_format = 0, .more = true});
+    rig.peer.send(flow{.incoming_window = 2048,
+                       .next_outgoing_id = transfer_id{1},
+                       .outgoing_window = 2048,
+                       .handle = handle{0},
+                       .delivery_count = sequence_number{1},
+                       .link_credit = 0,
+                       .echo = true});
+    rig.peer.skip_to<flow>();
+    rig.peer.send(transfer{});
+    EXPECT_EQ(rig.peer.next().descriptor(), descriptor_of<disposition>);
+    rig.peer.skip_to<detach>();
+    rig.peer.reset();
 }
 
 TEST_F(StoppingReceiver, EndsWithItsConnectionAndSoDoesItsSuccessor)

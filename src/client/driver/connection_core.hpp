@@ -1,10 +1,10 @@
 // A connection on its strand: routes the engine's events, and opens, recovers and closes.
 #pragma once
 
-#include "client/driver/attach_order.hpp"
 #include "client/driver/close_hooks.hpp"
 #include "client/driver/command_loop.hpp"
 #include "client/driver/connection_reports.hpp"
+#include "client/driver/detach_order.hpp"
 #include "client/driver/dialer.hpp"
 #include "client/driver/login.hpp"
 #include "client/driver/peer_frames.hpp"
@@ -147,7 +147,7 @@ public:
     bool has_attached_link() const;
     trial_turn& trials() noexcept { return trials_; }
     subscription_guard& subscriptions() noexcept { return subscriptions_; }
-    attach_order& attaches() noexcept { return attaches_; }
+    detach_order& stops() noexcept { return stops_; }
     /// Writes what the socket takes at once, so that the next frame cannot overtake it. A failed
     /// write ends or suspends everything before this returns.
     void write_queued();
@@ -272,7 +272,7 @@ private:
     ending ending_;
     trial_turn trials_;
     subscription_guard subscriptions_{*this};
-    attach_order attaches_{*this};
+    detach_order stops_{*this};
     std::optional<std::uint64_t> accepted_at_blame_;
     close_sequence close_;
     bool has_settled_ = false;

@@ -163,9 +163,10 @@ void link_core::begin_attach(call<> c)
         return;
     if (unfit_)
         return on_ended(unfit_);
+    core().stops().before_attach(*this);
     if (!session_->ended()
         && (core().away() || session_->is_backing_off() || waits_for_steps()
-            || (!closes() && waits_for_guard()))) {
+            || (!closes() && (core().stops().awaits_stop(*this) || waits_for_guard())))) {
         advance(life_event::lost);  // It attaches with the others when the connection is back.
         return session_->add(shared_from_this());
     }
@@ -367,8 +368,9 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
 
 void link_core::await_stop()
 {
-    if (!std::exchange(is_stopping_, true))
-        core().attaches().on_stop_begun();
+    if (!is_stopping_)
+        core().stops().on_stop_begun(*this);
+    is_stopping_ = true;
     core().arm(stop_silence_, stop_silence_max);
 }
 
@@ -377,7 +379,7 @@ bool link_core::leave_stop()
     if (!std::exchange(is_stopping_, false))
         return false;
     core().disarm(stop_silence_);
-    core().attaches().on_stop_ended();
+    core().stops().on_stop_ended(*this);
     return true;
 }
 
@@ -388,6 +390,21 @@ void link_core::on_stopped()
     if (closing())
         end_for(end_cause::close);
     session_->resume_close();
+}
+
+void link_core::end_stop_early()
+{
+    if (!is_durable())
+        on_stopped();
+}
+
+void link_core::on_stop_silence()
+{
+    core().container().log()->write(log_level::warning, "stopping receivers",
+                                    refers_to()
+                                        + ": the peer has not confirmed the stop, so it may count "
+                                          "messages that are on their way as failed");
+    on_stopped();
 }
 
 /// The detach goes out; its answer is nobody's business, so the session need not wait for it
@@ -438,7 +455,7 @@ void link_core::on_ended(failure_ptr why)
         release_engine_link(*gone);
     if (kind_.never_expires)
         core().subscriptions().on_link_ended();
-    core().attaches().on_link_ended();
+    core().stops().on_link_ended();
     session_->remove(*this);
     session_user_.reset();
     connection_user_.reset();
@@ -689,7 +706,7 @@ bool link_core::waits_for_steps() const noexcept
 /// Only the peer's first answer tells whether the address is a topic.
 bool link_core::waits_for_guard()
 {
-    if (kind_.side == role::receiver && !comes_back() && !core().attaches().admits(*this))
+    if (!comes_back() && core().stops().awaits_name(*this))
         return true;
     return kind_.never_expires && !kind_.is_dynamic && core().profile().unsubscribes_stolen_links
            && (!comes_back() || has_capability(remote().source, "topic"))

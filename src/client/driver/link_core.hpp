@@ -122,6 +122,10 @@ public:
     void end_for(end_cause cause, failure_ptr why = nullptr, amqp_error error = {});
     /// See end_plan::awaits_stop.
     bool is_stopping() const noexcept { return is_stopping_; }
+    /// It is ending, and no call waits for that.
+    bool is_dropped() const noexcept { return abandoned() && closing() && closing_.empty(); }
+    /// Waits no longer for the echo, unless the link reads a durable subscription.
+    void end_stop_early();
     /// Whether it has been attached more than once.
     bool reattached() const noexcept { return recovery_.attaches() > 1; }
     /// A link that the peer attached is this one's from here on.
@@ -228,6 +232,7 @@ private:
     void end_orphaned();
     /// @returns whether the link was stopping
     bool leave_stop();
+    void on_stop_silence();
     void on_detach(std::error_code code);
     void on_no_late_reason();
     bool is_message_refused(std::error_code code);
@@ -272,8 +277,8 @@ private:
     bool const for_management_;
     bool close_is_confirmed_ = false;
     bool is_stopping_ = false;
-    static constexpr milliseconds stop_silence_max{1'000};
-    timer stop_silence_{[this] { on_stopped(); }};
+    static constexpr milliseconds stop_silence_max{5'000};
+    timer stop_silence_{[this] { on_stop_silence(); }};
     std::uint64_t attach_number_ = 0;
     std::weak_ptr<link_core> dependent_;
     link_recovery recovery_{core().reconnect(), core().profile(), timeout_};

@@ -467,8 +467,8 @@ void receiver_core::on_event(engine::event const& e)
         return;
     case kind::delivery_withdrawn: return on_withdrawn(*e.incoming);
     case kind::link_state:
-        if (is_stopping())  // Transfers that wait in the session come first.
-            core().post([link = self()](connection_core&) { link->on_stopped(); });
+        has_echo_ = is_stopping();
+        review_stop();
         if (watcher_ && engine()->credit() == 0) {
             fill_inbox(true);
             tell_watcher(link_news::flow);
@@ -493,6 +493,10 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     }
     if (d.resumed() && !ended())
         return unsettled_.on_resumed(d);
+    if (is_stopping()) [[unlikely]] {
+        await_stop();
+        review_stop();
+    }
     if (abandoned() || ended() || (is_stopping() && !d.settled()))
         return turn_away(d);
     if (backlog_.empty())
@@ -504,6 +508,7 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
 [[gnu::noinline]] void receiver_core::on_aborted(engine::incoming_delivery& d, bool unreported)
 {
     tally_.add(tally::got_aborted);
+    review_stop();
     if (unreported)
         return d.resumed() ? unsettled_.forget_away(d.tag()) : refund_credit();
     if (auto const known = unsettled_.find(d))
@@ -821,6 +826,16 @@ void receiver_core::begin_stop()
     await_stop();
 }
 
+/// The echo can pass transfers that wait in the session, and the rest of a large message.
+[[gnu::noinline]] void receiver_core::review_stop()
+{
+    if (has_echo_)
+        core().post([link = self()](connection_core&) {
+            if (link->is_stopping() && (link->streamed() || !link->engine()->is_mid_delivery()))
+                link->on_stopped();
+        });
+}
+
 way_back receiver_core::way_at_end() const
 {
     return plan_return(end_cause_, source_.profile(), {});
@@ -828,8 +843,6 @@ way_back receiver_core::way_at_end() const
 
 [[gnu::noinline]] void receiver_core::turn_away(engine::incoming_delivery& d)
 {
-    if (is_stopping())
-        await_stop();
     // Such a peer would send a released message straight back, until the link fails for overruns.
     auto const& peer = core().profile();
     auto const waits_for_detach = peer.overruns_credit && peer.hides_redelivery;

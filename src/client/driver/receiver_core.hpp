@@ -166,6 +166,7 @@ private:
     void turn_away(engine::incoming_delivery& d);
     void release_unseen();
     void begin_stop();
+    void review_stop();
     void prepare_late_end();
     void release_and_drop_unseen();
     void suspend_deliveries();
@@ -196,6 +197,7 @@ private:
     streamed_reads reads_{*this};
     link_state_watch link_state_;
     return_cause end_cause_ = return_cause::link_end;
+    bool has_echo_ = false;  // of its stop
     client::receiver stand_in_;
     std::function<void(link_news)> watcher_;
     std::size_t withdrawn_ = 0;           // by the peer, since the last discard_withdrawn()

@@ -423,6 +423,7 @@ void sender_core::queue(send_call&& call)
 {
     send* added = nullptr;
     try {
+        core().stops().before_send();
         added = &sends_.add(std::move(call));
     } catch (std::bad_alloc const&) {
         // NOLINTNEXTLINE(bugprone-use-after-move): a failure leaves it
