@@ -516,7 +516,7 @@ class Everyday(unittest.TestCase):
                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0)
         p.stdin.write(b'x' * 1000)
         while b'transfer' not in p.stderr.readline():
-            pass
+            self.assertIsNone(p.poll())
         p.send_signal(signal.SIGINT)  # while it waits for more, which does not come
         self.assertEqual(p.wait(timeout=PATIENCE), 1)
         summary = json.loads(p.stdout.read())['summary']

@@ -40,6 +40,22 @@ TEST(Stream, PartsGoOutAsTheyCome)
     EXPECT_EQ(get(in_background([&] { stream.write(octets("x")); })).code, error::invalid_state);
 }
 
+// An empty view has a null pointer, which UBSan reports if it reaches memcpy.
+TEST(Stream, EmptyWritesAreAllowed)
+{
+    client_rig rig;
+    auto const sender = rig.sender();
+    auto const stream = sender.stream();
+    EXPECT_EQ(stream.write(bytes_view{}), 0u);
+    EXPECT_EQ(stream.write_data(bytes_view{}), 0u);
+    rig.peer.grant(1, 0);
+    auto const sent = rig.peer.skip_to<transfer>();
+    message_view m;
+    ASSERT_FALSE(decode(sent.payload, m));
+    ASSERT_EQ(m.body_sections, 1u);
+    EXPECT_TRUE(m.data(0).empty());
+}
+
 TEST(Stream, AFullBufferHoldsTheWriterBack)
 {
     client_rig rig;

@@ -40,7 +40,8 @@ stream_core::stream_core(std::shared_ptr<sender_core> link, std::size_t buffer_m
 /// @pre locked @returns octets that fitted
 std::size_t stream_core::put(bytes_view data) noexcept
 {
-
+    if (data.empty())  // Its pointer may be null.
+        return 0;
     auto const n = std::min(data.size(), capacity_ - size_);
     auto const tail = (head_ + size_) % capacity_;
     auto const first = std::min(n, capacity_ - tail);
