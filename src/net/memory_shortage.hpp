@@ -47,6 +47,15 @@ decltype(auto) retry_allocation(Step&& step)
     }
 }
 
+/// As retry_allocation(), for a step whose failure would leave work undone with nobody to tell.
+template <class Step>
+void hand_over_or_terminate(Step&& step) noexcept
+try {
+    retry_allocation(std::forward<Step>(step));
+} catch (std::bad_alloc const&) {
+    terminate_without_memory("passing work to another thread");
+}
+
 /// The task that this thread is posting in submit_with_retries().
 inline constinit thread_local void const* task_being_posted = nullptr;
 

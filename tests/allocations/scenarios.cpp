@@ -182,6 +182,7 @@ void on_message(subject& s)
     s.receiver = s.connection.open_receiver("q");
     s.work([&] {
         s.receiver.on_message([&s](client::delivery const& d) {
+            std::this_thread::sleep_for(2ms);  // The rest waits for another slice of handlers.
             s.note(d);
             d.accept();
         });
