@@ -57,9 +57,46 @@ void slow_receives(connection const& on)
     run_slow_jobs(on, [](auto const& link) { return link.receive(patience); });
 }
 
+/// Each batch takes more than half a lock, so a message that waited for the next would lose its
+/// own.
 void slow_batches(connection const& on)
 {
-    run_slow_jobs(on, [](auto const& link) { return link.receive_batch(10, patience).at(0); });
+    ask("fill q 34");
+    auto const receiver = on.open_receiver("q");
+    int batches = 0;
+    for (std::size_t done = 0; done < 34; ++batches) {
+        auto const batch = receiver.link().receive_batch(10, patience);
+        done += batch.size();
+        ask("await credit=0;advance 36");
+        for (auto const& d : batch) receiver.complete(azure::received_message::from(d));
+    }
+    ask("await gone=34 failures=0");
+    expect(batches < 8);  // 4, unless the machine stalls
+}
+
+/// Once the service has had time to fill it, a batch waits for one message only.
+void batch_on_an_empty_queue(connection const& on)
+{
+    auto const receiver = on.open_receiver("q");
+    auto const& link = receiver.link();
+    expect_error(error::timed_out, "no delivery", [&] { link.receive_batch(10, 1s); });
+    ask("await credit=0");
+    auto call = link.async_receive_batch(10, patience, boost::asio::use_future);
+    ask("await credit=1;fill q 30");
+    auto const batch = call.get();
+    expect(batch.size() == 1);
+    ask("await locked=1 credit=0");
+}
+
+/// The service has deleted what a batch has gathered, so the end of the link must hand it over.
+void batch_outlasts_its_link(connection const& on)
+{
+    ask("fill q 3");
+    auto const receiver = on.open_receiver("q", {.receive_and_delete = true});
+    auto call = receiver.link().async_receive_batch(10, patience, boost::asio::use_future);
+    await([&] { return receiver.link().counters().messages == 3; });
+    ask("detach q");
+    expect(call.get().size() == 3);
 }
 
 void slow_polls(connection const& on)
@@ -381,6 +418,8 @@ int main(int argc, char** argv)
 try {
     scenarios all{{"slow_receives", slow_receives},
                   {"slow_batches", slow_batches},
+                  {"batch_on_an_empty_queue", batch_on_an_empty_queue},
+                  {"batch_outlasts_its_link", batch_outlasts_its_link},
                   {"slow_polls", slow_polls},
                   {"polls_empty_a_queue", polls_empty_a_queue},
                   {"slow_handler", slow_handler},

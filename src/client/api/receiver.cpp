@@ -141,7 +141,8 @@ void receiver::start_batch(std::size_t count_max, milliseconds timeout,
                                    std::move(batch));
     };
     core_->start_receive(timeout,
-                         detail::continue_with<delivery>(std::move(fill), std::move(cancelling)));
+                         detail::continue_with<delivery>(std::move(fill), std::move(cancelling)),
+                         count_max);
 }
 
 delivery receiver::receive(milliseconds timeout) const

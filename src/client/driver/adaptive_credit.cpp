@@ -33,8 +33,7 @@ void adaptive_credit::meet_demand(engine::receiver& link, supply ready)
     auto wanted = std::max<std::size_t>(ready.calls, missed_ ? 1 : 0);
     if (wanted > 0 && link.is_mid_delivery())
         --wanted;
-    if (ready.messages + link.waiting_frames() > 0)
-        wanted = 0;
+    wanted = link.waiting_frames() > 0 ? 0 : wanted - std::min(wanted, ready.messages);
     auto const room = unsettled_max_ - std::min(unsettled_max_, link.held());
     auto const credit = static_cast<std::uint32_t>(std::min<std::size_t>(wanted, room));
     if (credit != link.credit())

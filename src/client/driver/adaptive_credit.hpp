@@ -6,6 +6,7 @@
 #include <sluice/client/counters.hpp>
 #include <sluice/engine/receiver.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <memory>
@@ -34,6 +35,15 @@ public:
     {
         return awaits_demand() && is_on() ? std::max(timeout, answer_time_) : timeout;
     }
+    /// How many messages a call for up to `count_max` requests, and then waits for until the peer
+    /// has had time to answer. Those that came after its return would age in the buffer.
+    std::uint32_t size_of_batch(std::size_t count_max) const noexcept
+    {
+        return awaits_demand() && is_on()
+                   ? static_cast<std::uint32_t>(std::min<std::size_t>(count_max, unsettled_max_))
+                   : 1;
+    }
+    std::chrono::milliseconds answer_time() const noexcept { return answer_time_; }
     /// Any thread.
     bool is_on_demand() const noexcept { return unsettled_max_ != 0; }
     /// The limit of on_demand() while that is in force, else 0.
@@ -89,7 +99,8 @@ public:
     struct supply {
         std::size_t messages = 0;  ///< that the application has not taken
         std::size_t bytes = 0;
-        std::size_t calls = 0;  ///< that wait
+        std::size_t calls =
+            0;  ///< that wait; a batch counts once for each message that it requests
         bool has_handler = false;
     };
     /// @param link null while no credit may be granted

@@ -338,7 +338,7 @@ void receiver_core::start_adapting()
     auto const due =
         adaptive_->update(flowing ? engine() : nullptr, {.messages = ready.count + backlog_.size(),
                                                          .bytes = ready.bytes,
-                                                         .calls = receiving_.size(),
+                                                         .calls = messages_awaited(),
                                                          .has_handler = inbox_.has_handler()});
     if (due.drain && draining_.add({}, timeout(), core().now()) && plan_.on_drain())
         write_drain();
@@ -668,7 +668,8 @@ void receiver_core::fail_receive(reply_ptr<client::delivery> r, failure_ptr cons
     complete(std::move(r), code_of(why, error::link_not_attached), why, client::delivery{});
 }
 
-void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delivery> r)
+void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delivery> r,
+                                  std::size_t batch)
 {
     inbox::refusal why{};
     if (auto d = hand_out(inbox_.take(why)))
@@ -681,7 +682,7 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
             make_failure(error::invalid_state,
                          refers_to() + " has a handler (on_message), which gets every delivery"));
     auto const blocks = r->blocks();
-    receive_call waiting{core().make_call(std::move(r)), timeout};
+    receive_call waiting{core().make_call(std::move(r)), timeout, batch};
     auto const begin_here = [&] {
         begin_receive(std::move(waiting));
         return true;
@@ -703,7 +704,21 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
 
 void receiver_core::begin_receive(receive_call c)
 {
-    auto const timeout = adaptive_ ? adaptive_->time_for_receive(c.timeout) : c.timeout;
+    c.batch = adaptive_ && receiving_.empty() ? adaptive_->size_of_batch(c.batch) : 1;
+    auto const timeout = c.batch > 1 ? adaptive_->answer_time()
+                         : adaptive_ ? adaptive_->time_for_receive(c.timeout)
+                                     : c.timeout;
+    wait_for_message(std::move(c), timeout);
+}
+
+/// A batch gathers its messages in the inbox, for as long as no other call waits.
+std::size_t receiver_core::messages_awaited() noexcept
+{
+    return receiving_.size() == 1 ? receiving_.front().batch : receiving_.size();
+}
+
+void receiver_core::wait_for_message(receive_call c, milliseconds timeout)
+{
     if (!receiving_.add(std::move(c), timeout, core().now()))
         return;
     inbox_.set_calls_wait(true);
@@ -716,6 +731,10 @@ void receiver_core::begin_receive(receive_call c)
 
 void receiver_core::give_up_receive(receive_call c, std::error_code why)
 {
+    if (std::exchange(c.batch, 1) > 1 && why == error::timed_out) {
+        auto const rest = c.timeout - std::min(c.timeout, adaptive_->answer_time());
+        return wait_for_message(std::move(c), rest);
+    }
     inbox_.set_calls_wait(!receiving_.empty());
     if (adaptive_ && adaptive_->is_on_demand()) {
         adaptive_->on_given_up(c.timeout);
@@ -738,6 +757,9 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
 [[gnu::noinline]] void receiver_core::serve()
 {
     while (!receiving_.empty()) {
+        if (auto const batch = receiving_.front().batch;
+            batch > 1 && receiving_.size() == 1 && inbox_.filled().count < batch) [[unlikely]]
+            return;
         auto d = hand_out(inbox_.take_for_call());
         if (!d)
             return;
@@ -994,6 +1016,8 @@ void receiver_core::suspend_deliveries()
 /// A handler is destroyed where handlers run, because its captures are the application's.
 void receiver_core::close_inbox(failure_ptr const& why)
 {
+    if (!receiving_.empty() && std::exchange(receiving_.front().batch, 1) > 1)
+        serve();
     completions()->let_go(inbox_.close());
     while (auto c = receiving_.pop()) fail_receive(std::move(c->reply), why);
 }

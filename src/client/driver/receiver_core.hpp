@@ -26,7 +26,8 @@ public:
     // ---- any thread
 
     void start_open(std::shared_ptr<receiver_core> user, reply_ptr<client::receiver> r);
-    void start_receive(milliseconds timeout, reply_ptr<client::delivery> r);
+    /// @param batch how many messages the caller will take if they are there
+    void start_receive(milliseconds timeout, reply_ptr<client::delivery> r, std::size_t batch = 1);
     /// @param fills_batch the caller has a message already, and does not wait for another
     client::delivery try_receive(bool fills_batch = false);
     void set_handler(std::function<void(client::delivery)> handler);
@@ -122,6 +123,7 @@ public:
 private:
     struct receive_call : call<client::delivery> {
         milliseconds timeout{0};
+        std::size_t batch = 1;  // see adaptive_credit::size_of_batch()
     };
     struct drain_call : call<> {
         std::shared_ptr<void> in_order{};
@@ -171,6 +173,8 @@ private:
     void request_refill();
     void refill();
     void begin_receive(receive_call c);
+    void wait_for_message(receive_call c, milliseconds timeout);
+    std::size_t messages_awaited() noexcept;
     void give_up_receive(receive_call c, std::error_code why);
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();

@@ -105,10 +105,8 @@ void keeps_the_default(azure::connection const& connection)
     });
 
     auto const batches = connection.open_receiver("q");
-    await("receive_batch", [&] {
-        for (auto const& d : batches.link().receive_batch(10, 1min)) held.push_back(d);
-        return held.size() >= 10;
-    });
+    held = batches.link().receive_batch(10, 1min);
+    await("receive_batch", [&] { return batches.link().counters().messages >= 10; });
 
     auto const drained = connection.open_receiver("q");
     connection.open_receiver("other");  // The service has queued its messages by then.
