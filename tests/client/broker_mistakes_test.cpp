@@ -238,11 +238,19 @@ TEST_P(PeerThatMishandlesAborted, GetsADetachForASendThatTimesOutBetweenItsFrame
     auto const to = rig.sender(1);
     rig.synchronise();
     rig.peer.grant(10, 0, 1);
-    rig.peer.send(flow{.incoming_window = 1, .outgoing_window = 2048, .echo = true});
+    flow const one_frame{.incoming_window = 1, .outgoing_window = 2048, .echo = true};
+    rig.peer.send(one_frame);
     rig.peer.skip_to<flow>();
-    auto large = in_background([&] { return to.send(std::string(2000, 'x'), {.timeout = 500ms}); });
-    rig.peer.skip_to<transfer>();
-    EXPECT_EQ(get(large).code, make_error_code(error::timed_out));
+    // On a stalled machine, a send can time out before its first frame. The echo then comes first.
+    for (auto timeout = 50ms;; timeout *= 2) {
+        auto large =
+            in_background([&] { return to.send(std::string(2000, 'x'), {.timeout = timeout}); });
+        ASSERT_EQ(get(large).code, make_error_code(error::timed_out));
+        rig.peer.send(one_frame);
+        if (rig.peer.next().descriptor() == descriptor_of<transfer>)
+            break;
+        ASSERT_LT(timeout, 10s);
+    }
     rig.peer.grant(10, 1);
     rig.renew_link(1);
 
