@@ -2,6 +2,9 @@
 // Without arguments, it lists the scenarios in which the service's clock moves only on request.
 #include "scenario.hpp"
 
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/cancellation_signal.hpp>
+
 #include <atomic>
 #include <map>
 #include <mutex>
@@ -88,15 +91,27 @@ void batch_on_an_empty_queue(connection const& on)
     ask("await locked=1 credit=0");
 }
 
-/// The service has deleted what a batch has gathered, so the end of the link must hand it over.
-void batch_outlasts_its_link(connection const& on)
+/// The service has deleted what a batch has gathered, so every end of the call must hand it over.
+void interrupted_batch_loses_nothing(connection const& on)
 {
-    ask("fill q 3");
-    auto const receiver = on.open_receiver("q", {.receive_and_delete = true});
-    auto call = receiver.link().async_receive_batch(10, patience, boost::asio::use_future);
-    await([&] { return receiver.link().counters().messages == 3; });
-    ask("detach q");
-    expect(call.get().size() == 3);
+    for (std::string_view const end : {"detach", "stop", "close", "cancel"}) {
+        ask("fill q 3");
+        auto const link = on.open_receiver("q", {.receive_and_delete = true}).link();
+        boost::asio::cancellation_signal cancel;
+        auto call = link.async_receive_batch(
+            10, patience,
+            boost::asio::bind_cancellation_slot(cancel.slot(), boost::asio::use_future));
+        await([&] { return link.counters().messages == 3; });
+        if (end == "detach")
+            ask("detach q");
+        else if (end == "stop")
+            link.stop();
+        else if (end == "close")
+            link.close();
+        else
+            cancel.emit(boost::asio::cancellation_type::terminal);
+        expect(call.get().size() == 3);
+    }
 }
 
 void slow_polls(connection const& on)
@@ -419,7 +434,7 @@ try {
     scenarios all{{"slow_receives", slow_receives},
                   {"slow_batches", slow_batches},
                   {"batch_on_an_empty_queue", batch_on_an_empty_queue},
-                  {"batch_outlasts_its_link", batch_outlasts_its_link},
+                  {"interrupted_batch_loses_nothing", interrupted_batch_loses_nothing},
                   {"slow_polls", slow_polls},
                   {"polls_empty_a_queue", polls_empty_a_queue},
                   {"slow_handler", slow_handler},

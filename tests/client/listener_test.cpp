@@ -568,5 +568,21 @@ TEST_F(Listener, WhatIsAcceptedAfterItsConnectionsEndHasEnded)
     EXPECT_FALSE(late.outcomes().next());
 }
 
+TEST_F(Listener, KeepsNoHandlerOfAReceiverThatIsAcceptedAfterItsConnectionsEnd)
+{
+    client::server_handlers handlers{.on_link = [&](link_request const& r) { links.add(r); }};
+    handlers.on_closed = [&](auto const&, client::failure_ptr why) { ends.add(std::move(why)); };
+    listen(handlers);
+    std::optional<client::container> leaving{std::in_place, "leaving"};
+    auto const s = leaving->connect(url()).begin();
+    s.async_open_sender("q", [](error_code, auto const&) {});
+    auto const asked = links.next();
+    leaving.reset();
+    ends.next();
+    auto const captured = std::make_shared<int>();
+    asked.accept_receiver().on_message([captured](delivery const&) {});
+    EXPECT_EQ(captured.use_count(), 1);
+}
+
 }  // namespace
 }  // namespace sluice::test::listener_test

@@ -731,11 +731,17 @@ void receiver_core::wait_for_message(receive_call c, milliseconds timeout)
 
 void receiver_core::give_up_receive(receive_call c, std::error_code why)
 {
-    if (std::exchange(c.batch, 1) > 1 && why == error::timed_out) {
+    auto const was_gathering = std::exchange(c.batch, 1) > 1;
+    if (was_gathering && why == error::timed_out) {
         auto const rest = c.timeout - std::min(c.timeout, adaptive_->answer_time());
         return wait_for_message(std::move(c), rest);
     }
+    auto gathered = was_gathering ? hand_out(inbox_.take_for_call()) : client::delivery{};
     inbox_.set_calls_wait(!receiving_.empty());
+    if (gathered) {  // The cancellation is too late.
+        on_traffic();
+        return complete(std::move(c.reply), {}, nullptr, std::move(gathered));
+    }
     if (adaptive_ && adaptive_->is_on_demand()) {
         adaptive_->on_given_up(c.timeout);
         on_traffic();
@@ -839,14 +845,27 @@ void receiver_core::abandon(std::shared_ptr<link_core> self)
     link_core::abandon(std::move(self));
 }
 
+/// The peer has deleted the presettled messages that a batch has gathered, so they cannot go back.
+void receiver_core::hand_out_presettled_batch()
+{
+    if (options_.snd_settle_mode == sender_settle_mode::settled && !receiving_.empty()
+        && inbox_.filled().count > 0 && std::exchange(receiving_.front().batch, 1) > 1)
+        serve();
+}
+
 void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
 {
+    if (plan.unseen != end_plan::messages::drop)  // Only that plan runs off the strand.
+        hand_out_presettled_batch();
     switch (plan.unseen) {
     case end_plan::messages::keep: break;
     case end_plan::messages::release: release_unseen(); break;
     case end_plan::messages::release_and_drop: release_and_drop_unseen(); break;
     case end_plan::messages::skip_handler: drop_stale_for_handler(); break;
-    case end_plan::messages::drop: drop_inbox(); break;
+    case end_plan::messages::drop:
+        completions()->let_go(inbox_.close());  // A later handler could keep the link for ever.
+        drop_inbox();
+        break;
     }
     switch (plan.pending) {
     case end_plan::work::continues:
@@ -1016,8 +1035,6 @@ void receiver_core::suspend_deliveries()
 /// A handler is destroyed where handlers run, because its captures are the application's.
 void receiver_core::close_inbox(failure_ptr const& why)
 {
-    if (!receiving_.empty() && std::exchange(receiving_.front().batch, 1) > 1)
-        serve();
     completions()->let_go(inbox_.close());
     while (auto c = receiving_.pop()) fail_receive(std::move(c->reply), why);
 }
@@ -1034,6 +1051,7 @@ void receiver_core::fail_calls(failure_ptr const& why)
 {
     if (engine() && !abandoned())
         fill_inbox(true);  // What came before the end can still be received.
+    hand_out_presettled_batch();
     unsettled_.on_link_ending();
     close_inbox(why);
     complete_drains(why ? why : make_failure(error::link_not_attached, refers_to()));
