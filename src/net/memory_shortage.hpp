@@ -49,11 +49,11 @@ decltype(auto) retry_allocation(Step&& step)
 
 /// As retry_allocation(), for a step whose failure would leave work undone with nobody to tell.
 template <class Step>
-void hand_over_or_terminate(Step&& step) noexcept
+void retry_or_terminate(char const* name, Step&& step) noexcept
 try {
     retry_allocation(std::forward<Step>(step));
 } catch (std::bad_alloc const&) {
-    terminate_without_memory("passing work to another thread");
+    terminate_without_memory(name);
 }
 
 /// The task that this thread is posting in submit_with_retries().

@@ -189,7 +189,8 @@ void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool&
 
 [[gnu::noinline]] void command_loop::flush_after_turn(completion_queue& queue)
 {
-    net::detail::hand_over_or_terminate([&] { dirty_.push_back(queue.shared_from_this()); });
+    net::detail::retry_or_terminate("queuing a handler",
+                                    [&] { dirty_.push_back(queue.shared_from_this()); });
 }
 
 // ---- strand

@@ -197,8 +197,10 @@ try {
     use(**made, {});
     session_->add(shared_from_this());
 } catch (std::bad_alloc const&) {  // The connection ends, and completes the calls of its members.
-    if (!place && !session_->ended())
-        session_->add(shared_from_this());
+    net::detail::retry_or_terminate("failing a call", [&] {
+        if (!place && !session_->ended())
+            session_->add(shared_from_this());
+    });
     throw;
 }
 

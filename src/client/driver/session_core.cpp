@@ -158,8 +158,10 @@ try {
                                                        + on.why_too_large(made.error())));
     use(**made);
 } catch (std::bad_alloc const&) {  // The connection ends, and completes the calls of its members.
-    if (!place)
-        connection_->add(shared_from_this());
+    net::detail::retry_or_terminate("failing a call", [&] {
+        if (!place)
+            connection_->add(shared_from_this());
+    });
     throw;
 }
 

@@ -48,7 +48,7 @@ private:
 [[gnu::noinline]] void completion_queue::push(owned_reply r)
 {
     std::unique_lock lock{mutex_};
-    net::detail::hand_over_or_terminate([&] { gathered_.push(std::move(r)); });
+    net::detail::retry_or_terminate("queuing a handler", [&] { gathered_.push(std::move(r)); });
     schedule(std::move(lock), false);
 }
 
@@ -68,7 +68,7 @@ bool completion_queue::defer(owned_reply r)
         limit_spent(r->spent);
     auto const is_first = deferred_.empty();
     last_followed_ = nullptr;
-    net::detail::hand_over_or_terminate([&] { deferred_.push(std::move(r)); });
+    net::detail::retry_or_terminate("queuing a handler", [&] { deferred_.push(std::move(r)); });
     return is_first;
 }
 
