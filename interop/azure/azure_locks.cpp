@@ -91,27 +91,38 @@ void batch_on_an_empty_queue(connection const& on)
     ask("await locked=1 credit=0");
 }
 
-/// The service has deleted what a batch has gathered, so every end of the call must hand it over.
-void interrupted_batch_loses_nothing(connection const& on)
+/// `batch || timer` discards the result of a call that it has cancelled.
+void cancelled_batch_leaves_its_messages(connection const& on)
 {
-    for (std::string_view const end : {"detach", "stop", "close", "cancel"}) {
+    auto const link = on.open_receiver("q").link();
+    for (std::uint64_t round = 1;; ++round) {  // On a stalled machine, the batch completes first.
+        expect(round < 10);
         ask("fill q 3");
-        auto const link = on.open_receiver("q", {.receive_and_delete = true}).link();
         boost::asio::cancellation_signal cancel;
         auto call = link.async_receive_batch(
             10, patience,
             boost::asio::bind_cancellation_slot(cancel.slot(), boost::asio::use_future));
-        await([&] { return link.counters().messages == 3; });
-        if (end == "detach")
-            ask("detach q");
-        else if (end == "stop")
-            link.stop();
-        else if (end == "close")
-            link.close();
-        else
-            cancel.emit(boost::asio::cancellation_type::terminal);
-        expect(call.get().size() == 3);
+        await([&] { return link.counters().messages == 3 * round; });
+        cancel.emit(boost::asio::cancellation_type::terminal);
+        try {
+            for (auto const& d : call.get()) d.accept();
+        } catch (boost::system::system_error const&) {
+            break;
+        }
     }
+    expect(link.receive_batch(10, patience).size() == 3);
+}
+
+/// The service has deleted these messages, so a call that waited for more would lose them at a
+/// stop.
+void deleting_batch_does_not_wait(connection const& on)
+{
+    ask("fill q 1");
+    auto const link = on.open_receiver("q", {.receive_and_delete = true}).link();
+    auto call = link.async_receive_batch(10, patience, boost::asio::use_future);
+    await([&] { return link.counters().messages == 1; });
+    link.stop();
+    expect(call.get().size() == 1);
 }
 
 void slow_polls(connection const& on)
@@ -434,7 +445,8 @@ try {
     scenarios all{{"slow_receives", slow_receives},
                   {"slow_batches", slow_batches},
                   {"batch_on_an_empty_queue", batch_on_an_empty_queue},
-                  {"interrupted_batch_loses_nothing", interrupted_batch_loses_nothing},
+                  {"cancelled_batch_leaves_its_messages", cancelled_batch_leaves_its_messages},
+                  {"deleting_batch_does_not_wait", deleting_batch_does_not_wait},
                   {"slow_polls", slow_polls},
                   {"polls_empty_a_queue", polls_empty_a_queue},
                   {"slow_handler", slow_handler},

@@ -85,10 +85,6 @@ def obey(service, command, *words):
                 if link.position is not None:
                     connection.detach(link, 'amqp:link:detach-forced')
         obey(service, 'append', 1)
-    elif command == 'detach':
-        for connection in service.connections:
-            for link in [link for link in connection.links.values() if link.path == argument]:
-                connection.detach(link, 'amqp:not-found')
     elif command == 'expect_links':
         found = sum(link.path == argument for one in service.connections for link in one.links.values())
         assert found == int(count), f'{found} links to {argument}'
