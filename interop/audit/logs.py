@@ -82,11 +82,13 @@ class Logs(unittest.TestCase):
         self.addCleanup(self.capture.process.send_signal, signal.SIGINT)
 
     def captured(self):
-        """The accounts of the capture, once it has all that was sent so far."""
+        """The accounts of the capture, once it has all that was sent so far, and TCP's acknowledgements."""
         mark = os.urandom(16)
         with socket.create_connection(("127.0.0.1", self.capture.port)) as last:
             last.sendall(mark)
         wait_until(lambda: mark in Path(self.capture.file).read_bytes())
+        # The auditor names no cause while a link's last frames are in flight, and an ACK can be delayed by 40 ms or more.
+        wait_until(lambda: "TCP had not acknowledged" not in " ".join(audit(self.capture.file, text=True).stdout.split()))
         return self.accounts(self.capture.file)
 
     def accounts(self, file):
