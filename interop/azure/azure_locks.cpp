@@ -113,9 +113,8 @@ void cancelled_batch_leaves_its_messages(connection const& on)
     expect(link.receive_batch(10, patience).size() == 3);
 }
 
-/// The service has deleted these messages, so a call that waited for more would lose them at a
-/// stop.
-void deleting_batch_does_not_wait(connection const& on)
+/// The service has deleted the messages that a batch has gathered, so a stop must not drop them.
+void stop_completes_a_deleting_batch(connection const& on)
 {
     ask("fill q 1");
     auto const link = on.open_receiver("q", {.receive_and_delete = true}).link();
@@ -123,6 +122,34 @@ void deleting_batch_does_not_wait(connection const& on)
     await([&] { return link.counters().messages == 1; });
     link.stop();
     expect(call.get().size() == 1);
+}
+
+/// A message that arrived after the program's only batch would be lost at the close.
+void first_deleting_batch_takes_what_is_there(connection const& on)
+{
+    int complete = 0;
+    for (int run = 0; run < 5; ++run) {
+        ask("fill q 8");
+        auto const receiver = on.open_receiver("q", {.receive_and_delete = true});
+        complete += receiver.link().receive_batch(10, patience).size() == 8 ? 1 : 0;
+        ask("await ready=0");
+        receiver.close();
+    }
+    expect(complete >= 4);  // 5, unless the machine stalls
+}
+
+/// A program that takes one batch at each tick keeps up, and no later batch waits with messages.
+void deleting_batches_use_a_window(connection const& on)
+{
+    ask("fill q 1");
+    auto const link = on.open_receiver("q", {.receive_and_delete = true}).link();
+    expect(link.receive_batch(10, patience).size() == 1);
+    for (std::uint64_t tick = 1; tick <= 5; ++tick) {
+        ask("fill q 8");
+        await([&] { return link.counters().messages == 1 + 8 * tick; });
+        for (std::size_t taken = 0; taken < 8;) taken += link.receive_batch(10, patience).size();
+    }
+    ask("fill q 30;await ready=19 credit=0");
 }
 
 void slow_polls(connection const& on)
@@ -442,28 +469,31 @@ using scenarios = std::map<std::string, void (*)(connection const&)>;
 
 int main(int argc, char** argv)
 try {
-    scenarios all{{"slow_receives", slow_receives},
-                  {"slow_batches", slow_batches},
-                  {"batch_on_an_empty_queue", batch_on_an_empty_queue},
-                  {"cancelled_batch_leaves_its_messages", cancelled_batch_leaves_its_messages},
-                  {"deleting_batch_does_not_wait", deleting_batch_does_not_wait},
-                  {"slow_polls", slow_polls},
-                  {"polls_empty_a_queue", polls_empty_a_queue},
-                  {"slow_handler", slow_handler},
-                  {"one_message_for_each_receive", one_message_for_each_receive},
-                  {"timed_out_receive_takes_nothing", timed_out_receive_takes_nothing},
-                  {"abandoned_message_keeps_its_place", abandoned_message_keeps_its_place},
-                  {"requests_touch_no_other_message", requests_touch_no_other_message},
-                  {"throttled_settlement_is_repeated", throttled_settlement_is_repeated},
-                  {"session_lock_ends_with_link", session_lock_ends_with_link},
-                  {"idle_connection_is_restored", idle_connection_is_restored},
-                  {"close_unlocks", close_unlocks},
-                  {"stop_unlocks", stop_unlocks},
-                  {"last_handle_unlocks", last_handle_unlocks},
-                  {"connection_close_unlocks", connection_close_unlocks},
-                  {"consumer_stop_unlocks", consumer_stop_unlocks},
-                  {"receivers_in_turn_leave_no_lock", receivers_in_turn_leave_no_lock},
-                  {"throttled_drain_is_given_up", throttled_drain_is_given_up}};
+    scenarios all{
+        {"slow_receives", slow_receives},
+        {"slow_batches", slow_batches},
+        {"batch_on_an_empty_queue", batch_on_an_empty_queue},
+        {"cancelled_batch_leaves_its_messages", cancelled_batch_leaves_its_messages},
+        {"stop_completes_a_deleting_batch", stop_completes_a_deleting_batch},
+        {"first_deleting_batch_takes_what_is_there", first_deleting_batch_takes_what_is_there},
+        {"deleting_batches_use_a_window", deleting_batches_use_a_window},
+        {"slow_polls", slow_polls},
+        {"polls_empty_a_queue", polls_empty_a_queue},
+        {"slow_handler", slow_handler},
+        {"one_message_for_each_receive", one_message_for_each_receive},
+        {"timed_out_receive_takes_nothing", timed_out_receive_takes_nothing},
+        {"abandoned_message_keeps_its_place", abandoned_message_keeps_its_place},
+        {"requests_touch_no_other_message", requests_touch_no_other_message},
+        {"throttled_settlement_is_repeated", throttled_settlement_is_repeated},
+        {"session_lock_ends_with_link", session_lock_ends_with_link},
+        {"idle_connection_is_restored", idle_connection_is_restored},
+        {"close_unlocks", close_unlocks},
+        {"stop_unlocks", stop_unlocks},
+        {"last_handle_unlocks", last_handle_unlocks},
+        {"connection_close_unlocks", connection_close_unlocks},
+        {"consumer_stop_unlocks", consumer_stop_unlocks},
+        {"receivers_in_turn_leave_no_lock", receivers_in_turn_leave_no_lock},
+        {"throttled_drain_is_given_up", throttled_drain_is_given_up}};
     if (argc != 3) {
         for (auto const& each : all) std::cout << each.first << '\n';
         return 0;

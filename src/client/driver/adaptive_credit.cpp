@@ -31,6 +31,8 @@ void adaptive_credit::on_given_up(std::chrono::milliseconds timeout) noexcept
 void adaptive_credit::meet_demand(engine::receiver& link, supply ready)
 {
     auto wanted = std::max<std::size_t>(ready.calls, missed_ ? 1 : 0);
+    if (keeps_window_)
+        wanted = unsettled_max_;
     if (wanted > 0 && link.is_mid_delivery())
         --wanted;
     wanted = link.waiting_frames() > 0 ? 0 : wanted - std::min(wanted, ready.messages);

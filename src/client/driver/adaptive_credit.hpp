@@ -28,7 +28,9 @@ public:
     static std::unique_ptr<adaptive_credit> on_demand(std::uint32_t unsettled_max,
                                                       std::chrono::milliseconds round_trip);
     /// Any thread. On demand, and no request is left open.
-    bool awaits_demand() const noexcept { return is_on_demand() && !missed_; }
+    bool awaits_demand() const noexcept { return is_on_demand() && !missed_ && !keeps_window_; }
+    /// On demand. From now on the limit is a fixed window, whether or not the application waits.
+    void keep_window() noexcept { keeps_window_ = true; }
     /// A receive that has to request its message waits for the peer's answer. Otherwise a program
     /// that polls would take a full queue for empty.
     std::chrono::milliseconds time_for_receive(std::chrono::milliseconds timeout) const noexcept
@@ -127,6 +129,7 @@ private:
     bool changed_ = false;
     std::atomic<bool> missed_{true};  // One message is requested at the start.
     std::atomic<bool> keeps_{false};
+    std::atomic<bool> keeps_window_{false};
     std::atomic<bool> more_workers_{false};  // since update()
     std::atomic<std::uint32_t> free_workers_{0};
     std::atomic<std::uint32_t> window_{0};

@@ -708,17 +708,14 @@ void receiver_core::begin_receive(receive_call c)
     auto const timeout = c.batch > 1 ? adaptive_->answer_time()
                          : adaptive_ ? adaptive_->time_for_receive(c.timeout)
                                      : c.timeout;
+    // A close loses the presettled messages of a batch that was cancelled while it gathered them.
+    // They have no lock that could expire in a window, so only the first batch gathers.
+    if (c.batch > 1 && options_.snd_settle_mode == sender_settle_mode::settled)
+        adaptive_->keep_window();
     wait_for_message(std::move(c), timeout);
 }
 
-/// A batch gathers its messages in the inbox, for as long as no other call waits. Presettled ones
-/// have no lock that could expire in the inbox, and an end of the link would lose them there.
-bool receiver_core::is_gathering()
-{
-    return receiving_.size() == 1 && inbox_.filled().count < receiving_.front().batch
-           && options_.snd_settle_mode != sender_settle_mode::settled;
-}
-
+/// A batch gathers its messages in the inbox, for as long as no other call waits.
 std::size_t receiver_core::messages_awaited() noexcept
 {
     return receiving_.size() == 1 ? receiving_.front().batch : receiving_.size();
@@ -764,7 +761,8 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
 [[gnu::noinline]] void receiver_core::serve()
 {
     while (!receiving_.empty()) {
-        if (receiving_.front().batch > 1 && is_gathering()) [[unlikely]]
+        if (auto const batch = receiving_.front().batch;
+            batch > 1 && receiving_.size() == 1 && inbox_.filled().count < batch) [[unlikely]]
             return;
         auto d = hand_out(inbox_.take_for_call());
         if (!d)
@@ -845,8 +843,18 @@ void receiver_core::abandon(std::shared_ptr<link_core> self)
     link_core::abandon(std::move(self));
 }
 
+/// The peer has deleted the presettled messages that a batch has gathered, so they cannot go back.
+void receiver_core::hand_out_presettled_batch()
+{
+    if (options_.snd_settle_mode == sender_settle_mode::settled && !receiving_.empty()
+        && inbox_.filled().count > 0 && std::exchange(receiving_.front().batch, 1) > 1)
+        serve();
+}
+
 void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
 {
+    if (plan.unseen != end_plan::messages::drop)  // Only that plan runs off the strand.
+        hand_out_presettled_batch();
     switch (plan.unseen) {
     case end_plan::messages::keep: break;
     case end_plan::messages::release: release_unseen(); break;
@@ -1041,6 +1049,7 @@ void receiver_core::fail_calls(failure_ptr const& why)
 {
     if (engine() && !abandoned())
         fill_inbox(true);  // What came before the end can still be received.
+    hand_out_presettled_batch();
     unsettled_.on_link_ending();
     close_inbox(why);
     complete_drains(why ? why : make_failure(error::link_not_attached, refers_to()));

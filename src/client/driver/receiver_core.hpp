@@ -175,7 +175,7 @@ private:
     void begin_receive(receive_call c);
     void wait_for_message(receive_call c, milliseconds timeout);
     std::size_t messages_awaited() noexcept;
-    bool is_gathering();
+    void hand_out_presettled_batch();
     void give_up_receive(receive_call c, std::error_code why);
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();

@@ -114,6 +114,16 @@ void keeps_the_default(azure::connection const& connection)
     await("drain", [&] { return drained.link().counters().messages >= 10; });
 }
 
+/// With receive_and_delete, the next batch is ready when the program asks for it.
+void deletes_in_batches(azure::connection const& connection)
+{
+    azure::receiver_options options;
+    options.receive_and_delete = true;
+    auto const receiver = connection.open_receiver("q", options);
+    auto const taken = receiver.link().receive_batch(10, 1min).size();
+    await("no next batch", [&] { return receiver.link().counters().messages >= taken + 10; });
+}
+
 /// A job that runs now and then finds the messages that are there. A busy machine gets a few tries.
 void polls_until_the_first_miss(azure::connection const& connection)
 {
@@ -192,6 +202,7 @@ try {
     auto const connection = azure::connect(container, connection_string);
     sets_the_prefetch(connection);
     keeps_the_default(connection);
+    deletes_in_batches(connection);
     polls_until_the_first_miss(connection);
     settles_outside_the_handler(connection);
     polls_in_direct_mode(connection_string);
