@@ -124,18 +124,45 @@ void stop_completes_a_deleting_batch(connection const& on)
     expect(call.get().size() == 1);
 }
 
-/// A message that arrived after the program's only batch would be lost at the close.
-void first_deleting_batch_takes_what_is_there(connection const& on)
+/// A message that arrived after the program had taken the queue for empty would be lost at the
+/// close.
+void first_deleting_batch_fills_the_window(connection const& on)
 {
-    int complete = 0;
-    for (int run = 0; run < 5; ++run) {
+    using boost::asio::use_future;
+    using program = std::function<std::size_t(client::receiver const&)>;
+    auto const fill_and_batch = [](auto const& link, std::size_t count_max) {
         ask("fill q 8");
-        auto const receiver = on.open_receiver("q", {.receive_and_delete = true});
-        complete += receiver.link().receive_batch(10, patience).size() == 8 ? 1 : 0;
-        ask("await ready=0");
-        receiver.close();
+        return link.receive_batch(count_max, patience).size();
+    };
+    for (auto const& takes :
+         std::initializer_list<program>{[&](auto const& link) { return fill_and_batch(link, 10); },
+                                        [&](auto const& link) {
+                                            auto count = fill_and_batch(link, 2);
+                                            while (link.try_receive()) ++count;
+                                            return count;
+                                        },
+                                        [&](auto const& link) {
+                                            expect(!link.try_receive());
+                                            ask("fill q 8");
+                                            await([&] { return link.counters().messages == 1; });
+                                            return link.receive_batch(10, patience).size();
+                                        },
+                                        [&](auto const& link) {
+                                            ask("fill q 8");
+                                            auto first =
+                                                link.async_receive_batch(10, patience, use_future);
+                                            auto second = link.async_receive(patience, use_future);
+                                            return first.get().size() + (second.get() ? 1 : 0);
+                                        }}) {
+        int complete = 0;
+        for (int run = 0; run < 3; ++run) {
+            auto const receiver = on.open_receiver("q", {.receive_and_delete = true});
+            complete += takes(receiver.link()) == 8 ? 1 : 0;
+            ask("await ready=0");
+            receiver.close();
+        }
+        expect(complete >= 2);  // 3, unless the machine stalls
     }
-    expect(complete >= 4);  // 5, unless the machine stalls
 }
 
 /// A program that takes one batch at each tick keeps up, and no later batch waits with messages.
@@ -469,31 +496,30 @@ using scenarios = std::map<std::string, void (*)(connection const&)>;
 
 int main(int argc, char** argv)
 try {
-    scenarios all{
-        {"slow_receives", slow_receives},
-        {"slow_batches", slow_batches},
-        {"batch_on_an_empty_queue", batch_on_an_empty_queue},
-        {"cancelled_batch_leaves_its_messages", cancelled_batch_leaves_its_messages},
-        {"stop_completes_a_deleting_batch", stop_completes_a_deleting_batch},
-        {"first_deleting_batch_takes_what_is_there", first_deleting_batch_takes_what_is_there},
-        {"deleting_batches_use_a_window", deleting_batches_use_a_window},
-        {"slow_polls", slow_polls},
-        {"polls_empty_a_queue", polls_empty_a_queue},
-        {"slow_handler", slow_handler},
-        {"one_message_for_each_receive", one_message_for_each_receive},
-        {"timed_out_receive_takes_nothing", timed_out_receive_takes_nothing},
-        {"abandoned_message_keeps_its_place", abandoned_message_keeps_its_place},
-        {"requests_touch_no_other_message", requests_touch_no_other_message},
-        {"throttled_settlement_is_repeated", throttled_settlement_is_repeated},
-        {"session_lock_ends_with_link", session_lock_ends_with_link},
-        {"idle_connection_is_restored", idle_connection_is_restored},
-        {"close_unlocks", close_unlocks},
-        {"stop_unlocks", stop_unlocks},
-        {"last_handle_unlocks", last_handle_unlocks},
-        {"connection_close_unlocks", connection_close_unlocks},
-        {"consumer_stop_unlocks", consumer_stop_unlocks},
-        {"receivers_in_turn_leave_no_lock", receivers_in_turn_leave_no_lock},
-        {"throttled_drain_is_given_up", throttled_drain_is_given_up}};
+    scenarios all{{"slow_receives", slow_receives},
+                  {"slow_batches", slow_batches},
+                  {"batch_on_an_empty_queue", batch_on_an_empty_queue},
+                  {"cancelled_batch_leaves_its_messages", cancelled_batch_leaves_its_messages},
+                  {"stop_completes_a_deleting_batch", stop_completes_a_deleting_batch},
+                  {"first_deleting_batch_fills_the_window", first_deleting_batch_fills_the_window},
+                  {"deleting_batches_use_a_window", deleting_batches_use_a_window},
+                  {"slow_polls", slow_polls},
+                  {"polls_empty_a_queue", polls_empty_a_queue},
+                  {"slow_handler", slow_handler},
+                  {"one_message_for_each_receive", one_message_for_each_receive},
+                  {"timed_out_receive_takes_nothing", timed_out_receive_takes_nothing},
+                  {"abandoned_message_keeps_its_place", abandoned_message_keeps_its_place},
+                  {"requests_touch_no_other_message", requests_touch_no_other_message},
+                  {"throttled_settlement_is_repeated", throttled_settlement_is_repeated},
+                  {"session_lock_ends_with_link", session_lock_ends_with_link},
+                  {"idle_connection_is_restored", idle_connection_is_restored},
+                  {"close_unlocks", close_unlocks},
+                  {"stop_unlocks", stop_unlocks},
+                  {"last_handle_unlocks", last_handle_unlocks},
+                  {"connection_close_unlocks", connection_close_unlocks},
+                  {"consumer_stop_unlocks", consumer_stop_unlocks},
+                  {"receivers_in_turn_leave_no_lock", receivers_in_turn_leave_no_lock},
+                  {"throttled_drain_is_given_up", throttled_drain_is_given_up}};
     if (argc != 3) {
         for (auto const& each : all) std::cout << each.first << '\n';
         return 0;

@@ -29,8 +29,14 @@ public:
                                                       std::chrono::milliseconds round_trip);
     /// Any thread. On demand, and no request is left open.
     bool awaits_demand() const noexcept { return is_on_demand() && !missed_ && !keeps_window_; }
-    /// On demand. From now on the limit is a fixed window, whether or not the application waits.
-    void keep_window() noexcept { keeps_window_ = true; }
+    /// Any thread.
+    bool can_open_window() const noexcept { return is_on_demand() && !keeps_window_; }
+    /// From now on the limit of on_demand() is a fixed window. @returns its size; 1 once turned off
+    std::uint32_t open_window() noexcept
+    {
+        keeps_window_ = true;
+        return is_on() ? unsettled_max_ : 1;
+    }
     /// A receive that has to request its message waits for the peer's answer. Otherwise a program
     /// that polls would take a full queue for empty.
     std::chrono::milliseconds time_for_receive(std::chrono::milliseconds timeout) const noexcept

@@ -672,8 +672,9 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
                                   std::size_t batch)
 {
     inbox::refusal why{};
-    if (auto d = hand_out(inbox_.take(why)))
-        return complete(std::move(r), {}, nullptr, std::move(d));
+    if (!opens_window(batch) || inbox_.has_handler())
+        if (auto d = hand_out(inbox_.take(why)))
+            return complete(std::move(r), {}, nullptr, std::move(d));
     if (why == inbox::refusal::closed)
         return fail_receive(std::move(r), failure());
     if (why == inbox::refusal::has_handler)
@@ -702,20 +703,26 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
         });
 }
 
+/// Any thread. A close loses the presettled messages that a batch has requested and not returned.
+/// They have no lock that could expire in a window, so the first batch opens one and waits for it
+/// to fill, and no later batch waits.
+bool receiver_core::opens_window(std::size_t batch) const noexcept
+{
+    return batch > 1 && is_presettled() && adaptive_ && adaptive_->can_open_window();
+}
+
 void receiver_core::begin_receive(receive_call c)
 {
-    c.batch = adaptive_ && receiving_.empty() ? adaptive_->size_of_batch(c.batch) : 1;
+    c.batch = opens_window(c.batch)             ? adaptive_->open_window()
+              : adaptive_ && receiving_.empty() ? adaptive_->size_of_batch(c.batch)
+                                                : 1;
     auto const timeout = c.batch > 1 ? adaptive_->answer_time()
                          : adaptive_ ? adaptive_->time_for_receive(c.timeout)
                                      : c.timeout;
-    // A close loses the presettled messages of a batch that was cancelled while it gathered them.
-    // They have no lock that could expire in a window, so only the first batch gathers.
-    if (c.batch > 1 && options_.snd_settle_mode == sender_settle_mode::settled)
-        adaptive_->keep_window();
     wait_for_message(std::move(c), timeout);
 }
 
-/// A batch gathers its messages in the inbox, for as long as no other call waits.
+/// A batch gathers locked messages in the inbox, for as long as no other call waits.
 std::size_t receiver_core::messages_awaited() noexcept
 {
     return receiving_.size() == 1 ? receiving_.front().batch : receiving_.size();
@@ -762,7 +769,8 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
 {
     while (!receiving_.empty()) {
         if (auto const batch = receiving_.front().batch;
-            batch > 1 && receiving_.size() == 1 && inbox_.filled().count < batch) [[unlikely]]
+            batch > 1 && (receiving_.size() == 1 || is_presettled())
+            && inbox_.filled().count < batch) [[unlikely]]
             return;
         auto d = hand_out(inbox_.take_for_call());
         if (!d)
@@ -846,8 +854,8 @@ void receiver_core::abandon(std::shared_ptr<link_core> self)
 /// The peer has deleted the presettled messages that a batch has gathered, so they cannot go back.
 void receiver_core::hand_out_presettled_batch()
 {
-    if (options_.snd_settle_mode == sender_settle_mode::settled && !receiving_.empty()
-        && inbox_.filled().count > 0 && std::exchange(receiving_.front().batch, 1) > 1)
+    if (is_presettled() && !receiving_.empty() && inbox_.filled().count > 0
+        && std::exchange(receiving_.front().batch, 1) > 1)
         serve();
 }
 

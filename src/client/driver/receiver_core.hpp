@@ -172,6 +172,11 @@ private:
     client::delivery hand_out(inbox::taken taken);
     void request_refill();
     void refill();
+    bool is_presettled() const noexcept
+    {
+        return options_.snd_settle_mode == sender_settle_mode::settled;
+    }
+    bool opens_window(std::size_t batch) const noexcept;
     void begin_receive(receive_call c);
     void wait_for_message(receive_call c, milliseconds timeout);
     std::size_t messages_awaited() noexcept;
