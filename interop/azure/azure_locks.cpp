@@ -128,7 +128,6 @@ void stop_completes_a_deleting_batch(connection const& on)
 /// close.
 void first_deleting_batch_fills_the_window(connection const& on)
 {
-    using boost::asio::use_future;
     using program = std::function<std::size_t(client::receiver const&)>;
     auto const fill_and_batch = [](auto const& link, std::size_t count_max) {
         ask("fill q 8");
@@ -146,13 +145,6 @@ void first_deleting_batch_fills_the_window(connection const& on)
                                             ask("fill q 8");
                                             await([&] { return link.counters().messages == 1; });
                                             return link.receive_batch(10, patience).size();
-                                        },
-                                        [&](auto const& link) {
-                                            ask("fill q 8");
-                                            auto first =
-                                                link.async_receive_batch(10, patience, use_future);
-                                            auto second = link.async_receive(patience, use_future);
-                                            return first.get().size() + (second.get() ? 1 : 0);
                                         }}) {
         int complete = 0;
         for (int run = 0; run < 3; ++run) {
@@ -163,6 +155,26 @@ void first_deleting_batch_fills_the_window(connection const& on)
         }
         expect(complete >= 2);  // 3, unless the machine stalls
     }
+}
+
+void deleting_batch_keeps_its_place(connection const& on)
+{
+    auto const link = on.open_receiver("q", {.receive_and_delete = true}).link();
+    ask("fill q 8");
+    auto first = link.async_receive_batch(5, patience, boost::asio::use_future);
+    auto second = link.async_receive_batch(5, patience, boost::asio::use_future);
+    expect(azure::received_message::from(first.get().front()).sequence_number == 1);
+    expect(!second.get().empty());
+}
+
+void deleting_batch_reads_the_buffer_after_a_close(connection const& on)
+{
+    auto const link = on.open_receiver("q", {.receive_and_delete = true}).link();
+    expect(!link.try_receive());
+    ask("fill q 1");
+    await([&] { return link.counters().messages == 1; });
+    link.close();
+    expect(link.receive_batch(10, patience).size() == 1);
 }
 
 /// A program that takes one batch at each tick keeps up, and no later batch waits with messages.
@@ -502,6 +514,9 @@ try {
                   {"cancelled_batch_leaves_its_messages", cancelled_batch_leaves_its_messages},
                   {"stop_completes_a_deleting_batch", stop_completes_a_deleting_batch},
                   {"first_deleting_batch_fills_the_window", first_deleting_batch_fills_the_window},
+                  {"deleting_batch_keeps_its_place", deleting_batch_keeps_its_place},
+                  {"deleting_batch_reads_the_buffer_after_a_close",
+                   deleting_batch_reads_the_buffer_after_a_close},
                   {"deleting_batches_use_a_window", deleting_batches_use_a_window},
                   {"slow_polls", slow_polls},
                   {"polls_empty_a_queue", polls_empty_a_queue},

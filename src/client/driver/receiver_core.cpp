@@ -722,7 +722,7 @@ void receiver_core::begin_receive(receive_call c)
     wait_for_message(std::move(c), timeout);
 }
 
-/// A batch gathers locked messages in the inbox, for as long as no other call waits.
+/// A batch gathers its messages in the inbox, for as long as no other call waits.
 std::size_t receiver_core::messages_awaited() noexcept
 {
     return receiving_.size() == 1 ? receiving_.front().batch : receiving_.size();
@@ -736,8 +736,10 @@ void receiver_core::wait_for_message(receive_call c, milliseconds timeout)
     serve();
     if (adaptive_)
         adapt_credit();
-    if (auto const why = failure(); why && !receiving_.empty())
+    if (auto const why = failure(); why && !receiving_.empty()) {
+        hand_out_presettled_batch();
         close_inbox(why);
+    }
 }
 
 void receiver_core::give_up_receive(receive_call c, std::error_code why)
@@ -769,8 +771,7 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
 {
     while (!receiving_.empty()) {
         if (auto const batch = receiving_.front().batch;
-            batch > 1 && (receiving_.size() == 1 || is_presettled())
-            && inbox_.filled().count < batch) [[unlikely]]
+            batch > 1 && receiving_.size() == 1 && inbox_.filled().count < batch) [[unlikely]]
             return;
         auto d = hand_out(inbox_.take_for_call());
         if (!d)
