@@ -161,6 +161,7 @@ TEST_F(StoppingReceiver, AndItsSuccessorDelayNoSendToAnotherAddress)
 
 TEST_F(StoppingReceiver, ReleasesAMessageThatTheEchoInterrupts)
 {
+    rig.peer.expect<flow>();  // The credit for the message, which a quick close would withhold.
     auto closing = in_background([&] { from.close(); });
     expect_stop();
     auto const tag = octets("t");
