@@ -1,0 +1,52 @@
+// Qpid Broker-J: a virtual host, an existing queue and a topic exchange.
+//   broker_j amqp://user:password@host VIRTUAL_HOST QUEUE
+#include <sluice/client/client.hpp>
+#include <sluice/client/source_filters.hpp>
+#include <sluice/codec/codec.hpp>
+#include <sluice/codec/writer.hpp>
+
+#include <iostream>
+
+namespace client = sluice::client;
+using namespace std::chrono_literals;
+
+int main(int argc, char** argv)
+try {
+    std::string const url = argc > 1 ? argv[1] : "amqp://localhost";
+    std::string const virtual_host = argc > 2 ? argv[2] : "default";
+    std::string const queue = argc > 3 ? argv[3] : "orders";
+    // [main]
+    client::container container;
+    auto const connection = container.connect(url, {.hostname = virtual_host});
+
+    connection.open_sender(queue).send("one tea").or_throw();
+    auto const orders = connection.open_receiver(queue);
+
+    client::receiver_options options;
+    options.source.filter = client::source_filters{.topic_binding = "news.#"}.encoded();
+    auto const news = connection.open_receiver("amq.topic", options);
+    sluice::message m{"tea is ready"};
+    m.properties.subject = "news.kitchen";  // the routing key
+    connection.open_sender("amq.topic").send(m).or_throw();
+
+    for (auto const& receiver : {orders, news}) {
+        auto const delivery = receiver.receive(30s);
+        std::cout << delivery.message().body_text().value() << '\n';
+        delivery.accept();
+    }
+    // [main]
+
+    // [temporary queue]
+    client::receiver_options temporary;
+    temporary.source.dynamic = true;
+    auto const policy = sluice::encoded(sluice::delete_on_close{});
+    sluice::map_writer{temporary.source.dynamic_node_properties}
+        .add(sluice::symbol{"lifetime-policy"}, sluice::raw_value{policy})
+        .finish();
+    auto const replies = connection.open_receiver("", temporary);
+    replies.close();  // deletes the queue
+    // [temporary queue]
+} catch (std::exception const& e) {
+    std::cerr << e.what() << '\n';
+    return 1;
+}
