@@ -1,11 +1,10 @@
-// Measures this broker's rows of the table of subscriptions in docs/guides/requests.md.
-// With SLUICE_UPDATE_DOCS=1, it writes them there.
+// Measures this broker's row of the table of subscriptions in docs/guides/requests.md.
+// With SLUICE_UPDATE_DOCS=1, it writes it there.
 #include "topic_rig.hpp"
 
 #include <fstream>
 #include <map>
 #include <tuple>
-#include <utility>
 #include <vector>
 
 namespace sluice::test::topics::table {
@@ -35,15 +34,20 @@ struct AnyBrokerSubscriptionTable : topic_rig {
         return kept && keeps_backlog(options, how, 5s);
     }
 
-    std::string cells_for(client::subscription const& kind)
+    /// The manual's word for the results of the five endings, or those results if it has none.
+    std::string cell_for(client::subscription const& kind)
     {
         if (support_for(client::subscribe(kind)) == "no")
-            return " **no** | | | | | |\n";
-        std::string cells = " yes |";
+            return " **unsupported**";
+        std::string results;
         for (auto const how : {ending::close, ending::stop, ending::last_handle,
                                ending::connection_close, ending::crash})
-            cells += is_kept(kind, how) ? " kept |" : " ends |";
-        return cells + '\n';
+            results += is_kept(kind, how) ? " kept" : " ends";
+        if (results == " ends ends ends ends ends")
+            return " ends";
+        if (results == " ends kept kept kept kept")
+            return " kept";
+        return results;
     }
 };
 
@@ -52,14 +56,14 @@ TEST_F(AnyBrokerSubscriptionTable, MatchesTheManual)
     std::map<std::string, std::string> const titles{
         {"broker-j", "Broker-J"},   {"artemis", "Artemis"},      {"activemq", "ActiveMQ Classic"},
         {"rabbitmq", "RabbitMQ 3"}, {"rabbitmq4", "RabbitMQ 4"}, {"sluice", "Embedded broker"}};
-    std::vector<std::pair<std::string, client::subscription>> const kinds{
-        {"plain", {}},
-        {"durable", {.name = "s", .durable = true}},
-        {"shared", {.name = "s", .shared = true}},
-        {"shared and durable", {.name = "s", .durable = true, .shared = true}}};
-    auto const start = "| " + titles.at(broker) + " | ";
-    std::string measured;
-    for (auto const& [title, kind] : kinds) measured += start + title + " |" + cells_for(kind);
+    std::vector<client::subscription> const kinds{{},
+                                                  {.name = "s", .durable = true},
+                                                  {.name = "s", .shared = true},
+                                                  {.name = "s", .durable = true, .shared = true}};
+    auto const start = "| " + titles.at(broker) + " |";
+    auto measured = start;
+    for (auto const& kind : kinds) measured += cell_for(kind) + " |";
+    measured += '\n';
 
     auto const path = variable("BROKERS") + "/../../docs/guides/requests.md";
     std::string documented;

@@ -86,10 +86,10 @@ def manual_text(rows: Sequence[Switch]) -> str:
     lines = []
     for topic, group in itertools.groupby(rows, lambda row: row.topic):
         lines += ['', f'### Workarounds for {topic}', '',
-                  '| Switch | Brokers | Behaviour | What Sluice does | Test |', '|---|---|---|---|---|']
+                  '| Switch | Brokers | Behaviour | What Sluice does |', '|---|---|---|---|']
         for row in group:
-            where = f' on `{row.broker}`' if row.broker else f', with a scripted peer. {row.source}'
-            lines.append(f'| `{row.name}` | {row.peers} | {row.behaviour} | {row.remedy} | `{row.test}`{where} |')
+            caveat = '' if row.broker else f' Tested with a scripted peer. {row.source}'
+            lines.append(f'| `{row.name}` | {row.peers} | {row.behaviour} | {row.remedy}{caveat} |')
     return '\n'.join([*lines, '', ''])
 
 
