@@ -11,6 +11,9 @@ if(TARGET sluice_command)
     sluice_add_interop_test(probe.named_address.rabbitmq4 BROKER rabbitmq4 TIMEOUT 300
         COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/probe/named_address.py $<TARGET_FILE:sluice_command>
             "amqp://guest:guest@127.0.0.1:{port}")
+    sluice_add_interop_test(probe.ci_recipe BROKER broker-j OWN TIMEOUT 600
+        COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/probe/ci_recipe_test.py $<TARGET_FILE:sluice_command>
+            "amqp://guest:guest@127.0.0.1:{port}")
     # The race is found at once. Only the soak run limits the time, because a busy machine could miss a limit.
     set(race python3 -B ${PROJECT_SOURCE_DIR}/interop/probe/race.py $<TARGET_FILE:sluice_command>)
     sluice_add_interop_test(probe.race TIMEOUT 400 COMMAND ${race} 4 60)
