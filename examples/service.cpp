@@ -54,9 +54,9 @@ try {
         results.send(*result, {.total_timeout = 20s}).or_throw();
         ++processed;
     };
-    // Give the queue a dead-letter target (on RabbitMQ, `dead-letter-exchange`). Without one, the
-    // broker deletes an order that is rejected, or that restarts have brought to its delivery
-    // limit.
+    // Give the queue a dead-letter target (on RabbitMQ, `dead-letter-exchange`). Without one, most
+    // brokers delete an order that is rejected, or that restarts have brought to its delivery
+    // limit. On Broker-J, also set `maximumDeliveryAttempts`, or a rejected order keeps returning.
     auto const orders =
         connection.consume(client::queue_address(argc > 2 ? argv[2] : "in"), handle,
                            {.concurrency = 8, .keep_failed = true, .probe_interval = 50ms});
