@@ -9,39 +9,6 @@ namespace sluice::client::detail {
 
 using std::chrono::microseconds;
 
-std::unique_ptr<adaptive_credit> adaptive_credit::on_demand(std::uint32_t unsettled_max,
-                                                            std::chrono::milliseconds round_trip)
-{
-    // A few round trips, with a floor for the time that the peer takes to find a message.
-    constexpr int round_trips = 4;
-    constexpr std::chrono::milliseconds least{250};
-    constexpr std::chrono::milliseconds most{1'000};
-    auto made = std::make_unique<adaptive_credit>(engine::prefetch_limits{}, 0);
-    made->unsettled_max_ = unsettled_max;
-    made->answer_time_ = std::clamp(round_trips * round_trip, least, most);
-    made->missed_ = false;
-    return made;
-}
-
-void adaptive_credit::on_given_up(std::chrono::milliseconds timeout) noexcept
-{
-    missed_ = timeout < std::chrono::seconds{1};
-}
-
-void adaptive_credit::meet_demand(engine::receiver& link, supply ready)
-{
-    auto wanted = std::max<std::size_t>(ready.calls, missed_ ? 1 : 0);
-    if (keeps_window_)
-        wanted = unsettled_max_;
-    if (wanted > 0 && link.is_mid_delivery())
-        --wanted;
-    wanted = link.waiting_frames() > 0 ? 0 : wanted - std::min(wanted, ready.messages);
-    auto const room = unsettled_max_ - std::min(unsettled_max_, link.held());
-    auto const credit = static_cast<std::uint32_t>(std::min<std::size_t>(wanted, room));
-    if (credit != link.credit())
-        link.set_credit(credit);
-}
-
 void adaptive_credit::read(receiver_counters& into) const noexcept
 {
     into.prefetch = window_.load(std::memory_order_relaxed);
@@ -93,8 +60,15 @@ prefetch_policy::actions adaptive_credit::update(engine::receiver* link, supply 
         state_ = state::on;
     if (!link || state_ != state::on)
         return {};
-    if (is_on_demand()) {
-        meet_demand(*link, ready);
+    if (demand_) {
+        auto const credit =
+            demand_->credit(status(), {.awaited = ready.calls,
+                                       .buffered = ready.messages,
+                                       .held = link->held(),
+                                       .is_mid_delivery = link->is_mid_delivery(),
+                                       .has_waiting_frames = link->waiting_frames() > 0});
+        if (credit != link->credit())
+            link->set_credit(credit);
         return {};
     }
     seen_.now = std::chrono::floor<microseconds>(clock::now().time_since_epoch());

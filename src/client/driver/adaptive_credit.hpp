@@ -1,6 +1,7 @@
-// Applies the prefetch policy to a receiver's link and session.
+// Applies the prefetch policy or the demand policy to a receiver's link and session.
 #pragma once
 
+#include "client/state/demand_policy.hpp"
 #include "client/state/prefetch_policy.hpp"
 
 #include <sluice/client/counters.hpp>
@@ -9,7 +10,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <memory>
+#include <optional>
 #include <utility>
 
 namespace sluice::client::detail {
@@ -23,42 +24,29 @@ public:
     {
     }
 
-    /// Prefetches nothing, and requests only the messages that the application waits for.
-    /// @param unsettled_max of unsettled messages plus credit; not 0
-    static std::unique_ptr<adaptive_credit> on_demand(std::uint32_t unsettled_max,
-                                                      std::chrono::milliseconds round_trip);
-    /// Any thread. On demand, and no request is left open.
-    bool awaits_demand() const noexcept { return is_on_demand() && !missed_ && !keeps_window_; }
-    /// Any thread.
-    bool can_open_window() const noexcept { return is_on_demand() && !keeps_window_; }
-    /// From now on the limit of on_demand() is a fixed window. @returns its size; 1 once turned off
-    std::uint32_t open_window() noexcept
+    explicit adaptive_credit(demand_policy on_demand) noexcept
+        : policy_{engine::prefetch_limits{}}, demand_{on_demand}, total_{UINT64_MAX}, missed_{false}
     {
-        keeps_window_ = true;
-        return is_on() ? unsettled_max_ : 1;
     }
-    /// A receive that has to request its message waits for the peer's answer. Otherwise a program
-    /// that polls would take a full queue for empty.
-    std::chrono::milliseconds time_for_receive(std::chrono::milliseconds timeout) const noexcept
+
+    /// Any thread. Null with adaptive prefetch.
+    demand_policy const* demand() const noexcept { return demand_ ? &*demand_ : nullptr; }
+    /// Any thread. It leaves out is_on(), which belongs to the strand.
+    demand_status shared_status() const noexcept
     {
-        return awaits_demand() && is_on() ? std::max(timeout, answer_time_) : timeout;
+        return {.has_open_request = missed_, .keeps_window = keeps_window_};
     }
-    /// How many messages a call for up to `count_max` requests, and then waits for until the peer
-    /// has had time to answer. Those that came after its return would age in the buffer.
-    std::uint32_t size_of_batch(std::size_t count_max) const noexcept
+    demand_status status() const noexcept
     {
-        return awaits_demand() && is_on()
-                   ? static_cast<std::uint32_t>(std::min<std::size_t>(count_max, unsettled_max_))
-                   : 1;
+        return {.is_on = is_on(), .has_open_request = missed_, .keeps_window = keeps_window_};
     }
-    std::chrono::milliseconds answer_time() const noexcept { return answer_time_; }
-    /// Any thread.
-    bool is_on_demand() const noexcept { return unsettled_max_ != 0; }
-    /// The limit of on_demand() while that is in force, else 0.
-    std::uint32_t unsettled_max() const noexcept { return is_on() ? unsettled_max_ : 0; }
-    /// On demand, a receive has ended without a message. One that was too short for the peer to
-    /// answer leaves its request open, or a program that polls would never get a message.
-    void on_given_up(std::chrono::milliseconds timeout) noexcept;
+    void open_window() noexcept { keeps_window_ = true; }
+    void set_open_request(bool is_open) noexcept { missed_ = is_open; }
+    /// The limit of demand() while that is in force, else 0.
+    std::uint32_t unsettled_max() const noexcept
+    {
+        return demand_ && is_on() ? demand_->unsettled_max() : 0;
+    }
 
     /// Any thread. The application found no message. @returns true if the strand must be told
     bool on_miss() noexcept { return !missed_.exchange(true); }
@@ -122,11 +110,8 @@ private:
     using clock = std::chrono::steady_clock;
     enum class state : std::uint8_t { on, drained, off };
 
-    void meet_demand(engine::receiver& link, supply ready);
-
     prefetch_policy policy_;
-    std::uint32_t unsettled_max_ = 0;
-    std::chrono::milliseconds answer_time_{0};
+    std::optional<demand_policy> const demand_{};
     std::uint64_t total_;
     std::uint64_t granted_ = 0;  // in all; at most total_
     engine::prefetch_observation seen_;

@@ -658,7 +658,7 @@ client::delivery receiver_core::try_receive(bool fills_batch)
 {
     inbox::refusal ignored{};
     auto taken = inbox_.take(ignored);
-    if (!taken.delivery && !(fills_batch && adaptive_ && adaptive_->is_on_demand()))
+    if (!taken.delivery && !(fills_batch && demand()))
         on_miss();
     return hand_out(std::move(taken));
 }
@@ -672,7 +672,8 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
                                   std::size_t batch)
 {
     inbox::refusal why{};
-    if (!opens_window(batch) || inbox_.has_handler())
+    auto const opens_window = demand() && demand()->opens_window(adaptive_->shared_status(), batch);
+    if (!opens_window || inbox_.has_handler())
         if (auto d = hand_out(inbox_.take(why)))
             return complete(std::move(r), {}, nullptr, std::move(d));
     if (why == inbox::refusal::closed)
@@ -703,29 +704,22 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
         });
 }
 
-/// Any thread. A close loses the presettled messages that a batch has requested and not returned.
-/// They have no lock that could expire in a window, so the first batch opens one and waits for it
-/// to fill, and no later batch waits.
-bool receiver_core::opens_window(std::size_t batch) const noexcept
-{
-    return batch > 1 && is_presettled() && adaptive_ && adaptive_->can_open_window();
-}
-
 void receiver_core::begin_receive(receive_call c)
 {
-    c.batch = opens_window(c.batch)             ? adaptive_->open_window()
-              : adaptive_ && receiving_.empty() ? adaptive_->size_of_batch(c.batch)
-                                                : 1;
-    auto const timeout = c.batch > 1 ? adaptive_->answer_time()
-                         : adaptive_ ? adaptive_->time_for_receive(c.timeout)
-                                     : c.timeout;
-    wait_for_message(std::move(c), timeout);
+    demand_policy::wait plan{.time = c.timeout};
+    if (demand())
+        plan = demand()->plan_wait(adaptive_->status(), c.batch, c.timeout, receiving_.empty());
+    if (plan.opens_window)
+        adaptive_->open_window();
+    c.batch = plan.gathers;
+    wait_for_message(std::move(c), plan.time);
 }
 
-/// A batch gathers its messages in the inbox, for as long as no other call waits.
 std::size_t receiver_core::messages_awaited() noexcept
 {
-    return receiving_.size() == 1 ? receiving_.front().batch : receiving_.size();
+    if (receiving_.empty())
+        return 0;
+    return demand_policy::messages_awaited({receiving_.size(), receiving_.front().batch});
 }
 
 void receiver_core::wait_for_message(receive_call c, milliseconds timeout)
@@ -745,12 +739,12 @@ void receiver_core::wait_for_message(receive_call c, milliseconds timeout)
 void receiver_core::give_up_receive(receive_call c, std::error_code why)
 {
     if (std::exchange(c.batch, 1) > 1 && why == error::timed_out) {
-        auto const rest = c.timeout - std::min(c.timeout, adaptive_->answer_time());
+        auto const rest = demand()->time_after_gathering(c.timeout);
         return wait_for_message(std::move(c), rest);
     }
     inbox_.set_calls_wait(!receiving_.empty());
-    if (adaptive_ && adaptive_->is_on_demand()) {
-        adaptive_->on_given_up(c.timeout);
+    if (demand()) {
+        adaptive_->set_open_request(demand_policy::leaves_request_open(c.timeout));
         on_traffic();
     }
     auto stall = session()->why_window_is_closed();
@@ -771,7 +765,9 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
 {
     while (!receiving_.empty()) {
         if (auto const batch = receiving_.front().batch;
-            batch > 1 && receiving_.size() == 1 && inbox_.filled().count < batch) [[unlikely]]
+            batch > 1
+            && demand_policy::keeps_gathering({receiving_.size(), batch}, inbox_.filled().count))
+            [[unlikely]]
             return;
         auto d = hand_out(inbox_.take_for_call());
         if (!d)
@@ -852,10 +848,9 @@ void receiver_core::abandon(std::shared_ptr<link_core> self)
     link_core::abandon(std::move(self));
 }
 
-/// The peer has deleted the presettled messages that a batch has gathered, so they cannot go back.
 void receiver_core::hand_out_presettled_batch()
 {
-    if (is_presettled() && !receiving_.empty() && inbox_.filled().count > 0
+    if (demand() && !receiving_.empty() && demand()->hands_out_at_end(inbox_.filled().count)
         && std::exchange(receiving_.front().batch, 1) > 1)
         serve();
 }

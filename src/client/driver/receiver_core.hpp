@@ -90,13 +90,17 @@ public:
     receiver_end& end() noexcept { return ending_; }
     /// Begins a stop.
     void withdraw_credit();
-    /// See adaptive_credit::on_demand(). @pre it has no credit, and the application no handle
+    /// See demand_policy. @pre it has no credit, and the application no handle
     void request_on_demand(std::uint32_t unsettled_max, milliseconds round_trip)
     {
-        adaptive_ = adaptive_credit::on_demand(unsettled_max, round_trip);
+        adaptive_ = std::make_unique<adaptive_credit>(
+            demand_policy{unsettled_max, round_trip, is_presettled()});
     }
     /// Any thread. Whether an empty inbox says nothing, because no message has been requested.
-    bool awaits_demand() const noexcept { return adaptive_ && adaptive_->awaits_demand(); }
+    bool awaits_demand() const noexcept
+    {
+        return demand() && demand_policy::must_ask(adaptive_->shared_status());
+    }
     /// A message has arrived or was settled.
     void on_traffic()
     {
@@ -123,7 +127,7 @@ public:
 private:
     struct receive_call : call<client::delivery> {
         milliseconds timeout{0};
-        std::size_t batch = 1;  // see adaptive_credit::size_of_batch()
+        std::size_t batch = 1;  // see demand_policy::wait::gathers
     };
     struct drain_call : call<> {
         std::shared_ptr<void> in_order{};
@@ -176,7 +180,10 @@ private:
     {
         return options_.snd_settle_mode == sender_settle_mode::settled;
     }
-    bool opens_window(std::size_t batch) const noexcept;
+    demand_policy const* demand() const noexcept
+    {
+        return adaptive_ ? adaptive_->demand() : nullptr;
+    }
     void begin_receive(receive_call c);
     void wait_for_message(receive_call c, milliseconds timeout);
     std::size_t messages_awaited() noexcept;
