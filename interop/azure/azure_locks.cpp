@@ -177,6 +177,49 @@ void deleting_batch_reads_the_buffer_after_a_close(connection const& on)
     expect(link.receive_batch(10, patience).size() == 1);
 }
 
+void close_after_a_cancelled_deleting_batch_warns(connection const& on)
+{
+    ask("fill q 5");
+    auto const link = on.open_receiver("q", {.receive_and_delete = true}).link();
+    boost::asio::cancellation_signal timer;
+    std::promise<std::size_t> taken;
+    link.async_receive_batch(
+        2, patience,
+        boost::asio::bind_cancellation_slot(
+            timer.slot(), [&](client::error_code, std::vector<client::delivery> const& batch) {
+                taken.set_value(batch.size());
+            }));
+    await([&] { return link.counters().messages == 5; });
+    timer.emit(boost::asio::cancellation_type::all);
+    auto const unseen = 5 - taken.get_future().get();  // 5, unless the machine stalls
+    link.close();
+    await([&] { return logged.have("ended with " + std::to_string(unseen) + " unseen messages"); });
+}
+
+void each_end_warns_of_deleted_messages(connection const& on)
+{
+    auto const holding = [&](std::uint32_t count, bool deletes = true) {
+        ask("fill q " + std::to_string(count));
+        auto link =
+            on.open_receiver("q", {.prefetch = count, .receive_and_delete = deletes}).link();
+        await([&] { return link.counters().messages == count; });
+        return link;
+    };
+    auto const emptied = holding(1);
+    emptied.receive(patience);
+    emptied.close();
+    holding(2).stop();
+    await([] { return logged.have("with 2 unseen"); });
+    holding(3);
+    await([] { return logged.have("with 3 unseen"); });
+    auto const last = holding(4);
+    holding(5, false).close();
+    on.close();
+    await([] { return logged.have("with 4 unseen"); });
+    for (auto const* const wrong : {"with 0 unseen", "with 1 unseen", "with 5 unseen"})
+        expect(!logged.have(wrong));
+}
+
 /// A program that takes one batch at each tick keeps up, and no later batch waits with messages.
 void deleting_batches_use_a_window(connection const& on)
 {
@@ -518,6 +561,9 @@ try {
                   {"deleting_batch_reads_the_buffer_after_a_close",
                    deleting_batch_reads_the_buffer_after_a_close},
                   {"deleting_batches_use_a_window", deleting_batches_use_a_window},
+                  {"close_after_a_cancelled_deleting_batch_warns",
+                   close_after_a_cancelled_deleting_batch_warns},
+                  {"each_end_warns_of_deleted_messages", each_end_warns_of_deleted_messages},
                   {"slow_polls", slow_polls},
                   {"polls_empty_a_queue", polls_empty_a_queue},
                   {"slow_handler", slow_handler},

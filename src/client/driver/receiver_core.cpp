@@ -4,6 +4,7 @@
 #include "client/driver/management_link.hpp"
 #include "client/driver/stream_probe.hpp"
 #include "client/state/subscription_rules.hpp"
+#include "client/state/unseen_messages.hpp"
 #include "codec/flatten.hpp"
 #include "io/memory_limit.hpp"
 
@@ -908,6 +909,7 @@ way_back receiver_core::way_at_end() const
 
 [[gnu::noinline]] void receiver_core::turn_away(engine::incoming_delivery& d)
 {
+    ++dropped_unseen_;
     // Such a peer would send a released message straight back, until the link fails for overruns.
     auto const& peer = core().profile();
     auto const waits_for_detach = peer.overruns_credit && peer.hides_redelivery;
@@ -1060,6 +1062,19 @@ void receiver_core::fail_calls(failure_ptr const& why)
     unsettled_.end_reads();
     link_state_.close(why);
     tell_watcher(link_news::ended);
+    warn_of_unseen();
+}
+
+void receiver_core::warn_of_unseen()
+{
+    auto const handler_goes_on = inbox_.has_handler() && !gate_->is_closed();
+    auto const text =
+        warning_for({.count = dropped_unseen_ + (handler_goes_on ? 0 : inbox_.filled().count),
+                     .is_presettled = is_presettled(),
+                     .is_on_demand = demand() != nullptr},
+                    core().profile());
+    if (!text.empty())
+        core().container().log()->write(log_level::warning, "unseen messages", refers_to() + text);
 }
 
 bool receiver_core::is_durable() const
@@ -1109,7 +1124,7 @@ void receiver_core::release_and_drop_unseen()
         for (auto* const d : std::exchange(backlog_, {})) turn_away(*d);
     }
     for (auto const& d : unsettled_.claim_unseen()) unsettled_.give_back(d, way_at_end());
-    while (!untaken.empty()) unsettled_.give_back(untaken.pop(), way_at_end());
+    for (; !untaken.empty(); ++dropped_unseen_) unsettled_.give_back(untaken.pop(), way_at_end());
 }
 
 void receiver_core::free_deliveries()

@@ -198,6 +198,7 @@ private:
     void release_and_drop_unseen();
     void suspend_deliveries();
     void fail_calls(failure_ptr const& why);
+    void warn_of_unseen();
     void free_deliveries();
     void drop_stale_for_handler();
     void close_if_done();
@@ -229,6 +230,7 @@ private:
     client::receiver stand_in_;
     std::function<void(link_news)> watcher_;
     std::size_t withdrawn_ = 0;           // by the peer, since the last discard_withdrawn()
+    std::size_t dropped_unseen_ = 0;      // since its end began
     std::uint32_t batched_outcomes_ = 0;  // in this turn
     call_list<receive_call> receiving_{core().deadlines(), retraction::possible,
                                        std::bind_front(&receiver_core::give_up_receive, this)};
