@@ -284,7 +284,7 @@ void consumer::on_flow()
 {
     auto const named = map_reader{sender_.flow_properties()}.find("txn-id");
     txn_id_ = to_bytes(as<bytes_view>(named).value_or(bytes_view{}));
-    if (!is_null(named) && !acquiring())
+    if (!is_null(named) && !owner().transactions.contains(txn_id_))
         return detach(owner().not_open(txn_id_));
     more();
 }
@@ -305,6 +305,8 @@ void consumer::on_transactional(lent& l, raw_value state, bool final)
     auto* const in = owner().core().find_transaction(txn_id, owner());
     if (!in && l.rolled_back)  // its receiver has it still, or settles without another word
         return final ? settle(l, {}) : void();
+    if (!in && !l.acquired_in && owner().transactions.contains(txn_id))
+        return roll_back_late_outcome(l, final);
     if (!in || (l.acquired_in && l.acquired_in != in)) {
         if (in)
             in->doom("it settled a delivery of another transaction");
@@ -318,6 +320,24 @@ void consumer::on_transactional(lent& l, raw_value state, bool final)
         return is_null(t.outcome) ? void() : in->hold(l, t.outcome);
     l.acquired_in = in;
     settle(l, is_null(t.outcome) ? raw_value{end_.default_outcome} : t.outcome);
+}
+
+/// The transaction has timed out, which its commit will report. The outcome is undone like those
+/// that came in time, so a job that is always too slow reaches its delivery limit. [4.4.2]
+void consumer::roll_back_late_outcome(lent& l, bool final)
+{
+    if (!final) {
+        if (l.in)
+            std::exchange(l.in, nullptr)->forget(l);
+        l.rolled_back = true;
+        return;
+    }
+    auto const is_copy = l.copy;
+    auto what = release(l);
+    if (is_copy)
+        return;
+    owner().core().count_released();
+    from_->fail(std::move(what));
 }
 
 /// Of a delivery that is half sent the engine tells no outcome before the rest is out.

@@ -77,6 +77,7 @@ private:
     void on_flow();
     transaction* acquiring() const noexcept;
     void on_transactional(lent& l, raw_value state, bool final);
+    void roll_back_late_outcome(lent& l, bool final);
     void warn_if_stranded(suspended const& s) const;
     void hand_over(lent& l, suspended& to);
     void keep(lent& l) noexcept;

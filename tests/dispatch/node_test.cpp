@@ -717,11 +717,11 @@ TEST(TransactedSession, ATransactionThatThePeerGaveUpFailsItsCommitAndItsMessage
     std::ignore = out.send(numbered(1), work.posting());
     while (r.node.read("out")->length > 0) std::this_thread::yield();
     EXPECT_EQ(code_of([&] { work.commit(); }), error::transaction_rolled_back);
-    // An answer in a transaction that is not there costs its link. [4.4.2]
-    EXPECT_EQ(code_of([&] { c.receive(patience); }), error::link_detached_by_peer);
-    work.incoming().unregister_consumer(c);
-    work.incoming().register_consumer(c, r.receiver("q"));
-    EXPECT_EQ(take(c, 5), from_to(1, 5));
+    for (int n = 1; n <= 5; ++n) {
+        auto const again = c.receive(patience);
+        EXPECT_EQ(number_of(again), n);
+        EXPECT_EQ(failures_of(again), n <= 2 ? 1U : 0U);
+    }
 }
 
 TEST(TransactedSession, ALostConnectionFailsTheCommit)

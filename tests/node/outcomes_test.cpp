@@ -95,6 +95,29 @@ TEST(NodeTransaction, TimesOutFromItsFirstWork)
     EXPECT_THAT(t.commit(idle), HasSubstr("accepted"));
 }
 
+TEST(NodeTransaction, KeepsAReceiverThatUsesItAfterItsTimeout)
+{
+    conversation t{{.transaction_timeout = std::chrono::milliseconds{1}}};
+    t.controller();
+    t.sender("s");
+    t.send("s", {"unsettled", "settled"});
+    t.receiver("r");
+    t.take("r");
+    auto const id = t.declare();
+    t.send("s", {"posted"}, false, id);
+    ASSERT_TRUE(t.comes_to([&] { return t.node.read("q")->length == 2; }));
+    auto const state = encoded(delivery_state{accepted_in(id)});
+    t.c->send(disposition{.role = role::receiver, .state = {state}});
+    t.c->settle(1, 1, accepted_in(id));
+    ASSERT_EQ(t.said(), "");
+    EXPECT_EQ(t.take("r"), "'settled' not-first count=1");
+    EXPECT_EQ(acquire(t, id), "");
+    EXPECT_THAT(t.commit(id), HasSubstr("amqp:transaction:timeout"));
+    t.c->settle(0, 2, accepted{});
+    EXPECT_EQ(t.said(), "");
+    EXPECT_EQ(t.node.read("q")->length, 0U);
+}
+
 TEST(NodeTransaction, AcquiresMessagesAndReturnsThemOnRollback)
 {
     for (auto const mode : {sender_settle_mode::unsettled, sender_settle_mode::settled}) {
