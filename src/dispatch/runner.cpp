@@ -88,6 +88,19 @@ constexpr unsigned together_max = 64;  // messages whose answers go out together
 constexpr milliseconds usual_look{250};
 constexpr milliseconds shortest_look{10};
 
+/// All three cases have the code error::timed_out, so the text tells them apart.
+std::string describe_late_commit(bool is_withdrawn, std::error_code result)
+{
+    std::string const late = "the dispatcher missed the request's deadline: ";
+    if (is_withdrawn)
+        return late + "this commit did not start and had no effect, so it can be repeated";
+    if (result == error::transaction_rolled_back)
+        return late + "the transaction could not commit and is rolled back; the session has ended";
+    return late
+           + "this commit was sent and may have taken effect; the session has ended, so check "
+             "on the peer before you repeat its work";
+}
+
 }  // namespace
 
 runner::runner(client::session session, dispatcher_options options, client::transaction first)
@@ -392,6 +405,7 @@ void runner::run(request_kind kind, milliseconds timeout)
         net::throw_error(make_error_code(error::invalid_state),
                          "a listener cannot wait for itself: call barrier() from another thread");
     request r{kind};
+    auto is_withdrawn = false;
     ++callers_;
     close_requested_ = close_requested_ || kind == request_kind::close;
     if (kind == request_kind::rollback && on_own_thread())
@@ -407,8 +421,10 @@ void runner::run(request_kind kind, milliseconds timeout)
             wake();
             if (r.at == request::phase::done)
                 break;
-            if (!wait(l, changed_, until) && r.at != request::phase::done)
+            if (!wait(l, changed_, until) && r.at != request::phase::done) {
+                is_withdrawn = r.at == request::phase::queued;
                 core_.late(r);
+            }
         }
     });
     if (r.at != request::phase::done)
@@ -423,6 +439,8 @@ void runner::run(request_kind kind, milliseconds timeout)
     // A core that has ended completes the request at once, although a listener may be running.
     if (kind == request_kind::close && core_.closed())
         wait_for_listener(l, until);
+    if (kind == request_kind::commit && why == error::timed_out)
+        net::throw_error(why, describe_late_commit(is_withdrawn, core_.transaction().result()));
     if (why)
         fail(why);
 }

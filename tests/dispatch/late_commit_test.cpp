@@ -1,0 +1,74 @@
+// A commit that times out says whether it can have taken effect.
+#include "support/stalling_line.hpp"
+
+#include <sluice/client/client.hpp>
+#include <sluice/dispatch/transacted_session.hpp>
+#include <sluice/node/node.hpp>
+
+#include <gmock/gmock.h>
+
+#include <future>
+
+namespace sluice::test::late_commit_test {
+namespace {
+
+using namespace std::chrono_literals;
+using testing::HasSubstr;
+
+struct LateCommit : testing::Test {
+    client::connection connect(std::uint16_t to)
+    {
+        return container.connect("amqp://127.0.0.1:" + std::to_string(to));
+    }
+    std::string text_of_timeout()
+    {
+        try {
+            work.commit(500ms);
+        } catch (boost::system::system_error const& e) {
+            EXPECT_EQ(e.code(), error::timed_out);
+            return e.what();
+        }
+        return "committed";
+    }
+
+    node::node broker;
+    std::uint16_t port = broker.listen("127.0.0.1", 0).value();
+    stalling_line line{port, relay::origin::server};
+    client::container container;
+    client::session session = connect(line.port()).begin();
+    client::sender out = session.open_sender("out");
+    dispatch::transacted_session work{session};
+};
+
+TEST_F(LateCommit, ThatWasSentMayHaveTakenEffect)
+{
+    out.send("result", work.posting()).or_throw();
+    line.set_stalled(true);
+    EXPECT_THAT(text_of_timeout(), HasSubstr("was sent and may have taken effect"));
+    line.set_stalled(false);
+    EXPECT_EQ(connect(port).open_receiver("out").receive(30s).message().body_text(), "result");
+}
+
+TEST_F(LateCommit, ThatNeverStartedCanBeRepeated)
+{
+    session.open_sender("in").send("job").or_throw();
+    std::promise<void> is_busy;
+    std::promise<void> may_return;
+    client::receiver_options options;
+    options.credit_window = 0;
+    work.incoming().register_consumer(session.open_receiver("in", options), {.prefetch = 1},
+                                      [&](client::delivery const&) {
+                                          out.send("result", work.posting()).or_throw();
+                                          is_busy.set_value();
+                                          may_return.get_future().wait();
+                                      });
+    work.incoming().start();
+    is_busy.get_future().wait();
+    EXPECT_THAT(text_of_timeout(), HasSubstr("did not start and had no effect"));
+    may_return.set_value();
+    work.commit();
+    EXPECT_EQ(session.open_receiver("out").receive(30s).message().body_text(), "result");
+}
+
+}  // namespace
+}  // namespace sluice::test::late_commit_test
