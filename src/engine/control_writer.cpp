@@ -115,8 +115,10 @@ bool control_writer::end_is_due() const noexcept
 {
     if (!end_queued_)
         return false;
+    // Dispositions need no credit or window, so only an error is a reason to drop them. [rule W4]
     if (end_overtakes_)
-        return true;
+        return control_.empty() || session_.state_ != session_state::mapped
+               || !session_.end_error_.empty();
     if (!control_.empty() || !detaching_.empty())
         return false;
     // Deliveries that have begun are finished first. [rule W4]

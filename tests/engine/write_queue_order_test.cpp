@@ -178,6 +178,17 @@ TEST_F(Order, AnEndThatOvertakesWaitsForNothing)
     EXPECT_EQ(peer.wire(), "end()");
 }
 
+TEST_F(Order, AnEndThatOvertakesStillFollowsDispositions)
+{
+    auto& r = peer.open_receiver(link_named("R", 10));
+    peer.send(engine_peer::first_frame(0), "x");
+    peer.forget_so_far();
+    std::ignore = r.settle(*peer.deliveries.at(0));
+    EXPECT_FALSE(peer.session->end());
+    EXPECT_FALSE(peer.session->end({}, true));
+    EXPECT_EQ(peer.wire(), "disposition(receiver 0 settled accepted) end()");
+}
+
 TEST_F(Order, AnEndFollowsDispositionsAndDetaches)
 {
     auto& r = peer.open_receiver(link_named("R", 10));
