@@ -65,6 +65,23 @@ TEST(ConnectConfig, ReadsTheKeyWithWhichRheaTurnsSaslOff)
               client::sasl_choice::automatic);
 }
 
+TEST(ConnectConfig, ReadsEveryKeyThatRheaDocuments)
+{
+    auto const config = parse_connect_config(R"({
+        "scheme": "amqps", "host": "broker.example", "port": "amqps",
+        "user": "ann", "password": "secret",
+        "sasl": {"enabled": true}, "sasl_mechanisms": ["EXTERNAL", "PLAIN"],
+        "tls": {"key": "ann.key", "cert": "ann.pem", "ca": "ca.pem"}, "verify": false})");
+    EXPECT_THAT(config.options.sasl_mechanisms, ElementsAre("EXTERNAL", "PLAIN"));
+    EXPECT_FALSE(config.options.tls.verify);
+
+    auto const both = parse_connect_config(R"({
+        "sasl": {"mechanisms": ["ANONYMOUS"]}, "sasl_mechanisms": "ANONYMOUS",
+        "tls": {"verify": true}, "verify": true})");
+    EXPECT_THAT(both.options.sasl_mechanisms, ElementsAre("ANONYMOUS"));
+    EXPECT_TRUE(both.options.tls.verify);
+}
+
 TEST(ConnectConfig, ReadsPortsHostsAndComments)
 {
     std::vector<std::pair<char const*, char const*>> const cases{
@@ -106,6 +123,11 @@ TEST(ConnectConfig, AnErrorNamesTheKeyOrLineAndNoSecret)
         {R"({"password": "hunter2"})", "without a user"},
         {R"({"user": "ann", "sasl": {"enable": false}})", "sasl.enable is false"},
         {R"({"sasl": {"enable": false, "enabled": true}})", "contradicts"},
+        {R"({"tls": {"verify": true}, "verify": false})", "tls.verify contradicts verify"},
+        {R"({"scheme": "amqp", "verify": true})", "does not use TLS"},
+        {R"({"sasl": {"mechanisms": "PLAIN"}, "sasl_mechanisms": "EXTERNAL"})", "contradicts"},
+        {R"({"sasl": {"enabled": false}, "sasl_mechanisms": "PLAIN"})", "sasl_mechanisms is set"},
+        {R"({"sasl_mechanisms": ["GSSAPI"]})", "sasl_mechanisms: 'GSSAPI' is not supported"},
         {R"({"sasl": {"mechanisms": []}})", "one or more names"},
         {R"({"sasl": {"mechanisms": ["PLAIN", 1]}})", "one or more names"},
         {R"({"sasl": {"mechanisms": ["GSSAPI"]}})", "'GSSAPI' is not supported"},

@@ -1,4 +1,5 @@
-// Finds connect.json and maps its keys, as in Qpid Proton's docs/connect-config.md.
+// Finds connect.json and maps its keys, as in Qpid Proton's docs/connect-config.md and rhea's
+// README.md.
 #include "client/api/json_tree.hpp"
 #include "net/platform/platform.hpp"
 #include "net/small_file.hpp"
@@ -23,7 +24,7 @@ namespace {
 
 constexpr std::size_t connect_config_size_max = std::size_t{1} << 20;
 
-constexpr std::array<std::string_view, 16> connect_config_keys{"scheme",
+constexpr std::array<std::string_view, 18> connect_config_keys{"scheme",
                                                                "host",
                                                                "port",
                                                                "user",
@@ -38,7 +39,9 @@ constexpr std::array<std::string_view, 16> connect_config_keys{"scheme",
                                                                "tls.key",
                                                                "tls.ca",
                                                                "tls.verify",
-                                                               "tls.allow_common_name"};
+                                                               "tls.allow_common_name",
+                                                               "sasl_mechanisms",
+                                                               "verify"};
 
 /// Its text is for the person who edits the file, so it has no error number.
 class config_error final : public boost::system::system_error {
@@ -153,6 +156,23 @@ private:
         return setting ? setting->text == "true" : otherwise;
     }
 
+    /// Proton and rhea have different keys for some settings. A file for both must agree with
+    /// itself.
+    /// @returns the key that the file uses
+    template <class Read>
+    std::string either_key(std::string const& proton, std::string const& rhea, Read value_of) const
+    {
+        if (find(proton) && find(rhea) && value_of(proton) != value_of(rhea))
+            reject_config(proton + " contradicts " + rhea + "; use only one of them");
+        return find(rhea) ? rhea : proton;
+    }
+
+    std::string either_flag(std::string const& proton, std::string const& rhea) const
+    {
+        return either_key(proton, rhea,
+                          [this](std::string const& key) { return boolean(key, true); });
+    }
+
     std::string host() const
     {
         auto name = string("host").value_or("localhost");
@@ -178,9 +198,9 @@ private:
         return std::to_string(number);
     }
 
-    std::vector<std::string> mechanisms() const
+    std::vector<std::string> mechanisms(std::string const& key) const
     {
-        auto const* const setting = find("sasl.mechanisms");
+        auto const* const setting = find(key);
         if (!setting)
             return {};
         std::vector<std::string> names;
@@ -190,11 +210,11 @@ private:
         std::istringstream words{setting->is == kind::string ? setting->text : ""};
         for (std::string word; words >> word;) names.push_back(word);
         if (names.empty() || names.size() < setting->items.size())
-            reject_config("sasl.mechanisms must be a list of one or more names");
+            reject_config(key + " must be a list of one or more names");
         for (auto const& name : names)
             if (std::ranges::count(net::sasl_known(), name) == 0)
-                reject_config("sasl.mechanisms: '" + printable(name, 20)
-                              + "' is not supported; use " + config_names(net::sasl_known()));
+                reject_config(key + ": '" + printable(name, 20) + "' is not supported; use "
+                              + config_names(net::sasl_known()));
         return names;
     }
 
@@ -206,32 +226,31 @@ private:
             options.password = std::move(password);
         if (options.password && !options.user)
             reject_config("password is set without a user");
-        options.sasl_mechanisms = mechanisms();
+        auto const list = either_key("sasl.mechanisms", "sasl_mechanisms",
+                                     [this](std::string const& key) { return mechanisms(key); });
+        options.sasl_mechanisms = mechanisms(list);
         options.allow_plain_unencrypted = boolean("sasl.allow_insecure", false);
-        std::string const key =
-            find("sasl.enabled") ? "sasl.enabled" : "sasl.enable";  // rhea, Proton
-        auto const enabled = boolean(key, true);
-        if (boolean("sasl.enable", enabled) != enabled)
-            reject_config("sasl.enable contradicts sasl.enabled; use only one of them");
-        if (enabled)
+        auto const key = either_flag("sasl.enable", "sasl.enabled");
+        if (boolean(key, true))
             return;
         if (options.user || !options.sasl_mechanisms.empty())
-            reject_config(key + " is false, but user or sasl.mechanisms is set");
+            reject_config(key + " is false, but user or " + list + " is set");
         options.sasl = sasl_choice::none;
     }
 
     void read_tls(std::string const& scheme, net::tls_client_options& tls) const
     {
         for (auto const& [key, setting] : settings_)
-            if (scheme == "amqp" && key.starts_with("tls."))
+            if (scheme == "amqp" && (key.starts_with("tls.") || key == "verify"))
                 reject_config(key + R"( is set, but scheme "amqp" does not use TLS; use "amqps")");
         tls.cert_file = string("tls.cert").value_or("");
         tls.key_file = string("tls.key").value_or("");
         tls.ca_file = string("tls.ca").value_or("");
-        tls.verify = boolean("tls.verify", true);
+        auto const verify = either_flag("tls.verify", "verify");
+        tls.verify = boolean(verify, true);
         tls.allow_common_name = boolean("tls.allow_common_name", false);
         if (tls.allow_common_name && !tls.verify)
-            reject_config("tls.allow_common_name has no effect while tls.verify is false");
+            reject_config("tls.allow_common_name has no effect while " + verify + " is false");
         if (tls.cert_file.empty() && !tls.key_file.empty())
             reject_config("tls.key is set without tls.cert");
     }
