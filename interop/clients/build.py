@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'protonj2', 'java', 'rust', 'pyamqp', 'pika', 'native_jms')
+LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'go_current', 'protonj2', 'java', 'rust', 'pyamqp', 'pika', 'native_jms')
 
 
 def run(*command, cwd=None, **environment):
@@ -87,9 +87,10 @@ def build_alone(language, folder):
         copy(language, folder)
         run('npm', 'ci', '--no-audit', '--no-fund', '--no-update-notifier', cwd=folder)
         return ['node', os.path.join(folder, 'client.js')]
-    if language == 'go':
-        copy(language, folder)
-        run('go', 'build', '-o', 'client', '.', cwd=folder, GOFLAGS='-mod=readonly')
+    if language in ('go', 'go_current'):
+        copy('go', folder)
+        modules = 'go.mod' if language == 'go' else 'current.mod'
+        run('go', 'build', '-modfile', modules, '-o', 'client', '.', cwd=folder, GOFLAGS='-mod=readonly')
         return [program]
     if language == 'rust':
         program = os.path.join(folder, 'target', 'debug', 'client')

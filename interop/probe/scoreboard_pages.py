@@ -15,8 +15,8 @@ Each grade is one fault, however many tests it affects. The grade is not the cos
 faults need settings that few peers use. The probe, the Sluice node and the Sluice client share one engine and were
 developed together, so Sluice's columns are not independent evidence."""
 METHOD = f"""\
-`./dev interop scoreboard` writes this page, and a trace of each fault to `build/release/scoreboard/traces.md`. It needs a
-current Rust toolchain. "Replay" gives the options for `sluice probe URL`, or for `--listen` with a client.
+`./dev interop scoreboard` writes this page, and a trace of each fault to `build/release/scoreboard/traces.md`. It needs
+current Rust and Go toolchains. "Replay" gives the options for `sluice probe URL`, or for `--listen` with a client.
 
 - Every broker gets all numbered cases and the same {SEQUENCES} generated sequences, however long they take.
 - Every [client program](../../interop/clients/README.md) makes {CONNECTIONS} connections to `--listen`, with seeds 1 to {CONNECTIONS}. The last {CONNECTIONS // 2} use

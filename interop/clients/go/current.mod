@@ -1,0 +1,5 @@
+module sluice.invalid/interop/client
+
+go 1.25
+
+require github.com/Azure/go-amqp v1.7.0
