@@ -20,6 +20,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 SECONDS_MAX = 600  # for one test with its usual number of cases
 OUTPUT_BYTES_MAX = 20_000  # shown of one failure
+BOILERPLATE = re.compile(r'^(\[[-= A-Z]{10}\] .*|Running main\(\).*|Note: Google Test filter.*| 1 FAILED TEST|Failed)\n', re.M)
 
 
 @dataclasses.dataclass
@@ -56,13 +57,19 @@ def select(tests: list[str], family: str) -> list[str]:
     return [test for test in tests if test in in_file or fnmatch.fnmatchcase(test, f'*{part}*')]
 
 
-async def run_test(binary: Path, test: str, cases: int, seed: int) -> Result:
+def repeat_line(options: argparse.Namespace, test: str, cases: int) -> str:
+    selection = filter(None, [options.mutant and f'--mutant {options.mutant}', options.folder, test])
+    return f'Repeat: ./dev proptest --seed {options.seed} --cases {cases} {" ".join(selection)}'
+
+
+async def run_test(options: argparse.Namespace, test: str, cases: int) -> Result:
+    settings = {'RC_PARAMS': f'seed={options.seed} max_success={cases}', 'SLUICE_REPEAT': repeat_line(options, test, cases)}
     began = time.monotonic()
     limit = SECONDS_MAX * max(1, cases / usual_cases(test))
     with tempfile.TemporaryFile() as log:
         process = await asyncio.create_subprocess_exec(
-            binary, f'--gtest_filter={test}', '--gtest_color=no', cwd=HERE.parent, stdout=log, stderr=log,
-            env=os.environ | {'RC_PARAMS': f'seed={seed} max_success={cases}'}, start_new_session=True)
+            options.binary, f'--gtest_filter={test}', '--gtest_color=no', cwd=HERE.parent, stdout=log, stderr=log,
+            env=os.environ | settings, start_new_session=True)
         try:
             status = await asyncio.wait_for(process.wait(), limit)
             ending = f'exit status {status}' if status >= 0 else f'signal {-status}'
@@ -79,7 +86,7 @@ async def run_test(binary: Path, test: str, cases: int, seed: int) -> Result:
     elif process.returncode == 0 and '[  SKIPPED ] 1 test' in output:
         verdict = 'skipped'
     else:
-        verdict, output = 'FAILED', f'{output}{test}: {ending}\n'
+        verdict, output = 'FAILED', f'{BOILERPLATE.sub("", output).strip()}\n{test}: {ending}\n'
     return Result(test, cases, verdict, time.monotonic() - began, output)
 
 
@@ -93,7 +100,7 @@ async def run_all(options: argparse.Namespace, tests: list[str], results: list[R
 
     async def work() -> None:
         for test in waiting:
-            result = await run_test(options.binary, test, options.cases or usual_cases(test), options.seed)
+            result = await run_test(options, test, options.cases or usual_cases(test))
             results.append(result)
             cases = f'{result.cases:,} cases, ' if generated_cases(result) else ''
             print(f'[{len(results):3}/{len(tests)}] {result.verdict:7} {test} ({cases}{result.seconds:.1f} s)',
@@ -109,11 +116,12 @@ async def run_all(options: argparse.Namespace, tests: list[str], results: list[R
 
 
 def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument('binary', metavar='BINARY', type=lambda text: Path(text).resolve(), help='sluice_proptests')
     parser.add_argument('family', metavar='FAMILY', nargs='?', default='',
                         help='a file in proptests/, or part of a test name')
     parser.add_argument('--folder', default='', help='the folder that BINARY was built from, if it has only one')
+    parser.add_argument('--mutant', metavar='NAME', default='', help='the mutant that BINARY was built with')
     parser.add_argument('--jobs', metavar='N', type=int, default=os.cpu_count() or 1, help='tests to run at once')
     parser.add_argument('--cases', metavar='N', type=int, help='cases for every property')
     parser.add_argument('--seed', metavar='S', type=int, default=random.randrange(10**9), help='default: a fresh one')
@@ -145,8 +153,8 @@ def main() -> int:
         print(f'Interrupted: {unfinished} did not finish')
     for result in results:
         if result.verdict == 'FAILED':
-            selection = f'{options.folder} {result.test}'.lstrip()
-            print(f'Repeat: ./dev proptest --seed {options.seed} --cases {result.cases} {selection}')
+            line = repeat_line(options, result.test, result.cases)
+            print(f'FAILED: {result.test}' if line in result.output else line)
     return 1 if counts['FAILED'] or unfinished else 0
 
 

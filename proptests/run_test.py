@@ -50,6 +50,9 @@ class Runner(unittest.TestCase):
     def test_the_printed_command_builds_the_same_folder(self):
         self.assertRegex(self.output('--folder', 'engine', 'Bad.Fails', status=1), r'Repeat: .* engine Bad\.Fails\n')
 
+    def test_the_printed_command_builds_the_same_mutant(self):
+        self.assertRegex(self.output('--mutant', 'stale', 'Bad.Fails', status=1), r'Repeat: .* --mutant stale Bad')
+
     def test_a_skip_shows_its_reason(self):
         self.assertRegex(self.output('Skips'), '(?s)needs Redis.*0 passed, 0 failed, 1 skipped')
 

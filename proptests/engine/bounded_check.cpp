@@ -5,6 +5,7 @@
 // peer then grants two frames and two credits at a time until everything has arrived. The oracle is
 // the peer's own count of frames. SLUICE_CHECK_DEPTH overrides the depth.
 #include "support/engine_peer.hpp"
+#include "support/property.hpp"
 
 #include <gtest/gtest.h>
 
@@ -200,8 +201,11 @@ public:
         for (auto rest = bytes_view{buffer_}.first(size); !rest.empty();) {
             auto const is_header = rest[0] == std::byte{'A'};
             auto const length = is_header ? frame_header_size : read_frame_header(rest.data()).size;
+            transcript::frames(0, rest.first(length));
+            is_checking_frame_ = true;
             if (!is_header)
                 check_frame(rest.subspan(frame_header_size, length - frame_header_size));
+            is_checking_frame_ = false;
             rest = rest.subspan(length);
         }
         poll();
@@ -241,6 +245,7 @@ public:
 
     void finish()
     {
+        transcript::step("the peer grants window and credit until everything has arrived");
         write_all();
         bodies_ready();
         for (int i = 0; (front(a) || front(b)) && fault.empty(); ++i) {
@@ -266,8 +271,11 @@ private:
     static sequence_number count_of(std::int64_t n) { return sequence_number{id_of(n).value()}; }
     void require(bool holds, char const* otherwise)
     {
-        if (!holds && fault.empty())
-            fault = otherwise;
+        if (holds || !fault.empty())
+            return;
+        fault = otherwise;
+        is_checking_frame_ ? transcript::blame_last_frame(fault)
+                           : transcript::blame_no_frame(fault);
     }
 
     message* front(std::size_t link)
@@ -303,6 +311,7 @@ private:
     }
     void receive(bytes_view in)
     {
+        transcript::frames(1, in);
         engine_.receive(in, {});
         poll();
     }
@@ -425,6 +434,7 @@ private:
     std::int64_t window_limit_ = 0;
     std::uint32_t received_ = 0;
     std::uint32_t accepted_ = 0;
+    bool is_checking_frame_ = false;
     bool ending_ = false;
     bool ended_ = false;
 };
@@ -463,29 +473,25 @@ constexpr action actions[] = {
     {"flood with flows", [](run& it) { it.flood_with_flows(); }},
 };
 
-/// @returns the fault and the sequence that led to it; empty if there is none
+/// @returns the fault; empty if there is none
 std::string check(std::uint32_t window, std::uint32_t credit, int length, std::size_t number,
                   action const* first)
 {
+    transcript::given("an engine (->) with senders a and b; next-outgoing-id ", first_id,
+                      ", window ", window, ", credit ", credit);
     run it{window, credit};
-    std::vector<char const*> names;
     if (first != nullptr) {
-        names.push_back(first->name);
+        transcript::step(first->name);
         first->apply(it);
     }
     for (int i = 0; i < length && it.fault.empty(); ++i, number /= std::size(actions)) {
         auto const& next = actions[number % std::size(actions)];
-        names.push_back(next.name);
+        transcript::step(next.name);
         next.apply(it);
     }
     if (it.fault.empty())
         it.finish();
-    if (it.fault.empty())
-        return {};
-    auto text =
-        it.fault + ": window " + std::to_string(window) + ", credit " + std::to_string(credit);
-    for (auto const* const name : names) text.append("; ").append(name);
-    return text;
+    return it.fault;
 }
 
 int depth()
@@ -505,8 +511,16 @@ void check_all(int length_max, action const* first = nullptr)
     std::size_t sequences = 1;
     for (int length = 0; length <= length_max; ++length, sequences *= std::size(actions))
         for (std::size_t number = 0; number < sequences; ++number)
-            for (std::uint32_t start = 0; start < 9; ++start)
-                ASSERT_EQ(check(start / 3, start % 3, length, number, first), "");
+            for (std::uint32_t start = 0; start < 9; ++start) {
+                auto const one_case = [&] {
+                    return check(start / 3, start % 3, length, number, first);
+                };
+                if (one_case().empty())
+                    continue;
+                transcript recorded;
+                FAIL() << recorded.text(one_case()) << repeat_line()
+                       << "\n        with SLUICE_CHECK_DEPTH=" << depth() << " in the environment";
+            }
 }
 
 TEST(BoundedCheck, FlowsAreExactAndPromptAndEverythingMakesProgress) { check_all(depth()); }
@@ -517,7 +531,9 @@ TEST(BoundedCheck, TheSameHoldsAfterAHugeWindowOrBody)
         {"window 2^32 - 1", [](run& it) { it.set_window(0xffff'ffff); }},
         {"b sends 16 KiB", [](run& it) { it.send(b, body::large, 16'384); }},
     };
-    for (auto const& first : firsts) check_all(depth() - 2, &first);
+    for (auto const& first : firsts)
+        if (!HasFailure())
+            check_all(depth() - 2, &first);
 }
 
 }  // namespace

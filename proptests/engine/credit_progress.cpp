@@ -1,6 +1,6 @@
 // However a consumer holds and settles deliveries, its peer has credit while the window has room.
 #include "support/engine_peer.hpp"
-#include "support/shares.hpp"
+#include "support/property.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
@@ -16,6 +16,7 @@ class credit_model {
 public:
     explicit credit_model(std::uint32_t window) : window_{window}, limit_{window}
     {
+        transcript::given("a receiver (->) with a credit window of ", window);
         peer_.open_session();
         peer_.open_receiver(test::link_named("R", window));
     }
@@ -27,6 +28,9 @@ public:
         auto t = test::engine_peer::first_frame(sent_++);
         t.settled = settled;
         t.aborted = aborted;
+        transcript::step("the peer sends");
+        if (transcript::is_recording())
+            transcript::frames(1, test::frame_of(t, "x"));
         peer_.send(t, "x");
     }
     void settle(std::size_t choice)
@@ -35,6 +39,7 @@ public:
         if (held.empty())
             return;
         auto const at = held.begin() + static_cast<std::ptrdiff_t>(choice % held.size());
+        transcript::step("settle delivery ", (*at)->id().value());
         RC_ASSERT(!(*at)->link().settle(**at));
         excluded_.erase(*at);
         held.erase(at);
@@ -44,6 +49,7 @@ public:
         if (peer_.deliveries.empty())
             return;
         auto* const d = peer_.deliveries[choice % peer_.deliveries.size()];
+        transcript::step("exclude delivery ", d->id().value(), " from the window");
         d->link().exclude_from_window(*d);
         excluded_.insert(d);
     }
@@ -51,13 +57,20 @@ public:
     bool read_flows_and_check()
     {
         auto const was_dry = sent_ == limit_;
+        auto const held = peer_.deliveries.size() - excluded_.size();
+        auto const exceeds_window = [&] { return held + (limit_ - sent_) > window_; };
+        auto const* const too_much = "the credit and the held deliveries exceed the window";
+        transcript::step("write everything");
         for (auto const& frame : peer_.frames()) {
+            transcript::frames(0, frame.octets);
             auto body = bytes_view{frame.octets}.subspan(frame_header_size);
             if (flow f; !decode(body, f) && f.link_credit)
                 limit_ = f.delivery_count->value() + *f.link_credit;
+            if (exceeds_window())
+                transcript::blame_last_frame(too_much);
         }
-        auto const held = peer_.deliveries.size() - excluded_.size();
-        RC_ASSERT(held + (limit_ - sent_) <= window_);
+        if (exceeds_window())
+            RC_FAIL(too_much);
         RC_ASSERT(limit_ > sent_ || held == window_);
         return was_dry && held < window_ && held > (window_ + 1) / 2;
     }
@@ -73,7 +86,7 @@ private:
 TEST(CreditProgress, ThePeerHasCreditWheneverTheWindowHasRoom)
 {
     shares met;
-    ASSERT_TRUE(rc::check([&] {
+    for_all(met, [&] {
         credit_model link{*rc::gen::resize(100, rc::gen::inRange(1U, 20U))};
         auto hard = false;
         for (auto const step :
@@ -89,9 +102,8 @@ TEST(CreditProgress, ThePeerHasCreditWheneverTheWindowHasRoom)
                 hard = link.read_flows_and_check() || hard;
         }
         link.read_flows_and_check();
-        met.one_case();
         met.met("no credit with more than half of the window held", hard);
-    }));
+    });
     met.expect_each(30);
 }
 

@@ -8,7 +8,6 @@ namespace {
 struct outcome_of_a_run {
     std::array<bytes, 2> octets;
     std::string log;
-    std::string objection;
     hard_cases met;
 };
 
@@ -19,7 +18,19 @@ outcome_of_a_run run(world_options options, std::vector<step> const& steps)
     it.open();
     it.run(steps);
     it.conclude();
-    return {it.octets, it.log, it.objection, it.books.met};
+    if (!it.objection.empty())
+        RC_FAIL(it.objection);
+    return {it.octets, it.log, it.books.met};
+}
+
+void expect_same_output(std::size_t side, bytes const& pieces, bytes const& whole)
+{
+    if (pieces == whole)
+        return;
+    auto const* const reason = "the output differs from that of the run with uncut input";
+    auto const offset = std::ranges::mismatch(pieces, whole).in1 - pieces.begin();
+    transcript::blame_frame_at(side, static_cast<std::uint64_t>(offset), reason);
+    RC_FAIL(reason);
 }
 
 TEST(Cutting, ChangesNeitherEventsNorOutput)
@@ -37,10 +48,9 @@ TEST(Cutting, ChangesNeitherEventsNorOutput)
             other.cut = cut;
             other.write_room = cut == cutting::one_by_one ? 512u : 1700u;
             auto const pieces = run(other, steps);
-            RC_ASSERT(pieces.objection == whole.objection);
+            for (std::size_t side : {0u, 1u})
+                expect_same_output(side, pieces.octets[side], whole.octets[side]);
             RC_ASSERT(pieces.log == whole.log);
-            RC_ASSERT(pieces.octets[0] == whole.octets[0]);
-            RC_ASSERT(pieces.octets[1] == whole.octets[1]);
         }
         met.met("wraps", whole.met.transfer_id_wrapped);
         met.met("meets a shut window", whole.met.window_shut);

@@ -67,6 +67,7 @@ private:
                 objection = "link " + name + " could send and waited for " + std::to_string(count)
                             + " frames of others";
         }
+        transcript::blame_last_frame(objection);
         waited_.erase(link);
         ready_.erase(link);  // whether it still can is not known before the next write
     }
@@ -92,6 +93,10 @@ TEST(Fairness, NoLinkWaitsForMoreThanAFrameOfEachOther)
         it.open();
         turns judge{it};
         for (auto const& s : *steps_of(w)) {
+            if (s.what == act::write_some || s.what == act::exchange)
+                transcript::step(s.what == act::write_some
+                                     ? "client: write once"
+                                     : "server: grant credit; client: write frame by frame");
             if (s.what == act::write_some)
                 judge.write();
             else if (s.what == act::exchange)
@@ -142,10 +147,15 @@ TEST(Fairness, NoSessionWaitsForMoreThanAFrameOfTheOther)
             if (s->attached() && s->credit() > 0 && s->queued() > 0)
                 ++could[session_of[s->name()]];
         std::vector<std::string> order;
+        auto const* const unfair = "three frames of one session in a row";
         it.books.on_transfer = [&](std::size_t side, std::string const& link) {
-            if (side == 0)
-                order.push_back(session_of[link]);
+            if (side != 0)
+                return;
+            order.push_back(session_of[link]);
+            if (order.size() >= 3 && std::count(order.end() - 3, order.end(), order.back()) == 3)
+                transcript::blame_last_frame(unfair);
         };
+        transcript::step("client: write everything");
         std::ignore = it.write(0, 1u << 17, true);
         met.met("has two sessions that could send", could.size() == 2);
         if (could.size() == 2) {
@@ -157,7 +167,7 @@ TEST(Fairness, NoSessionWaitsForMoreThanAFrameOfTheOther)
             for (std::ptrdiff_t i = 2; i < both; ++i) {
                 auto const at = static_cast<std::size_t>(i);
                 if (order[at] == order[at - 1] && order[at] == order[at - 2])
-                    RC_FAIL("three frames of one session in a row");
+                    RC_FAIL(unfair);
             }
         }
         it.conclude();

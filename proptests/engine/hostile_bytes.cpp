@@ -49,6 +49,7 @@ private:
     {
         if (objection.empty())
             objection = what;
+        transcript::blame_no_frame(objection);
     }
 
     void attach(e::session& s, int n)
@@ -150,6 +151,7 @@ std::array<bytes, 2> conversation()
     it.open();
     it.run(*steps_of(usual_weights() + weights{{1, act::attach}, {1, act::detach}}, 1.0));
     it.conclude();
+    transcript::restart();
     return it.octets;
 }
 
@@ -163,7 +165,12 @@ bytes mutated(bytes wire)
         auto const octet = static_cast<std::byte>(*rc::gen::inRange(0, 256));
         auto const piece = std::min<std::size_t>(wire.size() - at, *rc::gen::inRange(1u, 80u));
         auto const till = where + static_cast<std::ptrdiff_t>(piece);
-        switch (*rc::gen::inRange(0, 6)) {
+        auto const change = *rc::gen::inRange(0, 6);
+        constexpr std::array names{"insert a byte", "remove bytes", "repeat bytes",
+                                   "change a byte"};
+        transcript::step(names.at(static_cast<std::size_t>(std::min(change, 3))), " at offset ", at,
+                         " of a legal conversation");
+        switch (change) {
         case 0: wire.insert(where, octet); break;
         case 1: wire.erase(where, till); break;
         case 2: {
@@ -186,6 +193,8 @@ struct met_by {
 /// Feeds both sides to an engine's end and to an auditor, in pieces.
 met_by feed(std::array<bytes, 2> const& said, std::size_t to, std::size_t piece)
 {
+    transcript::step("an engine reads the frames marked ", to == 1 ? "->" : "<-", " in pieces of ",
+                     piece, " bytes");
     met_by out;
     test::heap_watch const heap;
     std::size_t most = 0;
@@ -198,6 +207,7 @@ met_by feed(std::array<bytes, 2> const& said, std::size_t to, std::size_t piece)
                 auto const n = std::min(piece, said[side].size() - at[side]);
                 auto const octets = bytes_view{said[side]}.subspan(at[side], n);
                 at[side] += n;
+                transcript::frames(side, octets);
                 auditor.feed(side == 0 ? audit::direction::from_client
                                        : audit::direction::from_server,
                              octets, {});

@@ -5,7 +5,7 @@
 // that moves windows and credit at will. A step is one command, one frame of the peer, or one pull
 // of the engine's output.
 #include "support/engine_pair.hpp"
-#include "support/shares.hpp"
+#include "support/property.hpp"
 #include "support/wire.hpp"
 
 #include <gtest/gtest.h>
@@ -46,7 +46,26 @@ struct step {
 
 std::ostream& operator<<(std::ostream& out, step const& s)
 {
-    return out << static_cast<int>(s.what) << ':' << s.n;
+    static constexpr char const* names[] = {"send",
+                                            "send presettled",
+                                            "send a streamed body",
+                                            "streamed bodies are ready",
+                                            "cancel a stream",
+                                            "request a session flow",
+                                            "request a link flow",
+                                            "add credit",
+                                            "drain",
+                                            "write once",
+                                            "write everything",
+                                            "the peer sets its window",
+                                            "the peer grants credit",
+                                            "the peer drains",
+                                            "the peer asks for an echo",
+                                            "the peer sends, if it has credit",
+                                            "the peer settles"};
+    static_assert(std::size(names) == static_cast<std::size_t>(act::count_));
+    out << names[static_cast<std::size_t>(s.what)];
+    return s.n == 0 ? out : out << " (variant " << s.n << ')';
 }
 
 /// The peer's books, kept from the bytes: [2.5.6] and rule W3 of the write queue.
@@ -97,8 +116,9 @@ struct strict_peer {
     {
         ++flows;
         if (f.next_outgoing_id != next_incoming_id && objection.empty())
-            objection = "flow says " + std::to_string(f.next_outgoing_id.value())
-                        + ", the wire has " + std::to_string(next_incoming_id.value());
+            objection = "the flow has next-outgoing-id "
+                        + std::to_string(f.next_outgoing_id.value()) + ", but "
+                        + std::to_string(next_incoming_id.value()) + " is due";
         asked.erase(session);  // any flow carries the session's fields
         if (f.handle)
             asked.erase(f.handle->value);
@@ -138,6 +158,8 @@ class rig {
 public:
     rig(std::uint32_t first_id, unsigned seed) : random_{seed | 1u}
     {
+        transcript::given("an engine (->) with two senders and a receiver; next-outgoing-id ",
+                          first_id);
         a_.context = this;
         peer.next_incoming_id = transfer_id{first_id};
         peer.window_edge = transfer_id{first_id} + 4u;
@@ -189,20 +211,24 @@ public:
     void run(std::vector<step> const& steps)
     {
         for (auto const& s : steps) {
+            transcript::step(s);
             apply(s);
             if (!peer.objection.empty())
                 return;
         }
-        // Everything that was asked for comes out at last.
+        transcript::step("the peer grants ample window and credit, and the engine writes");
         grant_window(500);
         for (auto h : {0u, 1u}) grant_credit(h, 500, false);
+        auto const* const never_came = "a flow that was asked for never came";
         for (int i = 0; i < 200; ++i) {
             for (auto& s : sources_) wake(*s);
             write(true);
+            if (i == 0)  // If a flow never comes, the further rounds explain nothing.
+                transcript::blame_no_frame(never_came);
             grant_window(500);
         }
         if (peer.impatience.empty() && !peer.asked.empty())
-            peer.impatience = "a flow that was asked for never came";
+            peer.impatience = never_came;
     }
 
     strict_peer peer;
@@ -235,10 +261,13 @@ private:
             if (peer.objection.empty())
                 peer.objection = "the engine ended the session or connection";
         }
+        transcript::blame_last_frame(peer.objection);
+        transcript::blame_last_frame(peer.impatience);
     }
 
     void give(bytes const& in)
     {
+        transcript::frames(1, in);
         RC_ASSERT(a_.receive(in, now_) == in.size());
         events();
     }
@@ -306,6 +335,7 @@ private:
         s.source.meanwhile = [this, n] {
             if (next_random() % 3 != 0)
                 return;
+            transcript::step("request a flow while a transfer frame is being written");
             if (n % 2 == 0)
                 ask(nullptr, strict_peer::session, true);
             else
@@ -461,7 +491,7 @@ template <class Judge>
 void for_any_interleaving(Judge judge)
 {
     shares met;
-    auto const ok = rc::check([&] {
+    for_all(met, [&] {
         auto const first = *rc::gen::weightedOneOf<std::uint32_t>(
             {{2, rc::gen::inRange(0xffff'fff0u, 0xffff'ffffu)},
              {1, rc::gen::arbitrary<std::uint32_t>()}});
@@ -477,7 +507,6 @@ void for_any_interleaving(Judge judge)
             rc::gen::inRange(0u, 1000u)));
         rig r{first, *rc::gen::arbitrary<unsigned>()};
         r.run(steps);
-        met.one_case();
         met.met("wraps", r.peer.wrapped);
         met.met("meets a shut window", r.window_was_shut);
         met.met("gets a flow in the middle of a frame", r.flow_in_mid_frame);
@@ -485,7 +514,6 @@ void for_any_interleaving(Judge judge)
         if (!objection.empty())
             RC_FAIL(objection);
     });
-    EXPECT_TRUE(ok);
     met.expect_each(10);
 }
 

@@ -1,7 +1,7 @@
 // Settlement against a model of ten lines: who settles when, for each settle mode of the sender and
 // of the receiver. [2.6.12, 2.8.2, 2.8.3]
 #include "support/engine_pair.hpp"
-#include "support/shares.hpp"
+#include "support/property.hpp"
 #include "support/wire.hpp"
 
 #include <rapidcheck/gtest.h>
@@ -28,6 +28,11 @@ struct rig {
     rig(sender_settle_mode snd, receiver_settle_mode rcv, bool automatic)
         : second{rcv == receiver_settle_mode::second}, auto_settle{automatic}, mode{snd}
     {
+        constexpr std::array modes{"unsettled", "settled", "mixed"};
+        transcript::given("a sender (->) in mode ", modes.at(static_cast<std::size_t>(snd)),
+                          automatic ? " with" : " without", " auto_settle, and a receiver in mode ",
+                          second ? "second" : "first");
+        from_receiver.side = 1;
         net.open_session({.policy = e::flow_policy::strict}, {.policy = e::flow_policy::strict});
         net.on_initiator = [this](e::event const& v) { return heard(v); };
         net.on_listener = [this](e::event const& v) { return arrived(v); };
@@ -88,6 +93,7 @@ struct rig {
     {
         static bytes const body(20, std::byte{1});
         auto const at = model.size();
+        transcript::step("send message ", at, settled ? " presettled" : "");
         auto* const d = *link->send(
             {.head = body},
             {.settled = settled, .notify_sent = true, .context = reinterpret_cast<void*>(at)});
@@ -104,6 +110,7 @@ struct rig {
         auto const at = chosen(in, n);
         if (!at || model[*at].settled_by_sender || model[*at].stated)
             return;
+        transcript::step("the receiver updates message ", *at);
         auto const state = encoded(delivery_state{received{}});
         RC_ASSERT(!r->update(*in[*at], {state}));
         ++expected_from_receiver;
@@ -116,6 +123,7 @@ struct rig {
         auto const at = chosen(in, n);
         if (!at || model[*at].stated)
             return;
+        transcript::step("the receiver settles message ", *at);
         auto const states = {encoded(delivery_state{accepted{}}),
                              encoded(delivery_state{rejected{}}),
                              encoded(delivery_state{released{}}),
@@ -147,6 +155,7 @@ struct rig {
         auto const at = chosen(out, n);
         if (!at)
             return;
+        transcript::step("the sender settles message ", *at);
         RC_ASSERT(!link->settle(*out[*at]));
         out.erase(*at);
         ++expected_from_sender;
@@ -173,6 +182,12 @@ struct rig {
         r->for_each_delivery([&](e::incoming_delivery&) { ++at_receiver; });
         RC_ASSERT(at_receiver == here);
         RC_ASSERT(in.size() == here);
+        if (sender_dispositions + receiver_dispositions
+            > expected_from_sender + expected_from_receiver) {
+            auto const* const reason = "a disposition that the settle modes do not call for";
+            transcript::blame_last_frame(reason);
+            RC_FAIL(reason);
+        }
         RC_ASSERT(sender_dispositions == expected_from_sender);
         RC_ASSERT(receiver_dispositions == expected_from_receiver);
     }
@@ -208,7 +223,7 @@ struct rig {
 TEST(SettleModes, AreWhatTheModelSays)
 {
     shares met;
-    auto const ok = rc::check([&] {
+    for_all(met, [&] {
         auto const snd = *rc::gen::element(sender_settle_mode::unsettled,
                                            sender_settle_mode::settled, sender_settle_mode::mixed);
         auto const rcv =
@@ -221,7 +236,6 @@ TEST(SettleModes, AreWhatTheModelSays)
             it.apply(static_cast<act>(what), n);
             it.check();
         }
-        met.one_case();
         met.met("sender unsettled", snd == sender_settle_mode::unsettled);
         met.met("sender settled", snd == sender_settle_mode::settled);
         met.met("sender mixed", snd == sender_settle_mode::mixed);
@@ -229,7 +243,6 @@ TEST(SettleModes, AreWhatTheModelSays)
         met.met("receiver second, its owner settles", it.second && !automatic);
         met.met("an outcome was stated", it.expected_from_receiver > 0);
     });
-    EXPECT_TRUE(ok);
     met.expect_each(10);
 }
 

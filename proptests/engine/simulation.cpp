@@ -1,6 +1,5 @@
 // Two ends with a user each over a network that is slow, cut, reset, silent in one direction or
-// read slowly, in virtual time. One seed decides everything: SLUICE_SEED=n replays a run, and
-// SLUICE_TRACE shows its frames.
+// read slowly, in virtual time. One seed decides everything: SLUICE_SEED=n replays a run.
 //
 // This is the depth of the engine; client_simulation.cpp does the same to whole clients.
 #include "support/steps.hpp"
@@ -30,6 +29,9 @@ public:
                .idle_timeout_ms = static_cast<std::uint32_t>(idle_timeout.count()),
                .faults = what_ == fault::reset || what_ == fault::silence}}
     {
+        constexpr std::array names{"no fault", "a reset", "one-way silence", "a slow reader"};
+        transcript::given("a network with ", names.at(static_cast<std::size_t>(what_)),
+                          " and a latency of ", latency_, " ms; SLUICE_SEED=", seed);
     }
 
     void run()
@@ -42,6 +44,7 @@ public:
             it_.apply({some_act(), next() % (1u << 20)});
         }
         // The users do what they can, nothing new happens, and the connection stays: heartbeats.
+        transcript::step("both: grant credit, read and settle until nothing moves");
         generous_ = true;
         auto transfers = it_.books.transfers;
         for (int quiet = 0; quiet < 800 && it_.objection.empty(); ++quiet) {
@@ -193,9 +196,10 @@ private:
 TEST(Simulation, EveryDeliveryEndsOnceAndEveryConnectionEndsWhateverTheNetworkDoes)
 {
     if (auto const* const fixed = std::getenv("SLUICE_SEED")) {
+        transcript recorded;
         simulation s{static_cast<unsigned>(std::strtoul(fixed, nullptr, 10))};
         s.run();
-        EXPECT_EQ(s.objection(), "");
+        EXPECT_EQ(s.objection(), "") << recorded.text(s.objection());
         return;
     }
     shares met;
@@ -209,7 +213,7 @@ TEST(Simulation, EveryDeliveryEndsOnceAndEveryConnectionEndsWhateverTheNetworkDo
         met.met("has a slow reader", s.what() == fault::slow_reader);
         met.met("loses deliveries", s.lost_something());
         if (!s.objection().empty())
-            RC_FAIL("SLUICE_SEED=" + std::to_string(seed) + ": " + s.objection());
+            RC_FAIL(s.objection());
     });
     met.expect_each(10);
 }

@@ -1,5 +1,6 @@
 // Explores every reachable state of the write queue, breadth first. See "Checks of the write
-// rules" in docs/internals/architecture.md.
+// rules" in proptests/README.md.
+#include "support/property.hpp"
 #include "write_queue_model.hpp"
 
 #include <gtest/gtest.h>
@@ -170,7 +171,7 @@ void explore(bounds within)
     exploration all{within};
     auto const violation = all.run();
     std::cout << all.states() << " states, " << all.steps() << " steps\n";
-    ASSERT_TRUE(violation.empty()) << violation;
+    ASSERT_TRUE(violation.empty()) << violation << '\n' << repeat_line();
     EXPECT_GT(all.states(), 1000u);
     // The queue asks when less than half of the window is left.
     EXPECT_EQ(all.asks_while_window_is_open(), within.window >= 4);

@@ -33,10 +33,14 @@ class wire_books {
 public:
     wire_books()
     {
-        for (std::size_t side : {0u, 1u})
+        for (std::size_t side : {0u, 1u}) {
+            readers_[side].side = side;
             readers_[side].on_frame = [this, side](auto channel, auto descriptor, auto body) {
                 on_frame(side, channel, descriptor, body);
+                transcript::blame_last_frame(objection);
+                transcript::blame_last_frame(late);
             };
+        }
     }
 
     std::string objection;  // to a number
@@ -176,8 +180,9 @@ private:
     {
         ++flows;
         if (f.next_outgoing_id != s.next_outgoing_id && objection.empty())
-            objection = "flow says " + std::to_string(f.next_outgoing_id.value())
-                        + ", the wire has " + std::to_string(s.next_outgoing_id.value());
+            objection = "the flow has next-outgoing-id "
+                        + std::to_string(f.next_outgoing_id.value()) + ", but "
+                        + std::to_string(s.next_outgoing_id.value()) + " is due";
         s.asked.erase("");  // any flow carries the session's fields
         if (f.handle)
             s.asked.erase(s.names[f.handle->value]);

@@ -17,9 +17,11 @@ public:
 
     /// Prints each share and expects at least `percent` of the cases. In a short run a share that
     /// only chance can have brought below it, three standard deviations at most, is taken for
-    /// enough.
+    /// enough. After a failure it does nothing, because shrinking has distorted the counts.
     void expect_each(unsigned percent) const
     {
+        if (testing::Test::HasFailure())
+            return;
         for (auto const& [what, count] : counts_) {
             auto const share =
                 cases_ == 0 ? 0.0

@@ -1,7 +1,7 @@
-// Sequences of steps with weights of a family's own, and the loop that runs it.
+// Sequences of steps with weights of a family's own.
 #pragma once
 
-#include "shares.hpp"
+#include "property.hpp"
 #include "world.hpp"
 
 #include <gtest/gtest.h>
@@ -49,16 +49,5 @@ inline std::uint32_t some_first_id()
 }
 
 inline unsigned some_tuning() { return *rc::gen::resize(100, rc::gen::inRange(0u, 1u << 20)); }
-
-/// Runs a case as often as RC_PARAMS says; `met` counts the hard cases.
-template <class Case>
-void for_all(shares& met, Case one)
-{
-    auto const ok = rc::check([&] {
-        one();
-        met.one_case();
-    });
-    EXPECT_TRUE(ok);
-}
 
 }  // namespace sluice::prop

@@ -2,6 +2,8 @@
 // the engine.
 #pragma once
 
+#include "transcript.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/frame.hpp>
 
@@ -14,6 +16,7 @@ namespace sluice::prop {
 class frame_reader {
 public:
     std::function<void(std::uint16_t, std::uint64_t, bytes_view)> on_frame;
+    std::size_t side = 0;  ///< of the writer, in the transcript
 
     void feed(bytes_view in)
     {
@@ -22,6 +25,7 @@ public:
         while (pending_.size() - at >= 8) {
             auto const* const p = pending_.data() + at;
             if (p[0] == std::byte{'A'} && p[1] == std::byte{'M'}) {
+                transcript::frames(side, {p, 8});
                 at += 8;
                 continue;
             }
@@ -29,6 +33,7 @@ public:
             if (pending_.size() - at < h.size)
                 break;
             bytes_view const body{p + 4u * h.data_offset, h.size - 4u * h.data_offset};
+            transcript::frames(side, {p, h.size});
             at += h.size;
             if (!body.empty())
                 on_frame(h.channel, peek_descriptor(body), body);

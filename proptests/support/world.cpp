@@ -1,33 +1,60 @@
 // The wire between two engines, and what has to be true in the end.
 #include "world.hpp"
 
-#include <cstdio>
-#include <cstdlib>
 #include <ostream>
-#include <sstream>
 
 namespace sluice::prop {
 
 std::ostream& operator<<(std::ostream& out, step const& s)
 {
-    static constexpr char const* names[] = {
-        "send",          "send_settled", "stream",      "body_ready", "cancel",
-        "sender_settle", "credit",       "window",      "drain",      "flow_link",
-        "flow",          "settle",       "update",      "read_body",  "write_some",
-        "write_all",     "deliver_some", "deliver_all", "exchange",   "begin",
-        "end",           "attach",       "detach",      "close",      "tune"};
-    return out << names[static_cast<std::size_t>(s.what)] << ':' << s.n;
+    static constexpr char const* names[] = {"send",
+                                            "send presettled",
+                                            "send a streamed body",
+                                            "streamed bodies are ready",
+                                            "cancel a send",
+                                            "settle as the sender",
+                                            "change the credit",
+                                            "set a credit window",
+                                            "drain",
+                                            "request a link flow",
+                                            "request a session flow",
+                                            "settle",
+                                            "update a delivery's state",
+                                            "read a body",
+                                            "write once",
+                                            "write everything",
+                                            "read some bytes",
+                                            "read everything",
+                                            "write and read everything",
+                                            "begin a session",
+                                            "end a session",
+                                            "attach",
+                                            "detach",
+                                            "close",
+                                            "change an option"};
+    static_assert(std::size(names) == static_cast<std::size_t>(act::count_));
+    auto const* const who = s.what == act::exchange ? "both" : s.n % 2 == 0 ? "client" : "server";
+    out << who << ": " << names[static_cast<std::size_t>(s.what)];
+    return s.n < 2 ? out : out << " (variant " << s.n / 2 << ')';
 }
 
 world::world(world_options o)
     : options{o}, buffer_(128 * 1024), random_{o.seed | 1u}, cut_random_{o.seed}
 {
-    tracing_ = std::getenv("SLUICE_TRACE") != nullptr;
+    transcript::restart();
+    transcript::given("a client (->) and a server (<-); first id ", o.first_id, ", sessions ",
+                      o.sessions, ", links each way ", o.links_each_way, ", frame size ",
+                      o.max_frame_size);
     for (std::size_t side : {0u, 1u}) ends[side] = std::make_unique<world_end>(*this, side);
 }
 
 void world::object(std::string what)
 {
+    // A wrong frame comes first, because it explains what the users see afterwards.
+    if (objection.empty())
+        objection = books.objection;
+    take_findings();
+    transcript::blame_no_frame(what);
     if (objection.empty())
         objection = std::move(what);
 }
@@ -61,8 +88,6 @@ bool world::write(std::size_t side, std::size_t room, bool all)
         bytes_view const out{buffer_.data(), n};
         audit(side, side, out);
         books.written(side, out);
-        if (tracing_)
-            traces_[side].feed(out, trace);
         pipes_[1 - side].insert(pipes_[1 - side].end(), out.begin(), out.end());
         if (options.keep_octets)
             octets[side].insert(octets[side].end(), out.begin(), out.end());
@@ -110,6 +135,7 @@ bool world::deliver(std::size_t to, std::size_t count)
 
 void world::apply(step const& s)
 {
+    transcript::step(s);
     auto const side = std::size_t{s.n & 1u};
     auto const n = s.n >> 1;
     switch (s.what) {
@@ -129,8 +155,6 @@ void world::apply(step const& s)
 void world::run(std::vector<step> const& steps)
 {
     for (auto const& s : steps) {
-        if (tracing_)
-            trace += static_cast<std::ostringstream>(std::ostringstream{} << s << '\n').str();
         apply(s);
         for (auto& end : ends)
             for (auto* x : end->senders)
@@ -169,6 +193,7 @@ std::size_t world::come_to_rest(std::size_t rounds_max)
 
 void world::conclude()
 {
+    transcript::step("both: grant credit, read and settle until nothing moves");
     auto rounds_max = std::size_t{60};
     for (auto const& [number, p] : parcels)
         rounds_max += 4 + p.size.value_or(8000) / (options.max_frame_size / 2);
@@ -176,6 +201,7 @@ void world::conclude()
     for (auto& [number, p] : parcels)
         if (p.ends == 0 && !ends[0]->closed)
             object("parcel " + std::to_string(number) + " on " + p.link + " is stuck");
+    transcript::step("client: close");
     std::ignore = ends[0]->engine.close();
     ends[0]->closing = true;
     come_to_rest(rounds_max);
@@ -184,18 +210,26 @@ void world::conclude()
 
 void world::collect_findings()
 {
-    for (std::size_t at : {0u, 1u}) {
-        auditors_[at].advance(now);
-        for (audit::finding f; auditors_[at].poll_finding(f);)
+    for (auto& auditor : auditors_) auditor.advance(now);
+    take_findings();
+}
+
+void world::take_findings()
+{
+    for (std::size_t at : {0u, 1u})
+        for (audit::finding f; objection.empty() && auditors_[at].poll_finding(f);)
             // Users here do not always wait, and a network that is silent is no peer's fault.
             if (f.rule != audit::rule::delivery_unfinished
-                && !(options.faults && f.rule == audit::rule::idle_time_out))
-                object("auditor at " + std::to_string(at) + ": " + f.text());
-    }
+                && !(options.faults && f.rule == audit::rule::idle_time_out)) {
+                objection = "auditor at " + std::to_string(at) + ": " + f.text();
+                transcript::blame_frame_at(static_cast<std::size_t>(f.direction), f.offset,
+                                           objection);
+            }
 }
 
 void world::transport_ends(std::size_t side)
 {
+    transcript::step(side == 0 ? "client" : "server", ": the transport ends");
     ends[side]->engine.transport_closed();
     ends[side]->poll();
 }
@@ -228,8 +262,6 @@ void world::judge()
         if (p.how == "aborted" && p.arrived > 0)
             object(name + " was aborted and arrived");
     }
-    if (tracing_ && !objection.empty())
-        std::printf("%s# %s\n\n", trace.c_str(), objection.c_str());
 }
 
 }  // namespace sluice::prop

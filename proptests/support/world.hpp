@@ -8,7 +8,6 @@
 #include "tuning.hpp"
 
 #include <sluice/audit/checker.hpp>
-#include <sluice/engine/frame_trace.hpp>
 
 #include <iosfwd>
 #include <vector>
@@ -155,7 +154,6 @@ public:
     std::map<std::uint32_t, std::unique_ptr<parcel_source>> sources;
     std::array<bytes, 2> octets;  // all that each side has written, if kept
     std::string log;              // events and frames in order, if kept
-    std::string trace;            // steps and frames in order, with SLUICE_TRACE in the environment
     e::time_point now{0};
 
     /// The delivery is a parcel whose octets are all there, not a stream.
@@ -180,12 +178,11 @@ public:
 private:
     friend class world_end;
     bool exchange_once();
+    void take_findings();
 
     std::array<bytes, 2> pipes_;  // towards side i
     std::array<std::size_t, 2> taken_{};
     std::array<audit::checker, 2> auditors_;
-    std::array<e::frame_trace, 2> traces_{e::frame_trace{"-> "}, e::frame_trace{"<- "}};
-    bool tracing_ = false;
     std::vector<std::byte> buffer_;
     unsigned random_;
     unsigned cut_random_;

@@ -50,11 +50,8 @@ class Workshop:
         # Objects are found again in other copies, and in the next run.
         self.environment = dict(os.environ, CCACHE_BASEDIR=str(self.tree), CCACHE_NOHASHDIR='1')
 
-    def prepare(self, mutated, interop=False):
-        """Makes the copy like the sources are now; touches only what differs, and configures.
-
-        The files named in `mutated` are compiled each by itself, for they are compiled again and again.
-        """
+    def copy_sources(self) -> None:
+        """Updates the copy, and touches only the files that differ."""
         self.tree.mkdir(parents=True, exist_ok=True)
         try:  # Held until the process ends. Two runs would see each other's mutants.
             fcntl.flock(os.open(self.tree, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -78,6 +75,13 @@ class Workshop:
             for path in [p for p in (self.tree / name).rglob('*') if p.is_file()]:
                 if path.relative_to(self.tree) not in wanted:
                     path.unlink()
+
+    def prepare(self, mutated, interop=False):
+        """Updates and configures the copy.
+
+        The files named in `mutated` are compiled each by itself, for they are compiled again and again.
+        """
+        self.copy_sources()
         alone = self.tree / 'mutated.cmake'
         # A mutant in one of the client's headers recompiles that whole layer.
         alone.write_text('cmake_language(DEFER CALL target_compile_options sluice_client PRIVATE -O0 -g0)\n' + ''.join(
