@@ -1,4 +1,4 @@
-# The program of `./dev demo`, and the relay through which it and the tests watch or break a connection.
+# The programs of `./dev demo`, and the relay through which they and the tests watch or break a connection.
 include_guard(GLOBAL)
 include(SluiceLayer)
 
@@ -8,16 +8,18 @@ target_compile_features(sluice_relay PUBLIC cxx_std_20)
 set_target_properties(sluice_relay PROPERTIES CXX_EXTENSIONS OFF)
 sluice_set_warnings(sluice_relay)
 
-# With SLUICE_INTEROP it is one of the programs of interop/flow.
+# With SLUICE_INTEROP they are among the programs of interop/flow.
 if((SLUICE_DEMO OR SLUICE_TOOLS) AND NOT SLUICE_INTEROP AND NOT WIN32)
     sluice_need(fmt SLUICE_DEMO libfmt-dev)
     sluice_need(CLI11 SLUICE_DEMO libcli11-dev)
-    add_executable(interop_reproducer EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/interop/flow/reproducer.cpp)
-    target_include_directories(interop_reproducer PRIVATE ${PROJECT_SOURCE_DIR}/tests)
-    target_link_libraries(interop_reproducer PRIVATE sluice_node sluice_relay fmt::fmt CLI11::CLI11)
-    set_target_properties(interop_reproducer PROPERTIES
-        CXX_EXTENSIONS OFF
-        OUTPUT_NAME reproducer
-        RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/interop)
-    sluice_set_warnings(interop_reproducer)
+    foreach(name IN ITEMS reproducer tap)
+        add_executable(interop_${name} EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/interop/flow/${name}.cpp)
+        target_include_directories(interop_${name} PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+        target_link_libraries(interop_${name} PRIVATE sluice_node sluice_relay fmt::fmt CLI11::CLI11)
+        set_target_properties(interop_${name} PROPERTIES
+            CXX_EXTENSIONS OFF
+            OUTPUT_NAME ${name}
+            RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/interop)
+        sluice_set_warnings(interop_${name})
+    endforeach()
 endif()

@@ -1,5 +1,7 @@
 # sluice::azure against a stand-in for the service, and compared with Microsoft's Python SDK.
 sluice_add_interop_programs(azure/azure_client.cpp azure/azure_locks.cpp)
+# ./dev soak also runs azure.locks under the thread sanitizer.
+target_sources(interop_azure_locks PRIVATE ${PROJECT_SOURCE_DIR}/tests/support/tsan_suppressions.cpp)
 set(run python3 -B ${PROJECT_SOURCE_DIR}/interop/azure/run.py)
 sluice_add_interop_test(azure.sdk TIMEOUT 600
     COMMAND ${run} sdk {program:azure_client} ${PROJECT_BINARY_DIR}/azure-sdk)

@@ -32,6 +32,10 @@ sluice_add_interop_test(reproducer.mixed BROKER broker-j
     COMMAND ${reproducer} --body mixed --grant-by-hand --extra-flows 2000 --senders 3 --receivers 3
         --runs 1 --seconds 1 --min-transfers 20000 --min-flows 2000 --expect-wrap --expect-deferred)
 
+# `./dev demo race`, and its failure if either client does not behave as the demo says.
+sluice_add_interop_test(demo.race BROKER broker-j TIMEOUT 400
+    COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/flow/show_race_test.py {port} {program:tap} {program:reproducer})
+
 # Ctrl-C, as in `./dev demo`: it ends with its table, and nothing is left behind.
 sluice_add_interop_test(interrupt
     COMMAND python3 ${PROJECT_SOURCE_DIR}/interop/flow/interrupt.py {program:reproducer})

@@ -28,7 +28,8 @@ PERFORMATIVES = ('begin', 'attach', 'flow', 'transfer', 'disposition', 'detach',
 
 
 class Client:
-    def __init__(self, port: int, racing: bool) -> None:
+    def __init__(self, port: int, racing: bool, address: str = 'race') -> None:
+        self.address = address
         self.racing = racing
         self.peer = Peer(port)
         self.socket_lock = threading.Lock()
@@ -41,11 +42,16 @@ class Client:
         self.writing = self.drain = self.echo = self.closed = False
         self.next_incoming_id = self.delivery_count = self.received = 0
         self.handles: dict[int, int] = {}  # ours, by the peer's
+        self.error = ''  # the first that the peer sent
 
     def write(self, performative: str, **fields: Any) -> None:
         frame = self.peer.frame(performative, **fields)
         with self.socket_lock:
             self.peer.raw(frame)
+            self.on_written(performative, fields)
+
+    def on_written(self, performative: str, fields: dict[str, Any]) -> None:
+        """Lets a subclass see the frames in their order on the wire."""
 
     def write_flow(self, **link: Any) -> None:
         self.write('flow', next_incoming_id=uint(self.next_incoming_id), incoming_window=uint(WINDOW),
@@ -153,11 +159,12 @@ class Client:
         self.write('open', container_id='racing-client')
         self.write('begin', next_outgoing_id=uint(0), incoming_window=uint(WINDOW), outgoing_window=uint(2**31 - 1))
         self.write('attach', name='out', handle=uint(SENDER), role=False, source=Described(SOURCE, []),
-                   target=Described(TARGET, ['race']), initial_delivery_count=uint(0))
-        self.write('attach', name='in', handle=uint(RECEIVER), role=True, source=Described(SOURCE, ['race']),
+                   target=Described(TARGET, [self.address]), initial_delivery_count=uint(0))
+        self.write('attach', name='in', handle=uint(RECEIVER), role=True, source=Described(SOURCE, [self.address]),
                    target=Described(TARGET, []))
         threading.Thread(target=self.keep_sending, args=[seconds], daemon=True).start()
         while frame := self.peer.wait(*PERFORMATIVES, seconds=SILENCE_SECONDS_MAX):
+            self.error = self.error or frame.error_text() or ''
             with self.lock:
                 if not self.closed:
                     self.on_frame(frame)
