@@ -9,6 +9,7 @@
 #include <cmath>
 #include <deque>
 #include <limits>
+#include <optional>
 #include <random>
 
 namespace sluice::prop::prefetch_test {
@@ -20,7 +21,11 @@ struct conditions {
     double job = 0;       ///< the application's time for a message
     double interval = 0;  ///< between messages that enter the queue; 0 for a backlog
     std::size_t size = 100;
-    double jitter = 0;  ///< the share by which round trips, jobs and intervals vary
+    double jitter = 0;  ///< the share by which round trips, jobs, intervals and syncs vary
+    double sync = 0;    ///< the sender pauses for this long at each flow
+    /// As Broker-J: it pauses only if outcomes wait for its store, but also after each read.
+    bool syncs_outcomes = false;
+    std::uint64_t burst = 1;  ///< messages that enter the queue together
 
     double need() const { return round_trip / std::max(job, interval); }
 };
@@ -44,6 +49,9 @@ public:
         observe();
     }
 
+    /// With a fixed prefetch, which is renewed when half of it is used.
+    line(std::uint32_t prefetch, conditions first) : now_is_{first}, fixed_{prefetch} { observe(); }
+
     /// Runs until the application has taken `messages`, and for at least `trips` round trips.
     result run(conditions next, std::uint64_t messages, double trips)
     {
@@ -63,9 +71,9 @@ public:
 
 private:
     static constexpr double never = std::numeric_limits<double>::infinity();
-    struct grant {
+    struct frame {
         double arrives;
-        std::uint64_t limit;
+        std::optional<std::uint64_t> limit;  ///< of a flow; an outcome has none
     };
 
     static std::chrono::microseconds micro(double time)
@@ -81,21 +89,21 @@ private:
     void step()
     {
         auto const may_send = sent_ < sender_limit_;
-        auto const flow_at = grants_.empty() ? never : grants_.front().arrives;
-        auto const send_at = may_send ? std::max(now_, next_produced_) : never;
+        auto const read_at =
+            frames_.empty() ? never : std::max(frames_.front().arrives, synced_at_);
+        auto const send_at = may_send ? std::max({now_, next_produced_, synced_at_}) : never;
         auto const arrive_at = in_flight_.empty() ? never : in_flight_.front().first;
         auto const done_at = busy_ ? done_at_ : never;
-        now_ = std::min({flow_at, send_at, arrive_at, done_at});
+        now_ = std::min({read_at, send_at, arrive_at, done_at});
         if (now_ == never)
             throw std::logic_error{"stalled: nothing is in flight and nobody works"};
-        if (now_ == flow_at) {
-            sender_limit_ = grants_.front().limit;
-            grants_.pop_front();
-        } else if (now_ == send_at) {
-            ++sent_;
-            next_produced_ += varied(now_is_.interval);
+        if (now_ == send_at) {
+            if (++sent_ % now_is_.burst == 0)
+                next_produced_ += varied(now_is_.interval);
             auto const behind = in_flight_.empty() ? 0 : in_flight_.back().first;
             in_flight_.emplace_back(std::max(behind, now_ + now_is_.round_trip / 2), now_is_.size);
+        } else if (now_ == read_at) {
+            read_frames();
         } else if (now_ == arrive_at) {
             ++state_.arrived;
             state_.arrived_bytes += in_flight_.front().second;
@@ -105,8 +113,40 @@ private:
             observe();
         } else {
             busy_ = false;
+            if (now_is_.syncs_outcomes)
+                write_frame(std::nullopt);
             observe();
         }
+    }
+
+    /// The sender transmits nothing until it has handled all the frames of one read.
+    void read_frames()
+    {
+        auto syncs = 0;
+        auto has_outcomes = false;
+        for (; !frames_.empty() && frames_.front().arrives <= now_; frames_.pop_front()) {
+            auto const limit = frames_.front().limit;
+            syncs += limit && (has_outcomes || !now_is_.syncs_outcomes) ? 1 : 0;
+            has_outcomes = !limit;
+            sender_limit_ = limit.value_or(sender_limit_);
+        }
+        if (now_is_.sync > 0)
+            synced_at_ = now_ + (syncs + (has_outcomes ? 1 : 0)) * varied(now_is_.sync);
+    }
+
+    void write_frame(std::optional<std::uint64_t> limit)
+    {
+        auto const behind = frames_.empty() ? 0 : frames_.back().arrives;
+        frames_.push_back({std::max(behind, now_ + varied(now_is_.round_trip / 2)), limit});
+    }
+
+    std::optional<std::uint32_t> credit_due()
+    {
+        if (fixed_ == 0)
+            return controller.update(state_);
+        if (state_.credit + state_.queued > fixed_ / 2)
+            return std::nullopt;
+        return fixed_ - state_.queued;
     }
 
     void observe()
@@ -124,11 +164,10 @@ private:
         state_.credit = static_cast<std::uint32_t>(limit_ - std::min(limit_, state_.arrived));
         state_.waiting = !busy_;
         auto const before = controller.window();
-        if (auto const credit = controller.update(state_)) {
+        if (auto const credit = credit_due()) {
             limit_ = state_.arrived + *credit;
             state_.credit = *credit;
-            auto const behind = grants_.empty() ? 0 : grants_.back().arrives;
-            grants_.push_back({std::max(behind, now_ + varied(now_is_.round_trip / 2)), limit_});
+            write_frame(limit_);
         }
         seen_.resizes += controller.window() == before ? 0 : 1;
         seen_.window_min = std::min(seen_.window_min, controller.window());
@@ -138,9 +177,11 @@ private:
     }
 
     conditions now_is_;
+    std::uint32_t fixed_ = 0;
     std::minstd_rand random_{1};
     double now_ = 0;
-    std::deque<grant> grants_;
+    std::deque<frame> frames_;
+    double synced_at_ = 0;
     std::uint64_t sender_limit_ = 0;
     std::uint64_t sent_ = 0;
     double next_produced_ = 0;
@@ -203,10 +244,50 @@ RC_GTEST_PROP(Prefetch, FollowsAChangeOfTheRoundTripOrTheApplication, ())
     RC_CLASSIFY(after.round_trip > 3 * before.round_trip, "a much longer round trip");
 }
 
+/// The rate on a backlog over that with a fixed prefetch of 100, after the first 1,000 messages.
+double against_fixed_prefetch(conditions const& given, double attach_factor = 1)
+{
+    auto const steady = [&](line it) {
+        it.run(given, 1'000, 0);
+        return it.run(given, 3'000, 0).share_of_ideal;
+    };
+    return steady(line{given, {}, attach_factor}) / steady(line{100, given});
+}
+
+RC_GTEST_PROP(Prefetch, KeepsUpWithAFixedPrefetchWhenTheSenderPausesAtEachFlow, ())
+{
+    conditions const given{.round_trip = between(50, 5'000),
+                           .job = between(1, 10'000),
+                           .jitter = between(0.01, 0.5),
+                           .sync = between(50, 10'050) - 50,
+                           .syncs_outcomes = *rc::gen::element(false, true)};
+    auto const share = against_fixed_prefetch(given, between(1, 20));
+    RC_ASSERT(share >= 0.8);
+    RC_CLASSIFY(share < 0.95, "slower");
+    RC_CLASSIFY(given.sync > given.round_trip + given.job, "the sync takes most of the time");
+}
+
+TEST(Prefetch, LeavesAWindowOfOneWhenTheBrokerHasANetworkDisk)
+{
+    for (auto const job : {100.0, 1'000.0})
+        EXPECT_GE(against_fixed_prefetch(
+                      {.round_trip = 150, .job = job, .sync = 2'000, .syncs_outcomes = true}),
+                  0.9)
+            << job;
+}
+
 TEST(Prefetch, LeavesSlowJobsInTheQueue)
 {
     conditions const given{.round_trip = 1'000, .job = 200'000};
     EXPECT_EQ(line{given}.run(given, 100, 0).outstanding_max, 1u);
+}
+
+TEST(Prefetch, LeavesBurstsOfSlowJobsInTheQueue)
+{
+    for (auto const burst : {2u, 5u, 40u}) {
+        conditions const given{.round_trip = 1'000, .job = 50'000, .interval = 1e7, .burst = burst};
+        EXPECT_EQ(line{given}.run(given, 500, 0).outstanding_max, 1u) << burst;
+    }
 }
 
 TEST(Prefetch, DoesNotTakeTheRestOfAPartialMessageForARoundTrip)

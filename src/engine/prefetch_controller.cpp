@@ -14,6 +14,10 @@ constexpr double share_to_grow = 0.6;
 constexpr double share_aimed_at = 0.45;
 constexpr double share_to_shrink = 0.25;
 constexpr double share_to_shrink_if_starved = 0.1;
+/// Credit is renewed in the largest steps that leave the need covered, because a flow can be
+/// expensive: Broker-J syncs its store at each one.
+constexpr double share_to_renew = 0.375;
+static_assert(share_to_renew + share_to_grow <= 1);
 /// The window grows to at most this multiple of the measured need.
 constexpr double growth_max = 8;
 /// A smaller window grows only at the end of a period, because so few jobs say little.
@@ -27,6 +31,8 @@ constexpr double sample_weight = 0.25;
 constexpr double sample_excess_max = 1.5;
 
 constexpr double trial_growth = 4;
+/// A trial takes messages from competing receivers, which matters more if jobs are longer.
+constexpr std::chrono::microseconds quick_job_max{20'000};
 constexpr std::uint64_t trial_messages_min = 32;
 constexpr double trial_trips_min = 4;
 constexpr unsigned trial_patience_max = 256;
@@ -35,6 +41,9 @@ double as_number(std::chrono::microseconds time) noexcept
 {
     return static_cast<double>(time.count());
 }
+
+/// Whether the application waited for a noticeable part of a period.
+bool is_starved(auto const& period) noexcept { return period.idle * 10 > period.length; }
 
 }  // namespace
 
@@ -149,7 +158,7 @@ void prefetch_controller::on_sample(double trip, bool sender_was_ahead) noexcept
 
 void prefetch_controller::on_period(period const& p) noexcept
 {
-    starved_ = p.idle * 10 > p.length;
+    starved_ = is_starved(p);
     if (std::exchange(settling_, false) || trip_ == 0)
         return;
     if (trial_)
@@ -176,6 +185,7 @@ void prefetch_controller::on_period(period const& p) noexcept
 bool prefetch_controller::extend_evidence(period const& p) noexcept
 {
     evidence_.length += p.length;
+    evidence_.idle += p.idle;
     evidence_.taken += p.taken;
     auto const patience = trial_ ? 1 : trial_patience_;
     return evidence_.taken >= trial_messages_min * patience
@@ -183,18 +193,25 @@ bool prefetch_controller::extend_evidence(period const& p) noexcept
                   >= trial_trips_min * patience * (trial_ ? trial_->trip : raw_trip_);
 }
 
-/// Either the network has become slower or the queue is nearly empty.
+/// If the application waits and the window does not grow, either the network or the sender has
+/// become slower, or the queue is nearly empty.
 void prefetch_controller::consider_trial(period const& p) noexcept
 {
-    auto const idle_for_credit = starved_ && raw_trip_ > trip_ * sample_excess_max;
-    if (!idle_for_credit)
+    auto const is_enough = extend_evidence(p);
+    auto const is_quick = (p.length - p.idle) * workers_ < quick_job_max * p.taken;
+    // Quick jobs that arrive together leave single periods busy.
+    if (!is_starved(is_quick ? evidence_ : p)) {
         evidence_ = {};
-    if (!idle_for_credit || !extend_evidence(p))
         return;
-    trial const begun{.window_before = window_, .trip = raw_trip_, .before = evidence_};
-    resize(std::max(1.0, static_cast<double>(window_)) * trial_growth);
-    trial_ = begun;
-    evidence_ = {};
+    }
+    if (!is_enough || !starved_)
+        return;
+    auto const before = std::exchange(evidence_, {});
+    if (settling_)
+        return;
+    trial_ = trial{.window_before = window_, .trip = raw_trip_, .before = before};
+    // A window of 4 still needs a flow for every other message.
+    resize(std::max(is_quick ? 2u : 1u, window_) * trial_growth);
 }
 
 void prefetch_controller::judge_trial(period const& p) noexcept
@@ -207,10 +224,11 @@ void prefetch_controller::judge_trial(period const& p) noexcept
     // A rate that was measured over few messages is uncertain.
     auto const count = static_cast<double>(std::min(evidence_.taken, trial_->before.taken));
     auto const gain_min = 1 + std::max(0.05, 4 / std::sqrt(count));
+    auto const helped = !is_starved(evidence_) || rate(evidence_) > rate(trial_->before) * gain_min;
     // With an empty queue, a larger window takes correspondingly longer to use up.
-    auto const same_trip = raw_trip_ < trial_->trip * trial_growth / 2;
-    if (rate(evidence_) > rate(trial_->before) * gain_min
-        && (same_trip || count >= 8 * trial_messages_min)) {
+    auto const growth = std::max(trial_growth, 1.0 * window_ / std::max(1u, trial_->window_before));
+    auto const same_trip = raw_trip_ < trial_->trip * growth / 2;
+    if (helped && (same_trip || count >= 8 * trial_messages_min)) {
         trip_ = std::max(trip_, std::min(trial_->trip, raw_trip_));
         trial_patience_ = 1;
     } else {
@@ -231,7 +249,6 @@ void prefetch_controller::resize(double wanted) noexcept
     window_ = next;
 }
 
-/// Credit is renewed in steps of an eighth of the window, so that it stays nearly full.
 std::optional<std::uint32_t> prefetch_controller::credit_due(prefetch_observation const& o) noexcept
 {
     auto const bytes_max = static_cast<double>(limits_.bytes_max);
@@ -249,7 +266,7 @@ std::optional<std::uint32_t> prefetch_controller::credit_due(prefetch_observatio
         probe_.reset();
         return wanted;
     }
-    auto const step = std::max(1u, std::min(window_, wanted + o.queued) / 8);
+    auto const step = std::round(std::min(window_, wanted + o.queued) * share_to_renew);
     if (wanted <= o.credit || (wanted - o.credit < step && o.credit + o.queued > 0))
         return std::nullopt;
     if (!probe_)
