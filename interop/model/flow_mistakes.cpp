@@ -1,5 +1,8 @@
 // The mistakes in flow control that each broker is known for cost no message and no session.
 #include "broker.hpp"
+#include "support/stalling_line.hpp"
+
+#include <boost/asio/use_future.hpp>
 
 #include <algorithm>
 #include <mutex>
@@ -90,6 +93,35 @@ TEST_F(BrokerJFlow, AnOverrunEndsOnlyAStrictSession)
                 testing::HasSubstr("window-violation"));
     auto const tolerant = connection.begin({.incoming_window = 3});
     EXPECT_EQ(real_rabbitmq::accept_text(tolerant.open_receiver(queue)).size(), 100'000u);
+}
+
+TEST_F(BrokerJFlow, AcceptsPrecedeAnEndThatTimesOutBehindAFullSocket)
+{
+    fill(3, 10);
+    stalling_line line{broker_port(), relay::origin::client};
+    auto const connection = container.connect(
+        url_at(line.port()), {.sasl = client::sasl_choice::plain, .unsent_max = 0});
+    auto const bulk = connection.open_sender(peer.make_queue());
+    bulk.send("first").or_throw();
+    client::session_options options;
+    options.timeout = 3s;
+    auto const session = connection.begin(options);
+    client::receiver_options patient;
+    patient.timeout = 60s;
+    auto const from = session.open_receiver(queue, patient);
+    std::vector const jobs{from.receive(60s), from.receive(60s), from.receive(60s)};
+
+    line.set_stalled(true);
+    auto sent = bulk.async_send(std::string(12'000'000, 'x'), boost::asio::use_future);
+    ASSERT_EQ(sent.wait_for(1s), std::future_status::timeout);
+    for (auto const& job : jobs) job.accept();
+    EXPECT_THROW(session.end(), boost::system::system_error);
+    line.set_stalled(false);
+    sent.get().or_throw();
+    connection.close();
+
+    fill(1, 20);
+    EXPECT_EQ(real_rabbitmq::accept_text(connect().open_receiver(queue)).size(), 20u);
 }
 
 TEST_F(BrokerJFlow, PresettledAndUnsettledSendsShareALink)
