@@ -58,6 +58,16 @@ struct AnyBrokerFlow : testing::Test {
         }
         return sizes;
     }
+    /// Destroys a stream of which the broker has a part.
+    static void abandon_stream(client::session const& on, client::sender const& to,
+                               client::send_options const& options = {})
+    {
+        auto const written = on.counters().transfers_written;
+        auto const stream = to.stream(options);
+        stream.write_data(bytes(300'000, std::byte{'x'}));
+        EXPECT_TRUE(eventually([&] { return on.counters().transfers_written >= written + 2; }));
+        std::this_thread::sleep_for(50ms);
+    }
     void TearDown() override
     {
         std::lock_guard const lock{mutex};
@@ -190,6 +200,60 @@ TEST_F(AnyBrokerFlow, NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable)
     auto const from = session.open_receiver(queue);
     EXPECT_EQ(real_rabbitmq::accept_text(from), "small");
     EXPECT_EQ(real_rabbitmq::accept_text(from), "small");
+}
+
+TEST_F(ProtonJFlow, ALargeMessageCanFollowAnAbortedStreamAtOnce)
+{
+    auto const session = connect().begin();
+    auto const to = session.open_sender(queue);
+    auto const from = session.open_receiver(queue);
+    auto const notices = to.detached();
+    for (std::size_t size = 300'000; size < 300'010; ++size) {
+        abandon_stream(session, to);
+        to.send(std::string(size, 'y')).or_throw();
+        ASSERT_EQ(real_rabbitmq::accept_text(from).size(), size);
+    }
+    if (peer.is("artemis"))
+        EXPECT_FALSE(notices.next(100ms));
+    else
+        EXPECT_TRUE(notices.next(60s).value().comes_back);
+}
+
+TEST_F(ProtonJFlow, ATransactionOutlastsAnAbortedStream)
+{
+    if (!peer.is("artemis"))
+        GTEST_SKIP() << "only on Artemis is the detach for an abort hidden";
+    auto const session = connect().begin();
+    auto const to = session.open_sender(queue);
+    auto const from = session.open_receiver(queue);
+    for (auto const sends_more : {false, true}) {
+        auto const work = session.begin_transaction();
+        to.send("before", work.posting()).or_throw();
+        abandon_stream(session, to, work.posting());
+        if (sends_more)
+            to.async_send("after", work.posting(),
+                          [](client::error_code, client::outcome const&) {});
+        work.commit();
+        EXPECT_EQ(real_rabbitmq::accept_text(from), "before");
+    }
+    EXPECT_EQ(real_rabbitmq::accept_text(from), "after");
+}
+
+TEST_F(ProtonJFlow, ADynamicTargetOutlastsAnAbortedStream)
+{
+    if (!peer.is("artemis"))
+        GTEST_SKIP() << "only on Artemis is the detach for an abort hidden";
+    auto const session = connect().begin();
+    client::sender_options options;
+    options.target.dynamic = true;
+    options.target.capabilities = {"temporary-queue"};
+    auto const to = session.open_sender("", options);
+    auto const address = to.address();
+    to.send("before").or_throw();
+    abandon_stream(session, to);
+    to.send("after").or_throw();
+    ASSERT_EQ(to.address(), address);
+    EXPECT_EQ(real_rabbitmq::accept_text(session.open_receiver(address)), "before");
 }
 
 TEST_F(ProtonJFlow, ADrainThroughASmallWindowBringsTheWholeMessage)

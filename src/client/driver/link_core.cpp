@@ -3,6 +3,7 @@
 
 #include "client/driver/blame.hpp"
 #include "client/driver/management_link.hpp"
+#include "client/state/abort_rules.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 
@@ -256,7 +257,10 @@ void link_core::tell_attached()
 
 void link_core::tell_detached(detach_notice what)
 {
-    detaches_.publish(what);
+    auto const is_for_abort = what.comes_back && kind_.side == role::sender && what.why
+                              && what.why->code == error::delivery_aborted;
+    if (!is_for_abort || !hides_detach_for_abort(core().remote()))
+        detaches_.publish(what);
     if (auto* const o = core().observed(); o && comes_back())
         o->tell(observed_detach{facts(), std::move(what)});
 }

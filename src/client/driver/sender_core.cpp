@@ -4,6 +4,7 @@
 #include "client/driver/stream_core.hpp"
 #include "client/driver/transaction_core.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "client/state/abort_rules.hpp"
 #include "client/state/leading_header.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
@@ -375,7 +376,8 @@ engine::link_options sender_core::to_engine()
         source.outcomes = {"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list",
                            "amqp:modified:list"};
     auto o = engine_options(options_, source);
-    set_sender_switches(o, core().profile(), may_come_back());
+    set_sender_switches(o, core().profile(),
+                        may_come_back() && may_detach_for_abort(options_.target, core().remote()));
     if (tells_unsettled())
         o.unsettled = unsettled_map(o.incomplete_unsettled);
     return o;

@@ -285,13 +285,15 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(mishandles_aborted),
-        .peers = rabbitmq | classic,
+        .peers = rabbitmq | classic | artemis,
         .behaviour = "RabbitMQ [delivers an aborted "
-                     "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), and Classic "
-                     "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort).",
+                     "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), Classic "
+                     "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort), and "
+                     "Artemis stops answering if a large message closely follows an aborted one.",
         .remedy = "Waits for the outcomes of earlier sends, detaches instead of aborting, and "
                   "attaches again, also without `reconnect`. `detached()` reports this with "
-                  "`comes_back`, and the auditor as `delivery-unfinished`.",
+                  "`comes_back`, and the auditor as `delivery-unfinished`. On Artemis, "
+                  "`detached()` reports nothing, and a sender with a dynamic target still aborts.",
         .broker = "rabbitmq4",
         .test = "AnyBrokerFlow.NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable",
     },
