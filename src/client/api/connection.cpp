@@ -1,5 +1,6 @@
 // Connection handles.
 #include "client/api/gated_close.hpp"
+#include "client/api/unsent_reason.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/session_core.hpp"
 #include "client/driver/user_values.hpp"
@@ -59,6 +60,7 @@ void connection::start_close(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
+    detail::warn_if_unsent(why, core_->container(), "connection::close()");
     detail::close_through_gate(
         core_->container(), core_->io(),
         {.handlers = core_->completions()->handlers(),

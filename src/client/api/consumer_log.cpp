@@ -71,12 +71,17 @@ void consumer_log::on_failure(std::string const& label, std::string const& cause
     }
 }
 
-void consumer_log::on_rejection(std::string const& label, std::string const& cause, clock_time now)
+void consumer_log::on_rejection(std::string const& label, std::string const& cause,
+                                bool is_redelivered, clock_time now)
 {
     if (rejections_.try_take(now)) {
+        auto const* const caveat = is_redelivered
+                                       ? ", but this broker redelivers it until the queue's "
+                                         "maximumDeliveryAttempts, or forever if that is not set"
+                                       : "";
         return to_->write(log_level::warning, "rejected messages",
                           about(label) + printable(cause, consumer_text_max)
-                              + "; the message is rejected",
+                              + "; the message is rejected" + caveat,
                           logger::rate::unlimited);
     }
     if (summarised_++ == 0)

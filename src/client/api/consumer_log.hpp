@@ -19,7 +19,8 @@ public:
 
     void on_failure(std::string const& label, std::string const& cause,
                     consumer_policy::ruling ruling, consumer_policy::custody where, clock_time now);
-    void on_rejection(std::string const& label, std::string const& cause, clock_time now);
+    void on_rejection(std::string const& label, std::string const& cause, bool is_redelivered,
+                      clock_time now);
     void on_dropped(std::string const& label);
     /// Reports a full or starved consumer and overlapping groups. @param label_of takes a slot
     void review(consumer_policy const& policy,

@@ -629,8 +629,9 @@ void consumer_workers::send_back(guard& lock, slot message, return_cause cause)
 void consumer_workers::note_rejection(delivery const& d, std::uint64_t attempts,
                                       std::string const& cause)
 {
-    log_.on_rejection(message_label(d), cause, read_clock());
-    if (source_.redelivers_rejected())
+    auto const is_redelivered = source_.redelivers_rejected();
+    log_.on_rejection(message_label(d), cause, is_redelivered, read_clock());
+    if (is_redelivered)
         policy_.expect_rejected(source_.identify(d, sections_of(d)), attempts);
 }
 

@@ -3,6 +3,7 @@
 #include "client/driver/user_values.hpp"
 #include "codec/flatten.hpp"
 #include "codec/lenient_decoding.hpp"
+#include "engine/default_condition.hpp"
 
 #include <sluice/client/delivery.hpp>
 #include <sluice/codec/codec.hpp>
@@ -76,6 +77,7 @@ std::error_code delivery::try_release() const { return core_->answer(outcome_kin
 std::error_code delivery::try_reject(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
+    engine::supply_condition(why);
     bytes state;
     append(state, delivery_state{rejected{.error = why.view()}});
     return core_->answer(outcome_kind::rejected, std::move(state));

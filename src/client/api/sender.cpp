@@ -1,4 +1,5 @@
 // Sender handles.
+#include "client/api/unsent_reason.hpp"
 #include "client/driver/sender_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/driver/user_values.hpp"
@@ -207,6 +208,7 @@ void sender::start_close(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
+    detail::warn_if_unsent(why, core_->core().container(), "sender::close()");
     core_->start_close(std::move(why), std::move(r));
 }
 

@@ -1,5 +1,6 @@
 // Session handles.
 #include "client/api/gated_close.hpp"
+#include "client/api/unsent_reason.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
@@ -54,6 +55,7 @@ void session::start_end(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
+    detail::warn_if_unsent(why, core_->connection()->container(), "session::end()");
     auto const& on = core_->connection();
     detail::close_through_gate(
         on->container(), on->io(),
