@@ -43,7 +43,9 @@ std::string option_help(CLI::Option const& option)
     if (named && option.get_items_expected_max() != 0) {
         auto const type = option.get_type_name();
         auto const choices = type.find('{');
-        (label += ' ') += type.substr(0, type.find(':'));
+        // CLI11 appends validators after a colon, so a name with one is set as the option's text.
+        auto const& whole = option.get_option_text();
+        (label += ' ') += whole.empty() ? type.substr(0, type.find(':')) : whole;
         if (choices != std::string::npos && label.size() + type.size() - choices < help_width)
             (label += ':') += type.substr(choices);
         else if (choices != std::string::npos)

@@ -34,6 +34,8 @@ TEST(Address, SaysWhatIsWrongWithIt)
     EXPECT_EQ(parsed("a:", 5672), fault("a:", "the port is not a number from 0 to 65535"));
     EXPECT_EQ(parsed("a:1x"), fault("a:1x", "the port is not a number from 0 to 65535"));
     EXPECT_EQ(parsed("::1:5672"), fault("::1:5672", "an IPv6 address must be in brackets"));
+    for (auto const* const url : {"amqp://broker", "amqp://broker:5672", "amqp://a:b@[::1]/q"})
+        EXPECT_EQ(parsed(url), fault("amqp://", "omit the scheme, and any user name or path"));
     EXPECT_EQ(parsed("[::1:5672"), fault("[::1:5672", "no ']' after '['"));
     EXPECT_EQ(parsed("[::1]5672"), fault("[::1]5672", "something other than a port after ']'"));
 }

@@ -13,6 +13,10 @@ std::optional<address> parse_address(std::string_view text,
                 + "; expected HOST:PORT, such as 127.0.0.1:5672 or [::1]:5672";
         return std::nullopt;
     };
+    if (auto const scheme = text.find("://"); scheme != std::string_view::npos) {
+        text = text.substr(0, scheme + 3);  // the rest may have a password
+        return wrong("omit the scheme, and any user name or path");
+    }
     std::string_view host = text;
     std::string_view port;
     bool has_port = false;

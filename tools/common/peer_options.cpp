@@ -180,7 +180,9 @@ void peer_options::add_connection_options(CLI::App& app, std::string const& grou
     app.add_option(prefix + "container-id", container_id,
                    "client identity shown to the broker (default: random)")
         ->group(group);
-    app.add_option(prefix + "vhost", vhost, "RabbitMQ virtual host, like ?vhost= in the URL")
+    app.add_option(prefix + "vhost", vhost,
+                   "RabbitMQ virtual host, like ?vhost= in the URL; for Broker-J, add "
+                   "?hostname=NAME to the URL")
         ->group(group);
 }
 
@@ -245,10 +247,10 @@ void peer_options::refuse_ignored_path() const
 {
     auto const in_url = path();
     if (!address.empty() && !in_url.empty() && in_url != address && in_url != virtual_host())
-        throw std::invalid_argument{
-            fmt::format("the path '{0}' of the URL would be ignored; for a virtual host write "
-                        "?vhost={0} or use {1}vhost, and otherwise remove the path",
-                        in_url, option_prefix)};
+        throw std::invalid_argument{fmt::format(
+            "the path '{0}' of the URL would be ignored; for a virtual host write "
+            "?vhost={0} or use {1}vhost (Broker-J: ?hostname={0}), and otherwise remove the path",
+            in_url, option_prefix)};
 }
 
 std::string peer_options::target() const

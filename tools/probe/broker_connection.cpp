@@ -1,5 +1,6 @@
 #include "tools/probe/broker_connection.hpp"
 
+#include "client/state/peer_profile.hpp"
 #include "tools/probe/stop_signals.hpp"
 
 #include <sluice/net/transport.hpp>
@@ -97,6 +98,8 @@ void broker_connection::on_event(engine::event const& e)
         failure_ = "the login failed: " + sasl_->fault();
     } else if (e.kind == connection_closed) {
         failure_ = engine().error().empty() ? e.code.message() : engine().error().to_string();
+        if (auto const remedy = client::detail::remedy_for(engine().error()); !remedy.empty())
+            failure_.append("; ").append(remedy);
     }
     opened_ = e.kind == connection_opened;
 }

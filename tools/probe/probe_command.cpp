@@ -362,6 +362,7 @@ void add_probe(CLI::App& program, action& chosen)
                    "a known failure, such as 2.10:session-window; it is an error if the test "
                    "passes; repeatable")
         ->type_name("TEST:CHECK")
+        ->option_text("TEST:CHECK")
         ->allow_extra_args(false);
     app.add_option("--expect-file", a->expected_files, "read known failures, one on each line")
         ->type_name("FILE")
