@@ -99,6 +99,29 @@ class Errors(AccountTest):
         c.segment(SERVER, flags=RST | ACK)
         self.assert_shown(c.packets + Connection(40001).close(), 'The server refused the TCP connection', absent=['--port'])
 
+    def test_a_connection_is_checked_if_its_syn_is_refused_and_then_accepted(self):
+        for port in 5672, 7000:
+            c = Connection(login=None, server_port=port)
+            del c.packets[1:]
+            c.sequence[SERVER] = 0
+            c.segment(SERVER, flags=RST | ACK)
+            packets = c.packets * 2 + [p._replace(time=p.time + 0.5) for p in stale_flow(server_port=port)]
+            self.assertEqual([f['rule'] for f in self.findings(pcap(packets))], ['next-outgoing-id'])
+            self.assertEqual(self.of_type('error', packets, 'in'), [('tcp',)] * (port == 5672))
+
+    def test_a_client_that_leaves_after_the_offer_of_mechanisms_is_explained(self):
+        offer = SERVER, frame('sasl-mechanisms', mechanisms=sym('CRAM-MD5'))
+        choice = CLIENT, frame('sasl-init', mechanism=sym('CRAM-MD5'))
+        for frames in [offer], [offer, choice], [choice, offer]:
+            c = Connection(login=None, preamble=b'AMQP\3\1\0\0')
+            for side, data in (SERVER, b'AMQP\3\1\0\0'), *frames:
+                c.send(side, data)
+            c.segment(CLIENT, flags=FIN | ACK)
+            text = 'The client closed the TCP connection, and no AMQP close was seen.'
+            text += '' if choice in frames else ' The client chose none of the offered SASL mechanisms: CRAM-MD5.'
+            self.assertEqual(self.of_type('error', c.packets, 'in', 'sender', 'text'), [('tcp', 'client', text)])
+            self.assert_shown(c.packets, text, status=int(frames[0] == choice))
+
     def test_a_repeated_error_hides_neither_another_error_nor_a_stall(self):
         packets = [p for port in range(10000, 10060) for p in Connection(port, login=1).packets]
         c, link = link_with_credit(1)

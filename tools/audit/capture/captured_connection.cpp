@@ -68,6 +68,9 @@ std::int32_t captured_connection::advance_of(tcp_segment const& s) const noexcep
 bool captured_connection::is_replaced_by(tcp_segment const& s) const noexcept
 {
     constexpr std::int32_t in_flight_max = 1 << 26;
+    // Windows repeats a refused SYN unchanged, and the server may be listening by then.
+    if (refused_ && !s.rst && (s.syn ? s.ack : s.length != 0))
+        return true;
     if (s.syn)
         return (s.ack ? s.to : s.from) != settings_.client
                || settings_.syn != (s.ack ? s.acknowledged - 1 : s.sequence);
@@ -124,8 +127,9 @@ void captured_connection::on_reset(direction d, tcp_segment const& s, stamp at)
         possible_reset_ = {d, at};
         return;
     }
-    if (d == direction::from_server && settings_.syn && !sequence_[1] && early_.empty()
-        && is_ == kind::undecided && is_on_amqp_port()) {
+    refused_ = d == direction::from_server && settings_.syn && !sequence_[1] && early_.empty()
+               && is_ == kind::undecided;
+    if (refused_ && is_on_amqp_port()) {
         report_.refused(settings_.client.text(), settings_.server.text(), at.time, at.packet);
         is_ = kind::named;
     }

@@ -75,6 +75,7 @@ private:
     audit::time_point seen_at_{};
     kind is_ = kind::undecided;
     bool over_ = false;
+    bool refused_ = false;  ///< its SYN was answered with a reset
 };
 
 }  // namespace sluice::tools

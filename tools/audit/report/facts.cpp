@@ -95,6 +95,8 @@ std::optional<peer_error> error_of(traced_frame const& frame)
 
 fact error_fact(link_description about, peer_error const& e, std::string_view place)
 {
+    // Service Bus puts several ids before the reason. Diagrams, which are many, show less.
+    constexpr std::size_t description_max = 1024;
     auto const* const sender = e.direction ? sender_name(*e.direction) : "connection";
     fact out{.kind = fact_kind::error,
              .weight = {0, -e.time.count()},
@@ -102,7 +104,7 @@ fact error_fact(link_description about, peer_error const& e, std::string_view pl
              .label = e.performative == "sasl-outcome" ? "Login refused" : "Error",
              .css_class = "failed",
              .text = fmt::format("The {} {}{}{}.", sender, e.action, e.error ? ": " : "",
-                                 peer_error_text(e.error))};
+                                 peer_error_text(e.error, description_max))};
     if (e.time != audit::time_point{})
         out.when = fmt::format(" at {:.3f} s", in_seconds(e.time));
     out.when += place;
@@ -112,7 +114,8 @@ fact error_fact(link_description about, peer_error const& e, std::string_view pl
         json.add("sender", sender);
     if (e.error)
         json.add("condition", peer_excerpt(e.error->condition.text));
-    if (auto const description = e.error ? peer_error_description(*e.error) : std::nullopt)
+    if (auto const description =
+            e.error ? peer_error_description(*e.error, description_max) : std::nullopt)
         json.add("description", *description);
     out.json = json.add("text", out.text).text();
     out.about = std::move(about);

@@ -532,6 +532,22 @@ void flow_tracker::on_session_frame(session_ptr const& s, traced_frame const& fr
     }
 }
 
+void flow_tracker::note_sasl_offer(traced_frame const& frame)
+{
+    constexpr std::size_t listed_max = 16;
+    auto const* const offer = std::get_if<sasl_mechanisms>(&frame.content);
+    if (offer == nullptr) {
+        may_have_chosen_ |= frame.number != 0;
+        return;
+    }
+    auto const& names = offer->sasl_server_mechanisms;
+    sasl_offer_.clear();
+    for (std::size_t i = 0; i != std::min(names.size(), listed_max); ++i)
+        sasl_offer_.append(i == 0 ? "" : ", ").append(peer_excerpt(names.at(i).text));
+    if (names.size() > listed_max)
+        sasl_offer_ += " and others";
+}
+
 void flow_tracker::on_frame(traced_frame const& frame)
 {
     now_ = std::max(now_, frame.time);
@@ -541,6 +557,7 @@ void flow_tracker::on_frame(traced_frame const& frame)
                           || std::holds_alternative<disposition>(content)
                           || std::holds_alternative<flow>(content);
     if (!frequent) {
+        note_sasl_offer(frame);
         if (auto const e = error_of(frame)) {
             on_error(frame, *e);
             closed_ = closed_ || std::holds_alternative<sasl_outcome>(content);
@@ -560,6 +577,7 @@ void flow_tracker::on_frame(traced_frame const& frame)
 
 void flow_tracker::on_gap(audit::direction d, audit::time_point now)
 {
+    may_have_chosen_ = true;
     auto const known_until = std::exchange(now_, std::max(now_, now));
     for (auto const& s : sessions_) {
         for (auto const& l : s->links) {
@@ -654,6 +672,10 @@ void flow_tracker::finish(std::string const& how, audit::time_point now, std::st
         e.action = transport_end_->reset ? "reset the TCP connection, and no AMQP close was seen"
                                          : "closed the TCP connection, and no AMQP close was seen";
     }
+    std::string action{e.action};
+    if (!sasl_offer_.empty() && !may_have_chosen_)
+        action += ". The client chose none of the offered SASL mechanisms: " + sasl_offer_;
+    e.action = action;
     page_.add_fact(error_fact({.connection = connection_}, e, place));
 }
 

@@ -63,6 +63,7 @@ private:
     void on_flow(session& s, traced_frame const& frame, flow const& f);
     void on_transfer(session& s, traced_frame const& frame, transfer const& f);
     void on_disposition(session& s, traced_frame const& frame, disposition const& f);
+    void note_sasl_offer(traced_frame const& frame);
     void on_error(traced_frame const& frame, peer_error const& e);
     template <class Visit>
     std::size_t for_unsettled(session& s, std::size_t sender, std::uint32_t first,
@@ -88,6 +89,8 @@ private:
     transport_outage outage_;  ///< the older one of these
     std::array<std::optional<audit::time_point>, 2> in_flight_{};
     std::optional<transport_end> transport_end_;
+    std::string sasl_offer_;        ///< the mechanisms of the server
+    bool may_have_chosen_ = false;  ///< one of them
     audit::time_point clock_tick_{};
     audit::time_point now_{};
     std::size_t guessed_sessions_ = 0;

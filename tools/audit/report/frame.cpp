@@ -188,22 +188,22 @@ std::string peer_excerpt(std::string_view text, std::size_t length_max)
     return printable(out, length_max);
 }
 
-std::string peer_error_text(std::optional<error_view> const& error)
+std::string peer_error_text(std::optional<error_view> const& error, std::size_t description_max)
 {
     if (!error)
         return {};
     auto out = peer_excerpt(error->condition.text);
-    if (auto const description = peer_error_description(*error))
+    if (auto const description = peer_error_description(*error, description_max))
         out += fmt::format(" ({})", *description);
     return out;
 }
 
-std::optional<std::string> peer_error_description(error_view const& error)
+std::optional<std::string> peer_error_description(error_view const& error, std::size_t length_max)
 {
     // A refused login or token may be quoted in the description.
     if (!error.description || error.condition.text == "amqp:unauthorized-access")
         return std::nullopt;
-    return peer_excerpt(*error.description, 128);
+    return peer_excerpt(*error.description, length_max);
 }
 
 std::string terminus_address(raw_value terminus)

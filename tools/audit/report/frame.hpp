@@ -35,10 +35,11 @@ struct traced_frame : audit::observed_frame {
 std::string peer_excerpt(std::string_view text, std::size_t length_max = 64);
 
 /// The condition and description; empty if there is no error.
-std::string peer_error_text(std::optional<error_view> const& error);
+std::string peer_error_text(std::optional<error_view> const& error,
+                            std::size_t description_max = 128);
 
 /// The description, unless it may quote a credential.
-std::optional<std::string> peer_error_description(error_view const& error);
+std::optional<std::string> peer_error_description(error_view const& error, std::size_t length_max);
 
 inline constexpr std::string_view coordinator_address = "(coordinator)";
 
