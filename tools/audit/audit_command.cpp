@@ -23,6 +23,7 @@
 #include <csignal>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -51,6 +52,7 @@ struct audit_arguments {
     bool oneline = false;
     std::optional<std::string> html;
     std::optional<std::string> facts;
+    std::optional<std::string> junit;
     std::vector<std::string> expected;
     std::vector<std::string> expected_files;
     double stall_seconds = 1;
@@ -119,13 +121,14 @@ int run_proxy(audit_arguments const& s)
     }
     auto const route =
         fmt::format("{}:{} -> {}:{}", listen.host, proxy->port(), forward.host, forward.port);
+    // A script may send its signal as soon as it has seen the first line.
+    boost::asio::signal_set signals{io, SIGINT, SIGTERM};
     out.note(fmt::format("auditing {} (Ctrl-C to stop)", route));
     if (!s.ports.empty())
         out.note("warning: --port applies only to capture files");
     if (!s.logged_by.empty())
         out.note("warning: --logged-by applies only to frame logs");
 
-    boost::asio::signal_set signals{io, SIGINT, SIGTERM};
     boost::asio::steady_timer limit{io};
     signals.async_wait([&](boost::system::error_code ec, int) {
         if (ec)
@@ -228,14 +231,24 @@ void write_output(std::string_view option, std::string const& file, std::string 
                                              std::generic_category().message(errno))};
 }
 
+/// A report may quote a frame in a peer's text, which does not make it a frame log.
+bool is_junit_report(std::string const& file)
+{
+    std::string start(80, ' ');
+    std::ifstream{file}.read(start.data(), std::ssize(start));
+    return start.find("\n<testsuite name=\"sluice ") != std::string::npos;
+}
+
 void check_output_file(std::string_view option, std::string const& file, audit_arguments const& s)
 {
     if (file.empty() || file == "-")
         throw std::invalid_argument{fmt::format("{} needs the name of a file to write", option)};
     if (is_capture_file(file))
-        throw std::invalid_argument{
-            fmt::format("{0} would overwrite the capture {1}; use {0} {2}", option, file,
-                        option == "--html" ? "report.html" : "facts.jsonl")};
+        throw std::invalid_argument{fmt::format("{0} would overwrite the capture {1}; use {0} {2}",
+                                                option, file,
+                                                option == "--html"    ? "report.html"
+                                                : option == "--junit" ? "audit.xml"
+                                                                      : "facts.jsonl")};
     std::error_code ignored;
     for (auto const* const inputs : {&s.files, &s.expected_files})
         for (auto const& input : *inputs)
@@ -243,7 +256,7 @@ void check_output_file(std::string_view option, std::string const& file, audit_a
                 && std::filesystem::equivalent(file, input, ignored))
                 throw std::invalid_argument{
                     fmt::format("{} would overwrite the input {}", option, file)};
-    if (frame_log::is_frame_log(file))
+    if (frame_log::is_frame_log(file) && !is_junit_report(file))
         throw std::invalid_argument{
             fmt::format("{} would overwrite the frame log {}", option, file)};
     // A path that cannot be written should fail now, not after hours of auditing.
@@ -267,23 +280,50 @@ known_findings known_findings_of(audit_arguments const& s)
     return out;
 }
 
+void prepare_output_files(audit_arguments const& s)
+{
+    std::map<std::filesystem::path, std::string_view> options;
+    for (auto const& [option, file] : {std::pair{"--html", s.html}, std::pair{"--facts", s.facts},
+                                       std::pair{"--junit", s.junit}}) {
+        if (!file)
+            continue;
+        check_output_file(option, *file, s);
+        auto const [other, is_new] =
+            options.emplace(std::filesystem::absolute(*file).lexically_normal(), option);
+        if (!is_new)
+            throw std::invalid_argument{
+                fmt::format("{} and {} name the same file", other->second, option)};
+    }
+    // If this run fails, a script must not take the previous run's files for its result.
+    for (auto const& [option, file] :
+         {std::pair{"--facts", s.facts}, std::pair{"--junit", s.junit}})
+        if (std::error_code ignored; file && std::filesystem::is_regular_file(*file, ignored))
+            write_output(option, *file, {}, std::ios::trunc);
+}
+
 /// The page is kept without --html too, because it collects the account for the summary.
 int run_with_page(audit_arguments s, int (*run_mode)(audit_arguments const&))
 {
-    if (s.html && s.html == s.facts)
-        throw std::invalid_argument{"--html and --facts name the same file"};
-    if (s.html)
-        check_output_file("--html", *s.html, s);
-    if (s.facts)
-        check_output_file("--facts", *s.facts, s);
-    // If this run fails, a script must not take the previous run's facts for its result.
-    if (std::error_code ignored; s.facts && std::filesystem::is_regular_file(*s.facts, ignored))
-        write_output("--facts", *s.facts, {}, std::ios::trunc);
-    s.report.known = known_findings_of(s);
+    prepare_output_files(s);
     audit_page page{
         std::chrono::ceil<audit::time_point>(std::chrono::duration<double>{s.stall_seconds})};
+    ci_results tests;
     s.report.page = &page;
-    auto const status = run_mode(s);
+    s.report.tests = s.junit ? &tests : nullptr;
+    auto const write_junit = [&] {
+        if (s.junit)
+            write_output("--junit", *s.junit, tests.junit(page.account()), std::ios::trunc);
+    };
+    int status = 0;
+    try {
+        s.report.known = known_findings_of(s);
+        status = run_mode(s);
+    } catch (std::exception const& e) {
+        tests.add_error(e.what());
+        write_junit();
+        throw;
+    }
+    write_junit();
     if (s.html)
         write_output("--html", *s.html, page.html(), std::ios::trunc);
     if (s.facts)
@@ -375,12 +415,17 @@ void add_audit(CLI::App& program, action& chosen)
     auto* const facts =
         app.add_option("--facts", s->facts, "write errors, stalls and outcomes as JSON lines")
             ->type_name("FILE");
+    auto* const junit =
+        app.add_option("--junit", s->junit,
+                       "write JUnit XML with the tests conformance, errors, stalls and rejections")
+            ->type_name("FILE");
     auto* const expect =
         app.add_option(
                "--expect", s->expected,
                "a known finding, such as client:delivery-count-early, which does not change "
                "the exit status; repeatable")
             ->type_name("SIDE:RULE")
+            ->option_text("SIDE:RULE")
             ->allow_extra_args(false);
     auto* const expect_file =
         app.add_option("--expect-file", s->expected_files, "read known findings, one on each line")
@@ -397,7 +442,7 @@ void add_audit(CLI::App& program, action& chosen)
                    "findings to print per rule, direction and connection; 0 is all; default: 20, "
                    "or all with --json");
     app.add_flag("--rules", s->rules, "list the rules and exit")
-        ->excludes(html, facts, expect, expect_file);
+        ->excludes(html, facts, junit, expect, expect_file);
     app.callback([s, &chosen] {
         chosen = [s] {
             s->report.shown_max = s->shown.value_or(s->report.json ? 0 : 20);

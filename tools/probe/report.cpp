@@ -1,6 +1,7 @@
 #include "tools/probe/report.hpp"
 
 #include "tools/audit/report/html.hpp"
+#include "tools/audit/report/junit.hpp"
 #include "tools/audit/report/text.hpp"
 #include "tools/json/text.hpp"
 
@@ -34,18 +35,6 @@ markup verdict_tag(verdict v)
         "good", "idle", "idle", "window", "idle", "failed", "suspicious", "violation"};
     return markup{}.add("<span class='tag {}'>{}</span>", classes[static_cast<std::size_t>(v)],
                         name(v));
-}
-
-/// Escapes line by line, because markup turns a line feed into text.
-markup escaped_lines(std::string_view text)
-{
-    markup out;
-    while (!text.empty()) {
-        auto const line = text.substr(0, text.find('\n'));
-        out.add("{}\n", line);
-        text.remove_prefix(std::min(text.size(), line.size() + 1));
-    }
-    return out;
 }
 
 std::string fixed_text(std::string_view entry)
@@ -213,45 +202,33 @@ void report::print_summary()
 
 std::string report::junit() const
 {
-    markup cases;
-    std::size_t failed = 0;
-    std::size_t skipped = 0;
-    double seconds = 0;
-    auto const begin_case = [&](std::string const& title, double time) {
-        cases.add(R"(<testcase classname="probe" name="{}" time="{:.3f}">)", title, time);
-        seconds += time;
-    };
+    junit_suite suite{"probe"};
     for (auto const& r : rows_) {
         auto const& o = r.outcome;
-        begin_case(r.settings.empty() ? r.id + " " + r.title : r.id, r.seconds);
+        junit_case test{.name = r.settings.empty() ? r.id + " " + r.title : r.id,
+                        .seconds = r.seconds};
         if (o.worst() >= verdict::failed) {
-            ++failed;
-            cases.add("<failure type=\"{}\" message=\"{}\">", name(o.worst()), checks_of(o));
-            for (auto const& f : o.faults) cases.add("{}", escaped_lines(failure_text(f)));
-            cases.add("</failure>");
+            test.result = junit_result::failure;
+            test.type = name(o.worst());
+            test.message = checks_of(o);
+            for (auto const& f : o.faults)
+                if (test.details += failure_text(f); !test.details.ends_with('\n'))
+                    test.details += '\n';
         } else if (o.worst() != verdict::pass) {
-            ++skipped;
-            cases.add("<skipped message=\"{}: {}\"/>", name(o.worst()),
-                      o.faults.empty() ? o.note : checks_of(o));
+            test.result = junit_result::skipped;
+            test.message =
+                fmt::format("{}: {}", name(o.worst()), o.faults.empty() ? o.note : checks_of(o));
         }
-        cases.add("</testcase>\n");
+        suite.add(test);
     }
-    for (auto const& entry : fixed()) {
-        ++failed;
-        begin_case("expected " + entry, 0);
-        cases.add("<failure type=\"fixed\" message=\"{}\"/></testcase>\n", fixed_text(entry));
-    }
-    std::size_t const errors = error_.empty() ? 0 : 1;
-    if (errors != 0) {
-        begin_case("run", 0);
-        cases.add("<error message=\"{}\"/></testcase>\n", error_);
-    }
-    return markup{}
-        .add("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuite name=\"sluice probe\" "
-             "hostname=\"{}\" tests=\"{}\" failures=\"{}\" skipped=\"{}\" errors=\"{}\" "
-             "time=\"{:.3f}\">\n{}</testsuite>\n",
-             peer_, rows_.size() + fixed().size() + errors, failed, skipped, errors, seconds, cases)
-        .html();
+    for (auto const& entry : fixed())
+        suite.add({.name = "expected " + entry,
+                   .result = junit_result::failure,
+                   .type = "fixed",
+                   .message = fixed_text(entry)});
+    if (!error_.empty())
+        suite.add({.name = "run", .result = junit_result::error, .message = error_});
+    return suite.xml(peer_);
 }
 
 std::string report::html() const

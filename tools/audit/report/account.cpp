@@ -69,6 +69,18 @@ std::vector<std::string> audit_account::lines() const
     return out;
 }
 
+std::string audit_account::text(fact_kind kind, std::uint64_t count) const
+{
+    std::string out;
+    std::size_t shown = 0;
+    for (auto const& [weight, f] : of(kind).facts) {
+        if (++shown > count || shown > shown_max)
+            break;
+        out += fmt::format("{}{}: {}\n", subject_text(f.about), f.when, f.text);
+    }
+    return out;
+}
+
 std::string audit_account::totals() const
 {
     std::vector<std::string> parts;

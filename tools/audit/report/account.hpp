@@ -29,6 +29,8 @@ public:
               std::function<void(std::string const&)> const& more) const;
     /// For the terminal. Each fact has an indented second line.
     std::vector<std::string> lines() const;
+    /// The first `count` facts of a kind, but at most shown_max, one on each line.
+    std::string text(fact_kind kind, std::uint64_t count) const;
     std::uint64_t links_with_rejections() const noexcept { return links_with_rejections_; }
     /// "1 error, 2 stalls"; empty if nothing serious has happened.
     std::string totals() const;

@@ -231,7 +231,9 @@ markup audit_page::account_summary() const
     markup items;
     account_.show([&](fact const& f) { items.add("{}", account_item(f)); },
                   [&](std::string const& more) { items.add("<p class=note>{}</p>", more); });
-    if (items.empty() && links_.empty())
+    if (items.empty() && !all_checked_)
+        items.add("Some traffic could not be checked; the <a href='#remarks'>remarks</a> say why.");
+    else if (items.empty() && links_.empty())
         items.add("No error and no link traffic was seen. An idle link appears only if the "
                   "recording starts before the client connects.");
     else if (items.empty())

@@ -120,6 +120,8 @@ void audit_report::collect(audited_connection& c, audit::checker& from, std::uin
         }
         if (options_.page != nullptr && history != nullptr)
             options_.page->add_finding(f, label(c) + packet_text(packet), *history, known);
+        if (options_.tests != nullptr && !known)
+            options_.tests->add_finding(f, label(c) + packet_text(packet));
         print(c, f, packet, history, known);
     }
 }
@@ -232,6 +234,13 @@ void audit_report::remark(std::string text)
         remarks_.push_back(std::move(text));
     else
         ++remarks_dropped_;
+}
+
+void audit_report::skipped(skipped_checks which, std::string text)
+{
+    if (options_.tests != nullptr)
+        options_.tests->add_skipped(which, text);
+    remark(std::move(text));
 }
 
 void audit_report::failure(std::string text)
@@ -351,6 +360,10 @@ void audit_report::summary(std::string const& title, bool is_last)
     if (auto const totals = account.totals(); !totals.empty())
         table(fmt::format("{} (see above); the verdict is only about conformance", totals));
     table(verdict());
+    if (options_.tests != nullptr && (has_failed_ || frames_ == 0))
+        options_.tests->add_error(fmt::format("{}: {}", title, remarks.front()));
+    if (options_.tests != nullptr && dropped_ != 0)
+        options_.tests->add_error(counted(dropped_, "finding") + " not recorded");
     if (options_.page == nullptr)
         return;
     for (auto const& r : remarks) options_.page->add_remark(r);

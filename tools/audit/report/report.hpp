@@ -1,6 +1,7 @@
 // What an audit of several connections tells: each finding as it comes, tables at the end.
 #pragma once
 
+#include "tools/audit/report/ci_results.hpp"
 #include "tools/audit/report/known_findings.hpp"
 #include "tools/audit/report/subject.hpp"
 #include "tools/common/terminal.hpp"
@@ -29,8 +30,9 @@ struct audit_report_options {
     std::size_t rows_max = 40;
     bool diagrams =
         false;  ///< a finding is wrapped and has a sequence diagram, instead of one line
-    audit_page* page = nullptr;  ///< also receives everything, if set
-    known_findings known{};      ///< printed, but without effect on the status
+    audit_page* page = nullptr;   ///< also receives everything, if set
+    known_findings known{};       ///< printed, but without effect on the status
+    ci_results* tests = nullptr;  ///< receives the findings and what was not checked, if set
 };
 
 /// One connection that is being audited: made and ended by the report.
@@ -87,6 +89,8 @@ public:
                  std::uint64_t packet);
     /// Something else that should be known, at the end.
     void remark(std::string text);
+    /// A remark that some checks were not applied to frames that were read.
+    void skipped(skipped_checks which, std::string text);
     /// Something that makes a clean result worthless: the exit status is no longer 0.
     void failure(std::string text);
 
