@@ -138,13 +138,14 @@ class BrokerJ(Logs):
         cls.port = int(os.environ["BROKER_PORT"])
         cls.url = f"amqp://guest:guest@127.0.0.1:{cls.port}"
         rule = {"type": "NameAndLevel", "level": "DEBUG", "loggerName": "org.apache.qpid.server.protocol.frame"}
-        cls.put("brokerloginclusionrule/console/frames", **rule)
+        cls.log_frames = staticmethod(lambda: cls.put("brokerloginclusionrule/console/frames", **rule))
+        cls.log_frames()
 
     @staticmethod
-    def put(path, **attributes):
+    def put(path, method="PUT", **attributes):
         headers = {"Content-Type": "application/json", "Authorization": "Basic " + base64.b64encode(b"guest:guest").decode()}
         url = f"http://127.0.0.1:{os.environ['BROKER_HTTP_PORT']}/api/latest/{path}"
-        request = urllib.request.Request(url, json.dumps(attributes).encode(), headers, method="PUT")
+        request = urllib.request.Request(url, json.dumps(attributes).encode(), headers, method=method)
         urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60).close()
 
     def test_healthy_and_faulty_runs(self):
@@ -174,6 +175,27 @@ class BrokerJ(Logs):
         captured = self.captured()
         for log in self.logs[0], self.folder / "broker.log":
             self.compare(self.accounts(log)[1], captured[1], '["stall", "test.held", "consumer", "no-credit", 3]')
+
+    def test_a_client_that_finishes_while_the_logger_is_off_is_not_accused(self):
+        broker_log = Path(os.environ["BROKER_DIR"], "broker.log")
+        start = broker_log.stat().st_size
+        client = self.start(self.command("sluice", self.url, "recv", "test.unlogged"))
+        wait_until(lambda: b"Flow{" in broker_log.read_bytes()[start:])
+        self.put("brokerloginclusionrule/console/frames", method="DELETE")
+        try:
+            self.assertEqual(self.start(self.command("sluice", self.url, "send", "test.unlogged")).wait(60), 0)
+            self.assertEqual(client.wait(60), 0)
+        finally:
+            self.log_frames()
+        self.start(self.command("sluice", self.url, "send", "test.logged")).wait(60)
+        done = audit("-", "--stall-seconds", "1000", input=broker_log.read_bytes()[start:])
+        self.assertEqual(done.returncode, 0)
+        self.assertIn(b"lines were left out", done.stdout)
+        self.assertNotIn(b"error:", done.stdout)
+
+    def test_the_probe_says_how_to_select_a_virtual_host(self):
+        self.assertEqual(self.start([SLUICE, "probe", f"{self.url}/test.q", "--vhost", "shop"]).wait(60), 2)
+        self.assertIn("?hostname=shop", self.logs[0].read_text())
 
     def test_producers_without_credit(self):
         port, _ = self.enterContext(running_node(SLUICE, "--full", "withhold", "--length-max", "2", "--credit", "1"))
@@ -210,6 +232,17 @@ class Command(unittest.TestCase):
         for done in audit("--json", self.log), audit("--json", "-", input=text), audit("--json", "-", input=gzip.compress(text)):
             self.assertEqual((done.returncode, json.loads(done.stdout)["line"]), (1, 111))
 
+    def test_tells_the_connections_of_a_trace_apart(self):
+        source, target = (f"amqp://127.0.0.1:{self.enterContext(running_node(SLUICE))[0]}/q" for _ in range(2))
+        subprocess.run([SLUICE, "send", source, "-b", "x", "-c", "3"], check=True, capture_output=True)
+        trace = subprocess.run([SLUICE, "move", source, target, "-c", "3", "--trace"], check=True, capture_output=True, text=True).stderr
+        self.assertLessEqual({"-> header AMQP 1.0.0", "-> header AMQP 1.0.0 #2"}, set(trace.splitlines()))
+        facts = Path(self.enterContext(tempfile.TemporaryDirectory()), "facts.jsonl")
+        done = audit("-", "--facts", facts, input=trace, text=True)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        moved = {f["connection"]: f["role"] for f in map(json.loads, facts.read_text().splitlines()) if f.get("accepted") == 3 and f["address"] == "q"}
+        self.assertCountEqual(moved.values(), ["consumer", "producer"])
+
     def test_refuses_other_text(self):
         done = audit("-", input="no frames\n", text=True)
         self.assertEqual(done.returncode, 2)
@@ -217,7 +250,7 @@ class Command(unittest.TestCase):
 
     def test_does_not_overwrite_a_log(self):
         copy = Path(shutil.copy(self.log, self.enterContext(tempfile.TemporaryDirectory())))
-        for option in "--html", "--facts":
+        for option in "--html", "--facts", "--junit":
             self.assertEqual(audit(option, copy, self.log).returncode, 2)
             self.assertEqual(copy.read_bytes(), self.log.read_bytes())
 

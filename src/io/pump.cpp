@@ -2,6 +2,7 @@
 #include "io/pump.hpp"
 
 #include <algorithm>
+#include <atomic>
 #include <cstdio>
 #include <cstdlib>
 #include <string_view>
@@ -59,6 +60,14 @@ pump::pump(io_thread& io, std::shared_ptr<owner> const& whose, settings const& s
       engine_{std::move(options)},
       traces_{s.trace ? std::make_unique<traces>() : nullptr}
 {
+    if (traces_) {
+        // The number comes last, because scripts match the start of a line.
+        static constinit std::atomic<std::size_t> traced{0};
+        auto const number = ++traced;
+        if (number != 1)
+            traces_->line_end.append(" #").append(std::to_string(number));
+        traces_->line_end += '\n';
+    }
 }
 
 bool pump::at_rest()
@@ -289,7 +298,13 @@ void pump::observe(bool incoming, bytes_view data)
     if (traces_) {
         std::string text;
         (incoming ? traces_->in : traces_->out).feed(data, text);
-        std::fwrite(text.data(), 1, text.size(), stderr);
+        std::string lines;
+        for (std::size_t at = 0; at != text.size();) {
+            auto const end = text.find('\n', at);
+            lines.append(text, at, end - at).append(traces_->line_end);
+            at = end + 1;
+        }
+        std::fwrite(lines.data(), 1, lines.size(), stderr);
     }
     if (settings_.observed)
         owner_.on_bytes(incoming, data);

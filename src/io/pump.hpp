@@ -143,6 +143,7 @@ private:
     struct traces {
         engine::frame_trace in{"<- "};
         engine::frame_trace out{"-> "};
+        std::string line_end;  ///< with the number of any connection but the first
     };
 
     io_thread& io_;

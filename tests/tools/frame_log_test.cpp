@@ -275,13 +275,12 @@ TEST(FrameLog, EndsAStallAtTheTimeOfADisconnection)
     auto log = sample("broker-j");
     for (auto& line : log)
         line = "10:00:00.001 " + line.substr(std::min(line.find("SEND["), line.find("RECV[")));
-    for (std::string const loss : {"RECV[/127.0.0.1:40112] : Underlying connection closed",
-                                   "[con:7(guest@/127.0.0.1:40112/default)] CON-1004 : Dropped"})
-        EXPECT_THAT(audited{joined(log) + "10:00:20.001 " + loss
-                            + "\n10:00:50.001 RECV[/127.0.0.1:7|0] : Open{containerId=other}"}
-                        .text,
-                    AllOf(HasSubstr(fmt::format("at 20.000 s (line {})", log.size() + 1)),
-                          HasSubstr("for 20.0 s"), HasSubstr(consumer_stall)));
+    std::string const loss = "RECV[/127.0.0.1:40112] : Underlying connection closed";
+    EXPECT_THAT(audited{joined(log) + "10:00:20.001 " + loss
+                        + "\n10:00:50.001 RECV[/127.0.0.1:7|0] : Open{containerId=other}"}
+                    .text,
+                AllOf(HasSubstr(fmt::format("at 20.000 s (line {})", log.size() + 1)),
+                      HasSubstr("for 20.0 s"), HasSubstr(consumer_stall)));
 }
 
 TEST(FrameLog, DoesNotTakeATickOfItsClockForAStall)
@@ -406,9 +405,8 @@ TEST(FrameLog, EndsAConnectionWhereTheLogShowsItsLoss)
 {
     auto const log = joined(sample("broker-j"));
     EXPECT_THAT(audited{log}.text, HasSubstr("open when the log ended"));
-    for (auto const& closed :
-         {log + "[con:7(guest@/127.0.0.1:40112/default)] CON-1004 : Connection dropped\n",
-          joined(sample("proton-c")) + "[0x55d0]:   IO:FRAME:  <- EOS\n"})
+    for (auto const& closed : {log + "RECV[/127.0.0.1:40112] : Underlying connection closed\n",
+                               joined(sample("proton-c")) + "[0x55d0]:   IO:FRAME:  <- EOS\n"})
         EXPECT_THAT(audited{closed}.text, Not(HasSubstr("open when the log ended")));
 }
 

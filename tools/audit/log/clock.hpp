@@ -16,6 +16,8 @@ public:
     void read(std::string_view prefix, std::string_view line);
 
     audit::time_point now() const noexcept;
+    /// Like now(), but negative before the time of the first line.
+    audit::time_point offset() const noexcept { return now_; }
     bool has_times() const noexcept { return has_times_; }
     /// Whether the times so far have no fraction of a second.
     bool has_whole_seconds() const noexcept { return time_of_day_ && !has_fractions_; }

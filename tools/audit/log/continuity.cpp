@@ -59,6 +59,7 @@ void continuity::on_transfer(key k, transfer const& f, std::uint64_t position)
         bool const follows = c->next_delivery ? id == c->next_delivery
                                               : !c->initial_id || id == 0U || id == c->initial_id;
         if (!follows) {
+            went_back_ |= c->next_delivery && lead_over(*id, *c->next_delivery) != 0;
             doubts_.push_back({c->last_position, position, std::nullopt});
             forget();
             c = &counters_[k];
@@ -70,11 +71,11 @@ void continuity::on_transfer(key k, transfer const& f, std::uint64_t position)
         }
         c->next_delivery = *id + 1;
         c->initial_id.reset();
+        c->last_position = position;
     }
     if (c->next_transfer)
         ++*c->next_transfer;
     c->multi_frame |= f.more;
-    c->last_position = position;
 }
 
 void continuity::claim_transfers(key k, std::uint32_t next, std::uint64_t position)

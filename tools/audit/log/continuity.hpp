@@ -12,7 +12,7 @@ namespace sluice::tools::frame_log {
 
 /// Counts the transfers of one connection ahead of the checker. No I/O.
 ///
-/// A jump in the delivery-ids shows that lines are missing since the previous transfer. So does a
+/// A jump in the delivery-ids shows that lines are missing since the previous delivery. So does a
 /// flow or disposition that counts more transfers than were logged, unless the next delivery-id
 /// follows the last one: then nothing is missing, and the checker may report that frame.
 ///
@@ -30,6 +30,8 @@ public:
     /// Lines are known to be missing.
     void forget() noexcept { counters_.clear(); }
     verdict judge(std::uint64_t position);
+    /// Whether a delivery-id has repeated or gone back, which missing lines do not explain.
+    bool went_back() const noexcept { return went_back_; }
 
     /// Whether a received frame replies to a begin or transfer that has not been added yet.
     bool is_early_reply(traced_frame const& frame) const;
@@ -45,7 +47,7 @@ private:
         std::optional<std::uint32_t> next_delivery;
         std::uint32_t transfers_claimed = 0;  // beyond those that were logged
         std::uint32_t deliveries_claimed = 0;
-        std::uint64_t last_position = 0;  // of a transfer, or else of the first frame
+        std::uint64_t last_position = 0;  // of a delivery's start, or else of the first frame
         bool multi_frame = false;         // delivery-ids do not show that continuations are missing
     };
     /// Lines are missing somewhere between two positions.
@@ -62,6 +64,7 @@ private:
 
     std::map<key, counter> counters_;
     std::deque<doubt> doubts_;
+    bool went_back_ = false;
 };
 
 }  // namespace sluice::tools::frame_log

@@ -35,7 +35,8 @@ std::string_view take_field_name(std::string_view& text, char assignment) noexce
     auto const name = take_while(text, is_name_part);
     if ((quoted && !take(text, "\"")) || !take(text, {&assignment, 1}))
         return {};
-    return standard_field_name(name);
+    // AMQP.Net Lite calls the info of an error `fields`.
+    return assignment == ':' && name == "fields" ? "info" : standard_field_name(name);
 }
 
 bool opens_string(log_format const& format, std::string_view before) noexcept

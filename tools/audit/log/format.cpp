@@ -56,7 +56,6 @@ constexpr std::array known_formats{
                .assignment = ':',
                .binary = binary_style::hex,
                .zero = zeros::printed_for_absent,  // by 2.4.8, for example
-               .connections = naming::none,
                .logs_after_writing = true,
                .caveat = "AMQP.Net Lite logs a frame after writing it, so its log can look correct "
                          "when the wire is not"},
@@ -73,11 +72,11 @@ constexpr std::array known_formats{
                .binary = binary_style::decimal_list,
                .zero = zeros::omitted,
                .positional = true,
-               .connections = naming::per_process,
                .logs_after_closing = true,
                .caveat = "rhea prints all outcomes without fields alike, so a released delivery "
                          "counts as accepted"},
     // -> [0] detach handle=0 closed=true
+    // -> [0] detach handle=0 closed=true #2
     log_format{.name = "Sluice",
                .patterns = {"%a [%c] ", "%a [sasl] ", "%a header "},
                .keywords = {{{"SASL", line_kind::sasl_header},
@@ -91,7 +90,7 @@ constexpr std::array known_formats{
                .quote = '"',
                .binary = binary_style::hex,
                .bare_performative = true,
-               .connections = naming::none},
+               .numbers_connections = true},
 };
 
 constexpr std::array<std::string_view, 14> performative_names{
@@ -161,6 +160,8 @@ std::optional<line_kind> take_performative(log_format const& format,
 bool read_kind(std::string_view text, frame_line& out) noexcept
 {
     auto const& format = *out.format;
+    if (format.numbers_connections)
+        out.connection = take_connection_number(text);
     for (auto const& word : format.keywords) {
         if (auto rest = text; !word.text.empty() && take(rest, word.text)
                               && (rest.empty() || !is_name_part(rest.front()))) {
@@ -208,13 +209,11 @@ std::optional<frame_line> first_frame(std::string_view line, std::size_t prefix_
 }
 
 /// Broker-J's frame logger writes "RECV[/127.0.0.1:40112] : Underlying connection closed". Its
-/// operational log has "[con:7(guest@/127.0.0.1:40112/default)] CON-1002 : Close", or CON-1004 for
-/// a connection that was dropped.
+/// operational log is no substitute, because that goes on while frames are not logged.
 std::optional<frame_line> match_broker_j_disconnect(std::string_view line) noexcept
 {
-    auto const closed = line.find("] : Underlying connection closed");
-    auto const end = std::min({closed, line.find(")] CON-1002 "), line.find(")] CON-1004 ")});
-    auto const start = end == npos ? npos : line.rfind(end == closed ? "RECV[" : "[con:", end);
+    auto const end = line.find("] : Underlying connection closed");
+    auto const start = end == npos ? npos : line.rfind("RECV[", end);
     if (start == npos)
         return std::nullopt;
     auto address = line.substr(start, end - start);
@@ -222,7 +221,7 @@ std::optional<frame_line> match_broker_j_disconnect(std::string_view line) noexc
     return frame_line{.format = &known_formats.front(),
                       .kind = line_kind::disconnect,
                       .prefix = line.substr(0, start),
-                      .connection = address.substr(0, address.find('/'))};
+                      .connection = address};
 }
 
 /// Whether what follows `prefix` is inside a string, as a message body is when a program prints it.
@@ -277,6 +276,25 @@ std::optional<frame_line> match_line(std::string_view line) noexcept
     if (out && opens_quotation(out->prefix))
         out.reset();
     return out;
+}
+
+std::string_view take_connection_number(std::string_view& text) noexcept
+{
+    constexpr std::size_t digits_max = 20;
+    auto const line = text.substr(0, text.find_last_not_of(" \t") + 1);
+    auto const mark = line.find_last_not_of("0123456789");
+    if (mark == npos || line[mark] != '#' || (mark != 0 && !is_blank(line[mark - 1])))
+        return {};
+    auto const digits = line.substr(mark + 1, digits_max);
+    if (!digits.empty())
+        text = line.substr(0, mark == 0 ? 0 : mark - 1);
+    return digits;
+}
+
+bool stops_logging(std::string_view line) noexcept
+{
+    // Broker-J: "BrokerLogInclusionRule (frame-log) : Delete : SUCCESS"
+    return line.find(" : Delete : SUCCESS", line.find("LogInclusionRule")) != npos;
 }
 
 bool has_unfinished_payload(frame_line const& line) noexcept

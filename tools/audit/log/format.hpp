@@ -37,9 +37,6 @@ constexpr bool is_sasl_frame(line_kind kind) noexcept
     return kind >= line_kind::sasl_mechanisms && kind <= line_kind::sasl_outcome;
 }
 
-/// What a connection's name in the log proves.
-enum class naming : std::uint8_t { none, per_process, unique };
-
 enum class binary_style : std::uint8_t { escaped, hex, decimal_list };
 
 /// Whether a zero can be told from an absent field.
@@ -70,7 +67,7 @@ struct log_format {
     bool positional = false;         ///< termini and delivery states are lists without any names
     bool short_conditions = false;   ///< "not-found" stands for "amqp:not-found"
 
-    naming connections = naming::unique;
+    bool numbers_connections = false;  ///< with " #2" at the end of a line, except for the first
     bool server_only = false;
     bool logs_disconnects = false;
     bool logs_payloads = false;       ///< as text, after their size
@@ -86,7 +83,7 @@ struct frame_line {
     log_format const* format = nullptr;
     line_kind kind = line_kind::unreadable;
     std::string_view prefix{};      ///< the logger's
-    std::string_view connection{};  ///< printable ASCII
+    std::string_view connection{};  ///< printable ASCII; empty if the line names none
     std::optional<std::uint16_t> channel{};
     bool sent = false;
     std::string_view fields{};  ///< from the end of the performative's name to the end of the line
@@ -96,6 +93,12 @@ inline constexpr std::size_t prefix_bytes_max = 1024;
 
 /// @returns nullopt for any other line, and for a frame that the line only quotes.
 std::optional<frame_line> match_line(std::string_view line) noexcept;
+
+/// Removes Sluice's " #2" from the end of `text`. @returns the digits; empty if there are none.
+std::string_view take_connection_number(std::string_view& text) noexcept;
+
+/// Whether the line reports that a logger was switched off, so that frames may be missing after it.
+bool stops_logging(std::string_view line) noexcept;
 
 /// Whether it is a transfer whose payload may go on in the next line.
 bool has_unfinished_payload(frame_line const& line) noexcept;

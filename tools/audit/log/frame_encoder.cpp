@@ -241,6 +241,11 @@ std::optional<error_view> frame_encoder::error_of(std::string_view value)
         auto const f = fields_of<error_view>({format_, value});
         condition = f["condition"];
         description = f["description"];
+        if (cut_ && !condition.empty()) {  // the condition is whole if anything follows it
+            condition = condition.substr(0, condition.find(format_.separator));
+            bool const is_quoted = std::ranges::count(condition, '"') == 2;
+            cut_ = !is_quoted && condition.data() + condition.size() == value.data() + value.size();
+        }
     }
     auto& name = kept_texts_.emplace_back(logged_text(format_, condition));
     std::replace_if(

@@ -17,6 +17,9 @@ namespace sluice::tools::frame_log {
 namespace {
 
 constexpr std::string_view log_ended = "open when the log ended";
+constexpr std::string_view plain_text_advice =
+    "Save the log as plain text with one whole frame on each line; extract the text of JSON "
+    "records with a command such as jq -r .message";
 
 /// Whether the frame has an error, a refused login or a rejection.
 bool reports_failure(traced_frame const& frame)
@@ -33,6 +36,22 @@ bool reports_failure(traced_frame const& frame)
                 return false;
         },
         frame.content);
+}
+
+/// Whether it is a detach, end or close with an error. Proton-J prints none as `error=null`.
+bool mentions_error(frame_line const& line)
+{
+    auto const at = line.fields.find("error");
+    return line.kind >= line_kind::detach && line.kind <= line_kind::close
+           && at != std::string_view::npos
+           && !std::string_view{"error=n"}.starts_with(line.fields.substr(at, 7));
+}
+
+/// Whether it is the " #2" of a wrapped line of Sluice, after at most a word or a payload's size.
+bool is_end_of_numbered_line(std::string_view text)
+{
+    return !take_connection_number(text).empty()
+           && (text.find(' ') == std::string_view::npos || text.ends_with(" octets)"));
 }
 
 std::string_view read_chunk(capture_input& input, std::string& buffer)
@@ -104,16 +123,23 @@ bool log_audit::may_be_payload(frame_line const& line) const
 void log_audit::on_other_line(std::string_view text, bool looks_like_frame)
 {
     auto const* const previous = std::exchange(last_format_, nullptr);
-    if (marks_omission(text)) {
+    if (marks_omission(text) || stops_logging(text)) {
         last_omission_ = last_gap_ = line_;
         return;
     }
     if (first_bare_cut_ == 0 && previous != nullptr && previous->bare_performative
-        && starts_with_field(*previous, text))
+        && (starts_with_field(*previous, text) || is_end_of_numbered_line(text)))
         first_bare_cut_ = last_frame_line_;
+    auto const quoted = find_frame(text.substr(0, prefix_bytes_max));  // as in a CSV file
     if (looks_like_frame || has_piece_of_frame(text)) {
         unreadable_.add(line_);
         last_gap_ = line_;
+        auto const frame = match_line(text.substr(std::min(quoted, text.size())));
+        if (frame && mentions_error(*frame)
+            && connections_.contains({frame->format, std::string{frame->connection}}))
+            unreadable_errors_.add(line_);
+    } else if (quoted != std::string_view::npos) {
+        ++frames_unread_;
     }
 }
 
@@ -148,8 +174,15 @@ void log_audit::on_disconnect(frame_line const& line, std::string_view text)
 void log_audit::read_time(frame_line const& line, std::string_view text)
 {
     clock_.read(line.prefix, text);
+    order_.add_time(clock_.offset());
     last_time_ = std::max(last_time_, clock_.now());
     last_time_gap_ = last_gap_;
+}
+
+/// Whether its lines have no name, and another such connection was open at the same time.
+bool log_audit::is_indistinct(logged_connection const& c) const
+{
+    return c.name().empty() && mixed_since_.contains(&c.format());
 }
 
 log_audit::connection_ptr log_audit::connection_of(frame_line const& line)
@@ -157,28 +190,32 @@ log_audit::connection_ptr log_audit::connection_of(frame_line const& line)
     auto const& format = *line.format;
     key k{&format, line.connection};
     auto side = options_.logged_by.value_or(log_side::client);
-    bool overlaps = false;
+    bool follows_unclosed = false;
     if (auto const known = connections_.find(k); known != connections_.end()) {
         auto old = known->second;
-        if (mixed_since_.contains(&format) ? !old->is_ending()
-                                           : old->continues_with(line.kind, line.sent))
+        if (is_indistinct(*old) ? !old->is_ending()
+                                : old->continues_with(line.kind, line.sent)
+                                      && !(old->use()->mixed && old->is_closed()))
             return old;
-        overlaps = !old->is_over() && format.connections != naming::unique;
-        if (overlaps && format.connections == naming::none)
+        follows_unclosed = !old->is_closed();
+        old->use()->overlapped |= !old->is_over();
+        if (!old->is_over() && line.connection.empty())
             mixed_since_.emplace(&format, line_);
-        if (mixed_since_.contains(&format))
+        if (is_indistinct(*old) || old->use()->mixed)
             side = old->side();
         retire(old, "open when another connection began");
     } else if (connections_.size() >= connections_max) {
         make_room();
     }
-    auto c = std::make_shared<logged_connection>(format, line.connection, side);
+    auto const shared = shared_names_.find(k);
+    auto const use = shared != shared_names_.end() ? shared->second : std::make_shared<name_use>();
+    auto c = std::make_shared<logged_connection>(format, line.connection, side, use);
     c->continues_with(line.kind, line.sent);
-    if (mixed_since_.contains(&format))
-        c->reports_findings = false;
-    else if (overlaps || !c->reports_findings)
+    if (use->overlapped || use->mixed || follows_unclosed)
+        c->expect_mixture();
+    c->reports_findings &= !use->overlapped;
+    if (!c->reports_findings && !is_indistinct(*c) && !use->mixed)
         unattributed_.add(line_);
-    c->reports_findings &= !overlaps;
     c->last_line = line_;
     connections_.emplace(std::move(k), c);
     return c;
@@ -195,6 +232,8 @@ void log_audit::on_frame(connection_ptr const& c, frame_line const& line)
                         : encode_logged_frame(line, c->is_from_client(line.sent));
     if (!encoding) {
         unreadable_.add(line_);
+        if (mentions_error(line))
+            unreadable_errors_.add(line_);
         c->lacks_lines = true;
         if (first_bare_cut_ == 0 && line.format->bare_performative
             && line.kind != line_kind::unreadable)
@@ -205,7 +244,11 @@ void log_audit::on_frame(connection_ptr const& c, frame_line const& line)
                        .at = {clock_.now(), line_},
                        .sent = line.sent,
                        .gap_before = std::exchange(c->lacks_lines, false)};
-    if (mixed_since_.contains(line.format)) {
+    if (line.kind != line_kind::heartbeat) {
+        ++frames_read_;
+        order_.add_frame(line, frame.decoded());
+    }
+    if (is_indistinct(*c)) {
         frame.gap_before = true;
         if (reports_failure(frame.decoded()))
             enqueue(c, std::move(frame));
@@ -236,7 +279,10 @@ void log_audit::release_replies(connection_ptr const& c, bool all)
 
 void log_audit::enqueue(connection_ptr const& c, logged_frame frame)
 {
+    bool const was_mixed = c->use()->mixed;
     c->read(frame, dequeued_ + queue_.size() + 1);
+    if (c->use()->mixed && !was_mixed)
+        mixed_.add(frame.at.packet);
     queue_.push_back({c, std::move(frame)});
 }
 
@@ -245,6 +291,11 @@ void log_audit::retire(connection_ptr c, std::string_view ending)
 {
     release_replies(c, true);
     connections_.erase({&c->format(), c->name()});
+    if (c->use()->overlapped || c->use()->mixed) {
+        if (shared_names_.size() >= connections_max)
+            shared_names_.erase(shared_names_.begin());
+        shared_names_.emplace(key{&c->format(), c->name()}, c->use());
+    }
     // It may have ended, or gone on, in the lines that are missing.
     c->lacks_lines |= !c->is_disconnected() && last_time_gap_ > c->last_line;
     c->last_position = 0;
@@ -271,48 +322,78 @@ void log_audit::check_oldest()
     queue_.pop_front();
     auto const position = ++dequeued_;
     auto& c = *oldest.connection;
+    is_reversed_ |= order_.is_reversed();
+    bool const may_be_cut = first_bare_cut_ != 0 && c.format().bare_performative;
+    // The frames before another connection's start are in order, but they are not its last.
+    bool const is_own = c.is_alone() && oldest.ending.empty();
+    if (is_reversed_ || may_be_cut || (c.use()->mixed && !is_own))
+        c.ignore_order();
     if (!oldest.ending.empty())
         return c.finish(std::string{oldest.ending},
                         oldest.ending == log_ended ? last_time_ : audit::time_point{});
     if (oldest.frame) {
         auto const line = oldest.frame->at.packet;
-        if (!c.has_begun() && !c.knows_side() && !options_.logged_by
-            && !mixed_since_.contains(&c.format()))
+        if (!c.has_begun() && !c.knows_side() && !options_.logged_by && !is_indistinct(c)
+            && !c.use()->mixed)
             side_assumed_.add(line);
         has_client_ |= c.side() == log_side::client;
-        if (first_bare_cut_ != 0 && c.format().bare_performative) {
-            c.reports_findings = false;
-            oldest.frame->gap_before = true;
+        if (may_be_cut && oldest.frame->encoding.size() != frame_header_size) {
+            --frames_read_;
+            ++frames_unread_;
         }
         if (c.check(*oldest.frame, position, clock_, report_))
             jumps_.add(line);
     }
     // The lookahead has held no further line of it.
-    if (c.is_closed() && c.last_position == position && !mixed_since_.contains(&c.format()))
+    if (c.is_closed() && c.last_position == position && !is_indistinct(c))
         retire(oldest.connection, "closed");
 }
 
-void log_audit::add_remarks()
+void log_audit::add_failures()
 {
+    if (unreadable_.count + frames_unread_ > frames_read_)
+        report_.failure(fmt::format("most frames could not be read. {}", plain_text_advice));
+    else if (unreadable_errors_.count != 0)
+        report_.failure(fmt::format("{}: an error could not be read. {}", unreadable_errors_.text(),
+                                    plain_text_advice));
+    if (is_reversed_)
+        return report_.failure("the newest line is first, so rules and stalls were not checked: "
+                               "reverse the log, for example with tac");
     for (auto const& [format, line] : mixed_since_)
         report_.failure(fmt::format(
             "a second connection begins at line {}, and a log of {} does not tell connections "
             "apart: from there on, only errors are shown",
             line, format->name));
+}
+
+void log_audit::add_remarks()
+{
     auto const list = [&](line_list const& lines, std::string_view text) {
         if (lines.count != 0)
             report_.remark(fmt::format("{}: {}", lines.text(), text));
     };
-    list(unattributed_, "the log does not show whether the frames from here on belong to one "
-                        "connection, so no rules were checked for them");
+    if (unattributed_.count != 0 && !is_reversed_)
+        report_.skipped(
+            skipped_checks::rules,
+            unattributed_.text()
+                + ": the log does not show whether the frames from here on belong to one "
+                  "connection, so no rules were checked for them");
+    if (mixed_.count != 0 && !is_reversed_)
+        report_.skipped(
+            skipped_checks::rules_and_stalls,
+            mixed_.text()
+                + ": frames seem to be logged twice, or by several processes under one name, so no "
+                  "rules and no stalls were checked for that name. Give each process its own log");
     list(side_assumed_, "the log does not show which side wrote it, so the client was assumed "
                         "(--logged-by server changes that)");
     list(unreadable_, "the frame is cut short or damaged, and counts as missing");
     if (first_bare_cut_ != 0)
-        report_.remark(fmt::format(
-            "line {} is cut short or wrapped. In a log of Sluice, others may be too without a "
-            "sign of it, so rules and stalls were not checked",
-            first_bare_cut_));
+        report_.skipped(
+            skipped_checks::rules_and_stalls,
+            fmt::format(
+                "line {} is cut short or wrapped. In a log of Sluice, others may be too without a "
+                "sign of it, so rules and stalls were not checked",
+                first_bare_cut_));
     list(omissions_, "lines were left out, so counting started anew");
     list(jumps_, "a delivery-id or transfer count jumps. Lines seem to be missing, so counting "
                  "started anew");
@@ -339,6 +420,7 @@ std::string log_audit::finish()
 {
     while (!connections_.empty()) retire(connections_.begin()->second, log_ended);
     while (!queue_.empty()) check_oldest();
+    add_failures();
     add_remarks();
     std::string names;
     for (auto const* const format : formats_)
@@ -373,8 +455,9 @@ std::string audit_log(std::string const& file, capture_input& input, log_options
         names.append(names.empty() ? "" : ", ").append(format.name);
     throw std::runtime_error{
         fmt::format("cannot read {}: unknown file format. It is not a pcap or pcapng capture, and "
-                    "no line has a frame as these programs log it: {}",
-                    file, names)};
+                    "no line has a frame as these programs log it: {}. {}. For any other program, "
+                    "audit its peer's log, a capture, or live traffic with --listen and --forward",
+                    file, names, plain_text_advice)};
 }
 
 bool is_frame_log(std::string const& file)

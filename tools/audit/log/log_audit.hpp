@@ -3,6 +3,7 @@
 
 #include "tools/audit/capture/input.hpp"
 #include "tools/audit/log/clock.hpp"
+#include "tools/audit/log/line_order.hpp"
 #include "tools/audit/log/lines.hpp"
 #include "tools/audit/log/logged_connection.hpp"
 
@@ -20,6 +21,9 @@ struct log_options {
 };
 
 /// Sorts the lines of one log into connections, and audits those. No I/O. Not thread-safe.
+///
+/// A healthy run is never accused, and a run that was not read is never clean.
+/// `interop/audit/healthy_logs.py` tests that, and the guide to frame logs has the exceptions.
 class log_audit {
 public:
     static constexpr std::size_t lookahead_frames = 256;
@@ -71,15 +75,21 @@ private:
     void retire(connection_ptr c, std::string_view ending);
     void make_room();
     void check_oldest();
+    bool is_indistinct(logged_connection const& c) const;
+    void add_failures();
     void add_remarks();
 
     log_options options_;
     audit_report& report_;
     line_splitter lines_;
     log_clock clock_;
+    line_order order_;
     std::map<key, connection_ptr> connections_;
+    std::map<key, std::shared_ptr<name_use>> shared_names_;  // at most connections_max
     std::deque<pending> queue_;
     std::uint64_t dequeued_ = 0;
+    std::uint64_t frames_read_ = 0;    // without heartbeats, which have nothing to damage
+    std::uint64_t frames_unread_ = 0;  // in addition to `unreadable_`
     std::uint64_t line_ = 0;
     std::uint64_t last_frame_line_ = 0;
     log_format const* last_format_ = nullptr;  // of the previous line, if that has a frame
@@ -95,8 +105,11 @@ private:
     line_list omissions_;
     line_list jumps_;
     line_list unreadable_;
+    line_list unreadable_errors_;
     line_list unattributed_;
+    line_list mixed_;
     line_list side_assumed_;
+    bool is_reversed_ = false;
     bool has_client_ = false;
 };
 

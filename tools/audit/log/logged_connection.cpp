@@ -1,7 +1,10 @@
 // The handshake, the sides, and the checking of frames.
 #include "tools/audit/log/logged_connection.hpp"
 
+#include "tools/audit/report/page.hpp"
+
 #include <algorithm>
+#include <utility>
 
 namespace sluice::tools::frame_log {
 
@@ -13,11 +16,12 @@ traced_frame logged_frame::decoded() const
 }
 
 logged_connection::logged_connection(log_format const& format, std::string_view name,
-                                     log_side assumed)
+                                     log_side assumed, std::shared_ptr<name_use> use)
     : format_{format},
       name_{name},
       side_{format.server_only ? log_side::server : assumed},
-      knows_side_{format.server_only}
+      knows_side_{format.server_only},
+      use_{std::move(use)}
 {
 }
 
@@ -36,9 +40,11 @@ bool logged_connection::continues_with(line_kind kind, bool sent) noexcept
     auto& reached = steps_[sent ? 1 : 0];
     if (step <= reached && !repeatable)
         return false;
-    // Without names, only the start of a connection shows that the lines belong to just one.
-    if (format_.connections == naming::none && step == 6 && steps_ == std::array{0, 0})
-        reports_findings = false;
+    // Only the start of a connection shows that the lines belong to just one.
+    if (step == 6 && steps_ == std::array{0, 0}) {
+        reports_findings = !name_.empty();
+        mixture_.emplace(side_ == log_side::client);
+    }
     reached = std::max(reached, step);
     return true;
 }
@@ -73,6 +79,16 @@ void logged_connection::read(logged_frame const& frame, std::uint64_t position)
     if (frame.gap_before)
         continuity_.forget();
     continuity_.add(decoded, frame.sent, position);
+    // Threads that log after writing can swap the lines of one connection.
+    use_->mixed |= continuity_.went_back() && (mixture_ || !format_.logs_after_writing);
+    if (mixture_ && !use_->mixed) {
+        if (frame.gap_before)
+            mixture_->forget();
+        use_->mixed =
+            mixture_->contradicts(decoded, frame.encoding,
+                                  is_from_client(frame.sent) ? audit::direction::from_client
+                                                             : audit::direction::from_server);
+    }
     last_position = position;
 }
 
@@ -102,21 +118,34 @@ bool logged_connection::check(logged_frame const& frame, std::uint64_t position,
         });
     }
     auto const verdict = continuity_.judge(position);
-    excused_ = verdict.doubtful || !reports_findings;
-    if (!is_first && (frame.gap_before || verdict.gap_before))
-        for (auto const d : {audit::direction::from_client, audit::direction::from_server})
-            stream_->lost(d, 1, frame.at);
+    excused_ = verdict.doubtful || !reports_findings || ignores_order_;
+    // If lines are missing nearby, a pause may be the time in which nothing was logged.
+    auto const* const page = report.options().page;
+    bool const unlogged =
+        verdict.doubtful && page != nullptr && frame.at.time - last_time_ >= page->stall_min();
+    if (!is_first && (frame.gap_before || verdict.gap_before || unlogged || ignores_order_))
+        mark_gap(frame.at);
     stream_->feed(is_from_client(frame.sent) ? audit::direction::from_client
                                              : audit::direction::from_server,
                   frame.encoding, frame.at);
     last_time_ = std::max(last_time_, frame.at.time);
-    return verdict.gap_before && !frame.gap_before;
+    return verdict.gap_before && !frame.gap_before && !ignores_order_;
+}
+
+void logged_connection::mark_gap(stamp at)
+{
+    for (auto const d : {audit::direction::from_client, audit::direction::from_server})
+        stream_->lost(d, 1, at);
 }
 
 void logged_connection::finish(std::string still_open, audit::time_point log_end)
 {
     if (!stream_)
         return;
+    if (ignores_order_) {
+        excused_ = lacks_lines = true;
+        mark_gap({.time = last_time_});
+    }
     // Otherwise the connection may have ended, or gone on, at any time after its last frame.
     bool const lasted = format_.logs_disconnects && !is_closed() && !lacks_lines;
     bool const may_lack_close = lacks_lines && !closed_[0] && !closed_[1];

@@ -4,10 +4,12 @@
 #include "tools/audit/log/clock.hpp"
 #include "tools/audit/log/continuity.hpp"
 #include "tools/audit/log/format.hpp"
+#include "tools/audit/log/mixture_check.hpp"
 #include "tools/audit/log/skipped_rules.hpp"
 #include "tools/audit/stream.hpp"
 
 #include <array>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -25,15 +27,23 @@ struct logged_frame {
     traced_frame decoded() const;
 };
 
+/// What the connections that follow each other under one name have in common.
+struct name_use {
+    bool overlapped = false;  ///< one began while another was open, which may write again any time
+    bool mixed = false;       ///< their frames contradict each other
+};
+
 /// Frames pass through twice: read() sees them as they are read, and check() some frames later,
 /// when it is known whether lines are missing around them. Not thread-safe.
 class logged_connection {
 public:
     /// @param assumed the side that wrote the log, unless the frames show it
-    logged_connection(log_format const& format, std::string_view name, log_side assumed);
+    logged_connection(log_format const& format, std::string_view name, log_side assumed,
+                      std::shared_ptr<name_use> use);
 
     log_format const& format() const noexcept { return format_; }
     std::string const& name() const noexcept { return name_; }
+    std::shared_ptr<name_use> const& use() const noexcept { return use_; }
     log_side side() const noexcept { return side_; }
     bool has_begun() const noexcept { return stream_.has_value(); }
     bool knows_side() const noexcept { return knows_side_; }
@@ -42,7 +52,13 @@ public:
     /// Notes the progress of the handshake.
     /// @returns false, with no change, if the line repeats a step and so begins a new connection.
     bool continues_with(line_kind kind, bool sent) noexcept;
+    /// Lines of another connection may follow under this name.
+    void expect_mixture() { mixture_.emplace(true); }
     void read(logged_frame const& frame, std::uint64_t position);
+    /// Whether its own frames, from its handshake on, show no sign of another connection.
+    bool is_alone() const noexcept { return !mixture_ && !continuity_.went_back(); }
+    /// The order of its frames means nothing, so only errors and outcomes are reported.
+    void ignore_order() noexcept { ignores_order_ = true; }
     bool is_early_reply(logged_frame const& frame) const;
     void disconnect(stamp at) noexcept { disconnected_ = at; }
     bool is_disconnected() const noexcept { return disconnected_.has_value(); }
@@ -72,6 +88,7 @@ public:
 
 private:
     void learn_side(traced_frame const& frame, bool sent);
+    void mark_gap(stamp at);
 
     log_format const& format_;
     std::string name_;
@@ -82,6 +99,9 @@ private:
     std::array<bool, 2> closed_{};
     bool refused_ = false;
     std::optional<stamp> disconnected_;
+    std::shared_ptr<name_use> use_;
+    std::optional<mixture_check> mixture_;
+    bool ignores_order_ = false;
     continuity continuity_;
     std::optional<audit_stream> stream_;
     rule_set skipped_;
