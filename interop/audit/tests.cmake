@@ -1,6 +1,6 @@
 # `sluice audit` on generated captures, and its HTML report in headless Chromium.
 if(TARGET sluice_command)
-    foreach(name IN ITEMS captures page account causes relayed)
+    foreach(name IN ITEMS captures page account causes relayed healthy_logs ci)
         sluice_add_interop_test(audit_${name} TIMEOUT 300
             COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/audit/${name}.py $<TARGET_FILE:sluice_command>)
     endforeach()
