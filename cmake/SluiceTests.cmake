@@ -262,6 +262,8 @@ if(SLUICE_PROPTESTS AND layers)
         set_tests_properties(soak.properties PROPERTIES
             LABELS soak TIMEOUT 7200 ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=1000"
             ENVIRONMENT SLUICE_ALL_SITUATIONS=1)
+        add_test(NAME soak.overlap COMMAND sluice_proptests --gtest_filter=OverlappingCalls.*)
+        set_tests_properties(soak.overlap PROPERTIES LABELS soak TIMEOUT 7200 ENVIRONMENT SLUICE_RUNS=100000)
         add_test(NAME soak.bounded_check COMMAND sluice_proptests --gtest_filter=BoundedCheck.*)
         set_tests_properties(soak.bounded_check PROPERTIES
             LABELS soak TIMEOUT 7200 ENVIRONMENT SLUICE_CHECK_DEPTH=4)

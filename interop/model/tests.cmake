@@ -24,6 +24,16 @@ if(TARGET sluice_command)
             ENVIRONMENT SLUICE=$<TARGET_FILE:sluice_command>
             ENVIRONMENT_MODIFICATION "RC_PARAMS=string_append: max_success=1000 max_size=30")
     endforeach()
+
+    foreach(broker IN ITEMS sluice broker-j artemis)
+        sluice_add_interop_test(model.overlap.${broker} BROKER ${broker} TIMEOUT 300
+            COMMAND model --gtest_filter=Overlapping*)
+        sluice_add_interop_test(soak.overlap.${broker} SOAK BROKER ${broker} TIMEOUT 3600
+            COMMAND model --gtest_filter=OverlappingCalls.*)
+        set_property(TEST interop.model.overlap.${broker} interop.soak.overlap.${broker} APPEND PROPERTY ENVIRONMENT
+            SLUICE=$<TARGET_FILE:sluice_command>)
+        set_property(TEST interop.soak.overlap.${broker} APPEND PROPERTY ENVIRONMENT SLUICE_RUNS=1000)
+    endforeach()
 endif()
 
 # RabbitMQ 3 fails the random calls, because it can crash when a receiver ends; see docs/reference/interop.md.

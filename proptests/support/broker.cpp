@@ -1,11 +1,14 @@
 // The simulated broker: transport, links, deliveries and transactions.
 #include "broker.hpp"
 
+#include "client/driver/peer_frames.hpp"
+
 #include <sluice/codec/fields.hpp>
 #include <sluice/codec/message.hpp>
 
 #include <boost/asio/error.hpp>
 
+#include <algorithm>
 #include <array>
 #include <system_error>
 #include <utility>
@@ -61,119 +64,176 @@ std::string simulated_broker::key_of(bytes_view id)
 void simulated_broker::enqueue(std::string const& queue_name, std::size_t number,
                                std::string const& body)
 {
-    auto& q = queues_[queue_name];
-    q.encodings[number] = encoded(message{body});
-    q.ready.insert(number);
+    encodings_.try_emplace(number, encoded(message{body}));
+    queues_[queue_name].ready.insert(number);
 }
 
 // ---- transport
 
 void simulated_broker::accept(std::unique_ptr<net::byte_stream> stream)
 {
-    disconnect();
-    stream_ = std::move(stream);
-    engine_ =
-        std::make_unique<engine::connection>(engine::connection_options{.listener = true,
-                                                                        .max_frame_size = 512,
-                                                                        .outgoing_frame_max = 512,
-                                                                        .idle_timeout_ms = 600});
+    if (manners_.resumes_links)
+        disconnect();
+    engine::connection_options options{.listener = true,
+                                       .max_frame_size = 512,
+                                       .outgoing_frame_max = 512,
+                                       .idle_timeout_ms = manners_.resumes_links ? 600U : 0U};
+    if (!manners_.product.empty()) {
+        value_map properties;
+        properties.add(symbol{"product"}, manners_.product);
+        options.properties = encoded(properties);
+        options.offered_capabilities = {"ANONYMOUS-RELAY", "SHARED-SUBS"};
+    }
+    auto& c = clients_.emplace_back();
+    c.stream = std::move(stream);
+    c.engine = std::make_unique<engine::connection>(std::move(options));
 }
 
 void simulated_broker::disconnect()
 {
-    while (!transactions_.empty()) end_transaction(transactions_.begin()->first, false);
-    links_.clear();
-    output_.clear();
-    engine_.reset();
-    stream_.reset();
+    for (auto& c : clients_) disconnect(c);
+}
+
+void simulated_broker::disconnect(client& c)
+{
+    while (!c.transactions.empty()) end_transaction(c, c.transactions.begin()->first, false);
+    while (!c.links.empty()) on_detach(c, *c.links.back().link);
+    c.engine.reset();
+    c.stream.reset();
+}
+
+void simulated_broker::stall(unsigned connection, engine::time_point until)
+{
+    clients_.at(connection).stalled_until = until;
 }
 
 void simulated_broker::step(engine::time_point now)
 {
-    if (!stream_)
-        return;
-    if (!read(now))
-        return disconnect();
-    engine_->tick(now);
-    for (engine::event e; engine_->poll_event(e);) on_event(e);
-    for (auto* const link : links_) {
-        if (link->over())
-            continue;
-        if (link->role() == role::sender)
-            send_ready(static_cast<engine::sender&>(*link));
-        else
-            accept_some(static_cast<engine::receiver&>(*link));
-    }
-    write(now);
-    if (engine_->output_done())
-        disconnect();
+    for (auto& c : clients_)
+        if (c.stream && now >= c.stalled_until)
+            serve(c, now);
+}
+
+void simulated_broker::serve(client& c, engine::time_point now)
+{
+    if (!read(c, now))
+        return disconnect(c);
+    c.engine->tick(now);
+    for (engine::event e; c.engine->poll_event(e);) on_event(c, e);
+    for (auto& at : c.links)
+        if (!at.link->over())
+            at.link->role() == role::sender ? send_ready(at) : accept_some(at);
+    write(c, now);
+    if (c.engine->output_done())
+        disconnect(c);
 }
 
 /// @returns false if the transport has ended
-bool simulated_broker::read(engine::time_point now)
+bool simulated_broker::read(client& c, engine::time_point now)
 {
     std::array<std::byte, 2'048> buffer{};
     net::error_code code;
     while (!code) {
-        bytes_view in{buffer.data(), stream_->read_some(boost::asio::buffer(buffer), code)};
+        bytes_view in{buffer.data(), c.stream->read_some(boost::asio::buffer(buffer), code)};
         while (!in.empty()) {
-            in = in.subspan(engine_->receive(in, now));
-            for (engine::event e; engine_->poll_event(e);) on_event(e);
+            in = in.subspan(c.engine->receive(in, now));
+            for (engine::event e; c.engine->poll_event(e);) on_event(c, e);
         }
     }
     return code == boost::asio::error::would_block;
 }
 
-void simulated_broker::write(engine::time_point now)
+void simulated_broker::write(client& c, engine::time_point now)
 {
     for (net::error_code code; !code;) {
-        if (output_.empty()) {
-            output_.resize(2'048);
-            output_.resize(engine_->write(output_, now));
+        if (c.output.empty()) {
+            c.output.resize(2'048);
+            c.output.resize(c.engine->write(c.output, now));
         }
-        if (output_.empty())
+        if (c.output.empty())
             return;
-        auto const written = stream_->write_some(boost::asio::buffer(output_), code);
-        output_.erase(output_.begin(), output_.begin() + static_cast<std::ptrdiff_t>(written));
+        auto const written = c.stream->write_some(boost::asio::buffer(c.output), code);
+        c.output.erase(c.output.begin(), c.output.begin() + static_cast<std::ptrdiff_t>(written));
     }
 }
 
-void simulated_broker::on_event(engine::event const& e)
+void simulated_broker::on_event(client& c, engine::event const& e)
 {
     using kind = engine::event_kind;
     switch (e.kind) {
-    case kind::connection_requested: std::ignore = engine_->open(); break;
+    case kind::connection_requested: std::ignore = c.engine->open(); break;
     case kind::session_requested:
         std::ignore = e.session->begin({.policy = engine::flow_policy::strict});
         break;
-    case kind::link_requested:
-        if (e.link->over())
-            break;
-        links_.push_back(e.link);
-        if (e.link->role() == role::sender)
-            return attach_sender(static_cast<engine::sender&>(*e.link));
-        return attach_receiver(static_cast<engine::receiver&>(*e.link));
-    case kind::link_detached:
-        for (auto const& [id, open] : std::map{transactions_})
-            if (open.controller == e.link)
-                end_transaction(id, false);
+    case kind::link_requested: return e.link->over() ? void() : on_attach(c, *e.link);
+    case kind::link_detached: return on_detach(c, *e.link);
+    case kind::session_ended:
+        for (auto const& at : std::vector{c.links})
+            if (&at.link->session() == e.session)
+                on_detach(c, *at.link);
         break;
-    case kind::delivery: return on_delivery(*e.incoming);
+    case kind::delivery: return on_delivery(c, *e.incoming);
     case kind::delivery_settled:
-        queues_[e.link->name()].unsettled_in.erase(key_of(e.incoming->tag()));
+        queue_of(c, *e.link).unsettled_in.erase(key_of(e.incoming->tag()));
         break;
     case kind::outcome:
-        return apply_outcome(queues_[e.link->name()], key_of(e.outgoing->tag()),
+        return apply_outcome(c, queue_of(c, *e.link), key_of(e.outgoing->tag()),
                              e.outgoing->remote_state());
     default: break;
     }
 }
 
+// ---- links
+
+/// The links of a shared subscription have names that differ only after a bar.
+void simulated_broker::on_attach(client& c, engine::link& link)
+{
+    auto const sends = link.role() == role::sender;
+    auto const asked = sends ? sluice::client::detail::source_of(link.remote_attach())
+                             : sluice::client::detail::target_of(link.remote_attach());
+    auto& node = queues_[asked.address];
+    node.is_topic |= std::ranges::count(asked.capabilities, "topic") > 0;
+    auto queue_name = asked.address;
+    if (sends && node.is_topic)
+        queue_name = *node.subscriptions.insert(link.name().substr(0, link.name().find('|'))).first;
+    c.links.push_back({&link, asked.address, queue_name, asked.expiry_policy == "never"});
+    sends ? attach_sender(c, static_cast<engine::sender&>(link))
+          : attach_receiver(c, static_cast<engine::receiver&>(link));
+}
+
+void simulated_broker::on_detach(client& c, engine::link const& link)
+{
+    auto const at = std::ranges::find(c.links, &link, &attachment::link);
+    if (at == c.links.end())
+        return;
+    auto const gone = *at;
+    c.links.erase(at);
+    for (auto const& [id, open] : std::map{c.transactions})
+        if (open.controller == &link && manners_.rolls_back_with_link)
+            end_transaction(c, id, false);
+    if (manners_.resumes_links)
+        return;
+    auto& from = queues_[gone.queue_name];
+    for (auto const& tag : gone.tags) apply_outcome(c, from, tag, {});
+    auto const is_used = std::ranges::any_of(clients_, [&](client const& other) {
+        return std::ranges::count(other.links, gone.queue_name, &attachment::queue_name) > 0;
+    });
+    if (!is_used && (!gone.is_durable || link.closed_by_peer())
+        && queues_[gone.address].subscriptions.erase(gone.queue_name) > 0)
+        from.ready.clear();
+}
+
+simulated_broker::queue& simulated_broker::queue_of(client& c, engine::link const& link)
+{
+    auto const at = std::ranges::find(c.links, &link, &attachment::link);
+    return queues_[at == c.links.end() ? "" : at->queue_name];
+}
+
 // ---- messages from the client
 
-void simulated_broker::attach_receiver(engine::receiver& link)
+void simulated_broker::attach_receiver(client& c, engine::receiver& link)
 {
-    auto& remembered = queues_[link.name()].unsettled_in;
+    auto& remembered = queue_of(c, link).unsettled_in;
     auto const theirs = unsettled_at_client(link);
     std::erase_if(remembered, [&](auto const& entry) { return !theirs.contains(entry.first); });
     value const accepted_value =
@@ -187,16 +247,18 @@ void simulated_broker::attach_receiver(engine::receiver& link)
     link.set_credit_window(1 + static_cast<std::uint32_t>(random_() % 6));
 }
 
-void simulated_broker::on_delivery(engine::incoming_delivery& d)
+void simulated_broker::on_delivery(client& c, engine::incoming_delivery& d)
 {
     auto& link = d.link();
+    if (std::ranges::count(c.links, &link, &attachment::link) == 0)  // This side has closed it.
+        return;
     auto const settle = [&](delivery_state const& state) {
         auto const encoding = encoded(state);
         std::ignore = link.settle(d, {encoding});
     };
     if (peek_descriptor(link.remote_attach().target.encoded)
         == composite_traits<coordinator>::descriptor)
-        return settle(control(d));
+        return settle(control(c, d));
     if (d.resumed()) {
         ++history_.resumed_by_client;
         return;  // its message is stored already
@@ -204,25 +266,34 @@ void simulated_broker::on_delivery(engine::incoming_delivery& d)
     message m;
     throw_if_failed(decode(d.body(), m));
     auto const number = std::stoul(m.body_text().value());
-    auto& to = queues_[link.name()];
+    encodings_.try_emplace(number, d.body().begin(), d.body().end());
+    auto& to = m.properties.to ? queues_[*m.properties.to] : queue_of(c, link);
     if (auto const posting = transactional_part(d.remote_state())) {
-        auto const open = transactions_.find(key_of(posting->txn_id));
-        if (open == transactions_.end())
+        auto const open = c.transactions.find(key_of(posting->txn_id));
+        if (open == c.transactions.end())
             return settle(unknown_transaction());
         open->second.posted.emplace_back(&to, number);
         return settle(transactional_state{posting->txn_id, {encoded_accepted}});
     }
-    to.stored.insert(number);
+    store(to, number);
     to.unsettled_in[key_of(d.tag())] = false;
 }
 
-/// Outcomes come late, so that a loss finds deliveries with and without one.
-void simulated_broker::accept_some(engine::receiver& link)
+void simulated_broker::store(queue& to, std::size_t number)
 {
-    auto& remembered = queues_[link.name()].unsettled_in;
+    to.stored.insert(number);
+    to.ready.insert(number);
+    for (auto const& name : to.subscriptions) queues_[name].ready.insert(number);
+}
+
+/// Outcomes come late, so that a loss finds deliveries with and without one.
+void simulated_broker::accept_some(attachment const& at)
+{
+    auto& link = static_cast<engine::receiver&>(*at.link);
+    auto& remembered = queues_[at.queue_name].unsettled_in;
     link.for_each_delivery([&](engine::incoming_delivery& d) {
         if (!d.complete() || d.state() == engine::incoming_state::answered
-            || (!d.settled() && random_() % 4 != 0))
+            || (!d.settled() && random_() % (manners_.resumes_links ? 4 : 2) != 0))
             return;
         if (engine::receiver::outlasts_settle(d))
             remembered[key_of(d.tag())] = true;
@@ -234,9 +305,11 @@ void simulated_broker::accept_some(engine::receiver& link)
 
 // ---- messages to the client
 
-void simulated_broker::attach_sender(engine::sender& link)
+void simulated_broker::attach_sender(client& c, engine::sender& link)
 {
-    auto& from = queues_[link.name()];
+    if (!manners_.resumes_links)
+        return throw_if_failed(link.attach(echo_of_attach(link.remote_attach())));
+    auto& from = queue_of(c, link);
     auto const theirs = unsettled_at_client(link);
     from.to_resume.clear();
     value_map ours;
@@ -244,7 +317,7 @@ void simulated_broker::attach_sender(engine::sender& link)
         if (theirs.contains(tag))
             ours.add(id_of_key(tag), nullptr);
         else
-            apply_outcome(from, tag, {});
+            apply_outcome(c, from, tag, {});
     auto options = echo_of_attach(link.remote_attach());
     options.unsettled = encoded(ours);
     throw_if_failed(link.attach(std::move(options)));
@@ -257,41 +330,47 @@ void simulated_broker::attach_sender(engine::sender& link)
             link.send(engine::payload{{}},
                       {.settled = true, .resume = true, .tag = id_of_key(tag), .state = state})
                 .value();
-            apply_outcome(from, tag, state);
+            apply_outcome(c, from, tag, state);
         }
     }
 }
 
-void simulated_broker::send_ready(engine::sender& link)
+void simulated_broker::send_ready(attachment& at)
 {
-    auto& from = queues_[link.name()];
+    auto& link = static_cast<engine::sender&>(*at.link);
+    auto& from = queues_[at.queue_name];
     if (!from.to_resume.empty()) {
         if (random_() % 20 != 0)
             return;  // late, so that the client acts on deliveries that are not resumed yet
         for (auto const& tag : std::exchange(from.to_resume, {}))
-            link.send({from.encodings.at(from.unsettled_out.at(tag))},
+            link.send({encodings_.at(from.unsettled_out.at(tag))},
                       {.resume = true, .tag = id_of_key(tag)})
                 .value();
     }
-    if (from.ready.empty() || link.free_credit() == 0 || random_() % 3 != 0)
+    if (from.ready.empty() || link.free_credit() == 0
+        || (manners_.resumes_links && random_() % 3 != 0))
         return;
     auto const number = *from.ready.begin();
     from.ready.erase(number);
     auto const tag = std::to_string(++last_id_);
     from.unsettled_out[tag] = number;
-    link.send({from.encodings.at(number)}, {.tag = id_of_key(tag)}).value();
+    at.tags.push_back(tag);
+    link.send({encodings_.at(number)}, {.tag = id_of_key(tag)}).value();
 }
 
 /// Anything but `accepted`, plain or in an open transaction, puts the message back.
-void simulated_broker::apply_outcome(queue& from, std::string const& tag, raw_value state)
+void simulated_broker::apply_outcome(client& c, queue& from, std::string const& tag,
+                                     raw_value state)
 {
     auto const entry = from.unsettled_out.extract(tag);
     if (!entry)
         return;
     auto const retiring = transactional_part(state);
-    auto const open = retiring ? transactions_.find(key_of(retiring->txn_id)) : transactions_.end();
-    if (open != transactions_.end() && engine::is_accepted(retiring->outcome))
-        open->second.retired.emplace_back(&from, entry.mapped());
+    auto const open =
+        retiring ? c.transactions.find(key_of(retiring->txn_id)) : c.transactions.end();
+    if (open != c.transactions.end() && !open->second.is_expired)
+        (engine::is_accepted(retiring->outcome) ? open->second.retired : open->second.returned)
+            .emplace_back(&from, entry.mapped());
     else if (engine::is_accepted(state))
         from.consumed.insert(entry.mapped());
     else
@@ -300,35 +379,82 @@ void simulated_broker::apply_outcome(queue& from, std::string const& tag, raw_va
 
 // ---- transactions
 
-delivery_state simulated_broker::control(engine::incoming_delivery const& d)
+delivery_state simulated_broker::control(client& c, engine::incoming_delivery const& d)
 {
     message_view request;
     throw_if_failed(decode(d.body(), request));
     auto body = request.value().encoded;
     if (peek_descriptor(body) == composite_traits<declare>::descriptor) {
+        auto id = manners_.reuses_ids ? 0 : ++last_id_;
+        while (c.transactions.contains(std::to_string(id))) ++id;
         auto const open =
-            transactions_.emplace(std::to_string(++last_id_), transaction{.controller = &d.link()});
+            c.transactions.emplace(std::to_string(id), transaction{.controller = &d.link()});
         return declared{id_of_key(open.first->first)};
     }
     discharge ending;
     throw_if_failed(decode(body, ending));
-    if (!transactions_.contains(key_of(ending.txn_id)))
+    auto const open = c.transactions.find(key_of(ending.txn_id));
+    if (open == c.transactions.end()) {
+        ++history_.unknown_discharges;
         return unknown_transaction();
-    end_transaction(key_of(ending.txn_id), !ending.fail.value_or(false));
+    }
+    auto const is_expired = open->second.is_expired;
+    end_transaction(c, open->first, !is_expired && !ending.fail.value_or(false));
+    if (is_expired)
+        return rejected{error_view{.condition = "amqp:transaction:timeout"}};
     return accepted{};
 }
 
-void simulated_broker::end_transaction(std::string id, bool commit)
+void simulated_broker::end_transaction(client& c, std::string id, bool commit)
 {
-    auto const work = std::move(transactions_.at(id));
-    transactions_.erase(id);
+    auto const work = std::move(c.transactions.at(id));
+    c.transactions.erase(id);
+    if (commit || !manners_.rolls_back_only_accepted || work.is_expired || work.is_orphaned)
+        for (auto const& [from, number] : work.returned) from->ready.insert(number);
     if (!commit) {
         for (auto const& [from, number] : work.retired) from->ready.insert(number);
         return;
     }
     for (auto const& [from, number] : work.retired) from->consumed.insert(number);
-    for (auto const& [to, number] : work.posted) to->stored.insert(number);
+    for (auto const& [to, number] : work.posted) store(*to, number);
     history_.committed.insert(std::move(id));
+}
+
+void simulated_broker::close_control_link(unsigned connection)
+{
+    auto& c = clients_.at(connection);
+    if (c.transactions.empty())
+        return;
+    auto const at =
+        std::ranges::find(c.links, c.transactions.begin()->second.controller, &attachment::link);
+    if (at == c.links.end())
+        return;
+    for (auto& [id, open] : c.transactions) open.is_orphaned |= open.controller == at->link;
+    amqp_error const forced{.condition = "amqp:link:detach-forced"};
+    std::ignore = at->link->detach(true, random_() % 2 == 0 ? forced : amqp_error{});
+    on_detach(c, *at->link);
+}
+
+void simulated_broker::expire_transactions(unsigned connection)
+{
+    for (auto& [id, open] : clients_.at(connection).transactions) {
+        open.is_expired = true;
+        for (auto const& [from, number] : std::exchange(open.retired, {}))
+            from->ready.insert(number);
+    }
+}
+
+std::size_t simulated_broker::open_transactions() const
+{
+    std::size_t count = 0;
+    for (auto const& c : clients_)
+        for (auto const& [id, open] : c.transactions) {
+            auto const is_empty = open.posted.empty() && open.retired.empty();
+            auto const has_link =
+                std::ranges::count(c.links, open.controller, &attachment::link) > 0;
+            count += !open.is_orphaned && (has_link || !is_empty) ? 1U : 0U;
+        }
+    return count;
 }
 
 }  // namespace sluice::prop

@@ -4,6 +4,7 @@
 #include <sluice/engine/connection.hpp>
 #include <sluice/net/byte_stream.hpp>
 
+#include <deque>
 #include <map>
 #include <memory>
 #include <random>
@@ -13,8 +14,19 @@
 
 namespace sluice::prop {
 
-/// Serves one client, and only inside step(). Each link name is a queue. The body of a message
-/// starts with its number.
+/// How a simulated broker differs from the standard, or from other brokers.
+struct broker_manners {
+    /// It serves one connection at a time. Otherwise a link's messages return when it ends.
+    bool resumes_links = true;
+    std::string product{};
+    bool reuses_ids = false;  ///< gives a transaction the lowest free id of its connection
+    /// Otherwise the transactions of a control link stay open until the connection ends.
+    bool rolls_back_with_link = true;
+    bool rolls_back_only_accepted = false;
+};
+
+/// Serves its clients only inside step(). An address is a queue unless a link calls it a topic. The
+/// body of a message starts with its number.
 class simulated_broker {
 public:
     using numbers = std::multiset<std::size_t>;
@@ -22,19 +34,31 @@ public:
         std::set<std::string> committed;  ///< transaction ids
         int resumed_by_client = 0;
         int resumed_by_broker = 0;
+        int unknown_discharges = 0;
     };
 
-    explicit simulated_broker(unsigned seed) : random_{seed} {}
+    explicit simulated_broker(unsigned seed, broker_manners manners = {})
+        : random_{seed}, manners_{std::move(manners)}
+    {
+    }
 
     /// A delivery tag or transaction id as the key of a map.
     static std::string key_of(bytes_view id);
 
     void enqueue(std::string const& queue_name, std::size_t number, std::string const& body);
-    /// Replaces the current connection.
+    /// Connections are numbered from 0.
     void accept(std::unique_ptr<net::byte_stream> stream);
     /// Rolls back open transactions and remembers unsettled deliveries.
     void disconnect();
     void step(engine::time_point now);
+    /// The connection is not served until then.
+    void stall(unsigned connection, engine::time_point until);
+    /// Closes that of one open transaction.
+    void close_control_link(unsigned connection);
+    /// Their work is undone, and their discharge will fail.
+    void expire_transactions(unsigned connection);
+    /// Those that a client could have discharged. An empty one may have crossed its session's end.
+    std::size_t open_transactions() const;
 
     numbers const& stored(std::string const& queue_name) { return queues_[queue_name].stored; }
     numbers const& consumed(std::string const& queue_name) { return queues_[queue_name].consumed; }
@@ -42,39 +66,62 @@ public:
 
 private:
     struct queue {
-        std::map<std::size_t, bytes> encodings;
         std::set<std::size_t> ready;
         std::map<std::string, std::size_t> unsettled_out;  // by tag
         std::map<std::string, bool> unsettled_in;          // by tag: whether it has its outcome
         std::vector<std::string> to_resume;                // tags
         numbers stored;
         numbers consumed;
+        bool is_topic = false;
+        std::set<std::string> subscriptions;  // of a topic: their queues
     };
     struct transaction {
         engine::link const* controller = nullptr;
         std::vector<std::pair<queue*, std::size_t>> posted{};
         std::vector<std::pair<queue*, std::size_t>> retired{};
+        std::vector<std::pair<queue*, std::size_t>> returned{};
+        bool is_expired = false;
+        bool is_orphaned = false;  // this side has closed its control link
+    };
+    struct attachment {
+        engine::link* link = nullptr;
+        std::string address{};
+        std::string queue_name{};
+        bool is_durable = false;
+        std::vector<std::string> tags{};
+    };
+    struct client {
+        std::unique_ptr<net::byte_stream> stream;
+        std::unique_ptr<engine::connection> engine;
+        bytes output;
+        std::vector<attachment> links;
+        std::map<std::string, transaction> transactions;
+        engine::time_point stalled_until{};
     };
 
-    bool read(engine::time_point now);
-    void write(engine::time_point now);
-    void on_event(engine::event const& e);
-    void attach_receiver(engine::receiver& link);
-    void attach_sender(engine::sender& link);
-    void on_delivery(engine::incoming_delivery& d);
-    delivery_state control(engine::incoming_delivery const& d);
-    void apply_outcome(queue& from, std::string const& tag, raw_value state);
-    void end_transaction(std::string id, bool commit);
-    void accept_some(engine::receiver& link);
-    void send_ready(engine::sender& link);
+    void serve(client& c, engine::time_point now);
+    void disconnect(client& c);
+    bool read(client& c, engine::time_point now);
+    static void write(client& c, engine::time_point now);
+    void on_event(client& c, engine::event const& e);
+    void on_attach(client& c, engine::link& link);
+    void on_detach(client& c, engine::link const& link);
+    queue& queue_of(client& c, engine::link const& link);
+    void attach_receiver(client& c, engine::receiver& link);
+    void attach_sender(client& c, engine::sender& link);
+    void on_delivery(client& c, engine::incoming_delivery& d);
+    void store(queue& to, std::size_t number);
+    delivery_state control(client& c, engine::incoming_delivery const& d);
+    static void apply_outcome(client& c, queue& from, std::string const& tag, raw_value state);
+    void end_transaction(client& c, std::string id, bool commit);
+    void accept_some(attachment const& at);
+    void send_ready(attachment& at);
 
     std::mt19937 random_;
-    std::unique_ptr<net::byte_stream> stream_;
-    std::unique_ptr<engine::connection> engine_;
-    bytes output_;
-    std::vector<engine::link*> links_;
+    broker_manners manners_;
+    std::map<std::size_t, bytes> encodings_;
     std::map<std::string, queue> queues_;
-    std::map<std::string, transaction> transactions_;
+    std::deque<client> clients_;
     unsigned last_id_ = 0;  // of tags and transactions
     record history_;
 };

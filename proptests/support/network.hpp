@@ -24,6 +24,8 @@ public:
     client::connector connector();
     /// Tells those who wait for what is due by now.
     void advance_to(milliseconds now);
+    /// One way. Call it before the first connection.
+    void set_latency(milliseconds latency) noexcept { latency_ = latency; }
     /// To one direction of the newest connection.
     void inflict(network_fault what);
 
@@ -66,7 +68,7 @@ private:
     void record(cable& on, std::size_t from, bytes_view octets);
 
     std::mt19937 random_;
-    milliseconds const latency_;
+    milliseconds latency_;
     milliseconds now_{0};
     std::deque<cable> cables_;
     std::function<void(std::unique_ptr<net::byte_stream>)> taken_;

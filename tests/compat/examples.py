@@ -47,6 +47,8 @@ BROKER_PROMISES = {
     'unnamed_subscription': ('artemis', 'activemq'),
 }
 NEED_BROKER = ('activemq_classic', 'artemis', 'azure', 'broker_features', 'broker_j', 'rabbitmq', *BROKER_PROMISES)
+# Without arguments, these run on the node too.
+BROKER_PROMISES |= dict.fromkeys(('jobs_in_transactions', 'order_beside_send', 'send_beside_open'), ('artemis',))
 
 
 def pkg_config(*arguments):

@@ -1,4 +1,4 @@
-"""Builds a released commit once, and runs today's interruption cells and frozen programs against it."""
+"""Builds a released commit once, and runs today's frozen programs, interruption cells and overlapping calls against it."""
 import argparse
 import json
 import os
@@ -6,10 +6,12 @@ import shlex
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 AGENT = ROOT / 'interop/interruptions'
+OVERLAP = (ROOT / 'interop/model/overlap.cpp', ROOT / 'tests/support/relay.cpp')
 BROKERS = ('broker-j', 'artemis', 'activemq', 'sluice')
 
 
@@ -23,6 +25,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument('--cells', metavar='ARGUMENTS', action='append',
                         help='arguments of interop/interruptions/run.py, such as --cells="--endings 2"; '
                         'may be repeated (default: the cells of ./dev test all, without restarts)')
+    parser.add_argument('--overlap-only', action='store_true',
+                        help='only the generated programs whose calls overlap; SLUICE_SEED and SLUICE_RUNS select them')
     parser.add_argument('--build-only', action='store_true', help='run nothing')
     return parser.parse_args()
 
@@ -67,16 +71,16 @@ def install(commit: str, preset: str, folder: Path) -> Path:
     return build
 
 
-def build_agent(folder: Path) -> Path:
+def build_program(folder: Path, name: str, sources: Iterable[Path], *more_libraries: str) -> Path:
     packages = next((folder / 'prefix').rglob('sluice.pc')).parent
     flags = shlex.split(output_of('pkg-config', f'--with-path={packages}', '--cflags', 'sluice'))
     libraries = shlex.split(output_of('pkg-config', f'--with-path={packages}', '--libs', 'sluice'))
     compiler = ['ccache', 'g++'] if shutil.which('ccache') else ['g++']
-    objects = {source: folder / f'{source.stem}.o' for source in AGENT.glob('*.cpp')}
+    objects = {source: folder / f'{name}.{source.stem}.o' for source in sources}
     for source, file in objects.items():
-        output_of(*compiler, '-std=c++20', '-DSLUICE_HAVE_REDIS=1', *flags, '-c', source, '-o', file)
-    output_of('g++', *objects.values(), *libraries, f'-Wl,-rpath,{packages.parent}', '-o', folder / 'interruption_agent')
-    return folder / 'interruption_agent'
+        output_of(*compiler, '-std=c++20', '-DSLUICE_HAVE_REDIS=1', *flags, '-I', ROOT / 'tests', '-c', source, '-o', file)
+    output_of('g++', *objects.values(), *libraries, *more_libraries, f'-Wl,-rpath,{packages.parent}', '-o', folder / name)
+    return folder / name
 
 
 def main() -> int:
@@ -85,13 +89,18 @@ def main() -> int:
     cache = Path(os.environ.get('XDG_CACHE_HOME') or Path.home() / '.cache') / 'sluice/released'
     folder = cache / f'{commit[:8]}-{options.preset}'
     build = install(commit, options.preset, folder)
-    agent = build_agent(folder)
     os.environ |= {'SLUICE': str(folder / 'prefix/bin/sluice'), 'SLUICE_FROZEN_PROGRAMS': options.programs}
-    examples = [sys.executable, '-B', ROOT / 'tests/compat/examples.py', build]
-    results = {'the frozen programs build': succeeds(*examples, 'build', 'cmake', 'g++')}
-    if not options.build_only:
-        results['the frozen programs run'] = succeeds(*examples, 'run')
-        for broker in options.broker or BROKERS:
+    brokers = () if options.build_only else options.broker or BROKERS
+    overlap = build_program(folder, 'overlap', OVERLAP, '-lgtest_main', '-lgmock', '-lgtest')
+    results = {f'overlapping calls on {broker}': succeeds(ROOT / 'interop/with-broker', broker, '--', overlap)
+               for broker in brokers if broker != 'activemq'}
+    if not options.overlap_only:
+        agent = build_program(folder, 'interruption_agent', AGENT.glob('*.cpp'))
+        examples = [sys.executable, '-B', ROOT / 'tests/compat/examples.py', build]
+        results['the frozen programs build'] = succeeds(*examples, 'build', 'cmake', 'g++')
+        if not options.build_only:
+            results['the frozen programs run'] = succeeds(*examples, 'run')
+        for broker in brokers:
             results |= run_on(broker, examples, agent, options.cells or ['', '--endings 1'])
     print(f'\n== {commit[:8]} is installed in {folder / "prefix"}')
     for name, passed in results.items():

@@ -1,0 +1,71 @@
+// Programs whose calls overlap, against a real broker behind a relay that delays and stalls.
+// tests/support/overlap_runner.hpp has the promises. `./dev released` builds this file too.
+#include "broker.hpp"
+#include "support/overlap_runner.hpp"
+#include "support/relay.hpp"
+#include "support/seed_range.hpp"
+
+#include <atomic>
+#include <thread>
+
+namespace sluice::test::broker_model::overlapping {
+namespace {
+
+class real_peer final : public overlap::peer {
+public:
+    overlap::peer_settings settings() const
+    {
+        auto const name = variable("BROKER_NAME");
+        return {.url = url_at(line_.port()),
+                .prefix = unique_name(),
+                .exchange = name == "broker-j" ? "amq.direct/" : "",
+                .tick = 1ms,
+                .slow = 9s,
+                .timeout = 20s,
+                .refuses_reopened_subscriptions = name == "artemis",
+                .needs_subscribers_at_commit = name == "broker-j"};
+    }
+    void tick() override { std::this_thread::sleep_for(1ms); }
+    void stall(unsigned connection, overlap::milliseconds duration) override
+    {
+        stalled_until_.at(connection) = clock::now() + duration;
+    }
+
+private:
+    using clock = std::chrono::steady_clock;
+
+    relay::hooks next_hooks()
+    {
+        return {.on_chunk = [&until = stalled_until_.at(connections_++)](auto, auto chunk) {
+            return clock::now() < until.load() ? relay::step{.pause = 2ms}
+                                               : relay::step{.forward_bytes = chunk.size()};
+        }};
+    }
+
+    std::array<std::atomic<clock::time_point>, 3> stalled_until_{};
+    std::size_t connections_ = 0;
+    relay line_{{.port = broker_port(), .round_trip = 2ms, .on_connection = [this] {
+                     return next_hooks();
+                 }}};
+};
+
+/// Every seed runs, so that two releases can be compared. A race may not repeat, so a failing
+/// program is printed whole.
+TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
+{
+    auto const seeds = seeds_from_environment(20);
+    for (auto seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+        auto const program = overlap::generator{static_cast<unsigned>(seed), false}.next();
+        real_peer peer;
+        overlap::runner run{peer, peer.settings()};
+        client::container container{quiet()};
+        run.run(container, program);
+        if (!run.faults().empty())
+            ADD_FAILURE() << run.faults() << "SLUICE_SEED=" << seed << " replays this.\n"
+                          << text_of(program) << "It ran like this:\n"
+                          << run.history();
+    }
+}
+
+}  // namespace
+}  // namespace sluice::test::broker_model::overlapping
