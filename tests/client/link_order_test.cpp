@@ -1,6 +1,7 @@
 // The order of receivers without a connection, against a model that searches every member.
 #include "client/state/link_order.hpp"
 #include "client/state/member_list.hpp"
+#include "client/state/open_patience.hpp"
 #include "support/seed.hpp"
 
 #include <gtest/gtest.h>
@@ -86,10 +87,13 @@ public:
             announce({link.request->id.connection, below(2) * link.request->id.session});
         else if (link.stage)
             resume(order_.set_stage(link.request->id,
-                                    *(link.stage = static_cast<order_stage>(below(4)))));
+                                    *(link.stage = static_cast<order_stage>(below(5)))));
         for (auto const& each : links_)
             if (each.request && !each.stage) {
                 EXPECT_TRUE(is_blocked(each, each.reason)) << "promise 3";
+                EXPECT_FALSE(each.holds_sends && each.request->blocks_commit
+                             && is_blocked(each, each.reason, order_stage::committing))
+                    << "promise 4";
             }
     }
     void finish()
@@ -105,18 +109,22 @@ private:
         std::optional<order_request> request;
         std::optional<order_stage> stage;  // none while it waits
         wait_reason reason = wait_reason::none;
+        bool holds_sends = false;
     };
 
     std::size_t below(std::size_t limit) { return random_() % limit; }
 
-    bool is_blocked(receiver const& asker, wait_reason kind) const
+    bool is_blocked(receiver const& asker, wait_reason kind,
+                    std::optional<order_stage> by = {}) const
     {
         auto const& asked = *asker.request;
         std::size_t const key = kind == wait_reason::name ? 0 : 1;
         return std::ranges::any_of(links_, [&](receiver const& other) {
             if (&other == &asker || other.stage.value_or(order_stage::open) == order_stage::open
-                || other.request->needs[key] != asked.needs[key])
+                || other.request->needs[key] != asked.needs[key] || (by && other.stage != by))
                 return false;
+            if (other.stage == order_stage::committing && kind == wait_reason::source)
+                return asked.is_patient && !asked.blocks_commit;
             if (other.request->id.connection == asked.id.connection)
                 return kind == wait_reason::name || other.stage == order_stage::stopping;
             auto const would_steal = asked.is_exclusive && kind == wait_reason::name;
@@ -132,6 +140,7 @@ private:
         link.request->owner = std::shared_ptr<void>{alive_, &link};
         link.request->is_exclusive = below(2) == 0;
         link.request->is_patient = below(4) != 0;
+        link.request->blocks_commit = below(3) == 0;
         ask(link);
     }
     void ask(receiver& link)
@@ -142,6 +151,7 @@ private:
             displaced->stage = order_stage::stopping;
         }
         link.reason = verdict.waits_for;
+        link.holds_sends = verdict.holds_sends;
         if (verdict.waits_for != wait_reason::none)
             return;
         EXPECT_FALSE(is_blocked(link, wait_reason::name) || is_blocked(link, wait_reason::source))
@@ -190,6 +200,29 @@ TEST(LinkOrder, KeepsItsPromisesOnGeneratedEvents)
         model world{test::test_seed() * 1'000 + run};
         for (int step = 0; step < 100; ++step) world.step();
         world.finish();
+    }
+}
+
+TEST(OpenPatience, LeavesEachCallHalfOfItsTimeAndRisksNoBacklog)
+{
+    std::mt19937 random{test::test_seed()};
+    auto const any_time = [&] { return clock_time{2 * (random() % 5'000)}; };
+    for (int run = 0; run < 1'000; ++run) {
+        auto const reason = run % 2 == 0 ? wait_reason::source : wait_reason::name;
+        auto const is_exclusive = run % 3 == 0;
+        auto const timeout = any_time();
+        open_patience patience;
+        std::vector<clock_time> limits{timeout / 2};
+        for (clock_time now{0}; now < timeout; now += any_time()) {
+            patience.on_wait(now, timeout, reason, is_exclusive);
+            ASSERT_EQ(patience.due(), is_exclusive ? timeout / 2 : std::ranges::min(limits));
+            auto const allowed = any_time();
+            patience.on_send_held(now, run % 5 == 0 ? clock_time::max() : now + allowed);
+            if (run % 5 != 0)
+                limits.push_back(now + allowed / 2);
+            if (reason == wait_reason::source)
+                limits.push_back(now + open_patience::send_wait_max);
+        }
     }
 }
 

@@ -153,6 +153,46 @@ TEST_F(ReceiverEnd, ASubscriberThatWaitsForItsPredecessorGetsALaterSend)
     }
 }
 
+TEST_F(ReceiverEnd, AnOpenAfterACommitThatWaitsForASendHoldsNeither)
+{
+    rig.fill("q", count);
+    auto const session = distant.begin();
+    auto const to = session.open_sender("q");
+    for (auto const* const name : {"", "reader"}) {
+        client::receiver_options options;
+        options.name = name;
+        options.timeout = 10s;
+        auto const job = session.begin_transaction();
+        job.accept(session.open_receiver("q", options).receive(20s));
+        to.async_send("before the open", job.posting(), [](auto&&...) {});
+        auto committed = job.async_commit(boost::asio::use_future);
+        auto next = session.async_open_receiver("q", options, boost::asio::use_future);
+        to.async_send("behind the open", job.posting(), [](auto&&...) {});
+        EXPECT_NO_THROW(committed.get());
+        EXPECT_NO_THROW(next.get());
+    }
+}
+
+TEST_F(ReceiverEnd, ASendDoesNotWaitForReceiversThatAreOpenedAfterIt)
+{
+    auto const anywhere = distant.open_sender("");
+    std::atomic<bool> is_over{false};
+    std::vector<std::thread> openers;
+    for (int i = 0; i < 8; ++i) {
+        openers.emplace_back([&, i] {
+            while (!is_over) distant.open_receiver("q" + std::to_string(i));
+        });
+        std::this_thread::sleep_for(5ms);
+    }
+    message m{"result"};
+    m.properties.to = "other";
+    for (int i = 0; i < 5; ++i) {
+        EXPECT_NO_THROW(anywhere.send(m, {.total_timeout = 5s}).or_throw());
+    }
+    is_over = true;
+    for (auto& each : openers) each.join();
+}
+
 TEST_F(ReceiverEnd, ATrySendWithCreditSucceedsBehindASubscriberThatWaits)
 {
     auto const to = distant.open_sender("q");

@@ -120,7 +120,7 @@ TEST(Transactions, ACommitsTimeRunsFromTheCallAndNotAnewWhenItsSendsAreThere)
     std::this_thread::sleep_for(limit * 3 / 4);
     rig.peer.settle(1, 1, accepted_in_transaction());
     past_the_limit.get();
-    EXPECT_EQ(rig.connection.counters().sent.failed, 1U);  // nobody answers the commit
+    EXPECT_TRUE(in.error());  // nobody answers the commit
     EXPECT_NE(get(over), error_code{});
     rig.peer.shut();
 }
@@ -158,7 +158,7 @@ TEST(Transactions, ARollbackTakesBackWhatWaitsForCredit)
     rig.peer.shut();
 }
 
-TEST(Transactions, ARollbackThatIsCancelledFailsAndClosesTheControlLink)
+TEST(Transactions, ARollbackThatIsCancelledFailsAndKeepsTheControlLink)
 {
     client_rig rig{from_zero()};
     auto const in = begin_transaction(rig, 0);
@@ -169,7 +169,11 @@ TEST(Transactions, ARollbackThatIsCancelledFailsAndClosesTheControlLink)
     rig.peer.skip_to<transfer>();
     signal.emit(boost::asio::cancellation_type::terminal);
     EXPECT_EQ(get(done.get_future()), error::operation_aborted);
-    EXPECT_TRUE(rig.peer.skip_to<detach>()->closed);
+    auto next = in_background([&] { return rig.session.begin_transaction(); });
+    EXPECT_EQ(rig.peer.skip_to<transfer>()->handle, handle{0});
+    rig.peer.settle(1, 1);
+    rig.peer.settle(2, 2, declared_state());
+    EXPECT_TRUE(get(next).value);
     EXPECT_FALSE(in.active());
     EXPECT_EQ(get(in_background([&] { in.commit(); })).code, error::invalid_state);
     rig.peer.shut();
@@ -181,6 +185,33 @@ TEST(Transactions, ARollbackThatThePeerDoesNotConfirmTimesOut)
     auto const in = begin_transaction(rig, 0);
     EXPECT_EQ(get(in_background([&] { in.rollback(); })).code, error::timed_out);
     EXPECT_EQ(get(in_background([&] { in.commit(); })).code, error::invalid_state);
+    rig.peer.shut();
+}
+
+TEST(Transactions, ACommitThatIsSettledWithoutAnOutcomeIsInDoubt)
+{
+    client_rig rig{from_zero()};
+    auto const in = begin_transaction(rig, 0);
+    auto committed = in_background([&] { in.commit(); });
+    rig.peer.skip_to<transfer>();
+    rig.peer.settle(1, 1, bytes{});
+    EXPECT_EQ(get(committed).code, error::transaction_in_doubt);
+    rig.peer.shut();
+}
+
+TEST(Transactions, OneWhoseIdThePeerReusesIsLostAndTheOtherIsDeclaredAgain)
+{
+    client_rig rig{from_zero()};
+    auto const lost = begin_transaction(rig, 0);
+    auto next = in_background([&] { return rig.session.begin_transaction(); });
+    auto const declaration = text_of(rig.peer.skip_to<transfer>().payload);
+    rig.peer.settle(1, 1, declared_state());
+    EXPECT_NE(text_of(rig.peer.skip_to<transfer>().payload), declaration);
+    EXPECT_EQ(get(in_background([&] { lost.commit(); })).code, error::transaction_rolled_back);
+    rig.peer.settle(2, 2);
+    EXPECT_EQ(text_of(rig.peer.skip_to<transfer>().payload), declaration);
+    rig.peer.settle(3, 3, declared_state());
+    EXPECT_TRUE(get(next).value.value().active());
     rig.peer.shut();
 }
 

@@ -125,8 +125,9 @@ public:
 
     /// Declares a transaction, over a link to the peer's coordinator that is opened with the first.
     /// Errors: error::link_refused with the peer's condition where it has no transactions,
-    /// error::rejected (no more of them, say), error::timed_out and error::operation_aborted (the
-    /// controller link is closed), the session's end. [4.2, 4.3]
+    /// error::rejected (no more of them, say), error::timed_out, error::operation_aborted, the
+    /// session's end. Once the request is written, giving up yields error::outcome_unknown, and a
+    /// transaction that the peer declares later is rolled back. [4.2, 4.3]
     template <detail::token Token = default_token>
     auto async_begin_transaction(Token&& token = {}) const
     {

@@ -57,9 +57,9 @@ public:
     /// application having seen that: its completion handler has not started, or no flush has
     /// reported it. Errors: error::transaction_rolled_back (the peer's condition is in error()),
     /// error::transaction_in_doubt, error::invalid_state if it is over.
-    /// While it waits for sends, the deadline (the session's time-out) and cancelling roll it back;
-    /// once it is sent, they close the controller link, so that the peer rolls back what it has not
-    /// committed, and the result is in doubt.
+    /// The session's timeout and cancellation roll the transaction back until the commit is sent.
+    /// After that they end only the wait, and the result is in doubt. Neither affects the session's
+    /// other transactions.
     template <detail::token Token = default_token>
     auto async_commit(Token&& token = {}) const
     {
@@ -77,8 +77,8 @@ public:
     }
 #endif
     /// Takes back sends that have not begun, and completes when the peer has undone it, or
-    /// the controller link has ended. The deadline and cancelling close that link, and fail the
-    /// call with error::timed_out or error::operation_aborted.
+    /// the control link has ended. The session's timeout and cancellation end only the wait, with
+    /// error::timed_out or error::operation_aborted; the transaction still rolls back.
     template <detail::token Token = default_token>
     auto async_rollback(Token&& token = {}) const
     {

@@ -11,10 +11,10 @@ namespace {
 
 bytes encoded_outcome(delivery_state const& outcome) { return encoded(outcome); }
 
-/// Over with its controller link: its id means nothing on a connection that has come back. [4.1]
-void require_link(client::sender const& controller)
+/// The id of a lost transaction means nothing to the peer, or names another one. [4.1]
+void require_alive(detail::transaction_core const& t)
 {
-    if (auto const why = controller.error())
+    if (auto const why = t.why_lost())
         net::throw_error(make_error_code(error::transaction_rolled_back),
                          "the transaction was lost: " + why->text);
 }
@@ -22,8 +22,8 @@ void require_link(client::sender const& controller)
 /// An answer in a transaction that is over would name one that the peer does not know.
 void require_active(detail::transaction_core const& t)
 {
-    require_link(t.link());
-    if (t.now() == detail::transaction_core::state::active)
+    require_alive(t);
+    if (t.is_open())
         return;
     auto const why = t.failure();
     net::throw_error(why ? why->code : make_error_code(error::invalid_state),
@@ -45,7 +45,7 @@ void settle_in(detail::transaction_core const& t, delivery const& d, bytes state
 bytes const& transaction::id() const noexcept { return core_->id(); }
 bool transaction::active() const noexcept
 {
-    return core_->now() == detail::transaction_core::state::active && !core_->link().error();
+    return core_->is_open() && !core_->posts()->is_lost() && !core_->link().error();
 }
 failure_ptr transaction::error() const { return core_->failure(); }
 executor transaction::get_executor() const { return core_->link().get_executor(); }
@@ -58,7 +58,7 @@ bytes transaction::state(bytes_view encoded_outcome) const
 
 send_options transaction::posting(send_options options) const
 {
-    require_link(core_->link());
+    require_alive(*core_);
     options.state = state({});
     options.posts = core_->posts();
     return options;

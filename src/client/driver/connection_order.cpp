@@ -1,7 +1,9 @@
 // The keys of a connection, the wait before its connect, and sends that are held back.
 #include "client/driver/connection_order.hpp"
 
-#include "client/driver/link_core.hpp"
+#include "client/driver/receiver_core.hpp"
+#include "client/driver/sender_core.hpp"
+#include "client/driver/transaction_posts.hpp"
 #include "client/state/subscription_rules.hpp"
 
 namespace sluice::client::detail {
@@ -19,6 +21,12 @@ std::string const& container_id_of(connection_core const& connection)
 order_key key_of_site(std::string const& site, bool for_sole)
 {
     return {wait_reason::connection, (for_sole ? "sole " : "any ") + site};
+}
+
+template <class T>
+bool is_listed(std::vector<std::weak_ptr<T>> const& list, void const* item)
+{
+    return std::ranges::any_of(list, [&](auto const& each) { return each.lock().get() == item; });
 }
 
 }  // namespace
@@ -98,24 +106,64 @@ order_key connection_order::name_key(std::string const& name) const
     owner_.write_queued();
 }
 
-[[gnu::noinline]] bool connection_order::reaches_held_topic(
-    std::string const& target) const noexcept
+// ---- sends behind a receiver that waits
+
+std::uint64_t connection_order::hold_sends(std::shared_ptr<receiver_core> waiting)
 {
-    return std::ranges::any_of(holds_,
-                               [&](auto const& held) { return may_reach(target, held.first); });
+    auto const& asked = waiting->end().asked();
+    holds_.emplace(++latest_hold_,
+                   send_hold{waiting, asked.source.address, may_have_routing_keys(asked)});
+    return latest_hold_;
+}
+
+[[gnu::noinline]] bool connection_order::reaches_held_topic(std::string const& target,
+                                                            std::uint64_t latest) const noexcept
+{
+    return std::any_of(holds_.begin(), holds_.upper_bound(latest), [&](auto const& held) {
+        return may_reach(target, held.second.topic, held.second.has_routing_keys);
+    });
+}
+
+std::uint64_t connection_order::hold(sender_core& of, io::clock_time deadline,
+                                     transaction_posts const* in)
+{
+    for (auto& [number, held] : holds_) {
+        if (!may_reach(of.options().target.address, held.topic, held.has_routing_keys))
+            continue;
+        if (!is_listed(held.senders, static_cast<link_core*>(&of)))
+            held.senders.push_back(of.weak_from_this());
+        if (in && !is_listed(held.transactions, in))
+            held.transactions.push_back(in->weak_from_this());
+        if (auto const waiting = held.waiting.lock())
+            waiting->end().on_send_held(deadline);
+    }
+    if (in && in->waits())
+        review_commit(*in);
+    return latest_hold_;
+}
+
+void connection_order::review_commit(transaction_posts const& of)
+{
+    if (of.has_settlements())
+        for (auto const& session : owner_.sessions())
+            for (auto const& link : session->links())
+                if (auto* const receiver = link->abandoned() ? link->as_receiver() : nullptr)
+                    receiver->end().publish_stage();
+    for (auto const& [number, held] : holds_)
+        if (auto const waiting = held.waiting.lock();
+            waiting && of.waits() && is_listed(held.transactions, &of))
+            waiting->end().on_commit_held();
 }
 
 /// The sends continue in a task of their own, after the attach for which they have waited.
-void connection_order::release_sends(std::string const& topic)
+void connection_order::release_sends(std::uint64_t number)
 {
-    owner_.post([this, topic](connection_core& on) {
-        auto const held = holds_.find(topic);
-        if (held == holds_.end() || --held->second > 0)
-            return;
+    owner_.post([this, number](connection_core& on) {
         on.write_queued();
-        holds_.erase(held);
-        for (auto const& session : on.sessions().snapshot())
-            for (auto const& link : session->links().snapshot()) link->on_dependency_changed();
+        auto const held = holds_.extract(number);
+        for (auto const& weak : held.mapped().senders)
+            if (auto const link = weak.lock())
+                link->on_dependency_changed();
     });
 }
 

@@ -9,6 +9,10 @@
 namespace sluice::client::detail {
 
 class connection_core;
+class link_core;
+class receiver_core;
+class sender_core;
+class transaction_posts;
 
 /// A connection's part in its container's link_order. Strand only, unless stated otherwise.
 class connection_order {
@@ -44,24 +48,39 @@ public:
             write_queued_ends();
     }
 
-    /// See order_verdict::holds_sends. Each hold needs one release.
-    void hold_sends(std::string const& topic) { ++holds_[topic]; }
-    void release_sends(std::string const& topic);
-    bool holds_sends(std::string const& target) const noexcept
+    /// Later sends stay behind the attach of `waiting`; see order_verdict::holds_sends.
+    /// @returns the number of the hold, which needs one release
+    std::uint64_t hold_sends(std::shared_ptr<receiver_core> waiting);
+    void release_sends(std::uint64_t number);
+    /// @param latest ignores the holds that began after this one
+    bool holds_sends(std::string const& target, std::uint64_t latest = UINT64_MAX) const noexcept
     {
-        return !holds_.empty() && reaches_held_topic(target);
+        return !holds_.empty() && reaches_held_topic(target, latest);
     }
+    /// Tells the receivers that a send waits for them. @returns the latest hold
+    std::uint64_t hold(sender_core& of, io::clock_time deadline, transaction_posts const* in);
+    /// A commit has begun or ceased to wait for its sends.
+    void review_commit(transaction_posts const& of);
 
 private:
+    struct send_hold {
+        std::weak_ptr<receiver_core> waiting;
+        std::string topic;
+        bool has_routing_keys;
+        std::vector<std::weak_ptr<link_core>> senders{};
+        std::vector<std::weak_ptr<transaction_posts const>> transactions{};
+    };
+
     void ask_to_connect(bool is_patient);
     void write_queued_ends();
-    bool reaches_held_topic(std::string const& target) const noexcept;
+    bool reaches_held_topic(std::string const& target, std::uint64_t latest) const noexcept;
 
     connection_core& owner_;
     std::function<void()> dial_;
     std::string site_;  // of the first URL, with the container id
     std::string peer_;
-    std::map<std::string, std::size_t> holds_;  // by topic
+    std::map<std::uint64_t, send_hold> holds_;
+    std::uint64_t latest_hold_ = 0;
     bool has_queued_end_ = false;
     io::timer patience_{[this] { ask_to_connect(false); }};
 };

@@ -3,6 +3,7 @@
 
 #include "client/driver/blame.hpp"
 #include "client/driver/management_link.hpp"
+#include "client/driver/transaction_controller.hpp"
 #include "client/state/abort_rules.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
@@ -285,6 +286,8 @@ void link_core::handle(engine::event const& e)
     mark_active();
     switch (e.kind) {
     case engine::event_kind::link_attached:
+        if (late_detach_ != end_plan::frame::none)
+            std::ignore = e.link->detach(late_detach_ == end_plan::frame::closing);
         if (ended())
             return;
         set_shared(remote_attach_, without_unsettled(e.link->remote_attach()));
@@ -312,6 +315,8 @@ void link_core::on_detach(std::error_code code)
 {
     if (ended())  // given up before: nobody waits any more
         return on_ended(failure());
+    if (!may_come_back())
+        session_->transactions()->on_detached(*this);
     auto error = engine_link_->error();
     auto const reason_may_follow = error.empty() && engine_link_->closed_by_peer()
                                    && code != sluice::error::session_ended_by_peer
@@ -374,6 +379,7 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
                                 .reconnects = core().recovers(),
                                 .is_dynamic = kind_.is_dynamic || (end_ && end_->owns_source()),
                                 .is_stopping = is_stopping(),
+                                .awaits_attach = engine_link_ && !engine_link_->has_remote_attach(),
                                 .stops_by_drain = end_ && end_->drains()},
                                core().profile());
     wind_down(plan, why);
@@ -381,7 +387,9 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
         && core().profile().locks_messages_after_detach)
         error = {.condition = condition::detach_forced,
                  .description = "the receiver has stopped and returns its unsettled messages"};
-    if (plan.detach == frame::closing || plan.detach == frame::non_closing)
+    if (plan.detach_awaits_attach && plan.detach != frame::none)
+        late_detach_ = plan.detach;
+    else if (plan.detach == frame::closing || plan.detach == frame::non_closing)
         std::ignore =
             engine_link_->detach(plan.detach == frame::closing, std::move(error), plan.overtakes);
     follow(plan.link, why);

@@ -272,6 +272,7 @@ private:
     bool const attach_first_;
     bool const for_management_;
     bool close_is_confirmed_ = false;
+    end_plan::frame late_detach_ = end_plan::frame::none;  // see end_plan::detach_awaits_attach
     std::uint64_t attach_number_ = 0;
     std::weak_ptr<link_core> dependent_;
     link_recovery recovery_{core().reconnect(), core().profile(), timeout_};

@@ -35,7 +35,8 @@ order_request receiver_end::request(bool is_exclusive) const
                       .owner = link_.weak_from_this(),
                       .holds = keys.keys_for_receiver(),
                       .is_exclusive = is_exclusive,
-                      .is_patient = is_patient_};
+                      .is_patient = is_patient_,
+                      .blocks_commit = blocks_commit_};
     out.holds.push_back(keys.name_key(link_.name()));
     if (!link_.comes_back() || is_exclusive)
         out.needs.push_back(out.holds.back());
@@ -73,9 +74,31 @@ bool receiver_end::may_attach()
         on.disarm(timer_);
         return true;
     }
-    if (is_patient_ && !timer_.armed())  // The other half is for the attach.
-        on.arm(timer_, std::min(link_.timeout(), default_timeout) / 2);
+    patience_.on_wait(on.now(), std::min(link_.timeout(), default_timeout), verdict.waits_for,
+                      is_exclusive);
+    limit_wait();
     return false;
+}
+
+void receiver_end::limit_wait()
+{
+    auto& on = link_.core();
+    if (is_patient_ && standing_ == standing::waiting)
+        on.arm(timer_, std::max(patience_.due() - on.now(), milliseconds{0}));
+}
+
+void receiver_end::on_send_held(io::clock_time deadline)
+{
+    auto const before = patience_.due();
+    patience_.on_send_held(link_.core().now(), deadline);
+    if (patience_.due() < before)
+        limit_wait();
+}
+
+void receiver_end::on_commit_held()
+{
+    if (!std::exchange(blocks_commit_, true))
+        link_.core().post([this, kept = link_.shared_from_this()](connection_core&) { resume(); });
 }
 
 void receiver_end::resume()
@@ -91,10 +114,11 @@ void receiver_end::resume()
 
 void receiver_end::hold_sends(bool holds)
 {
-    if (std::exchange(holds_sends_, holds) == holds)
-        return;
     auto& order = link_.core().order();
-    holds ? order.hold_sends(asked_.source.address) : order.release_sends(asked_.source.address);
+    if (holds && hold_ == 0)
+        hold_ = order.hold_sends(std::static_pointer_cast<receiver_core>(link_.shared_from_this()));
+    else if (!holds && hold_ != 0)
+        order.release_sends(std::exchange(hold_, 0));
 }
 
 void receiver_end::on_attached()
@@ -181,6 +205,8 @@ void receiver_end::publish_stage()
     auto stage = order_stage::stopping;
     if (stop_.state() == stop_state::running && !ends_after_discharge())
         stage = order_stage::open;
+    else if (stop_.state() == stop_state::running && link_.unsettled().awaits_held_commit())
+        stage = order_stage::committing;
     else if (stop_.state() == stop_state::silent)
         stage = order_stage::silent;
     else if (stop_.state() == stop_state::stopped && (link_.closing() || link_.ended()))
@@ -210,6 +236,7 @@ void receiver_end::leave()
     link_.core().disarm(timer_);
     std::ignore = stop_.on(stop_event::link_gone);
     standing_ = standing::outside;
+    patience_ = {};
     link_.core().container().order().remove(id());
     hold_sends(false);
 }

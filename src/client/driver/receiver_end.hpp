@@ -3,6 +3,7 @@
 
 #include "client/state/link_end.hpp"
 #include "client/state/link_order.hpp"
+#include "client/state/open_patience.hpp"
 #include "client/state/receiver_stop.hpp"
 #include "io/deadline_queue.hpp"
 
@@ -26,7 +27,12 @@ public:
     /// What the link has waited for is over.
     void resume();
     void on_attached();
+    /// A send waits behind it, and fails at `deadline`.
+    void on_send_held(io::clock_time deadline);
+    /// A commit waits for such a send.
+    void on_commit_held();
 
+    receiver_options const& asked() const noexcept { return asked_; }
     std::string const& asked_source() const noexcept { return asked_.source.address; }
     /// See is_plain_subscription().
     bool owns_source() const noexcept { return owns_source_; }
@@ -50,6 +56,7 @@ private:
     order_id id() const noexcept;
     order_request request(bool is_exclusive) const;
     void hold_sends(bool holds);
+    void limit_wait();
     bool ends_after_discharge() const noexcept;
     milliseconds drain_limit() const noexcept;
     void on_timer();
@@ -59,7 +66,9 @@ private:
     receiver_stop stop_;
     standing standing_ = standing::outside;
     bool is_patient_ = true;
-    bool holds_sends_ = false;
+    bool blocks_commit_ = false;
+    open_patience patience_;
+    std::uint64_t hold_ = 0;  // see connection_order::hold_sends()
     bool owns_source_ = false;
     io::clock_time end_due_ = io::clock_time::max();
     std::uint64_t received_before_ = 0;        // by the connection, when the timer was set

@@ -8,6 +8,8 @@
 
 namespace sluice::client::detail {
 
+class transaction_core;
+
 /// What a send means to a transaction.
 enum class discharge : std::uint8_t { none, commit, held_commit, rollback, held_rollback };
 
@@ -18,13 +20,16 @@ struct send_extras {
     bytes state{};
     /// The transaction that it is part of, or that it discharges.
     std::shared_ptr<transaction_posts> posts{};
+    /// Of a message to the coordinator. The reply owns it, so it is valid while the send is
+    /// pending.
+    transaction_core* controls = nullptr;
+    std::uint64_t follows_hold = 0;  ///< see connection_order::hold()
     cancellation cancel{};
     milliseconds timeout{0};                          ///< 0: the link's
     clock_time deadline = clock_time::max();          ///< of the whole call
     std::chrono::steady_clock::time_point started{};  ///< if there is an observer
     std::uint32_t message_format = 0;
     discharge discharges = discharge::none;
-    bool timed_without_credit = false;
     bool timed_from_finish = false;  ///< a streamed send gets the link's timeout then
 
     [[gnu::noinline]] ~send_extras() = default;  // so that a send without them ends inline
@@ -51,6 +56,7 @@ struct send_call {
         return *extras;
     }
     stream_core* stream() const noexcept { return extras ? extras->stream.get() : nullptr; }
+    transaction_core* controls() const noexcept { return extras ? extras->controls : nullptr; }
     bytes_view tag() const noexcept { return extras ? bytes_view{extras->tag} : bytes_view{}; }
     raw_value state() const noexcept { return extras ? raw_value{extras->state} : raw_value{}; }
     bool is_held_discharge() const noexcept

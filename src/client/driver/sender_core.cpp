@@ -166,15 +166,15 @@ void sender_core::start_send(bytes&& payload, send_options const& options, bool 
     start(std::move(call));
 }
 
-void sender_core::start_command(encoded_message m, reply_ptr<outcome> r,
-                                std::shared_ptr<transaction_posts> discharged, bool rolls_back)
+void sender_core::start_command(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
+                                discharge kind)
 {
     send_call call{.reply = std::move(r), .payload = std::move(m.octets)};
     auto& extras = call.make_extras();
-    extras.timed_without_credit = true;
-    if (discharged)
-        extras.discharges = rolls_back ? discharge::rollback : discharge::commit;
-    extras.posts = std::move(discharged);
+    extras.controls = &of;
+    extras.discharges = kind;
+    if (kind != discharge::none)
+        extras.posts = of.posts();
     start(std::move(call));
 }
 
@@ -206,8 +206,7 @@ void sender_core::connect_extras(send_call& call)
 /// to share the write: it is about to block, or sends have been coming one at a time.
 bool sender_core::try_send_here(send_call& call, bool blocks) noexcept
 {
-    if (!blocks
-        && (!call.reply || (call.extras && call.extras->timed_without_credit) || outstanding() > 1))
+    if (!blocks && (!call.reply || call.controls() || outstanding() > 1))
         return false;
     return core().try_here([&] {
         auto const at_once =
@@ -447,11 +446,13 @@ inline bool sender_core::is_interrupted() const
            || (!options_.replies.expired() && waits_for_replies());
 }
 
-/// They also stay behind a subscriber that was opened before them.
-inline bool sender_core::is_paused() const
+/// Sends stay behind a subscriber that was opened before them. A coordinator has no subscribers.
+inline bool sender_core::has_subscriber_ahead() const
 {
-    return is_interrupted() || core().order().holds_sends(options_.target.address);
+    return core().order().holds_sends(options_.target.address) && may_come_back();
 }
+
+inline bool sender_core::is_paused() const { return is_interrupted() || has_subscriber_ahead(); }
 
 void sender_core::queue(send_call&& call)
 {
@@ -476,8 +477,11 @@ void sender_core::admit(send& s)
     if (auto why = why_refused(s.call))
         return finish(s, std::move(why));
     if (auto* const extras = s.call.extras.get()) {
-        if (!extras->cancel.bind(*this, s.id))
-            return fail(s, make_error_code(error::operation_aborted), "send cancelled");
+        if (!extras->cancel.bind(*this, s.id)) {
+            auto const why = make_error_code(error::operation_aborted);
+            if (!extras->controls || extras->controls->give_up(why, false))
+                return fail(s, why, "send cancelled");
+        }
         // doom_transaction() needs the outcome.
         if (s.call.is_transactional() && core().profile().rejects_only_if_listed
             && lists_default_outcomes())
@@ -488,8 +492,12 @@ void sender_core::admit(send& s)
         if (!away() && !reason_is_late() && hold_discharge(s))
             return;
     }
-    if (!is_paused())
+    if (has_subscriber_ahead()) {
+        auto& extras = s.call.make_extras();
+        extras.follows_hold = core().order().hold(*this, extras.deadline, s.call.posts());
+    } else if (!is_interrupted()) {
         hand_over(s);
+    }
 }
 
 /// A dynamic node ends with its link, so a request must name the current one.
@@ -570,7 +578,7 @@ void sender_core::hand_over(send& s)
         return fail_to_hand_over(s, made.error());
     call.delivery = *made;
     sends_.apply(s, send_event::handed_over);
-    if (has_credit || (call.extras && call.extras->timed_without_credit))
+    if (has_credit || call.controls())
         start_timeout(s);
     if (!has_credit) {
         sends_.wait_for_credit(s);
@@ -698,7 +706,7 @@ void sender_core::on_credit_taken_back() noexcept
         sends_.wait_for_credit(s);
         blocked_.start(core().now());
         auto const* const extras = s.call.extras.get();
-        if (extras && extras->timed_without_credit)
+        if (s.call.controls())
             return;
         s.timing = false;
         s.due = extras ? extras->deadline : clock_time::max();
@@ -736,11 +744,18 @@ void sender_core::cancel(key id, std::error_code why)
     if (!s || !s->is_pending())
         return;
     auto& call = s->call;
+    auto const timed_out = why == error::timed_out;
+    if (call.controls() && !call.controls()->give_up(why, call.is_written())) {
+        if (timed_out) {
+            s->due = clock_time::max();
+            call.extras->timeout = no_timeout;
+        }
+        return;
+    }
     if (call.discharges() == discharge::held_commit)
         return fail(*s, make_error_code(error::transaction_rolled_back),
                     "given up while " + std::to_string(call.extras->posts->count())
                         + " sends in it waited for their outcome");
-    auto const timed_out = why == error::timed_out;
     std::string text = timed_out ? "send timed out" : "send cancelled";
     auto const live = call.delivery && !reason_is_late();
     auto const written = call.is_written();
@@ -756,8 +771,7 @@ void sender_core::cancel(key id, std::error_code why)
         std::ignore = engine()->cancel(*call.delivery);
     if (live && call.delivery->sent_bytes() >= call.payload.size())
         call.payload = bytes{};  // The send stays until the peer settles, if it ever does.
-    auto const in_doubt = written && call.discharges() != discharge::rollback;
-    fail(*s, in_doubt ? make_error_code(error::outcome_unknown) : why, text);
+    fail(*s, written ? make_error_code(error::outcome_unknown) : why, text);
 }
 
 // ---- results
@@ -913,12 +927,32 @@ void sender_core::doom_transaction(send_call const& call, outcome const& refusal
                                      refers_to() + ": " + refusal.to_string(), refusal.error()));
 }
 
+void sender_core::queue_command(encoded_message m)
+{
+    send_call call{.payload = std::move(m.octets)};
+    connect_extras(call);
+    std::ignore = messages_.add(1, unchecked_max_);
+    queue(std::move(call));
+}
+
+bool sender_core::has_queued_discharge(transaction_posts const& of)
+{
+    auto found = false;
+    sends_.for_each([&](send const& s) {
+        found |= s.is_pending() && s.call.delivery && s.call.controls()
+                 && s.call.extras->posts.get() == &of;
+    });
+    return found;
+}
+
 /// A commit waits for the sends in its transaction. A rollback withdraws those that wait, because
 /// credit would let them out after its end. @returns false if `s` can be sent now
 bool sender_core::hold_discharge(send& s)
 {
     if (s.call.discharges() == discharge::none)
         return false;
+    if (fail_doomed_discharge(s))
+        return true;
     auto& posts = *s.call.extras->posts;
     if (s.call.discharges() == discharge::rollback) {
         posts.close(true);
@@ -928,11 +962,6 @@ bool sender_core::hold_discharge(send& s)
             return false;
         s.call.extras->discharges = discharge::held_rollback;
         start_timeout(s);
-        return true;
-    }
-    if (auto const why = posts.failed()) {
-        finish(s,
-               make_failure(error::transaction_rolled_back, "a part of it failed: " + why->text));
         return true;
     }
     auto const waits =
@@ -945,6 +974,23 @@ bool sender_core::hold_discharge(send& s)
     }
     s.call.extras->discharges = discharge::held_commit;
     start_timeout(s);
+    if (waits)
+        core().order().review_commit(posts);
+    return true;
+}
+
+/// The id of a lost transaction may belong to another one by now. @returns whether it has failed
+bool sender_core::fail_doomed_discharge(send& s)
+{
+    auto const& posts = *s.call.extras->posts;
+    auto const kind = s.call.discharges();
+    auto const why =
+        kind == discharge::commit || kind == discharge::held_commit ? posts.failed() : nullptr;
+    if (!why && !posts.is_lost())
+        return false;
+    finish(s,
+           why ? make_failure(error::transaction_rolled_back, "a part of it failed: " + why->text)
+               : s.call.controls()->why_lost());
     return true;
 }
 
@@ -968,12 +1014,12 @@ void sender_core::release_discharges()
             return;
         auto& posts = *s.call.extras->posts;
         auto const commits = s.call.discharges() == discharge::held_commit;
-        if ((commits && posts.waits()) || waits_for_dispositions(posts))
+        if ((commits && posts.waits()) || fail_doomed_discharge(s))
+            return;
+        core().order().review_commit(posts);
+        if (waits_for_dispositions(posts))
             return;
         s.call.extras->discharges = commits ? discharge::commit : discharge::rollback;
-        if (auto const why = commits ? posts.failed() : nullptr)
-            return finish(s, make_failure(error::transaction_rolled_back,
-                                          "a send in it failed: " + why->text));
         posts.close(!commits);
         if (!is_paused())
             hand_over(s);
@@ -1120,7 +1166,7 @@ void sender_core::on_attached()
 
 void sender_core::on_dependency_changed()
 {
-    if (!ended() && engine() && !is_paused())
+    if (!ended() && engine() && !is_interrupted())
         resend(unsettled_reader{{}, false});
     else if (!recovery_.is_flowing())
         core().schedule_flush(shared_from_this());
@@ -1174,6 +1220,8 @@ void sender_core::resend(unsettled_reader const& theirs)
                 s.call.extras->tag.clear();  // It is a new delivery.
             sends_.apply(s, send_event::forgotten);
         }
+        if (auto const* const extras = s.call.extras.get(); may_start && extras)
+            may_start = !core().order().holds_sends(options_.target.address, extras->follows_hold);
         if (!may_start && next != step::resume)
             return;
         may_start = may_start && recovery_.is_flowing();

@@ -27,10 +27,9 @@ public:
     void start_send(bytes&& payload, send_options const& options, bool only_with_credit,
                     reply_ptr<outcome>&& r);
     /// Sends to a coordinator; the timeout runs even without credit. A commit waits for the
-    /// outcomes of `discharged`. With `rolls_back`, those that have not begun are withdrawn.
-    void start_command(encoded_message m, reply_ptr<outcome> r,
-                       std::shared_ptr<transaction_posts> discharged = nullptr,
-                       bool rolls_back = false);
+    /// outcomes of the transaction's sends. A rollback withdraws those that have not begun.
+    void start_command(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
+                       discharge kind);
     body_stream start_stream(send_options const& options, std::size_t buffer_max);
     void start_wait_for_room(milliseconds timeout, reply_ptr<> r);
     /// The connection has ended before the send reached the strand.
@@ -52,6 +51,9 @@ public:
     // ---- strand
 
     void queue(send_call&& call);
+    /// A message to the coordinator whose answer nobody needs.
+    void queue_command(encoded_message m);
+    bool has_queued_discharge(transaction_posts const& of);
     /// These three do nothing for a send that has ended.
     void cancel(key id, std::error_code why);
     void on_body_ready(key id);
@@ -98,6 +100,7 @@ private:
     std::string lost_with_transaction() const;
     failure_ptr why_refused(send_call const& call) const;
     bool is_interrupted() const;
+    bool has_subscriber_ahead() const;
     bool is_paused() const;
     void watch_length(key id);
     bool waits_for_replies() const;
@@ -127,6 +130,7 @@ private:
     void release(send& s);
 
     bool hold_discharge(send& s);
+    bool fail_doomed_discharge(send& s);
     bool waits_for_dispositions(transaction_posts& of);
     void release_discharges();
 

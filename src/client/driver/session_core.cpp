@@ -4,7 +4,7 @@
 #include "client/driver/blame.hpp"
 #include "client/driver/link_core.hpp"
 #include "client/driver/receiver_core.hpp"
-#include "client/driver/transaction_core.hpp"
+#include "client/driver/transaction_controller.hpp"
 
 #include <cstring>
 
@@ -93,6 +93,7 @@ void session_core::start_end(amqp_error why, reply_ptr<> r)
         connection_->make_call(std::move(r)),
         [self, why = std::move(why)](connection_core& on, call<> c) {
             on.write_held_back();
+            self->transactions_->before_end(on);
             if (!why.empty())
                 on.write_queued();
             if (self->ended())
@@ -305,6 +306,7 @@ void session_core::handle(engine::event const& e)
         publish();
         if (!ended() && ended_with_connection(*engine_, e.code) && connection_->is_curable(e.code))
             return;  // it waits for the connection: see lose()
+        transactions_->lose_all(*connection_);
         if (!restore_after_end(e.code))
             on_ended(ended() ? failure() : why_ended(e.code));
         return;
@@ -366,8 +368,10 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
         end_links(action.links == manner::in_order);
         advance(life_event::close_requested);
     }
-    if (action.frame != manner::none && engine_)
+    if (action.frame != manner::none && engine_) {
         std::ignore = engine_->end(std::move(why), action.frame == manner::overtaking);
+        transactions_->lose_all(*connection_);
+    }
     if (action.finishes) {
         if (!cause)
             cause = make_failure(error::closed_locally, "session ended by this side");

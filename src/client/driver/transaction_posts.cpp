@@ -103,6 +103,7 @@ void transaction_posts::on_lost() noexcept
 {
     auto expected = fate::open;
     fate_.compare_exchange_strong(expected, fate::rolled_back);
+    is_lost_ = true;
 }
 
 void transaction_posts::when_closed(std::function<void()> then)

@@ -41,8 +41,9 @@ public:
     /// Its discharge goes out: to the peer, a send behind it is in no transaction, or in one that
     /// has got the same id since. [4.3]
     void close(bool fail);
-    /// Its session is lost, and the peer may give its id to a new transaction.
+    /// The peer has ended it without a discharge, and may give its id to a new transaction.
     void on_lost() noexcept;
+    bool is_lost() const noexcept { return is_lost_; }
     /// Calls `then` once, when its discharge goes out or never will. That may be at once.
     void when_closed(std::function<void()> then);
     /// Why nothing more can be sent in it; none while something can.
@@ -62,16 +63,18 @@ public:
     }
 
     bool has_settlements() const noexcept { return session_ != nullptr; }
-    /// From the moment that its settlements are written until its discharge is answered.
-    void set_discharging(bool is) noexcept { discharging_ = is; }
+    /// Its deferred settlements are written. These four run on the strand.
+    void set_discharging() noexcept { discharging_ = true; }
     bool is_discharging() const noexcept { return discharging_; }
+    /// One of them would stay locked after a rollback, so the commit has to follow.
+    void set_irrevocable() noexcept { is_irrevocable_ = true; }
+    bool is_irrevocable() const noexcept { return is_irrevocable_; }
 
     /// Calls `then` on the thread that asks for the commit or rollback, unless one has asked
     /// already.
     void when_discharge_requested(std::function<void()> then);
     void on_discharge_requested() noexcept;
-    /// From that request until the discharge has completed or failed.
-    bool awaits_discharge() const noexcept { return is_requested_ && !over_; }
+    bool is_discharge_requested() const noexcept { return is_requested_; }
 
     /// Calls `then` after the discharge has completed or failed, which may be at once.
     void when_over(std::function<void()> then);
@@ -99,8 +102,10 @@ private:
     bool spans_sessions_ = false;
     bool committing_ = false;
     std::atomic<bool> is_requested_{false};
+    std::atomic<bool> is_lost_{false};
     std::atomic<bool> over_{false};
-    std::atomic<bool> discharging_{false};
+    bool discharging_ = false;
+    bool is_irrevocable_ = false;
     std::atomic<ending> result_{ending::undecided};
     enum class fate : std::uint8_t { open, committed, rolled_back };
     std::atomic<fate> fate_{fate::open};

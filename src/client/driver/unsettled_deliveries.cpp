@@ -84,6 +84,12 @@ outcome_kind outcome_in_transaction(delivery_core const& d)
     return engine::kind_of(transactional_state_of(d).outcome);
 }
 
+/// False from the moment that either side's detach or end is written.
+bool can_write_outcomes(engine::link const& l) noexcept
+{
+    return !l.over() && l.attached() && l.session().state() == engine::session_state::mapped;
+}
+
 }  // namespace
 
 unsettled_deliveries::unsettled_deliveries(receiver_core& link, milliseconds failure_backoff_max)
@@ -286,9 +292,11 @@ void unsettled_deliveries::leave(delivery_ref const& d)
         d->outcome == outcome_kind::released || d->outcome == outcome_kind::modified;
     if (!returned || incoming)  // One that is given back during an outage is replayed.
         link_.source().on_settled(d->position);
-    if (d->transaction && (!incoming || incoming->link().over()))  // The commit would omit it.
-        d->transaction->doom(make_failure(
-            error::stale_delivery, link_.refers_to() + " was lost before a delivery was settled"));
+    if (d->transaction
+        && (!incoming || !can_write_outcomes(incoming->link())))  // The commit would omit it.
+        d->transaction->doom(
+            make_failure(error::stale_delivery,
+                         link_.refers_to() + " was lost or closed before a delivery was settled"));
     else if (d->transaction)
         join(d->transaction);
     if (d->away)  // Its transaction will be over when the link is back.
@@ -303,9 +311,14 @@ void unsettled_deliveries::leave(delivery_ref const& d)
     write_or_defer(d);
 }
 
-/// Holds back an outcome that the peer would ignore, or apply with another transaction.
+/// Holds back an outcome that the peer would ignore, or apply with another transaction. If the peer
+/// no longer knows the transaction, the message goes back as failed.
 void unsettled_deliveries::write_or_defer(delivery_ref const& d)
 {
+    if (d->transaction && d->transaction->closed()) {
+        auto const failed = encoded(delivery_state{modified{.delivery_failed = true}});
+        return write_outcome(d, {failed});
+    }
     auto const& peer = link_.core().profile();
     auto const defers = d->transaction && !d->incoming->link().over()
                         && (peer.mixes_transactions
@@ -333,6 +346,8 @@ void unsettled_deliveries::before_discharge(transaction_posts const& of)
         } else if (d->incoming) {
             auto const state = encoded(delivery_state{transactional_state{
                 .txn_id = transactional_state_of(*d).txn_id, .outcome = {encoded_accepted}}});
+            if (!rolls_back && outcome_in_transaction(*d) != outcome_kind::accepted)
+                d->transaction->set_irrevocable();
             link_.on_traffic();
             write_outcome(d, rolls_back ? raw_value{state} : d->encoded_outcome());
         }
@@ -393,16 +408,13 @@ void unsettled_deliveries::on_part(delivery_ref const& d)
         d->incoming->link().consume(*d->incoming, SIZE_MAX);
 }
 
-/// After a rollback the peer no longer knows the transaction, so the message goes back as failed.
 void unsettled_deliveries::write_awaiting_outcome()
 {
     auto const d = awaiting_last_frame_;
     if (d->incoming->link().over())
         return forget(d);
     awaiting_last_frame_ = nullptr;
-    auto const failed = encoded(delivery_state{modified{.delivery_failed = true}});
-    auto const is_rolled_back = d->transaction && d->transaction->closed();
-    is_rolled_back ? write_outcome(d, {failed}) : write_or_defer(d);
+    write_or_defer(d);
     if (d->transaction)
         d->transaction->end({}, nullptr, {});
     if (!d->incoming)
@@ -443,7 +455,12 @@ void unsettled_deliveries::join(std::shared_ptr<transaction_posts> const& transa
 
 bool unsettled_deliveries::awaits_discharge() const noexcept
 {
-    return std::ranges::any_of(transactions_, &transaction_posts::awaits_discharge);
+    return std::ranges::any_of(transactions_, &transaction_posts::is_discharge_requested);
+}
+
+bool unsettled_deliveries::awaits_held_commit() const noexcept
+{
+    return std::ranges::any_of(transactions_, &transaction_posts::waits);
 }
 
 /// A deferred outcome cannot wait for the discharge any longer. Each returns the message, as a

@@ -47,6 +47,8 @@ public:
     bool in_transaction() const noexcept { return !transactions_.empty(); }
     /// Whether the commit or rollback of such a transaction has been requested.
     bool awaits_discharge() const noexcept;
+    /// The commit of one of them waits for its sends.
+    bool awaits_held_commit() const noexcept;
     /// How many outcomes wait for the discharge of their transaction, or for its result.
     std::size_t deferred() const noexcept { return deferred_.size(); }
     /// The discharge of `of` follows.

@@ -79,6 +79,13 @@ end_plan after_stop(end_plan plan, end_facts const& link, peer_profile const& pe
     return plan;
 }
 
+end_plan after_attach(end_plan plan, end_facts const& link, peer_profile const& peer) noexcept
+{
+    plan.detach_awaits_attach =
+        peer.fails_on_end_with_detach && link.is_receiver && link.awaits_attach;
+    return plan;
+}
+
 }  // namespace
 
 end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept
@@ -96,7 +103,7 @@ end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& pe
     case end_cause::close_with_error: return plan_close(link, false);
     case end_cause::session_end: return after_stop(plan_session_end(link, true, peer), link, peer);
     case end_cause::session_abort: return plan_session_end(link, false, peer);
-    case end_cause::attach_given_up: return plan_withdrawal(link, false);
+    case end_cause::attach_given_up: return after_attach(plan_withdrawal(link, false), link, peer);
     case end_cause::close_given_up: return plan_withdrawal(link, true);
     case end_cause::cut_off: return {.unseen = messages::skip_handler};
     case end_cause::over: return {.pending = work::failed};

@@ -76,7 +76,8 @@ struct end_plan {
     /// session's end waits for that, and a link that is closing then meets `close` again. [2.6.10]
     bool awaits_stop = false;
     frame detach = frame::none;
-    bool overtakes = false;  ///< the detach does not wait for queued transfers
+    bool overtakes = false;             ///< the detach does not wait for queued transfers
+    bool detach_awaits_attach = false;  ///< the peer would answer neither, and keep the link
     result link = result::unchanged;
 };
 

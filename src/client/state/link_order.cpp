@@ -32,13 +32,16 @@ link_order::holding const* link_order::held_on(order_key const& key, order_stage
 }
 
 link_order::holding const* link_order::blocker(order_key const& key, order_id asker,
-                                               patience waits) const noexcept
+                                               tolerance waits) const noexcept
 {
-    for (auto const stage : {order_stage::stopping, order_stage::detaching, order_stage::silent}) {
-        if (stage == order_stage::stopping || key.kind != wait_reason::source)
+    using enum order_stage;
+    for (auto const stage : {committing, stopping, detaching, silent}) {
+        if (stage == committing && !waits.waits_for_commits)
+            continue;
+        if (stage == committing || stage == stopping || key.kind != wait_reason::source)
             if (auto const* const own = held_on(key, stage, asker.connection))
                 return own;
-        if (waits < (stage == order_stage::silent ? patience::all : patience::responsive))
+        if (waits.connections < (stage == silent ? patience::all : patience::responsive))
             continue;
         auto const* other = first(key, stage, {});
         if (other && other->id.connection == asker.connection)
@@ -72,9 +75,12 @@ order_verdict link_order::ask(order_request request)
     order_verdict verdict;
     for (auto const& key : request.needs) {
         auto const would_steal = request.is_exclusive && key.kind == wait_reason::name;
-        auto waits = request.is_patient || would_steal ? patience::responsive : patience::none;
+        tolerance waits{.connections = request.is_patient || would_steal ? patience::responsive
+                                                                         : patience::none,
+                        .waits_for_commits = key.kind != wait_reason::source
+                                             || (request.is_patient && !request.blocks_commit)};
         if (request.is_patient && would_steal)
-            waits = patience::all;
+            waits.connections = patience::all;
         if (would_steal)
             verdict.displaced = displace(key, request.id);
         auto const* const held = blocker(key, request.id, waits);
@@ -83,7 +89,8 @@ order_verdict link_order::ask(order_request request)
         auto const& holder = members_.at(held->id);
         verdict.waits_for = key.kind;
         verdict.holds_sends =
-            !holder.keeps_messages || std::ranges::count(request.needs, holder.added) == 0;
+            (!holder.keeps_messages || std::ranges::count(request.needs, holder.added) == 0)
+            && !(request.blocks_commit && held->stage == order_stage::committing);
         add_waiter(key, request.id, std::move(request.owner), waits);
         return verdict;
     }
@@ -159,15 +166,17 @@ link_order::woken link_order::remove(order_id id)
 
 link_order::woken link_order::wake_after(order_id id, member const& changed, order_stage before)
 {
-    if (before == order_stage::open || waiting_.empty())
+    // Those that hold sends have to ask again, because the commit may wait for one of them.
+    auto const wakes_all = changed.stage == order_stage::committing;
+    if ((before == order_stage::open && !wakes_all) || waiting_.empty())
         return {};
     std::vector<waiters::iterator> found;
     for_each_key(changed, [&](order_key const& key) {
-        if (held_on(key, before, id.connection))  // That one blocks the same waiters.
+        if (!wakes_all && held_on(key, before, id.connection))  // That one blocks the same waiters.
             return;
         for (auto at = waiting_.lower_bound({key, {}});
              at != waiting_.end() && at->first.first == key; ++at)
-            if (!blocker(key, at->first.second, at->second.waits))
+            if (wakes_all || !blocker(key, at->first.second, at->second.waits))
                 found.push_back(at);
     });
     return take(std::move(found));
@@ -186,7 +195,7 @@ link_order::woken link_order::take(std::vector<waiters::iterator> found)
 }
 
 void link_order::add_waiter(order_key const& key, order_id id, std::weak_ptr<void> owner,
-                            patience waits)
+                            tolerance waits)
 {
     auto& place = waiting_by_id_.emplace(id, waiting_.end()).first->second;
     place = waiting_.emplace(std::pair{key, id}, waiting{std::move(owner), ++waits_, waits}).first;
@@ -202,7 +211,7 @@ void link_order::remove_waiter(order_id id) noexcept
 void link_order::wait_for_marker(order_id id, std::weak_ptr<void> owner)
 {
     remove_waiter(id);
-    add_waiter({.kind = wait_reason::marker}, id, std::move(owner), patience::none);
+    add_waiter({.kind = wait_reason::marker}, id, std::move(owner), {});
 }
 
 link_order::woken link_order::end_marker_wait(std::uintptr_t connection)

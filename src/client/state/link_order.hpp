@@ -23,9 +23,10 @@ struct order_id {
 
 enum class order_stage : std::uint8_t {
     open,
-    stopping,   ///< its end has been requested, and its detach is not queued yet
-    detaching,  ///< frames that its connection writes from now on follow its detach
-    silent,     ///< the peer does not answer its end
+    stopping,    ///< its end has been requested, and its detach is not queued yet
+    detaching,   ///< frames that its connection writes from now on follow its detach
+    silent,      ///< the peer does not answer its end
+    committing,  ///< it will stop after a commit, which waits for its sends
 };
 
 enum class wait_reason : std::uint8_t {
@@ -51,7 +52,8 @@ struct order_request {
     std::vector<order_key> needs{};
     std::vector<order_key> holds{};  ///< once it is admitted
     bool is_exclusive = false;       ///< the peer deletes its subscription if its link is stolen
-    bool is_patient = true;          ///< false: half of its timeout has passed
+    bool is_patient = true;          ///< see open_patience
+    bool blocks_commit = false;      ///< a commit waits for a send that waits for this request
 };
 
 struct order_verdict {
@@ -66,8 +68,10 @@ struct order_verdict {
 ///  1. Nothing is admitted while something that holds a key it needs is ending. Exempt are a source
 ///     whose receiver is detaching on the same connection, and other connections if they are
 ///     silent or the request is impatient. For an exclusive request's name, both must be true.
+///     A source that is `committing` is exempt if the request is impatient or blocks a commit.
 ///  2. An exclusive receiver is not admitted beside an open one of its name on another session.
 ///  3. Nothing else waits, and a change that ends a wait returns the waiter.
+///  4. No commit waits, through a send and a request, for a receiver that is `committing`.
 /// Each call takes logarithmic time for each member that it changes or could wake.
 class link_order {
 public:
@@ -114,10 +118,14 @@ private:
     };
     /// For which links of other connections a request waits.
     enum class patience : std::uint8_t { none, responsive, all };
+    struct tolerance {
+        patience connections = patience::none;
+        bool waits_for_commits = true;
+    };
     struct waiting {
         std::weak_ptr<void> owner;
         std::uint64_t number;
-        patience waits;
+        tolerance waits;
     };
     using members = std::map<order_id, member>;
     using waiters = std::map<std::pair<order_key, order_id>, waiting>;
@@ -127,10 +135,10 @@ private:
     holding const* first(order_key const& key, order_stage stage, order_id from) const noexcept;
     holding const* held_on(order_key const& key, order_stage stage,
                            std::uintptr_t connection) const noexcept;
-    holding const* blocker(order_key const& key, order_id asker, patience waits) const noexcept;
+    holding const* blocker(order_key const& key, order_id asker, tolerance waits) const noexcept;
     std::weak_ptr<void> displace(order_key const& name, order_id asker) noexcept;
     void move_to(members::value_type& each, order_stage stage) noexcept;
-    void add_waiter(order_key const& key, order_id id, std::weak_ptr<void> owner, patience waits);
+    void add_waiter(order_key const& key, order_id id, std::weak_ptr<void> owner, tolerance waits);
     void remove_waiter(order_id id) noexcept;
     woken wake_after(order_id id, member const& changed, order_stage before);
     woken take(std::vector<waiters::iterator> found);

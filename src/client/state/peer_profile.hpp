@@ -93,6 +93,7 @@ struct peer_profile {
     bool withholds_rolled_back = false;
     bool transacts_only_accepted = false;
     bool rolls_back_only_accepted = false;
+    bool keeps_transactions_after_end = false;
     bool mixes_transactions = false;
 
     // ---- link recovery

@@ -82,8 +82,8 @@ inline constexpr row table[] = {
         .peers = artemis,
         .behaviour =
             "It can stop answering if an end arrives together with the detach of a receiver "
-            "that has unsettled messages.",
-        .remedy = "Waits for the answer to the detach.",
+            "that has unsettled messages, or a detach together with the attach.",
+        .remedy = "Waits for the answer to the first of the two frames.",
         .broker = "artemis",
         .test = "ArtemisQueue.AnEndIsAnsweredRightAfterADispatcherHasClosed",
     },
@@ -634,6 +634,15 @@ inline constexpr row table[] = {
         .remedy = "Holds the other outcomes back, and accepts those messages before a rollback.",
         .broker = "broker-j",
         .test = "Transacted.EveryOutcomeTakesEffectWithTheCommitAndNoneWithARollback",
+    },
+    {
+        SLUICE_SWITCH(keeps_transactions_after_end),
+        .peers = artemis,
+        .behaviour = "A transaction outlasts its session, and its messages stay locked until the "
+                     "connection closes.",
+        .remedy = "Rolls open transactions back before it ends their session.",
+        .broker = "artemis",
+        .test = "OverlappingTransactions.TheEndOfASessionReturnsWhatItsTransactionAccepted",
     },
     {
         SLUICE_SWITCH(mixes_transactions),

@@ -79,9 +79,18 @@ bool is_plain_subscription(terminus const& asked, terminus const& granted)
            && !asks_to_be_kept(asked);
 }
 
-bool may_reach(std::string_view target, std::string_view topic) noexcept
+bool may_have_routing_keys(receiver_options const& asked)
 {
-    return target.empty() || target.substr(0, target.find('/')) == topic.substr(0, topic.find('/'));
+    return !asked.name.empty() || has_capability(asked.source, "topic")
+           || is_exchange(asked.source);
+}
+
+bool may_reach(std::string_view target, std::string_view topic, bool has_routing_keys) noexcept
+{
+    auto const node = [&](std::string_view address) {
+        return has_routing_keys ? address.substr(0, address.find('/')) : address;
+    };
+    return target.empty() || node(target) == node(topic);
 }
 
 /// A subscription is known by its name, on any topic. The receivers of a shared one have names that

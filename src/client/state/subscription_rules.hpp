@@ -29,9 +29,12 @@ bool keeps_messages(receiver_options const& asked, terminus const& granted,
 /// Whether the source is a subscription that ends with this receiver.
 bool is_plain_subscription(terminus const& asked, terminus const& granted);
 
-/// Whether a message for `target` may reach a subscription of `topic`. Broker-J takes what follows
-/// a slash for a routing key.
-bool may_reach(std::string_view target, std::string_view topic) noexcept;
+/// Whether the source may be an exchange, for which what follows a slash is a routing key. A
+/// receiver of Broker-J that does not ask for a topic waits only if it has a link name.
+bool may_have_routing_keys(receiver_options const& asked);
+
+/// Whether a message for `target` may reach a subscription of `topic`.
+bool may_reach(std::string_view target, std::string_view topic, bool has_routing_keys) noexcept;
 
 /// Equal for receivers that take from one queue, or from one subscription of a topic.
 std::string source_identity(std::string const& address, std::string const& link_name,

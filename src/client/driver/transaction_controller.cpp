@@ -1,0 +1,229 @@
+// The control link, and the transactions that the peer ends by itself.
+#include "client/driver/transaction_controller.hpp"
+
+#include "client/driver/receiver_core.hpp"
+#include "client/driver/transaction_core.hpp"
+
+#include <sluice/codec/codec.hpp>
+
+namespace sluice::client::detail {
+
+// ---- beginning
+
+void transaction_controller::begin(std::shared_ptr<session_core> const& session,
+                                   reply_ptr<transaction> r)
+{
+    auto cancelling = step_canceller::of(r.get());
+    begin({session, std::move(r), std::move(cancelling)});
+}
+
+void transaction_controller::begin(waiting_begin call)
+{
+    auto const session = call.session;
+    auto const cancelling = call.cancelling;
+    std::unique_lock lock{mutex_};
+    if (auto const link = link_; link && !is_link_lost_ && !link.error()) {
+        lock.unlock();
+        return declare(std::move(call), link);
+    }
+    waiting_.push_back(std::move(call));
+    if (waiting_.size() > 1)
+        return;
+    lock.unlock();
+    try {
+        open(session, cancelling);
+    } catch (std::bad_alloc const&) {
+        on_opened(make_error_code(error::out_of_resources), nullptr, {});
+    }
+}
+
+/// Cancelling the call that opens the link does not fail those that wait for it.
+void transaction_controller::on_opened(std::error_code code, failure_ptr const& why,
+                                       client::sender const& link)
+{
+    std::unique_lock lock{mutex_};
+    if (!code) {
+        link_ = link;
+        is_link_lost_ = false;
+    }
+    auto calls = std::exchange(waiting_, {});
+    lock.unlock();
+    auto const is_cancelled = [](waiting_begin const& c) {
+        return c.cancelling && c.cancelling->cancelled();
+    };
+    auto const tries_again = code && !calls.empty() && is_cancelled(calls.front());
+    for (auto& c : calls) {
+        auto const failed =
+            !code && is_cancelled(c) ? make_error_code(error::operation_aborted) : code;
+        if (!failed)
+            declare(std::move(c), link);
+        else if (tries_again && !is_cancelled(c))
+            begin(std::move(c));
+        else
+            c.session->connection()->answer(*c.session->completions(), std::move(c.reply), failed,
+                                            why, transaction{});
+    }
+}
+
+void transaction_controller::open(std::shared_ptr<session_core> const& session,
+                                  std::shared_ptr<step_canceller> cancelling)
+{
+    static constexpr std::array<symbol, 1> local_transactions{"amqp:local-transactions"};
+    sender_options options;
+    options.encoded_target =
+        encoded(coordinator{.capabilities = symbols{std::span{local_transactions}}});
+    options.source.outcomes = {"amqp:accepted:list", "amqp:rejected:list", "amqp:declared:list"};
+    options.snd_settle_mode = sender_settle_mode::unsettled;
+    // It has no handle of the session, which therefore ends with the application's last one.
+    auto const core = std::make_shared<sender_core>(session->shared_from_this(), nullptr, nullptr,
+                                                    std::move(options));
+    auto done = [self = shared_from_this()](std::error_code code, failure_ptr const& why,
+                                            client::sender const& link) {
+        self->on_opened(code, why, link);
+    };
+    core->start_open(make_user_pointer(core), library_reply<decltype(done), client::sender>::make(
+                                                  std::move(done), std::move(cancelling)));
+}
+
+void transaction_controller::declare(waiting_begin call, client::sender const& link)
+{
+    auto posts = std::make_shared<transaction_posts>(call.session->connection().get());
+    std::unique_lock lock{mutex_};
+    auto const made = ledger_.begin();
+    posts_.emplace(made, posts);
+    lock.unlock();
+    std::make_shared<transaction_core>(std::move(call), link, made, std::move(posts))
+        ->send(control_message::declare);
+}
+
+transaction_action transaction_controller::on_declared(connection_core& on, key of, bytes const& id)
+{
+    for (auto const& session : on.sessions()) session->transactions()->on_id_reused(on, id);
+    std::unique_lock lock{mutex_};
+    auto const action = ledger_.on_declared(of, id);
+    // The answer may have crossed the end of the session.
+    auto const is_late = is_link_lost_ || (link_ && link_.core_->session()->closing());
+    lock.unlock();
+    if (is_late)
+        lose(on, of);
+    return action;
+}
+
+std::shared_ptr<transaction_posts> transaction_controller::find(bytes_view id)
+{
+    std::lock_guard const lock{mutex_};
+    auto const found = ledger_.find(id);
+    return found ? posts_.at(*found) : nullptr;
+}
+
+// ---- losing
+
+/// After a discharge the id is free, although the answer may still be on its way.
+void transaction_controller::on_id_reused(connection_core& on, bytes const& id)
+{
+    std::unique_lock lock{mutex_};
+    auto const previous = ledger_.find(id);
+    if (!previous || posts_.at(*previous)->closed())
+        return;
+    lock.unlock();
+    lose(on, *previous);
+}
+
+void transaction_controller::on_detached(link_core const& link)
+{
+    if (std::lock_guard const lock{mutex_}; link_.core_.get() != &link)
+        return;
+    lose_all(link.core());
+}
+
+void transaction_controller::lose_all(connection_core& on)
+{
+    std::unique_lock lock{mutex_};
+    is_link_lost_ = true;
+    auto const all = posts_;
+    lock.unlock();
+    for (auto const& [which, posts] : all) lose(on, which);
+}
+
+/// An id is valid on all sessions of the connection [4.2], so they must all stop using it.
+void transaction_controller::lose(connection_core& on, key which)
+{
+    std::unique_lock lock{mutex_};
+    auto const id = ledger_.lose(which);
+    if (!id)
+        return;
+    auto const posts = posts_.at(which);
+    posts->on_lost();
+    lock.unlock();
+    for (auto const& session : on.sessions().snapshot()) {
+        auto& other = *session->transactions();
+        {
+            std::lock_guard const others_lock{other.mutex_};
+            other.ledger_.on_id_lost(*id);
+        }
+        // The sends of a session that is ending fail with that cause.
+        if (!session->closing() && session->engine()
+            && session->engine()->state() == engine::session_state::mapped)
+            for (auto const& link : session->links().snapshot()) link->withdraw(*posts);
+    }
+}
+
+void transaction_controller::forget() noexcept
+{
+    client::sender link;  // is destroyed outside the lock
+    std::lock_guard const lock{mutex_};
+    std::swap(link, link_);
+    for (auto const& [which, posts] : posts_)
+        if (ledger_.lose(which))
+            posts->on_lost();
+}
+
+// ---- discharging
+
+/// The first write keeps the rollbacks behind the outcomes of other sessions. The second is needed
+/// because an end withdraws the messages that have not started.
+void transaction_controller::before_end(connection_core& on)
+{
+    if (std::lock_guard const lock{mutex_}; ledger_.outlasting_end(on.profile()).empty())
+        return;
+    on.write_queued();
+    std::unique_lock lock{mutex_};
+    auto const open = ledger_.outlasting_end(on.profile());
+    auto const posts = posts_;
+    auto const link = link_;
+    lock.unlock();
+    for (auto const& [which, id] : open)
+        if (!link.core_->has_queued_discharge(*posts.at(which))) {
+            lose(on, which);
+            link.core_->queue_command(encode_control(control_message::rollback, id));
+        }
+    on.write_queued();
+}
+
+bool transaction_controller::conflicts_with(transaction_posts const& next)
+{
+    std::lock_guard const lock{mutex_};
+    return std::ranges::any_of(posts_, [&](auto const& entry) {
+        auto const& other = *entry.second;
+        return &other != &next && other.is_discharging()
+               && (other.has_settlements() || next.has_settlements());
+    });
+}
+
+bool transaction_controller::prepare_discharge(connection_core& on, transaction_posts& of)
+{
+    auto const& peer = on.profile();
+    if (peer.mixes_transactions && !of.is_discharging())
+        for (auto const& session : on.sessions())
+            if (session->transactions()->conflicts_with(of))
+                return false;
+    of.set_discharging();
+    if (of.has_settlements() && (peer.mixes_transactions || peer.rolls_back_only_accepted))
+        for (auto const& session : on.sessions())
+            for (auto const& link : session->links())
+                if (auto* const receiver = link->as_receiver())
+                    receiver->unsettled().before_discharge(of);
+    return true;
+}
+
+}  // namespace sluice::client::detail

@@ -1,0 +1,70 @@
+// A session's link to the transaction coordinator, which is opened with the first begin. [4.2]
+#pragma once
+
+#include "client/driver/sender_core.hpp"
+#include "client/state/transaction_ledger.hpp"
+#include "client/threads/library_reply.hpp"
+
+#include <sluice/client/transaction.hpp>
+
+namespace sluice::client::detail {
+
+/// Owns the control link and the session's transaction_ledger. Thread-safe, unless stated
+/// otherwise.
+class transaction_controller : public std::enable_shared_from_this<transaction_controller> {
+public:
+    using key = transaction_ledger::key;
+    struct waiting_begin {
+        std::shared_ptr<session_core> session;  ///< a user's handle, which keeps it open
+        reply_ptr<transaction> reply;
+        std::shared_ptr<step_canceller> cancelling;
+    };
+
+    void begin(std::shared_ptr<session_core> const& session, reply_ptr<transaction> r);
+    /// Passes an event of one transaction to the ledger.
+    template <class Event>
+    transaction_action decide(key of, Event event)
+    {
+        std::lock_guard const lock{mutex_};
+        auto const action = event(ledger_);
+        if (!ledger_.contains(of))
+            posts_.erase(of);
+        return action;
+    }
+    /// @returns null unless it is alive on this session
+    std::shared_ptr<transaction_posts> find(bytes_view id);
+
+    // ---- strand
+
+    transaction_action on_declared(connection_core& on, key of, bytes const& id);
+    /// `link` has been detached. If it is the control link, the peer has ended its transactions.
+    void on_detached(link_core const& link);
+    /// The control link or its session ends, while the connection stays.
+    void lose_all(connection_core& on);
+    /// Rolls back what the end of the session would not. It can write, and so lose the connection.
+    void before_end(connection_core& on);
+    /// The session has ended, or is lost.
+    void forget() noexcept;
+    /// Writes the outcomes that were deferred until the discharge of `of`.
+    /// @returns false if the discharge has to wait for the answer to another one
+    static bool prepare_discharge(connection_core& on, transaction_posts& of);
+
+private:
+    void begin(waiting_begin call);
+    void open(std::shared_ptr<session_core> const& session,
+              std::shared_ptr<step_canceller> cancelling);
+    void on_opened(std::error_code code, failure_ptr const& why, client::sender const& link);
+    void declare(waiting_begin call, client::sender const& link);
+    void on_id_reused(connection_core& on, bytes const& id);
+    void lose(connection_core& on, key which);
+    bool conflicts_with(transaction_posts const& next);
+
+    std::mutex mutex_;     // guards all members
+    client::sender link_;  // invalid before the first begin
+    bool is_link_lost_ = false;
+    std::vector<waiting_begin> waiting_;  // for the link that the first of them opens
+    transaction_ledger ledger_;
+    std::map<key, std::shared_ptr<transaction_posts>> posts_;  // of each entry of the ledger
+};
+
+}  // namespace sluice::client::detail
