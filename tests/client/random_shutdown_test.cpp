@@ -15,11 +15,11 @@
 namespace sluice::test::random_shutdown_test {
 namespace {
 
-TEST(RandomShutdown, KeepsTheContract)
+void expect_no_faults(shutdown::program (*generate)(std::uint64_t), std::uint64_t runs)
 {
-    auto const seeds = seeds_from_environment(100);
+    auto const seeds = seeds_from_environment(runs);
     for (std::uint64_t i = 0; i < seeds.count; ++i) {
-        auto const program = shutdown::generate_program(seeds.first + i);
+        auto const program = generate(seeds.first + i);
         auto const description =
             "SLUICE_SEED=" + std::to_string(seeds.first + i) + " runs: " + text_of(program);
         auto run = std::async(std::launch::async, [&] { return shutdown::run_program(program); });
@@ -29,6 +29,13 @@ TEST(RandomShutdown, KeepsTheContract)
         }
         ASSERT_EQ(run.get(), "") << description;
     }
+}
+
+TEST(RandomShutdown, KeepsTheContract) { expect_no_faults(shutdown::generate_program, 100); }
+
+TEST(RandomShutdown, KeepsTheContractWithCancellations)
+{
+    expect_no_faults(shutdown::generate_cancelling_program, 30);
 }
 
 }  // namespace

@@ -13,9 +13,12 @@
 namespace sluice::test::schedules::shutdown_test {
 namespace {
 
-schedule_result run_seed(std::uint64_t seed, bool prints_steps = false)
+using generator = shutdown::program (*)(std::uint64_t);
+
+schedule_result run_seed(std::uint64_t seed, generator generate = shutdown::generate_program,
+                         bool prints_steps = false)
 {
-    auto const program = shutdown::generate_program(seed);
+    auto const program = generate(seed);
     return run_schedule(~seed, [&] {
         return shutdown::run_program(program, [&](std::string const& activity) {
             describe_thread(activity);
@@ -29,20 +32,27 @@ schedule_result run_seed(std::uint64_t seed, bool prints_steps = false)
     });
 }
 
-TEST(ScheduledShutdown, KeepsTheContract)
+void expect_no_faults(generator generate, std::uint64_t runs)
 {
     constexpr int failures_max = 5;
-    auto const seeds = seeds_from_environment(300);
+    auto const seeds = seeds_from_environment(runs);
     int failures = 0;
     for (std::uint64_t i = 0; i < seeds.count && failures < failures_max; ++i) {
         auto const seed = seeds.first + i;
-        auto const result = run_seed(seed, seeds.count == 1);
+        auto const result = run_seed(seed, generate, seeds.count == 1);
         if (result.faults.empty())
             continue;
         ++failures;
         ADD_FAILURE() << "SLUICE_SEED=" << seed << " replays this:\n"
-                      << result.faults << text_of(shutdown::generate_program(seed));
+                      << result.faults << text_of(generate(seed));
     }
+}
+
+TEST(ScheduledShutdown, KeepsTheContract) { expect_no_faults(shutdown::generate_program, 300); }
+
+TEST(ScheduledCancellation, KeepsTheContract)
+{
+    expect_no_faults(shutdown::generate_cancelling_program, 150);
 }
 
 TEST(ScheduledShutdown, AListenerStopsAgainWhileItsContainerIsDestroyed)

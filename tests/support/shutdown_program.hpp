@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
+#include <optional>
 #include <random>
 #include <string>
 #include <vector>
@@ -44,12 +45,19 @@ enum class action : std::uint8_t {
     destroy_container,
 };
 
+/// The thread that starts an asynchronous call pauses, and then emits the call's signal.
+struct cancellation {
+    std::chrono::microseconds after{0};
+    bool is_total = false;  ///< otherwise terminal
+};
+
 struct step {
     action what = action::nothing;
     std::size_t object = 0;
     int count = 1;                      ///< of calls, or of the events that end a pause
     std::chrono::milliseconds time{0};  ///< of a pause, or of the function that the step starts
     bool waits_forever = false;         ///< a receive has no timeout
+    std::optional<cancellation> cancels{};
 };
 
 struct object {
@@ -106,6 +114,9 @@ inline std::string text_of(program const& p, step const& s)
         text += " x" + std::to_string(s.count);
     if (s.time.count() > 0)
         text += ' ' + std::to_string(s.time.count()) + " ms";
+    if (s.cancels)
+        text += (s.cancels->is_total ? ", total cancellation after " : ", cancelled after ")
+                + std::to_string(s.cancels->after.count()) + " us";
     return s.waits_forever ? text + " without timeout" : text;
 }
 
@@ -163,6 +174,27 @@ public:
         for (auto& script : made_.scripts)
             for (auto n = 1 + below(5); n > 0; --n) script.push_back(make_step(false));
         made_.limits = random_();
+        return made_;
+    }
+
+    /// The program of generate(), with further calls that are cancelled.
+    program generate_with_cancellations()
+    {
+        generate();
+        actions_ = some_of(
+            {action::async_open, action::transact, action::async_close, action::async_stop});
+        actions_.insert(actions_.end(), actions_.size(), action::async_use);
+        for (auto& script : made_.scripts) {
+            for (auto n = 1 + below(3); n > 0; --n) {
+                auto added = make_step(false);
+                if (added.what == action::pause)
+                    continue;
+                added.cancels = {.after = std::chrono::microseconds{one_of({0, 0, 20, 200, 2'000})},
+                                 .is_total = below(4) == 0};
+                script.insert(script.begin() + static_cast<std::ptrdiff_t>(below(script.size())),
+                              added);
+            }
+        }
         return made_;
     }
 
@@ -280,5 +312,10 @@ private:
 };
 
 inline program generate_program(std::uint64_t seed) { return program_generator{seed}.generate(); }
+
+inline program generate_cancelling_program(std::uint64_t seed)
+{
+    return program_generator{seed}.generate_with_cancellations();
+}
 
 }  // namespace sluice::test::shutdown

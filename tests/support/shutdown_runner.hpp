@@ -10,6 +10,7 @@
 #include <sluice/client/responder.hpp>
 #include <sluice/node/node.hpp>
 
+#include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
@@ -30,6 +31,18 @@ namespace sluice::test::shutdown {
 
 /// Told what the calling thread is about to do.
 using step_trace = std::function<void(std::string const&)>;
+
+/// A callback that keeps its cancellation signal, if it has one.
+template <class Callback>
+struct with_signal : Callback {
+    std::shared_ptr<boost::asio::cancellation_signal> signal;
+
+    using cancellation_slot_type = boost::asio::cancellation_slot;
+    cancellation_slot_type get_cancellation_slot() const noexcept
+    {
+        return signal ? signal->slot() : cancellation_slot_type{};
+    }
+};
 
 /// The application. Its handlers and callbacks own it, so that a leaked one is noticed.
 class application : public std::enable_shared_from_this<application> {
@@ -203,11 +216,30 @@ private:
     void counted(step const& s, Start start, Then then)
     {
         auto const call = monitor_.call_starts(text_of(program_, s));
-        start([self = shared_from_this(), call, then](error_code code, auto... result) {
+        auto const signal =
+            s.cancels ? std::make_shared<boost::asio::cancellation_signal>() : nullptr;
+        auto done = [self = shared_from_this(), call, then](error_code code, auto... result) {
             self->monitor_.call_completed(call);
             then(code, std::move(result)...);
-        });
+        };
+        start(with_signal<decltype(done)>{std::move(done), signal});
         monitor_.call_started(call);
+        if (s.cancels)
+            cancel(*s.cancels, *signal);
+    }
+
+    /// A signal has no lock, so only its owner's thread may change it once the call has started.
+    void cancel(cancellation how, boost::asio::cancellation_signal& signal)
+    {
+        using boost::asio::cancellation_type;
+        auto const at_start = signal.slot().has_handler();
+        std::this_thread::sleep_for(how.after);
+        auto const at_emit = signal.slot().has_handler();
+        signal.emit(how.is_total ? cancellation_type::total : cancellation_type::terminal);
+        if (signal.slot().has_handler() != at_emit)
+            monitor_.report("another thread changes a cancellation slot during emit()");
+        else if (at_emit != at_start)
+            monitor_.report("another thread changes a cancellation slot");
     }
 
     // ---- opening
@@ -548,7 +580,9 @@ private:
     void async_close(handles const& h, step const& s)
     {
         auto const stops = s.what == action::async_stop;
-        if (stops)
+        if (s.cancels)
+            allow_stale_deliveries();
+        else if (stops)
             allow_stale_deliveries(stop_timeout);
         auto const start = [&](auto done) {
             if (h.listener)
