@@ -56,7 +56,6 @@ client::failure_ptr failure_from(fault const& why)
 fault closed_fault(error code) { return {make_error_code(code), "the Redis connection is closed"}; }
 
 class redis_backend final : public channels::detail::backend,
-                            public client::detail::canceller,
                             public std::enable_shared_from_this<redis_backend> {
 public:
     redis_backend(client::detail::container_core& container,
@@ -95,7 +94,7 @@ public:
     }
 
     client::executor get_executor() const override { return executor_; }
-    void cancel() noexcept override
+    void cancel() noexcept
     {
         end(error::operation_aborted, [] {});
     }
@@ -179,6 +178,24 @@ private:
     clock::time_point next_tick_ = clock::time_point::max();
 };
 
+/// A signal ends the connection only if the connect then fails.
+class connect_canceller final : public client::detail::canceller {
+public:
+    explicit connect_canceller(std::weak_ptr<redis_backend> of) : of_{std::move(of)} {}
+
+    /// @returns true for the first caller
+    bool decide() noexcept { return !decided_.exchange(true); }
+    void cancel() noexcept override
+    {
+        if (auto const live = decide() ? of_.lock() : nullptr)
+            live->cancel();
+    }
+
+private:
+    std::weak_ptr<redis_backend> of_;
+    std::atomic<bool> decided_{false};
+};
+
 }  // namespace
 }  // namespace detail
 
@@ -188,18 +205,22 @@ void connection::start(std::shared_ptr<client::detail::container_core> const& co
     auto const made =
         std::make_shared<detail::redis_backend>(*container, container->make_completions());
     auto const waiter = std::make_shared<decltype(r)>(std::move(r));
-    auto const done = [made, waiter, completions = container->completions().shared_from_this()](
-                          detail::fault const& why) {
-        auto const failure = detail::failure_from(why);
-        (*waiter)->set(why.code, failure, connection{why ? nullptr : made, failure});
-        completions->complete(std::move(*waiter));
-    };
+    auto const cancelling = std::make_shared<detail::connect_canceller>(made);
+    auto const done =
+        [made, waiter, cancelling,
+         completions = container->completions().shared_from_this()](detail::fault const& result) {
+            auto const why =
+                cancelling->decide() ? result : detail::closed_fault(error::operation_aborted);
+            auto const failure = detail::failure_from(why);
+            (*waiter)->set(why.code, failure, connection{why ? nullptr : made, failure});
+            completions->complete(std::move(*waiter));
+        };
     detail::settings config;
     if (auto const why = detail::read_settings(url, std::move(o), config))
         return done(why);
     made->prepare(*container, std::move(config));
     if ((*waiter)->cancellable())
-        (*waiter)->connect(made);
+        (*waiter)->connect(cancelling);
     made->start(*container, done);
 }
 

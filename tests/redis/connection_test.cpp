@@ -7,6 +7,8 @@
 #include <sluice/channel/select.hpp>
 #include <sluice/redis/connection.hpp>
 
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/io_context.hpp>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -95,6 +97,29 @@ struct Redis : testing::Test {  // NOLINT(readability-identifier-naming)
         server->command("SET synced 1\nWAIT 1 0\nDEL synced\nWAIT 1 0");
     }
 };
+
+TEST_F(Redis, ASignalAfterASuccessfulConnectLeavesTheConnectionOpen)
+{
+    namespace asio = boost::asio;
+    asio::io_context io;
+    asio::cancellation_signal signal;
+    client::error_code result;
+    connection made;
+    auto const keep = [&](client::error_code code, connection c) {
+        result = code;
+        made = std::move(c);
+    };
+    async_connect(container, server->url(), {},
+                  asio::bind_cancellation_slot(signal.slot(), asio::bind_executor(io, keep)));
+    open().send(1);  // The first connect almost always succeeds meanwhile.
+    signal.emit(asio::cancellation_type::terminal);
+    io.run();
+    if (result) {
+        EXPECT_EQ(result, make_error_code(error::operation_aborted));
+    } else {
+        EXPECT_NO_THROW(made.ping());
+    }
+}
 
 TEST_F(Redis, AcknowledgedValuesSurviveAKillWithAppendfsyncAlways)
 {
