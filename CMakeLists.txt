@@ -11,7 +11,7 @@ project(sluice
     LANGUAGES CXX)
 
 # The number in the soname. Increment it when the ABI changes; the test compat.interface checks this.
-set(SLUICE_ABI_VERSION 9)
+set(SLUICE_ABI_VERSION 10)
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(GNUInstallDirs)

@@ -60,7 +60,7 @@ def layers_with_tests() -> list[str]:
 
 def native(make: Callable[[], Toolchain], standard: int, folder: Path) -> Outcome:
     toolchain = make()
-    build_tests(toolchain, folder, layers_with_tests(), 'exit', CMAKE_CXX_STANDARD=standard)
+    build_tests(toolchain, folder, layers_with_tests(), 'exit', 'tokens', CMAKE_CXX_STANDARD=standard)
     run_tests(toolchain, folder)
     command.check([str(folder / 'tools/sluice')], {})
     return toolchain.description, 'Tested: unit tests and the command'

@@ -18,4 +18,16 @@ void unless_container_stopped(boost::asio::any_io_executor const& on,
     static_cast<handler_pool&>(pool->query(boost::asio::execution::context)).unless_stopped(post);
 }
 
+void signal_relay::emit(std::weak_ptr<signal_relay> const& to, boost::asio::cancellation_type kind)
+{
+    auto const relay = to.lock();
+    if (!relay)
+        return;
+    auto const emit_there = [to, kind] {
+        if (auto const live = to.lock())
+            live->signal_.emit(kind);
+    };
+    unless_container_stopped(relay->on_, [&] { boost::asio::dispatch(relay->on_, emit_there); });
+}
+
 }  // namespace sluice::client::detail

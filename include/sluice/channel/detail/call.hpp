@@ -41,19 +41,24 @@ struct completes<void> {
     using with = void(error_code);
 };
 
+struct launch_converted {
+    template <class Handler, class Start, class Convert>
+    void operator()(Handler&& handler, client::executor const& fallback, Start start,
+                    Convert convert) const
+    {
+        using stored = converted<std::decay_t<Handler>, Convert>;
+        start(client::detail::handler_reply<stored, raw_answer>::make(
+            stored{std::forward<Handler>(handler), std::move(convert)}, fallback));
+    }
+};
+
 /// The body of every `async_x`. `convert` makes the result, and may make an error of it.
 template <class Token, class Start, class Convert>
 auto call(client::executor const& ex, Token&& token, Start start, Convert convert)
 {
     using result = decltype(convert(std::declval<error_code&>(), std::declval<raw_answer&>()));
-    return boost::asio::async_initiate<Token, typename completes<result>::with>(
-        []<class Handler>(Handler&& handler, client::executor const& fallback, Start run,
-                          Convert last) {
-            using stored = converted<std::decay_t<Handler>, Convert>;
-            run(client::detail::handler_reply<stored, raw_answer>::make(
-                stored{std::forward<Handler>(handler), std::move(last)}, fallback));
-        },
-        token, ex, std::move(start), std::move(convert));
+    return client::detail::launch<typename completes<result>::with, launch_converted>(
+        ex, std::forward<Token>(token), std::move(start), std::move(convert));
 }
 
 inline bytes octets_of(std::string const& text)

@@ -1,6 +1,7 @@
 // One-shot replies: how the answer to a call finds its way back, whatever the completion token.
 #pragma once
 
+#include <sluice/client/detail/awaitable.hpp>
 #include <sluice/client/detail/build_options.hpp>
 #include <sluice/client/detail/context_watch.hpp>
 #include <sluice/client/detail/recycle.hpp>
@@ -8,17 +9,18 @@
 #include <sluice/client/options.hpp>
 #include <sluice/export.hpp>
 
+#include <boost/asio/any_completion_handler.hpp>
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/associated_allocator.hpp>
 #include <boost/asio/associated_cancellation_slot.hpp>
 #include <boost/asio/associated_executor.hpp>
 #include <boost/asio/async_result.hpp>
+#include <boost/asio/bind_executor.hpp>
 #include <boost/asio/detached.hpp>
 #include <boost/asio/dispatch.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/prefer.hpp>
 #include <boost/asio/strand.hpp>
-#include <boost/asio/use_awaitable.hpp>
 
 #include <atomic>
 #include <concepts>
@@ -94,6 +96,9 @@ SLUICE_EXPORT std::shared_ptr<void const> work_on(executor const& handlers);
 /// A new strand for code that must run before a future is ready. It does not depend on `handlers`,
 /// where the caller may be waiting, nor on Asio's system executor, which ends at exit.
 SLUICE_EXPORT executor future_strand(executor const& handlers);
+/// The executor inside `erased` if it has one of Asio's usual types; otherwise empty.
+SLUICE_EXPORT boost::asio::any_io_executor unwrap_executor(
+    boost::asio::any_completion_executor const& erased);
 /// @throws boost::system::system_error with error::invalid_state on a container's io_executor
 SLUICE_EXPORT void require_blocking_allowed();
 /// While the result exists, a handler that runs on this thread counts as blocked in a Sluice call,
@@ -112,13 +117,28 @@ class delivery_core;
 class stream_core;
 class container_core;
 
-/// Asks the strand to give a call up. Made by whoever runs the call; outlives it.
+/// Asks the strand to give a call up. The code that runs the call makes it, and the reply owns it.
 class SLUICE_EXPORT canceller {
 public:
     virtual ~canceller() = default;
     virtual void cancel() noexcept = 0;  ///< any thread, any number of times
     /// Asio's total cancellation: ignored once the call has had an effect.
     virtual void cancel_without_effect() noexcept { cancel(); }
+
+    /// Passes on a signal of the caller's, unless the call has completed.
+    void on_signal(boost::asio::cancellation_type kind) noexcept
+    {
+        if (completed_.load(std::memory_order_acquire))
+            return;
+        if (kind == boost::asio::cancellation_type::total)
+            cancel_without_effect();
+        else if (kind != boost::asio::cancellation_type::none)
+            cancel();
+    }
+    void on_completed() noexcept { completed_.store(true, std::memory_order_release); }
+
+private:
+    std::atomic<bool> completed_{false};
 };
 
 /// What waits for an answer. set() by the layer, then exactly one of run(), deliver() and
@@ -147,7 +167,8 @@ public:
     virtual bool is_future() const noexcept { return false; }
     /// Whether the caller may cancel.
     virtual bool cancellable() const noexcept { return false; }
-    /// Lets the caller's signal reach `what`. @pre cancellable(); before the call can complete
+    /// Lets the caller's signal reach `what`.
+    /// @pre cancellable(); at most once, in the initiating function, before the call can complete
     virtual void connect(std::shared_ptr<canceller>) {}
 
 protected:
@@ -216,6 +237,24 @@ inline constexpr bool is_future_executor<Executor<T, Blocking>> =
     executor_of_token<Executor<void, Blocking>,
                       boost::asio::use_future_t<std::allocator<Blocking>>>;
 
+/// The allocator of any_completion_handler points into the handler, which
+/// a context's shutdown destroys before the call ends.
+template <class Allocator>
+inline constexpr bool needs_its_handler = false;
+template <class... T>
+inline constexpr bool needs_its_handler<boost::asio::any_completion_handler_allocator<void, T...>> =
+    true;
+
+template <class Handler>
+auto allocator_for(Handler const& handler) noexcept
+{
+    if constexpr (needs_its_handler<
+                      boost::asio::associated_allocator_t<Handler, recycling_allocator<void>>>)
+        return recycling_allocator<void>{};
+    else
+        return boost::asio::get_associated_allocator(handler, recycling_allocator<void>{});
+}
+
 /// @tparam Error what the handler takes first: error_code or std::exception_ptr
 template <class Error, class Handler, class... Results>
 class basic_handler_reply final : public reply<Results...>, private watched_handler {
@@ -233,6 +272,12 @@ class basic_handler_reply final : public reply<Results...>, private watched_hand
     /// A future behind an adapter, which may run the application's code.
     static constexpr bool adapts_future =
         is_future_executor<own_executor> && !runs_anywhere<Handler, signature>;
+    /// False for any_completion_executor and inline_executor, which may run a function at once.
+    static constexpr bool takes_posts =
+        !has_own
+        || boost::asio::can_require_v<own_executor, boost::asio::execution::blocking_t::never_t>;
+    static constexpr bool is_erased =
+        std::is_same_v<own_executor, boost::asio::any_completion_executor>;
     using tracked_executor = std::conditional_t<
         adapts_future, executor,
         std::decay_t<decltype(boost::asio::prefer(
@@ -242,20 +287,26 @@ class basic_handler_reply final : public reply<Results...>, private watched_hand
         !has_own
         && std::is_same_v<boost::asio::associated_executor_t<Handler, boost::asio::any_io_executor>,
                           boost::asio::any_io_executor>;
-    using base_allocator = boost::asio::associated_allocator_t<Handler, recycling_allocator<void>>;
+    using base_allocator = decltype(detail::allocator_for(std::declval<Handler const&>()));
     using allocator =
         typename std::allocator_traits<base_allocator>::template rebind_alloc<handler_reply>;
 
 public:
     static reply_ptr<Results...> make(Handler&& handler, executor const& fallback)
     {
-        allocator a{boost::asio::get_associated_allocator(handler, recycling_allocator<void>{})};
+        allocator a{detail::allocator_for(handler)};
         auto* const place = std::allocator_traits<allocator>::allocate(a, 1);
         return reply_ptr<Results...>{new (place) handler_reply{std::move(handler), fallback}};
     }
 
     void run() override
     {
+        if constexpr (!takes_posts) {
+            if (executor_) {
+                auto const own = std::move(*executor_);
+                return boost::asio::dispatch(own, release());
+            }
+        }
         auto handler = release();
         handler();
     }
@@ -275,7 +326,12 @@ public:
             if (!handler_)
                 return destroy();
             auto ex = std::move(*executor_);
-            boost::asio::post(ex, release());
+            if constexpr (takes_posts) {
+                boost::asio::post(ex, release());
+            } else {
+                auto const inner = unwrapped(*handler_, ex);
+                boost::asio::post(inner, release());
+            }
         }
     }
 
@@ -298,19 +354,19 @@ public:
         return (uses_buffer && !this->batched())
                || boost::asio::get_associated_cancellation_slot(*handler_).is_connected();
     }
+    /// The slot is never cleared, because its owner may be emitting on another thread. It therefore
+    /// gets a weak pointer, which keeps no connection alive.
     void connect(std::shared_ptr<canceller> what) override
     {
-        if constexpr (uses_buffer)
-            canceller_ = what;
+        canceller_ = std::move(what);
         auto slot = boost::asio::get_associated_cancellation_slot(*handler_);
         if (!slot.is_connected())
             return;
-        slot.assign([what = std::move(what)](boost::asio::cancellation_type kind) {
-            if (kind == boost::asio::cancellation_type::total)
-                what->cancel_without_effect();
-            else if (kind != boost::asio::cancellation_type::none)
-                what->cancel();
-        });
+        slot.assign(
+            [weak = std::weak_ptr<canceller>{canceller_}](boost::asio::cancellation_type kind) {
+                if (auto const live = weak.lock())
+                    live->on_signal(kind);
+            });
     }
 
 private:
@@ -323,15 +379,9 @@ private:
         failure_ptr why;  // A transaction counts a failure as reported when this is released.
 
         using allocator_type = base_allocator;
-        allocator_type get_allocator() const noexcept
-        {
-            return boost::asio::get_associated_allocator(handler, recycling_allocator<void>{});
-        }
+        allocator_type get_allocator() const noexcept { return detail::allocator_for(handler); }
         void operator()()
         {
-            if (auto slot = boost::asio::get_associated_cancellation_slot(handler);
-                slot.is_connected())
-                slot.clear();
             why.reset();
             std::apply([&](Results&... r) { std::move(handler)(code, std::move(r)...); }, results);
         }
@@ -339,11 +389,13 @@ private:
 
     basic_handler_reply(Handler&& handler, executor const& fallback)
         : reply<Results...>{has_none || runs_on(handler, fallback)},
-          allocator_{boost::asio::get_associated_allocator(handler, recycling_allocator<void>{})},
+          allocator_{detail::allocator_for(handler)},
           handler_{std::in_place, std::move(handler)}
     {
         namespace execution = boost::asio::execution;
-        if (this->batched()) {
+        if constexpr (!takes_posts) {
+            track_without_posts(fallback);
+        } else if (this->batched()) {
             work_ = work_on(fallback);
         } else if constexpr (runs_anywhere<Handler, signature>) {
             work_ = mark_waiting();
@@ -361,7 +413,35 @@ private:
                 watch(boost::asio::query(*executor_, execution::context));
         }
     }
-    ~basic_handler_reply() = default;
+    ~basic_handler_reply()
+    {
+        if (canceller_)
+            canceller_->on_completed();
+    }
+
+    /// The answer is posted to the executor inside an erased one. If there is none, it is
+    /// dispatched from `fallback`.
+    void track_without_posts(executor const& fallback)
+    {
+        namespace execution = boost::asio::execution;
+        auto const inner = unwrapped(*handler_, fallback);
+        if (!inner || !this->batched())
+            executor_.emplace(
+                boost::asio::prefer(boost::asio::get_associated_executor(*handler_, fallback),
+                                    execution::outstanding_work.tracked));
+        if (this->batched())
+            work_ = work_on(fallback);
+        else
+            watch(boost::asio::query(inner, execution::context));
+    }
+    template <class Executor>
+    static boost::asio::any_io_executor unwrapped(Handler const& handler, Executor const& fallback)
+    {
+        if constexpr (is_erased)
+            return unwrap_executor(boost::asio::get_associated_executor(handler, fallback));
+        else
+            return {};
+    }
 
     taken_handler take_handler() override
     {
@@ -389,6 +469,10 @@ private:
             auto const* const target =
                 own.template target<executor>();  // a coroutine on the session's executor
             return target && *target == fallback;
+        } else if constexpr (!takes_posts) {
+            auto const inner = unwrapped(handler, fallback);
+            auto const* const target = inner.template target<executor>();
+            return !inner || (target && *target == fallback);
         } else {
             return false;
         }
@@ -416,8 +500,7 @@ private:
     [[no_unique_address]] allocator allocator_;
     std::optional<Handler> handler_;  // empty once its context has shut down
     std::shared_ptr<void const> work_;
-    [[no_unique_address]] std::conditional_t<uses_buffer, std::shared_ptr<canceller>, std::tuple<>>
-        canceller_;
+    std::shared_ptr<canceller> canceller_;
     [[no_unique_address]] std::conditional_t<has_none, std::tuple<>,
                                              std::optional<tracked_executor>>
         executor_;
@@ -480,23 +563,93 @@ concept is_callback =
     !std::is_same_v<Token, until_stopped> && made_from<Token, Token, void(error_code, Results...)>
     && inherits_get<boost::asio::async_result<Token, void(error_code, Results...)>>;
 
+/// Has the call's executor, on which adapters such as cancel_after make their timer.
+/// @tparam Launch a function object without state; takes the handler, the executor and the
+/// arguments
+template <class Launch>
+struct initiation {
+    executor fallback;
+
+    using executor_type = executor;
+    executor const& get_executor() const noexcept { return fallback; }
+
+    template <class Handler, class... Arguments>
+    void operator()(Handler&& handler, Arguments&&... arguments) const
+    {
+        Launch{}(std::forward<Handler>(handler), fallback, std::forward<Arguments>(arguments)...);
+    }
+};
+
+template <class Token>
+inline constexpr bool is_use_future = false;
+template <class Allocator>
+inline constexpr bool is_use_future<boost::asio::use_future_t<Allocator>> = true;
+
+/// cancel_after or cancel_at around use_future.
+template <class Token>
+concept timed_future = requires(Token token) {
+    requires is_use_future<decltype(token.token_)>;
+    token.cancel_type_;
+};
+
+/// A future's handler runs on any thread, but such an adapter loses the result unless its timer and
+/// the call complete in one strand.
+template <timed_future Token>
+auto in_strand(Token const& token, executor const& strand)
+{
+    auto const future = boost::asio::bind_executor(strand, token.token_);
+    auto const remake = [&](auto&... timer) {
+        if constexpr (requires { token.timeout_; })
+            return cancel_after(timer..., token.timeout_, token.cancel_type_, future);
+        else
+            return cancel_at(timer..., token.expiry_, token.cancel_type_, future);
+    };
+    if constexpr (requires { token.timer_; })
+        return remake(token.timer_);
+    else
+        return remake();
+}
+
+/// asio::async_initiate for the calls of all components.
+template <class Signature, class Launch, class Token, class... Arguments>
+auto launch(executor const& fallback, Token&& token, Arguments&&... arguments)
+{
+    if constexpr (timed_future<std::decay_t<Token>>)
+        return detail::launch<Signature, Launch>(fallback,
+                                                 detail::in_strand(token, future_strand(fallback)),
+                                                 std::forward<Arguments>(arguments)...);
+    else
+        return boost::asio::async_initiate<Token, Signature>(initiation<Launch>{fallback}, token,
+                                                             std::forward<Arguments>(arguments)...);
+}
+
+template <class Error, class... Results>
+struct launch_with_reply {
+    template <class Handler, class Start>
+    void operator()(Handler&& handler, executor const& fallback, Start&& given) const
+    {
+        // An lvalue is copied: a deferred operation may be started more than once.
+        using plain = std::decay_t<Start>;
+        std::conditional_t<std::is_same_v<Start, plain>, plain&&, plain> start =
+            std::forward<Start>(given);
+        using stored = std::decay_t<Handler>;
+        start(basic_handler_reply<Error, stored, Results...>::make(
+            stored(std::forward<Handler>(handler)), fallback));
+    }
+};
+
 /// The body of every `async_x`: `start` gets the reply.
 template <class... Results, class Token, class Start>
 auto initiate(executor const& fallback, Token&& token, Start start)
 {
     using reported =
         std::conditional_t<throws_errors<std::decay_t<Token>>, std::exception_ptr, error_code>;
-    return boost::asio::async_initiate<Token, void(reported, Results...)>(
-        []<class Handler, class Run>(Handler&& handler, executor const& ex, Run&& given) {
-            // A deferred operation may be started more than once, from a copy.
-            std::conditional_t<std::is_same_v<Run, Start>, Start&&, Start> run =
-                std::forward<Run>(given);
-            using stored = std::decay_t<Handler>;
-            // An lvalue is copied.
-            run(basic_handler_reply<reported, stored, Results...>::make(
-                stored(std::forward<Handler>(handler)), ex));
-        },
-        token, fallback, std::move(start));
+    using launcher = launch_with_reply<reported, Results...>;
+    if constexpr (is_callback<std::decay_t<Token>, Results...>)  // saves a copy of the executor
+        launcher{}(std::forward<Token>(token), fallback, std::move(start));
+    else
+        return detail::launch<void(reported, Results...), launcher>(
+            fallback, std::forward<Token>(token), std::move(start));
 }
 
 /// The body of every blocking form.

@@ -6,11 +6,16 @@
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/system_executor.hpp>
 #include <boost/asio/use_future.hpp>
 
 #include <functional>
+
+#ifndef BOOST_ASIO_HAS_CO_AWAIT
+#error "sluice::rabbitmq and sluice::azure need coroutines: remove BOOST_ASIO_DISABLE_CO_AWAIT"
+#endif
 
 namespace sluice::client::detail {
 
@@ -79,29 +84,120 @@ struct completion_of<void> {
     using signature = void(std::exception_ptr);
 };
 
-/// Continues `work` on the handler's executor, so that cancellation never crosses threads. A future
-/// does not depend on `fallback`, because its caller may wait for it there.
-template <class T, class Token>
-auto spawn(executor fallback, composed<T> work, Token&& token)
+/// Takes the caller's signal to a coroutine's executor. The coroutine changes its own slot at each
+/// step, so no other thread may emit there.
+class signal_relay {
+public:
+    explicit signal_relay(boost::asio::any_io_executor on) : on_{std::move(on)} {}
+
+    boost::asio::cancellation_slot slot() noexcept { return signal_.slot(); }
+    /// Any thread. Does nothing once the relay is gone.
+    SLUICE_EXPORT static void emit(std::weak_ptr<signal_relay> const& to,
+                                   boost::asio::cancellation_type kind);
+
+private:
+    boost::asio::any_io_executor const on_;
+    boost::asio::cancellation_signal signal_;
+};
+
+/// The result counts as work on a standard executor, or on an older one such as io_context::strand.
+template <class Executor>
+auto track_work(Executor const& on)
 {
-    namespace asio = boost::asio;
-    using signature = typename completion_of<T>::signature;
-    return asio::async_initiate<Token, signature>(
-        []<class Handler>(Handler&& handler, executor const& other, composed<T> run) {
-            asio::any_io_executor on;
-            using own = asio::associated_executor_t<std::decay_t<Handler>, executor>;
-            if constexpr (std::is_convertible_v<own, asio::any_io_executor>
-                          && !is_future_executor<own>)
-                on = asio::get_associated_executor(handler, other);
-            else
-                on = future_strand(other);
-            auto waiting =
-                runs_anywhere<std::decay_t<Handler>, signature> ? mark_waiting() : nullptr;
-            asio::co_spawn(
-                asio::any_io_executor{eager_executor::over(std::move(on), std::move(waiting))},
-                std::move(run), std::forward<Handler>(handler));
-        },
-        token, std::move(fallback), std::move(work));
+    if constexpr (boost::asio::execution::is_executor<Executor>::value)
+        return boost::asio::prefer(on, boost::asio::execution::outstanding_work.tracked);
+    else
+        return boost::asio::make_work_guard(on);
+}
+
+/// The handler of a composed call's coroutine. It has no executor, so that Asio does not pass a
+/// signal on a second time.
+template <class Handler>
+class composed_handler {
+    using own_executor = boost::asio::associated_executor_t<Handler, executor>;
+    static constexpr bool hosts_coroutine =
+        std::is_convertible_v<own_executor, boost::asio::any_io_executor>
+        && !is_future_executor<own_executor>
+        && !std::is_same_v<own_executor, boost::asio::system_executor>;
+
+public:
+    composed_handler(Handler&& handler, executor const& fallback)
+        : work_{detail::track_work(boost::asio::get_associated_executor(handler, fallback))},
+          own_{boost::asio::get_associated_executor(handler, fallback)},
+          handler_{std::move(handler)}
+    {
+    }
+
+    /// The handler's executor if possible. A future does not depend on `fallback`, because its
+    /// caller may wait for it there.
+    boost::asio::any_io_executor coroutine_executor(executor const& fallback) const
+    {
+        if constexpr (hosts_coroutine) {
+            return own_;
+        } else {
+            if constexpr (std::is_same_v<own_executor, boost::asio::any_completion_executor>)
+                if (auto inner = unwrap_executor(own_))
+                    return inner;
+            return future_strand(fallback);
+        }
+    }
+    void relay_signals_to(boost::asio::any_io_executor const& on)
+    {
+        auto slot = boost::asio::get_associated_cancellation_slot(handler_);
+        if (!slot.is_connected())
+            return;
+        relay_ = std::make_shared<signal_relay>(on);
+        slot.assign(std::bind_front(&signal_relay::emit, std::weak_ptr<signal_relay>{relay_}));
+    }
+
+    using cancellation_slot_type = boost::asio::cancellation_slot;
+    cancellation_slot_type get_cancellation_slot() const noexcept
+    {
+        return relay_ ? relay_->slot() : cancellation_slot_type{};
+    }
+
+    template <class... Results>
+    void operator()(Results... results)
+    {
+        if constexpr (hosts_coroutine)
+            std::move(handler_)(std::move(results)...);
+        else
+            boost::asio::dispatch(own_,
+                                  [handler = std::move(handler_),
+                                   all = std::tuple<Results...>{std::move(results)...}]() mutable {
+                                      std::apply(std::move(handler), std::move(all));
+                                  });
+    }
+
+private:
+    // Destroyed last: without work, the context may end.
+    decltype(detail::track_work(std::declval<own_executor const&>())) work_;
+    own_executor own_;
+    Handler handler_;
+    std::shared_ptr<signal_relay> relay_;
+};
+
+struct launch_coroutine {
+    template <class Handler, class T>
+    void operator()(Handler handler, executor const& fallback, composed<T> work) const
+    {
+        composed_handler<Handler> done{std::move(handler), fallback};
+        auto on = done.coroutine_executor(fallback);
+        done.relay_signals_to(on);
+        auto waiting =
+            runs_anywhere<Handler, typename completion_of<T>::signature> ? mark_waiting() : nullptr;
+        boost::asio::co_spawn(
+            boost::asio::any_io_executor{eager_executor::over(std::move(on), std::move(waiting))},
+            std::move(work), std::move(done));
+    }
+};
+
+/// The body of every composed `async_x`.
+template <class T, class Token>
+auto spawn(executor const& fallback, composed<T> work, Token&& token)
+{
+    return detail::launch<typename completion_of<T>::signature, launch_coroutine>(
+        fallback, std::forward<Token>(token), std::move(work));
 }
 
 /// Runs `work` and the otherwise unused context `here` on the calling thread.
@@ -130,7 +226,7 @@ T run_to_completion(boost::asio::io_context& here, composed<T> work,
 
 #if defined(__cpp_lib_jthread) && defined(__cpp_exceptions)
 template <class T>
-T spawn(executor, composed<T> work, until_stopped token)
+T spawn(executor const&, composed<T> work, until_stopped token)
 {
     boost::asio::io_context here;
     boost::asio::cancellation_signal signal;
