@@ -50,7 +50,8 @@ public:
     /// until half of the window is free.
     ///
     /// After error::invalid_argument, error::queue_full or the link's end, the message was not
-    /// queued. Cancelling ends only the wait.
+    /// queued. Cancelling ends only the wait. A coroutine that keeps pushing lets other handlers
+    /// run every 2 ms.
     template <class Message, detail::token Token = default_token>
     auto async_push(Message&& m, Token&& token = {}) const
     {
@@ -104,14 +105,26 @@ private:
     static detail::prepared_message prepare(message const& m) { return sender::encode(m); }
     static detail::prepared_message prepare(std::string_view text) { return sender::encode(text); }
     static detail::prepared_message prepare(encoded_message m) { return {std::move(m.octets)}; }
-    /// Suspends only for a full window.
-    template <class Token>
-    static boost::asio::awaitable<void> push_in_coroutine(send_pipeline self,
-                                                          detail::prepared_message m, Token token)
+    /// Suspends only for a full window, or to let the thread's other handlers run.
+    template <class Executor>
+    static boost::asio::awaitable<void, Executor> push_in_coroutine(
+        send_pipeline self, detail::prepared_message m,
+        boost::asio::use_awaitable_t<Executor> token)
     {
-        if (!self.queue(std::move(m)))
+        failure_ptr refusal;
+        if (!self.queue(m, refusal) && !refusal) {
             co_await self.async_wait(token);
+            begin_time_slice();
+        } else if (is_time_slice_over()) {
+            co_await boost::asio::post(token);
+            begin_time_slice();
+        }
+        if (refusal)
+            net::throw_error(refusal->code, refusal->text);
     }
+    /// The calling thread's time slice for pushes that do not suspend.
+    static void begin_time_slice() noexcept;
+    static bool is_time_slice_over() noexcept;
     template <class Token>
     auto async_wait(Token token) const
     {

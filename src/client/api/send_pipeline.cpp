@@ -8,6 +8,7 @@
 #include <sluice/client/send_pipeline.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <list>
 #include <mutex>
 #include <vector>
@@ -166,6 +167,9 @@ private:
 
 namespace {
 
+constexpr milliseconds push_time_slice{2};
+constinit thread_local std::chrono::steady_clock::time_point push_time_slice_end{};
+
 pipeline_limits limits_of(pipeline_options const& o, sender_options const& link)
 {
     pipeline_options const defaults;
@@ -256,6 +260,16 @@ bool send_pipeline::queue(detail::prepared_message m) const
     if (refusal)
         net::throw_error(refusal->code, refusal->text);
     return has_room;
+}
+
+void send_pipeline::begin_time_slice() noexcept
+{
+    detail::push_time_slice_end = std::chrono::steady_clock::now() + detail::push_time_slice;
+}
+
+bool send_pipeline::is_time_slice_over() noexcept
+{
+    return std::chrono::steady_clock::now() >= detail::push_time_slice_end;
 }
 
 void send_pipeline::start_wait(detail::reply_ptr<> r) const
