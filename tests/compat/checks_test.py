@@ -28,6 +28,14 @@ class Functions(unittest.TestCase):
         self.assertEqual(self.broken('void two();', 'void two(); void two(char);'), ['sluice::t::two'])
         self.assertEqual(self.broken('void f();', 'void f(); void f(int);'), ['sluice::f'])
 
+    def test_a_template_may_gain_only_an_overload_for_rvalues_that_no_pointer_names(self):
+        released = 'struct t { template <class T> void f(T&&) const; %s };'
+        for overload, is_break in (('template <int = 0, class T> void f(T&&) &&;', False),
+                                   ('template <int = 0, class T> void f(T&&) const;', True),
+                                   ('template <class T, int = 0> void f(T&&) &&;', True),
+                                   ('void f(int) &&;', True)):
+            self.assertEqual(functions(released % '') != functions(released % overload), is_break, overload)
+
     def test_another_type_is_a_break(self):
         for changed in ('void one(int, int = 0) const', 'int one(int) const', 'void one(int const&) const',
                         'void one(int)', 'static void one(int)'):

@@ -73,6 +73,17 @@ def pointer_type(function):
     return ('static ' if function.is_static_method() else '') + re.sub(r'\w+::', '', function.type.spelling)
 
 
+def is_rvalue_twin(function: cindex.Cursor, released: cindex.Cursor) -> bool:
+    """A template for rvalues that no pointer to `released` can name: it takes a value where that takes a type."""
+    def first_parameter(template: cindex.Cursor) -> cindex.CursorKind:
+        return kind_of(next(template.get_children()))
+
+    return (kind_of(function) == kind_of(released) == Kind.FUNCTION_TEMPLATE
+            and function.type.get_ref_qualifier() == cindex.RefQualifierKind.RVALUE
+            and first_parameter(function) == Kind.TEMPLATE_NON_TYPE_PARAMETER
+            and first_parameter(released) == Kind.TEMPLATE_TYPE_PARAMETER)
+
+
 class Interface:
     def __init__(self, include, *flags, options=0):
         self.overloads = collections.defaultdict(dict)  # private and deleted ones too: they make &NAME ambiguous
@@ -123,6 +134,7 @@ class Interface:
         """Omits free functions that are overloaded already, such as to_string: new types may add to those."""
         for name in self.public_functions:
             first, *others = self.overloads[name].values()
+            others = [other for other in others if not is_rvalue_twin(other, first)]
             if not others:
                 yield f'{name}: {pointer_type(first)}'
             elif is_member(first):

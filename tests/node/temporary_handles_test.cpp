@@ -48,6 +48,34 @@ TEST_F(TemporaryHandle, DroppingANotificationsObjectEndsItsWaits)
     EXPECT_EQ(*calls, 0);
 }
 
+TEST_F(TemporaryHandle, AWaitOnATemporaryCopyEndsWithTheNamedObject)
+{
+    {
+        auto const named = connection.closed();
+        client::notifications{named}.async_next(counted());
+    }
+    container.reset();
+    EXPECT_EQ(*calls, 0);
+    EXPECT_EQ(calls.use_count(), 1);
+}
+
+TEST_F(TemporaryHandle, WaitsOnTemporaryNotificationsComplete)
+{
+    auto const session = connection.begin();
+    auto const sender = session.open_sender("q");
+    auto const receiver = session.open_receiver("q");
+    connection.closed().async_next(counted());
+    connection.state_changes().async_next(counted());
+    connection.blocked().async_next(counted());
+    sender.outcomes().async_next(counted());
+    sender.detached().async_next(counted());
+    receiver.link_state_changes().async_next(counted());
+    container->connect(node.url()).closed().async_next(counted());
+    connection.open_receiver("dropped").detached().async_next(counted());
+    connection.close();
+    EXPECT_TRUE(all_complete()) << *calls << " of " << started;
+}
+
 TEST_F(TemporaryHandle, CallsOnTemporariesComplete)
 {
     container->connect(node.url()).async_open_sender("q", counted());
@@ -58,6 +86,9 @@ TEST_F(TemporaryHandle, CallsOnTemporariesComplete)
     connection.open_receiver("empty").async_receive(counted());
     connection.open_receiver("empty").async_drain(counted());
     client::send_pipeline{connection.open_sender("q")}.async_push(message{"a"}, counted());
+    client::send_pipeline{connection.open_sender("q")}.async_flush(counted());
+    connection.consume("idle", [](client::delivery const&) {})
+        .async_stop(client::default_timeout, counted());
     client::requester::open(connection.begin(), "service").async_request(message{"a"}, counted());
     EXPECT_TRUE(all_complete()) << *calls << " of " << started;
 }

@@ -82,7 +82,8 @@ public:
             ready_.wait_for(lock, timeout, ready);
         return take();
     }
-    void start_next(reply_ptr<T> r)
+    /// @param kept this channel, if no handle keeps it while the call waits
+    void start_next(reply_ptr<T> r, std::shared_ptr<notice_channel> kept = nullptr)
     {
         std::optional<T> found;
         failure_ptr why;
@@ -94,7 +95,7 @@ public:
                 auto const id = ++last_id_;
                 if (r->cancellable())
                     r->connect(std::make_shared<cancel_wait>(this->weak_from_this(), id));
-                waiters_.push_back({id, std::move(r)});
+                waiters_.push_back({id, std::move(r), std::move(kept)});
                 return;
             }
         }
@@ -123,6 +124,7 @@ private:
     struct waiter {  // one for each call of a user's that waits
         std::uint64_t id;
         reply_ptr<T> reply;
+        std::shared_ptr<notice_channel> kept;
     };
     class cancel_wait final : public canceller {
     public:
@@ -192,6 +194,18 @@ private:
 template <class T>
 class notice_board {
 public:
+    notice_board() = default;
+    notice_board(notice_board const&) = delete;
+    notice_board& operator=(notice_board const&) = delete;
+    /// Ends the waits that keep their own channel.
+    ~notice_board()
+    {
+        try {
+            close(nullptr);
+        } catch (std::bad_alloc const&) {  // Without memory, the waits stay.
+        }
+    }
+
     std::shared_ptr<notice_channel<T>> subscribe(std::shared_ptr<completion_queue> queue,
                                                  std::size_t capacity)
     {
