@@ -125,7 +125,7 @@ def rare_compiler_options(sluice):
     for macro in ('DISABLE_THREADS', 'DISABLE_EPOLL', 'DISABLE_EVENTFD', 'DISABLE_THREAD_KEYWORD_EXTENSION',
                   'ENABLE_BUFFER_DEBUGGING', 'DISABLE_SMALL_BLOCK_RECYCLING', 'RECYCLING_ALLOCATOR_CACHE_SIZE=8'):
         sluice.is_logged(f'-DBOOST_ASIO_{macro}', 'BOOST_ASIO_' + macro.partition('=')[0])
-    sluice.stops_the_compiler('-DBOOST_ASIO_DISABLE_CO_AWAIT', 'client/lean.hpp', 'BOOST_ASIO_DISABLE_CO_AWAIT')
+    sluice.stops_the_compiler('-DBOOST_ASIO_DISABLE_CO_AWAIT', 'azure/azure.hpp', 'BOOST_ASIO_DISABLE_CO_AWAIT')
     old_executors = 'BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT'
     sluice.is_logged(f'-D{old_executors} -DONLY_BLOCKING', old_executors, own_log=False)
     errors = errors_of(COMPILER, '-std=c++20', f'-D{old_executors}', *sluice.cflags, '-fsyntax-only',

@@ -33,9 +33,12 @@ struct consumer_options {
     receiver_options receiver{};
     /// Runs the messages of one `group_id` one at a time and in order, also across retries.
     bool ordered_groups = false;
-    /// Recommended. A message whose handler throws is kept and retried until it succeeds; only
-    /// `reject()` or `attempts_max` gives it up. false: one that keeps failing while others succeed
-    /// is returned as a failed delivery, so that the broker's delivery limit applies.
+    /// Recommended. A message whose handler throws is retried until it succeeds, or until
+    /// `reject()` or `attempts_max` gives it up. While nothing succeeds on RabbitMQ or the embedded
+    /// broker, it can be released for another instance, and then expire in its queue; set
+    /// `receiver.release_surplus` to `never` to prevent that.
+    /// false: one that keeps failing while others succeed is returned as a failed delivery, so that
+    /// the broker's delivery limit applies.
     bool keep_failed = false;
     /// While nothing succeeds, takes one new message in each interval. A short one passes a run of
     /// failing messages quickly, and lets a broken instance take more. It must be positive.
@@ -76,7 +79,7 @@ consumer_handler as_consumer_handler(Handler handler)
         return consumer_coroutine{std::move(handler)};
     } else {
         static_assert(std::is_void_v<result>, "a handler returns void or asio::awaitable<void>");
-        return consumer_function{std::move(handler)};
+        return consumer_handler{std::in_place_type<consumer_function>, std::move(handler)};
     }
 }
 

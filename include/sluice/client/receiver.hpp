@@ -33,6 +33,9 @@ public:
     /// error::timed_out. Also: the link's end (what came before it can still be received),
     /// error::operation_aborted (cancelled: no delivery is lost), error::invalid_state while a
     /// handler is set.
+    ///
+    /// A Service Bus receiver without a prefetch asks the service for a message, and allows it an
+    /// answer time of 0.25 to 1 s, even if `timeout` is shorter: docs/guides/azure-service-bus.md.
     template <detail::token Token = default_token>
     auto async_receive(milliseconds timeout, Token&& token = {}) const
     {
@@ -61,11 +64,13 @@ public:
         return receive(no_timeout, std::move(stop));
     }
 #endif
-    /// The next delivery if one is here, else an invalid one.
+    /// The next delivery if one has arrived, else an invalid one. On Service Bus, it can block for
+    /// the answer time; see async_receive().
     delivery try_receive() const;
 
     /// Waits for one delivery as async_receive() does, and adds those that have already arrived, up
-    /// to `count_max` in all. A `count_max` of 0 is error::invalid_argument.
+    /// to `count_max` in all. A `count_max` of 0 is error::invalid_argument. On Service Bus, a
+    /// batch that is not full can wait for the answer time.
     template <detail::token Token = default_token>
     auto async_receive_batch(std::size_t count_max, milliseconds timeout, Token&& token = {}) const
     {

@@ -11,10 +11,6 @@
 #include <span>
 #include <string_view>
 
-#ifdef BOOST_ASIO_DISABLE_CO_AWAIT
-#error "Sluice's client needs Asio's coroutines: remove BOOST_ASIO_DISABLE_CO_AWAIT"
-#endif
-
 namespace sluice::client::detail {
 
 /// An option that changes Asio's classes or the state that they share.
