@@ -290,6 +290,7 @@ listener container::listen(std::string const& host, std::uint16_t port, listener
     if (!core_->add(made))
         net::throw_error(make_error_code(error::operation_aborted),
                          "the container is being destroyed");
+    made->completions()->reserve_thread();
     return listener{detail::make_user_pointer(std::move(made))};
 }
 

@@ -42,14 +42,14 @@ delivery receiver::try_receive() const
 
 void receiver::on_message(std::function<void(delivery)> handler) const&
 {
+    core_->completions()->reserve_thread();
     core_->set_handler(std::move(handler));
 }
 void receiver::on_message(std::function<void(delivery)> handler) const&&
 {
     if (!handler || core_.use_count() > 1)
-        return core_->set_handler(std::move(handler));
-    core_->set_handler(
-        [link = core_, handler = std::move(handler)](delivery d) { handler(std::move(d)); });
+        return on_message(std::move(handler));
+    on_message([link = core_, handler = std::move(handler)](delivery d) { handler(std::move(d)); });
 }
 
 void receiver::add_credit(std::uint32_t more) const { core_->request_credit(flags::add | more); }

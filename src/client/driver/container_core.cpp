@@ -159,6 +159,8 @@ void container_core::retry_threads_later()
                     return;
                 retries_threads_ = false;
                 own_pool_->retry();
+                if (own_pool_->threads() == 0)
+                    log_->report_missing_thread();
                 future_pool_->retry();
                 if (pool_)
                     pool_->retry();

@@ -44,6 +44,13 @@ public:
     /// The gate of the session, connection or listener that owns this queue.
     std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
 
+    /// For a handler that may wait long for its first call.
+    void reserve_thread() const
+    {
+        if (pool_)
+            pool_->reserve_thread();
+    }
+
     /// Runs `f` on the executor. It is destroyed instead if the container is gone.
     template <class F>
     void post(F&& f) const

@@ -383,6 +383,13 @@ void handler_pool::retry()
         state_->watch_from_now_on();
 }
 
+void handler_pool::reserve_thread()
+{
+    std::lock_guard const lock{state_->mutex};
+    if (state_->threads == 0 && state_->now == pool_state::stage::running)
+        state_->add_thread();
+}
+
 void handler_pool::stop()
 {
     sealed_ = true;

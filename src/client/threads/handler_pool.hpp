@@ -93,6 +93,8 @@ public:
 
     /// Starts a thread if tasks wait for one.
     void retry();
+    /// Starts the first thread now, because the system may refuse it when a task needs it.
+    void reserve_thread();
 
     unsigned threads() const;
     /// Whether the caller runs in a pool where tasks wait because all `threads_max` are busy.

@@ -49,6 +49,15 @@ void logger::write(log_level level, std::string_view topic, std::string_view tex
     }
 }
 
+void logger::report_missing_thread() noexcept
+{
+    if (std::lock_guard const lock{mutex_};
+        threshold_ > log_level::warning || closed_ || std::exchange(reported_missing_thread_, true))
+        return;
+    log_to_standard_error(log_level::warning,
+                          "cannot start a thread; handlers and the log wait for one");
+}
+
 bool logger::admit(log_level level, std::string_view topic, rate how)
 {
     auto found = topics_.find(topic);

@@ -29,6 +29,8 @@ public:
     /// Queues a line. Never waits for the sink, so I/O threads may call it.
     void write(log_level level, std::string_view topic, std::string_view text,
                rate how = rate::limited) noexcept;
+    /// Says on standard error, once, that no thread can be started to call the sink.
+    void report_missing_thread() noexcept;
     /// Writes the queued lines and the counts of suppressed ones, then releases the sink.
     void close() noexcept;
 
@@ -57,6 +59,7 @@ private:
     std::deque<line> pending_;
     bool draining_ = false;
     bool closed_ = false;
+    bool reported_missing_thread_ = false;
 };
 
 }  // namespace sluice::client::detail
