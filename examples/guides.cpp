@@ -8,14 +8,20 @@
 #include <sluice/node/node.hpp>
 #include <sluice/test/memory_network.hpp>
 
+#include <boost/asio/as_tuple.hpp>
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/experimental/awaitable_operators.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/steady_timer.hpp>
 
 #include <fstream>
 #include <future>
 #include <iostream>
 #include <thread>
 
+namespace asio = boost::asio;
 namespace client = sluice::client;
 namespace dispatch = sluice::dispatch;
 using namespace std::chrono_literals;
@@ -178,6 +184,59 @@ void cancel(client::session const& session)
     stop.emit(boost::asio::cancellation_type::terminal);
     // [cancel]
     expect(ended.get_future().get() == sluice::error::operation_aborted, "cancelled");
+}
+
+// [several]
+using deliveries = std::vector<client::delivery>;
+
+asio::awaitable<void> receive_into(deliveries& received, client::receiver from)
+{
+    auto const [failed, d] = co_await from.async_receive(asio::as_tuple(asio::use_awaitable));
+    if (!failed)
+        received.push_back(d);
+}
+
+// Returns up to two deliveries; none if the timer has expired or a receiver has an error().
+asio::awaitable<deliveries> receive_any(client::receiver a, client::receiver b,
+                                        asio::steady_timer& timer)
+{
+    using namespace asio::experimental::awaitable_operators;
+    deliveries received;
+    co_await (receive_into(received, a) || receive_into(received, b)
+              || timer.async_wait(asio::use_awaitable));
+    co_return received;
+}
+// [several]
+
+void wait_for_several(client::session const& session)
+{
+    constexpr int count = 100;
+    auto const a = session.open_receiver("a");
+    auto const b = session.open_receiver("b");
+    for (auto const* const queue : {"a", "b"}) {
+        auto const sender = session.open_sender(queue);
+        for (int i = 0; i < count; ++i) sender.send("body").or_throw();
+    }
+    asio::io_context io;
+    asio::steady_timer timer{io};
+    auto const next = [&](std::chrono::seconds timeout) {
+        timer.expires_after(timeout);
+        auto result = asio::co_spawn(io, receive_any(a, b, timer), asio::use_future);
+        io.restart();
+        io.run();
+        return result.get();
+    };
+    for (int round = 0, left = 2 * count; left > 0; ++round) {
+        for (auto const& d : next(round % 2 == 0 ? 0s : 60s)) {
+            d.accept();
+            --left;
+        }
+    }
+    expect(next(0s).empty(), "the timer ends the wait");
+    a.close();
+    expect(next(24h).empty(), "the end of a receiver ends the wait");
+    b.close();
+    expect(a.counters().released + b.counters().released == 0, "no delivery is discarded");
 }
 
 void work(client::session const& session)
@@ -437,6 +496,7 @@ try {
     handler(session);
     deadline(session);
     cancel(session);
+    wait_for_several(session);
     work(session);
     recovering(container, url);
     transaction(session);
