@@ -1,10 +1,12 @@
 // Listeners and requests as users see them.
 #include "client/api/gated_close.hpp"
+#include "client/api/unsent_reason.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/server/accepted_connection.hpp"
 #include "client/server/listener_core.hpp"
+#include "engine/default_condition.hpp"
 
 #include <sluice/client/container.hpp>
 
@@ -89,6 +91,7 @@ connection connection_request::accept() const
 void connection_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
+    engine::supply_condition(why);
     if (answer_attempt const first{*state_}; first)
         state_->on_strand([why = std::move(why)](accepted_connection& on) { on.refuse(why); });
 }
@@ -117,6 +120,7 @@ session session_request::accept(session_options options) const
 void session_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
+    engine::supply_condition(why);
     if (answer_attempt const first{*state_}; first)
         state_->on_strand([state = state_, why = std::move(why)](accepted_connection& on) {
             on.requests().refuse(as_asked<session_asked>(state), why);
@@ -233,6 +237,7 @@ receiver link_request::accept_receiver(receiver_options options) const
 void link_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
+    engine::supply_condition(why);
     if (answer_attempt const first{*state_}; first)
         state_->on_strand([state = state_, why = std::move(why)](accepted_connection& on) {
             on.requests().refuse(as_asked<link_asked>(state), why);
@@ -261,6 +266,7 @@ void listener::start_stop(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
+    detail::warn_if_unsent(why, core_->container(), "listener::stop()");
     core_->close();
     detail::close_through_gate(
         core_->container(), *core_->io(),

@@ -1,5 +1,6 @@
 // Receiver handles.
 #include "client/api/gated_close.hpp"
+#include "client/api/unsent_reason.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
 #include "client/threads/library_reply.hpp"
@@ -97,6 +98,7 @@ void receiver::start_close(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in(why)))
         return detail::refuse(*core_->completions(), std::move(r), unfit);
+    detail::warn_if_unsent(why, core_->core().container(), "receiver::close()");
     auto end = [link = core_, why](detail::reply_ptr<> done) {
         link->start_close(why, std::move(done));
     };

@@ -2,6 +2,7 @@
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_core.hpp"
 #include "client/driver/user_values.hpp"
+#include "engine/default_condition.hpp"
 
 #include <sluice/client/session.hpp>
 #include <sluice/codec/codec.hpp>
@@ -77,6 +78,7 @@ void transaction::release(delivery const& d) const
 void transaction::reject(delivery const& d, amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
+    engine::supply_condition(why);
     require_active(*core_);
     settle_in(*core_, d, state(encoded_outcome(sluice::rejected{.error = why.view()})));
 }
