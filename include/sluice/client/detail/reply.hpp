@@ -21,6 +21,8 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/prefer.hpp>
 #include <boost/asio/strand.hpp>
+#include <boost/asio/system_executor.hpp>
+#include <boost/version.hpp>
 
 #include <atomic>
 #include <concepts>
@@ -563,15 +565,11 @@ concept is_callback =
     !std::is_same_v<Token, until_stopped> && made_from<Token, Token, void(error_code, Results...)>
     && inherits_get<boost::asio::async_result<Token, void(error_code, Results...)>>;
 
-/// Has the call's executor, on which adapters such as cancel_after make their timer.
 /// @tparam Launch a function object without state; takes the handler, the executor and the
 /// arguments
 template <class Launch>
 struct initiation {
     executor fallback;
-
-    using executor_type = executor;
-    executor const& get_executor() const noexcept { return fallback; }
 
     template <class Handler, class... Arguments>
     void operator()(Handler&& handler, Arguments&&... arguments) const
@@ -579,6 +577,28 @@ struct initiation {
         Launch{}(std::forward<Handler>(handler), fallback, std::forward<Arguments>(arguments)...);
     }
 };
+
+/// Shows the call's executor, on which adapters such as cancel_after make their timer.
+template <class Launch>
+struct initiation_on_executor : initiation<Launch> {
+    using executor_type = executor;
+    executor const& get_executor() const noexcept { return this->fallback; }
+};
+
+/// use_promise, in those versions of Asio in which it needs no executor.
+template <class Token>
+concept makes_system_promise = requires {
+    typename Token::allocator_type;
+    typename Token::template executor_with_default<executor>;
+    requires std::is_same_v<boost::asio::associated_executor_t<Token>,
+                            boost::asio::system_executor>;
+};
+
+/// The executor is part of a promise's type, which programs may name. No token needs it before
+/// Boost 1.86.
+template <class Launch, class Token>
+using initiation_for = std::conditional_t<(BOOST_VERSION < 108600) || makes_system_promise<Token>,
+                                          initiation<Launch>, initiation_on_executor<Launch>>;
 
 template <class Token>
 inline constexpr bool is_use_future = false;
@@ -619,8 +639,9 @@ auto launch(executor const& fallback, Token&& token, Arguments&&... arguments)
                                                  detail::in_strand(token, future_strand(fallback)),
                                                  std::forward<Arguments>(arguments)...);
     else
-        return boost::asio::async_initiate<Token, Signature>(initiation<Launch>{fallback}, token,
-                                                             std::forward<Arguments>(arguments)...);
+        return boost::asio::async_initiate<Token, Signature>(
+            initiation_for<Launch, std::decay_t<Token>>{initiation<Launch>{fallback}}, token,
+            std::forward<Arguments>(arguments)...);
 }
 
 template <class Error, class... Results>
