@@ -122,6 +122,7 @@ TEST_F(BrokerJFlow, AcceptsPrecedeAnEndThatTimesOutBehindAFullSocket)
     std::vector const jobs{from.receive(60s), from.receive(60s), from.receive(60s)};
 
     line.set_stalled(true);
+    // NOLINTNEXTLINE(bugprone-string-constructor): more than both sockets hold
     auto sent = bulk.async_send(std::string(12'000'000, 'x'), boost::asio::use_future);
     ASSERT_EQ(sent.wait_for(1s), std::future_status::timeout);
     for (auto const& job : jobs) job.accept();
