@@ -70,7 +70,7 @@ class Junit(CiTest):
             self.check(inputs, NOT_CHECKED)
 
     def test_checks_that_a_log_does_not_allow_are_skipped(self):
-        lines = log_lines('proton-j', Run(random.Random(1)).frames * 2)
+        lines = log_lines('proton-j', Run(random.Random(1)).frames * 2, times=False)
         self.check('\n'.join(lines).encode(), {'conformance': 'skipped', 'stalls': 'skipped'})
 
     def test_an_unusable_file_is_refused_before_the_audit(self):

@@ -14,7 +14,7 @@ import sys
 import textwrap
 from typing import NamedTuple
 
-from log_writer import FORMATS, SERVER, Composite, Frame, Run, log_lines, timestamp
+from log_writer import CLIENT, FORMATS, SERVER, Composite, Frame, Run, log_lines, timestamp
 from traffic import AuditTest, run_tests
 
 FIRST_SEED = int(os.environ.get('SLUICE_SEED', '1'))
@@ -39,6 +39,19 @@ def workers(chance, connections):
 
 def doubled(lines):
     return [line for line in lines for _ in range(2)]
+
+
+def overlapping(chance, lines, first=0):
+    """Repeats 1 to 8 lines, but not just a part of a large message, which a healthy peer repeats too."""
+    while True:
+        start = chance.randrange(first, len(lines))
+        end = start + chance.randint(1, 8)
+        if not all('more' in line for line in lines[start:end]):
+            return lines[:end] + lines[start:]
+
+
+def rule_change(rule, action, attributes=''):
+    return f'INFO [mng:N/A(admin@/127.0.0.1:50000)] BrokerLogInclusionRule ({rule}) : {action} : SUCCESS' + (attributes and f' : {{{attributes}}}')
 
 
 def ending_with_error(description):
@@ -67,6 +80,7 @@ class Generated(LogTest):
                     self.assertEqual(accusations, list(rules), context)
                     self.assertIn(status, (None, result.status), context)
                     self.assertTrue(re.search(says, result.text), context)
+                    self.assertNotRegex(result.text, '(no rules|cut short).* clean: ')
 
     def test_a_whole_log_is_clean_and_checked(self):
         self.check(lambda name, chance: printed(name, chance, Run(chance).frames), 0, '^(?!.*(no rules|anew|damaged))')
@@ -111,6 +125,54 @@ class Generated(LogTest):
 
     def test_doubled_and_started_late(self):
         self.check(lambda name, chance: doubled(printed(name, chance, Run(chance, connection=2).frames)[chance.randrange(25):]))
+
+    def test_partly_doubled(self):
+        self.check(lambda name, chance: overlapping(chance, printed(name, chance, Run(chance).frames)))
+
+    def test_a_stale_flow_is_found_in_a_doubled_log(self):
+        self.check(lambda name, chance: doubled(log_lines(name, Run(chance, stale=True).frames)), 1, rules=['next-outgoing-id'])
+
+    def test_copied_lines_change_neither_findings_nor_outcomes(self):
+        for name in FORMATS:
+            for seed in SEEDS:
+                chance = random.Random(f'{name} {seed}')
+                lines = [line.replace('accepted(36)', 'rejected(37)').replace('accepted', 'rejected').replace('Accepted', 'Rejected')
+                         for line in printed(name, chance, Run(chance, stale=True).frames)]
+                once, twice = self.read(lines), self.read(overlapping(chance, lines, 4))
+                self.assertEqual((set(twice.rules), twice.facts), ({'next-outgoing-id'}, once.facts), (name, seed))
+
+    def test_frames_that_a_healthy_peer_repeats_are_not_copies(self):
+        def make(name, chance):
+            run = Run(chance, steps=3)
+            session = [f for f in run.frames[4:] if f.body.name not in ('end', 'close')] + [Frame(0, side, Composite('end', {})) for side in (CLIENT, SERVER)]
+            return log_lines(name, [f._replace(millisecond=0) for f in run.frames[:4] + session * 3 + run.frames[-2:]], False)
+        self.check(make, 0, '^(?!.*logged twice).* clean: ')
+
+    def test_a_stale_flow_is_found_if_rhea_ends_its_session_after_closing(self):
+        def make(name, chance):
+            frames = [f for f in Run(chance, steps=40, stale=True).frames[10:] if f.body.name != 'end']
+            return printed(name, chance, [*frames, frames[-2]._replace(body=Composite('end', {}))])
+        self.check(make, 1, rules=['next-outgoing-id'], without=FORMATS.keys() - {'rhea'})
+
+    def test_cut_so_that_only_the_flows_are_lost(self):
+        self.check(lambda name, chance: [re.sub('(?i)(flow.*link).*', r'\1', line) for line in printed(name, chance, Run(chance).frames)],
+                   2, 'could not be read')
+
+    def test_a_rule_of_broker_j_is_switched_off_and_on(self):
+        def make(name, chance):
+            lines, rule = log_lines(name, Run(chance).frames), chance.choice(('frames', 'wire'))
+            off, on = chance.choice(((('Update', 'level=INFO'), ('Update', 'level=DEBUG')),
+                                     (('Delete',), ('Create', 'level=ALL,loggerName=org.apache.qpid.*'))))
+            return [*lines[:4], rule_change(rule, *off), rule_change(rule, *on), *lines[chance.randint(5, 8):]]
+        self.check(make, 0, without=FORMATS.keys() - {'broker-j'})
+
+    def test_an_unrelated_rule_of_broker_j_hides_nothing(self):
+        for seed in SEEDS:
+            *lines, lost = log_lines('broker-j', Run(random.Random(seed)).frames)
+            expected = self.read([*lines[:15], 'INFO', lost]).facts
+            self.assertIn('no AMQP close', str(expected))
+            for change in ('Delete',), ('Update', 'level=INFO'), ('Create', 'level=DEBUG,loggerName=com.example'):
+                self.assertEqual(self.read([*lines[:15], rule_change('other', *change), lost]).facts, expected)
 
     def test_reversed(self):
         self.check(lambda name, chance: printed(name, chance, Run(chance).frames[chance.choice((0, 10)):])[::-1], 2, 'reverse the log')

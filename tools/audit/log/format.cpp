@@ -291,10 +291,21 @@ std::string_view take_connection_number(std::string_view& text) noexcept
     return digits;
 }
 
-bool stops_logging(std::string_view line) noexcept
+bool switches_logging(std::string_view line) noexcept
 {
-    // Broker-J: "BrokerLogInclusionRule (frame-log) : Delete : SUCCESS"
-    return line.find(" : Delete : SUCCESS", line.find("LogInclusionRule")) != npos;
+    // "BrokerLogInclusionRule (frame-log) : Update : SUCCESS : {level=INFO,loggerName=org.*}"
+    line.remove_prefix(std::min(line.find("LogInclusionRule"), line.size()));
+    auto const has = [&](std::string_view text) { return line.find(text) != npos; };
+    if (!has(" : SUCCESS"))
+        return false;
+    auto logger = line.substr(std::min(line.find("loggerName="), line.size()));
+    // Any other rule can be ignored when it is switched off: if that stops the frames, they resume
+    // only with a further change.
+    if (!take(logger, "loggerName="))
+        return has("frame") || has("level=DEBUG") || has("level=TRACE") || has("level=ALL");
+    logger = logger.substr(0, logger.find_first_of("*,}"));
+    return logger == "ROOT"
+           || std::string_view{"org.apache.qpid.server.protocol.frame."}.starts_with(logger);
 }
 
 bool has_unfinished_payload(frame_line const& line) noexcept

@@ -97,8 +97,8 @@ std::optional<frame_line> match_line(std::string_view line) noexcept;
 /// Removes Sluice's " #2" from the end of `text`. @returns the digits; empty if there are none.
 std::string_view take_connection_number(std::string_view& text) noexcept;
 
-/// Whether the line reports that a logger was switched off, so that frames may be missing after it.
-bool stops_logging(std::string_view line) noexcept;
+/// Whether the line reports a change that may have switched Broker-J's frame logger off or on.
+bool switches_logging(std::string_view line) noexcept;
 
 /// Whether it is a transfer whose payload may go on in the next line.
 bool has_unfinished_payload(frame_line const& line) noexcept;

@@ -4,6 +4,7 @@
 #include "tools/audit/capture/reader.hpp"
 #include "tools/audit/log/fields.hpp"
 #include "tools/audit/log/frame_encoder.hpp"
+#include "tools/audit/log/repeated_frames.hpp"
 #include "tools/common/progress.hpp"
 
 #include <fmt/format.h>
@@ -82,8 +83,36 @@ std::string log_audit::line_list::text() const
 log_audit::log_audit(log_options const& options, audit_report& report)
     : options_{options},
       report_{report},
-      lines_{[this](std::string_view text, std::uint64_t number) { on_line(text, number); }}
+      lines_{[this](std::string_view text, std::uint64_t number) { repeated_.add(text, number); }},
+      repeated_{[this](std::string_view text, std::uint64_t number) { on_line(text, number); },
+                [this](repeated_lines::block block) { return discard_if_copy(block); }}
 {
+}
+
+bool log_audit::discard_if_copy(repeated_lines::block block)
+{
+    auto const previous = std::exchange(last_repetition_, block.back().number);
+    bool const follows_doubled_line =
+        previous != 0 && previous + 2 == last_repetition_ && block.size() == 1;
+    std::map<connection_ptr, repeated_frames> parts;
+    for (auto const& l : block) {
+        auto const line = match_line(l.text);
+        auto const known = line ? connections_.find({line->format, std::string{line->connection}})
+                                : connections_.end();
+        // Processes that share a name do write equal lines.
+        if (line && known != connections_.end() && !known->second->use()->overlapped
+            && !known->second->use()->mixed)
+            parts[known->second].add(*line);
+    }
+    if (std::ranges::none_of(
+            parts, [&](auto const& part) { return part.second.is_copy(follows_doubled_line); }))
+        return false;
+    for (auto const& [c, frames] : parts)
+        if (frames.has_handshake())
+            c->expect_mixture();
+    for (auto const& l : block) copies_.add(l.number);
+    line_ = block.back().number;
+    return true;
 }
 
 void log_audit::on_line(std::string_view text, std::uint64_t number)
@@ -123,7 +152,7 @@ bool log_audit::may_be_payload(frame_line const& line) const
 void log_audit::on_other_line(std::string_view text, bool looks_like_frame)
 {
     auto const* const previous = std::exchange(last_format_, nullptr);
-    if (marks_omission(text) || stops_logging(text)) {
+    if (marks_omission(text) || switches_logging(text)) {
         last_omission_ = last_gap_ = line_;
         return;
     }
@@ -230,6 +259,10 @@ void log_audit::on_frame(connection_ptr const& c, frame_line const& line)
     auto encoding = line.kind == line_kind::unreadable
                         ? std::nullopt
                         : encode_logged_frame(line, c->is_from_client(line.sent));
+    if (line.kind == line_kind::flow || line.kind == line_kind::transfer) {
+        auto& count = line.kind == line_kind::flow ? flows_ : transfers_;
+        ++(encoding ? count.read : count.unreadable);
+    }
     if (!encoding) {
         unreadable_.add(line_);
         if (mentions_error(line))
@@ -351,11 +384,16 @@ void log_audit::check_oldest()
 
 void log_audit::add_failures()
 {
+    // A single one may be where the log was cut off.
+    auto const is_lost = [](frame_count n) { return n.unreadable > 1 && n.unreadable > n.read; };
     if (unreadable_.count + frames_unread_ > frames_read_)
         report_.failure(fmt::format("most frames could not be read. {}", plain_text_advice));
     else if (unreadable_errors_.count != 0)
         report_.failure(fmt::format("{}: an error could not be read. {}", unreadable_errors_.text(),
                                     plain_text_advice));
+    else if (is_lost(flows_) || is_lost(transfers_))
+        report_.failure(fmt::format("most {} could not be read. {}",
+                                    is_lost(flows_) ? "flows" : "transfers", plain_text_advice));
     if (is_reversed_)
         return report_.failure("the newest line is first, so rules and stalls were not checked: "
                                "reverse the log, for example with tac");
@@ -386,7 +424,11 @@ void log_audit::add_remarks()
                   "rules and no stalls were checked for that name. Give each process its own log");
     list(side_assumed_, "the log does not show which side wrote it, so the client was assumed "
                         "(--logged-by server changes that)");
-    list(unreadable_, "the frame is cut short or damaged, and counts as missing");
+    list(copies_, "the same text seems to be logged twice, and was read once");
+    if (unreadable_.count != 0)
+        report_.skipped(skipped_checks::rules,
+                        unreadable_.text()
+                            + ": the frame is cut short or damaged, and counts as missing");
     if (first_bare_cut_ != 0)
         report_.skipped(
             skipped_checks::rules_and_stalls,
@@ -418,6 +460,7 @@ void log_audit::add_remarks()
 
 std::string log_audit::finish()
 {
+    repeated_.finish();
     while (!connections_.empty()) retire(connections_.begin()->second, log_ended);
     while (!queue_.empty()) check_oldest();
     add_failures();

@@ -6,6 +6,7 @@
 #include "tools/audit/log/line_order.hpp"
 #include "tools/audit/log/lines.hpp"
 #include "tools/audit/log/logged_connection.hpp"
+#include "tools/audit/log/repeated_lines.hpp"
 
 #include <deque>
 #include <map>
@@ -62,6 +63,12 @@ private:
         std::uint64_t count = 0;
     };
 
+    struct frame_count {
+        std::uint64_t read = 0;
+        std::uint64_t unreadable = 0;
+    };
+
+    bool discard_if_copy(repeated_lines::block block);
     void on_line(std::string_view text, std::uint64_t number);
     void on_other_line(std::string_view text, bool looks_like_frame);
     bool may_be_payload(frame_line const& line) const;
@@ -82,6 +89,7 @@ private:
     log_options options_;
     audit_report& report_;
     line_splitter lines_;
+    repeated_lines repeated_;
     log_clock clock_;
     line_order order_;
     std::map<key, connection_ptr> connections_;
@@ -90,11 +98,14 @@ private:
     std::uint64_t dequeued_ = 0;
     std::uint64_t frames_read_ = 0;    // without heartbeats, which have nothing to damage
     std::uint64_t frames_unread_ = 0;  // in addition to `unreadable_`
+    frame_count flows_;
+    frame_count transfers_;
     std::uint64_t line_ = 0;
     std::uint64_t last_frame_line_ = 0;
     log_format const* last_format_ = nullptr;  // of the previous line, if that has a frame
     std::string last_prefix_;                  // of a frame
     std::size_t payload_left_ = 0;  // how much of the next lines may be a wrapped payload
+    std::uint64_t last_repetition_ = 0;
     std::uint64_t last_omission_ = 0;
     std::uint64_t last_gap_ = 0;        // an omission, or a piece of a frame
     std::uint64_t last_time_gap_ = 0;   // the last of those before `last_time_`
@@ -103,6 +114,7 @@ private:
     std::set<log_format const*> formats_;
     std::map<log_format const*, std::uint64_t> mixed_since_;  // the line, if names are lacking
     line_list omissions_;
+    line_list copies_;
     line_list jumps_;
     line_list unreadable_;
     line_list unreadable_errors_;

@@ -81,7 +81,9 @@ void logged_connection::read(logged_frame const& frame, std::uint64_t position)
     continuity_.add(decoded, frame.sent, position);
     // Threads that log after writing can swap the lines of one connection.
     use_->mixed |= continuity_.went_back() && (mixture_ || !format_.logs_after_writing);
-    if (mixture_ && !use_->mixed) {
+    bool const trails_own_close = format_.logs_after_closing && frame.sent && closed_[1]
+                                  && !std::holds_alternative<close>(decoded.content);
+    if (mixture_ && !use_->mixed && !trails_own_close) {
         if (frame.gap_before)
             mixture_->forget();
         use_->mixed =
@@ -111,6 +113,8 @@ bool logged_connection::check(logged_frame const& frame, std::uint64_t position,
         stream_.emplace(report, client ? own : peer, client ? peer : own, false);
         stream_->set_framing(stream_framing::plain);
         skipped_ = skipped_rules(format_, clock.has_times());
+        if (mixture_ && format_.logs_after_closing)  // the frame may be another process's
+            skipped_.set(static_cast<std::size_t>(audit::rule::frame_after_close));
         if (clock.has_whole_seconds())
             stream_->set_clock_tick(std::chrono::seconds{1});
         stream_->excuse([this](audit::finding const& f) {

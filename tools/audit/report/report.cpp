@@ -238,6 +238,7 @@ void audit_report::remark(std::string text)
 
 void audit_report::skipped(skipped_checks which, std::string text)
 {
+    has_skipped_ = true;
     if (options_.tests != nullptr)
         options_.tests->add_skipped(which, text);
     remark(std::move(text));
@@ -308,9 +309,10 @@ void audit_report::print_rules()
 std::string audit_report::verdict() const
 {
     auto text = fmt::format("{}: {}, {} suspicious{}; {}, {}",
-                            status() == audit_status::clean      ? "clean"
-                            : status() == audit_status::findings ? "FINDINGS"
-                                                                 : "NOT CHECKED",
+                            status() == audit_status::findings ? "FINDINGS"
+                            : status() != audit_status::clean  ? "NOT CHECKED"
+                            : has_skipped_                     ? "PARTLY CHECKED"
+                                                               : "clean",
                             counted(violations_, "violation"), grouped(suspicious_),
                             known_ == 0 ? "" : ", " + grouped(known_) + " expected",
                             counted(checked_, "connection"), counted(frames_, "frame"));
@@ -369,7 +371,7 @@ void audit_report::summary(std::string const& title, bool is_last)
     for (auto const& r : remarks) options_.page->add_remark(r);
     options_.page->add_input(title,
                              counted(checked_, "connection") + ", " + counted(frames_, "frame"),
-                             !has_failed_ && frames_ != 0);
+                             !has_failed_ && !has_skipped_ && frames_ != 0);
 }
 
 audit_status audit_report::status() const noexcept

@@ -89,7 +89,7 @@ public:
                  std::uint64_t packet);
     /// Something else that should be known, at the end.
     void remark(std::string text);
-    /// A remark that some checks were not applied to frames that were read.
+    /// A remark that some checks were not applied. It changes the verdict, but not the status.
     void skipped(skipped_checks which, std::string text);
     /// Something that makes a clean result worthless: the exit status is no longer 0.
     void failure(std::string text);
@@ -145,6 +145,7 @@ private:
     std::string_view unit_ = "packet";
     std::vector<row> rows_;
     std::vector<std::string> failures_;
+    bool has_skipped_ = false;
     bool has_failed_ = false;
     std::vector<std::string> remarks_;
     std::map<std::string, std::uint64_t, std::less<>> other_protocols_;
