@@ -132,6 +132,18 @@ class Generated(LogTest):
     def test_a_stale_flow_is_found_in_a_doubled_log(self):
         self.check(lambda name, chance: doubled(log_lines(name, Run(chance, stale=True).frames)), 1, rules=['next-outgoing-id'])
 
+    def test_equal_parts_of_a_large_message_are_counted_whether_doubled_or_not(self):
+        def make(name, chance):
+            run = Run(chance, steps=0, stale=True)
+            *frames, transfer = run.frames[:12]
+            parts = chance.randint(2, 6)
+            part = transfer._replace(body=Composite('transfer', {**transfer.body.fields, 'more': True}))
+            last = transfer._replace(body=Composite('transfer', {'handle': 1}))
+            flow = [f for f in run.frames if f.body and f.body.name == 'flow'][-1]
+            flow.body.fields['next_outgoing_id'] = (transfer.body.fields['delivery_id'] + parts + 1) % 2**32
+            return chance.choice((doubled, list))(log_lines(name, [*frames, *[part] * parts, last, flow]))
+        self.check(make, 0, '^(?!.*anew).* clean: ')
+
     def test_copied_lines_change_neither_findings_nor_outcomes(self):
         for name in FORMATS:
             for seed in SEEDS:

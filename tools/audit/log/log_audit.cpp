@@ -93,7 +93,8 @@ bool log_audit::discard_if_copy(repeated_lines::block block)
 {
     auto const previous = std::exchange(last_repetition_, block.back().number);
     bool const follows_doubled_line =
-        previous != 0 && previous + 2 == last_repetition_ && block.size() == 1;
+        previous != 0 && block.size() == 1
+        && (previous + 2 == last_repetition_ || last_copy_ + 2 == last_repetition_);
     std::map<connection_ptr, repeated_frames> parts;
     for (auto const& l : block) {
         auto const line = match_line(l.text);
@@ -111,7 +112,7 @@ bool log_audit::discard_if_copy(repeated_lines::block block)
         if (frames.has_handshake())
             c->expect_mixture();
     for (auto const& l : block) copies_.add(l.number);
-    line_ = block.back().number;
+    line_ = last_copy_ = block.back().number;
     return true;
 }
 

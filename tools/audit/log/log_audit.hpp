@@ -106,6 +106,7 @@ private:
     std::string last_prefix_;                  // of a frame
     std::size_t payload_left_ = 0;  // how much of the next lines may be a wrapped payload
     std::uint64_t last_repetition_ = 0;
+    std::uint64_t last_copy_ = 0;  // a repetition that was discarded
     std::uint64_t last_omission_ = 0;
     std::uint64_t last_gap_ = 0;        // an omission, or a piece of a frame
     std::uint64_t last_time_gap_ = 0;   // the last of those before `last_time_`
