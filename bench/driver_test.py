@@ -3,14 +3,16 @@
 import math
 import os
 import shutil
+import sys
 import tempfile
+import time
 import unittest
 from dataclasses import replace
 from pathlib import Path
 from unittest import mock
 from xml.etree import ElementTree
 
-from driver import broker_j, cases, chart, costs, links, micro, prefetch, tcp
+from driver import broker_j, cases, chart, costs, headlines, links, micro, prefetch, tcp
 from driver.main import main
 from driver.parts import PARTS, Part
 from driver.peers import (
@@ -81,6 +83,15 @@ class Measuring(unittest.TestCase):
             sample = transfer(context(smoke=True), peer, case.settings(peer), 20)
             self.assertTrue(0 < sample["streamed_mib"] < 2 * case.options["line_rate"] / cases.MIB, sample)
 
+    def test_the_stand_in_for_a_network_disk_delays_both_kinds_of_sync(self):
+        with tempfile.NamedTemporaryFile("w") as delay:
+            print(500_000, file=delay, flush=True)
+            environment = f"LD_PRELOAD={context().program('slow_sync.so')}", f"SLUICE_SYNC_DELAY_FILE={delay.name}"
+            program = "import os, sys; file = open(sys.argv[1]); os.fsync(file); os.fdatasync(file)"
+            began = time.monotonic()
+            output_of(["env", *environment, sys.executable, "-c", program, delay.name], 60)
+        self.assertGreaterEqual(time.monotonic() - began, 1)
+
     def test_every_step_with_many_links_is_counted(self):
         with tempfile.TemporaryDirectory() as folder:
             counts = links.count(context().program("link_bench"), 10, Path(folder))
@@ -135,6 +146,7 @@ class Publishing(unittest.TestCase):
             shutil.copy(ROOT / page, self.root / page)
         for part in "rates", "api", "latency":
             self.save(part, "won", 1, 1, 1)
+        Record("one machine", "command", 0, {}).save(self.root / "broker-j.json")
 
     def save(self, part, case, *values, machine="one machine", **ours):
         rounds = {
@@ -189,10 +201,14 @@ class Publishing(unittest.TestCase):
         self.assertIn(f"| {CLIENT.name} | 300 | 300 | 2.00 ", manual)
         self.assertIn(f"| {PROTON_40.name} | 310 | 310 | 1 | 1 |", manual)
 
-    def test_the_client_has_one_rate_through_broker_j(self):
-        values = {CLIENT.name: (200, 300, 900), PROTON_CPP.name: (100, 400, 310), PROTON_40.name: (400, 500, 600)}
-        self.save_rounds("broker-j", "durable", values)
-        self.assertIn("| durable | 300/s | 310/s (Proton C++ 0.37) | 2.00 (0.75–2.90) |\n|  | 300/s | 500/s ", self.published())
+    def test_the_readme_begins_with_broker_j_and_has_its_worst_loss_within_ten_rows(self):
+        results = {case.name: {peer.name: [{"rate": 10, "whole_rate": 10}] for peer in case.peers()} for case in broker_j.CASES}
+        results["`send()` loop"][BLOCKING.name] = [{"rate": 2}]
+        Record("one machine", "command", 0, results).save(self.root / "broker-j.json")
+        self.assertIn("|---|\n| Broker-J: pipelined |", self.published())
+        self.assertIn("| Broker-J: `send()` loop (the worst rate) | 2.00/s |", self.published())
+        node_and_losses = 3
+        self.assertLessEqual(len(headlines.MAIN_THROUGH_BROKER_J) + len(headlines.MAIN_CASES) + node_and_losses, 10)
 
     def test_the_slow_line_shows_proton_with_and_without_the_limit_on_unsent_data(self):
         values = {CLIENT.name: [40], PROTON_40.name: [230], PROTON_40_LOWAT.name: [20]}
@@ -238,24 +254,27 @@ class Publishing(unittest.TestCase):
     def test_named_parts_state_their_machine_and_leave_the_other_blocks(self):
         manual = self.root / "docs/reference/performance.md"
         before = manual.read_text("utf-8")
-        publish(self.root, self.root, ["rates", "api", "latency"])
+        publish(self.root, self.root, ["broker-j", "rates", "api", "latency"])
         after = manual.read_text("utf-8")
-        self.assertEqual(after.count("measured on one machine"), 3)
+        self.assertEqual(after.count("measured on one machine"), 4)
         self.assertEqual(after.partition("<!-- /bench:latency")[2], before.partition("<!-- /bench:latency")[2])
         self.assertIn("measured on one machine", (self.root / "README.md").read_text("utf-8"))
 
     def test_broker_j_is_published_alone_with_each_library_at_its_best(self):
-        rates = zip((CLIENT, *broker_j.OPPONENTS), ((100, 600), (300, 200), (400, 800)), strict=True)
-        rounds = {
-            peer.name: [dict.fromkeys([*self.KEYS, "broker_ns"], rate)]
-            for library, each in rates
-            for peer, rate in zip(broker_j.contenders(library, broker_j.DURABLE), each, strict=True)
-        }
-        Record("one machine", "command", 0, {"durable": rounds}).save(self.root / "broker-j.json")
+        rates = zip(broker_j.DURABLE.peers(), (100, 600, 400, 800, 300, 200), strict=True)
+        self.save_rounds("broker-j", broker_j.DURABLE.name, {peer.name: [rate] for peer, rate in rates})
         publish(self.root, self.root, ["broker-j"])
-        before, after = ((folder / "README.md").read_text("utf-8") for folder in (ROOT, self.root))
-        self.assertIn("| durable | 600/s | 300/s (Proton C++ 0.37) | 2.00 |\n|  | 600/s | 800/s (Proton-C 0.40) | 0.75 |", after)
-        self.assertEqual(after.split("bench:headlines")[1], before.split("bench:headlines")[1])
+        rows = "| 600 | Proton-C 0.40 | 800 | 0.75 |  |\n|  | 600 | Proton C++ 0.37 | 300 | 2.00 |"
+        self.assertIn(rows, (self.root / "docs/reference/performance.md").read_text("utf-8"))
+        self.assertEqual(*((folder / "README.md").read_text("utf-8") for folder in (ROOT, self.root)))
+
+    def test_a_page_whose_parts_are_all_named_states_its_machine_once(self):
+        others = ["brokers", "prefetch", "channels"]
+        for part in others:
+            Record("one machine", "command", 0, "a table").save(self.root / f"{part}.json")
+        publish(self.root, self.root, ["broker-j", "rates", "api", "latency", *others])
+        self.assertEqual((self.root / "docs/reference/performance.md").read_text("utf-8").count("one machine"), 1)
+        self.assertNotIn("one machine", (self.root / "bench/README.md").read_text("utf-8"))
 
     def test_results_of_two_machines_are_refused(self):
         self.save("api", "case", 1, 1, 1, machine="another")

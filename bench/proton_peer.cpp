@@ -35,6 +35,7 @@ int main(int argc, char** argv)
         {"poll version", print_version},
         {"poll receive", play<proton_poll_loop, proton_receiving>},
         {"poll send", play<proton_poll_loop, proton_sending>},
+        {"poll both", play<proton_poll_loop, proton_sending_and_receiving>},
 #ifndef SLUICE_PROTON_CORE_ONLY
         {"proactor receive", play<proton_proactor_loop, proton_receiving>},
         {"proactor send", play<proton_proactor_loop, proton_sending>},

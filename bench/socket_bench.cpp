@@ -21,6 +21,7 @@ int main(int argc, char** argv)
         {"engine send", engine_send},
         {"sluice receive", sluice_receive},
         {"sluice send", sluice_send},
+        {"sluice both", sluice_send_and_receive},
         {"sluice settings", sluice_settings},
         {"consumer receive", consumer_receive},
         {"consumer send", consumer_send},

@@ -12,6 +12,7 @@ from .peers import (
     BARE_LOOP,
     BLOCKING,
     CLIENT,
+    CLIENT_ONE_FRAME,
     CONSUMER,
     COROUTINE,
     DIRECT,
@@ -22,6 +23,7 @@ from .peers import (
     PROTON_40,
     PROTON_40_EAGER,
     PROTON_40_LOWAT,
+    PROTON_40_ONE_FRAME,
     PROTON_CPP,
     VIEW,
     Peer,
@@ -126,7 +128,7 @@ BLOCKING_ROUND_TRIP = Case(
 BESIDE_BODIES = Case(
     "Beside streamed 100 MiB bodies",
     {"serial": True, "body": True, "window": 2048},  # Sluice's default window
-    (CLIENT, DIRECT, PROTON_40, PROTON_40_LOWAT),
+    (CLIENT, CLIENT_ONE_FRAME, DIRECT, PROTON_40, PROTON_40_LOWAT, PROTON_40_ONE_FRAME),
     count_min=500,
     shows_all=True,
 )

@@ -1,12 +1,12 @@
-"""The README's table: a few main cases, and the rate and the latency in which Sluice does worst."""
+"""The README's table: Broker-J, a few other cases, and the rate and the latency in which Sluice does worst."""
 
 import math
 import statistics
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from . import brokers, cases, tcp
-from .peers import CLIENT, CONSUMER, ENGINE
+from . import broker_j, brokers, cases, tcp
+from .peers import CLIENT, ENGINE
 from .process import Sample
 from .rounds import RATE_KEYS, Results, Rounds, best, medians, ratio_cell, ratios, spread, table, too_noisy
 
@@ -14,11 +14,8 @@ MAIN_CASES = {
     (cases.SMALL.name, ENGINE.name, "rate"),
     (cases.DEFAULT_OPTIONS.name, CLIENT.name, "rate"),
     (cases.PROPERTIES.name, CLIENT.name, "rate"),
-    (cases.PROPERTIES.name, CONSUMER.name, "rate"),
-    (cases.PROPERTIES_TLS.name, CLIENT.name, "rate"),
-    (cases.PROPERTIES_TLS.name, CONSUMER.name, "rate"),
-    (cases.ROUND_TRIP.name, CLIENT.name, "p50_us"),
 }
+MAIN_THROUGH_BROKER_J = broker_j.NOT_DURABLE, broker_j.DURABLE, broker_j.QUICK_JOBS, broker_j.ONE_SESSION
 REMARK = "\n\nRatios near 1 change with the processor, so your machine can have another winner."
 KEYS = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us", "streamed_mib"]}
 WORDING = {
@@ -31,14 +28,16 @@ WORDING = {
 
 @dataclass(frozen=True)
 class Headline:
+    who: str
     case: str
-    name: str
-    rounds: Rounds
+    ours: list[Sample]
+    opponent: str
     theirs: list[Sample]
-    key: str
+    key: str = "rate"
+    is_main: bool = True
 
     def ratios(self) -> list[float]:
-        return ratios(self.rounds[self.name], self.theirs, self.key)
+        return ratios(self.ours, self.theirs, self.key)
 
     def is_rate(self) -> bool:
         return self.key in RATE_KEYS
@@ -57,39 +56,46 @@ class Headline:
         return "faster" if (low > 1) == self.is_rate() else "**slower**"
 
     def row(self, *, worst: bool = False) -> list[str]:
-        ours = self.rounds[self.name]
-        who = self.name.removeprefix("Sluice ").removesuffix(", callbacks").removesuffix(", poll loop").capitalize()
         what, unit = WORDING[self.key]
         note = f" (the worst {'rate' if self.is_rate() else 'latency'})" if worst else ""
-        opponent = next((name.split(",")[0] for name, samples in self.rounds.items() if samples is self.theirs), "")
         return [
-            f"{who}: {what.format(self.case[0].lower() + self.case[1:])}{note}",
-            medians(ours, self.key)[0] + unit,
-            f"{medians(self.theirs, self.key)[0]}{unit} ({opponent})",
-            f"{ratio_cell(ours, self.theirs, self.key)}, {self.verdict()}",
+            f"{self.who}: {what.format(self.case[0].lower() + self.case[1:])}{note}",
+            medians(self.ours, self.key)[0] + unit,
+            f"{medians(self.theirs, self.key)[0]}{unit} ({self.opponent})",
+            f"{ratio_cell(self.ours, self.theirs, self.key)}, {self.verdict()}",
         ]
 
 
-def tcp_cases(results: Mapping[str, Results]) -> Iterator[Headline]:
+def library_of(rounds: Rounds, samples: list[Sample]) -> str:
+    return next((name.split(",")[0] for name in rounds if rounds[name] is samples), "")
+
+
+def broker_j_cases(results: Results) -> Iterator[Headline]:
+    for case, ours, opponent, theirs in broker_j.comparisons(results):
+        is_main = case in MAIN_THROUGH_BROKER_J and opponent == next(iter(case.opponents))
+        yield Headline("Broker-J", case.name, ours, opponent, theirs, is_main=is_main)
+
+
+def tcp_cases(results: Results, key: str) -> Iterator[Headline]:
     """Every comparison with Proton. A bare socket is a floor, not an opponent."""
-    for part, keys in KEYS.items():
-        for case, rounds in results[part].items():
-            for name in rounds:
-                if name.startswith("Sluice") and tcp.against(case).startswith("Proton"):
-                    yield from (Headline(case, name, rounds, tcp.opponent(case, rounds, key), key) for key in keys)
+    for case, rounds in results.items():
+        theirs = tcp.opponent(case, rounds, key)
+        for name, ours in rounds.items():
+            if name.startswith("Sluice") and tcp.against(case).startswith("Proton"):
+                who = name.removeprefix("Sluice ").replace(", callbacks", "").removesuffix(", poll loop")
+                is_main = (case, name, key) in MAIN_CASES
+                yield Headline(who[0].upper() + who[1:], case, ours, library_of(rounds, theirs), theirs, key, is_main)
 
 
 def markdown(results: Mapping[str, Results]) -> str:
-    candidates = list(tcp_cases(results))
+    candidates = list(broker_j_cases(results.get("broker-j", {})))
+    candidates += [line for part, keys in KEYS.items() for key in keys for line in tcp_cases(results[part], key)]
     ranked = sorted(filter(Headline.is_conclusive, candidates), key=Headline.advantage)
     worst = [next((line for line in ranked if line.is_rate() == rate), None) for rate in (True, False)]
-    rows = [
-        line.row(worst=line in worst)
-        for line in candidates
-        if (line.case, line.name, line.key) in MAIN_CASES or line in worst
-    ]
+    rows = [line.row(worst=line in worst) for line in candidates if line.is_main or line in worst]
     if "brokers" in results:
         rounds = results["brokers"][CLIENT.name]
         theirs = best(rounds, brokers.OTHERS, "rate")
-        rows.append(Headline("100 B through a queue", brokers.NODE, rounds, theirs, "rate").row())
+        node = Headline("Node", "100 B through a queue", rounds[brokers.NODE], library_of(rounds, theirs), theirs)
+        rows.append(node.row())
     return table(["Work", "Sluice", "Compared with", "Ratio (range)"], rows) + REMARK

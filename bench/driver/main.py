@@ -62,7 +62,7 @@ def prepare(context: Context, parts: Sequence[str]) -> None:
     which would otherwise measure stale programs."""
     jobs = os.environ.get("SLUICE_JOBS", str(os.cpu_count()))
     needs = sorted({Path(need) for part in parts for need in PARTS[part].needs})
-    targets = {"sluice_command" if need.name == "sluice" else f"bench_{need.name}" for need in needs}
+    targets = {"sluice_command" if need.name == "sluice" else f"bench_{need.stem}" for need in needs}
     for arguments in ["--preset", "release"], ["--build", "--preset", "release", "-j", jobs, "--target", *targets]:
         subprocess.run(["cmake", *arguments], cwd=ROOT, stdout=sys.stderr, check=True)
 

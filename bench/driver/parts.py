@@ -22,14 +22,16 @@ class Part:
 PEERS = ("socket_bench", "proton_peer", "proton-0.40/proton_peer")
 ENGINES = ("engine_bench", "proton_peer", "proton-0.40/engine_bench")
 CODECS = ("codec_bench", "proton_peer", "proton-0.40/codec_bench")
-WITH_CASES = ("rates", "api", "latency", "costs", "tuning")
+WITH_CASES = ("rates", "api", "latency", "costs", "tuning", "broker-j")
 
 PARTS = {
     "rates": Part("throughput over TCP and TLS", PEERS, partial(tcp.measure, cases.RATES), tcp.render_rates),
     "api": Part("message objects and simple loops", PEERS, partial(tcp.measure, cases.API), tcp.render_rates),
     "latency": Part("round trips", PEERS, partial(tcp.measure, cases.LATENCY), tcp.render_latency),
     "costs": Part("instructions, system calls and context switches per message", PEERS, costs.measure, costs.render),
-    "broker-j": Part("the client beside Proton, through Broker-J", PEERS, broker_j.measure, broker_j.render),
+    "broker-j": Part(
+        "the client beside Proton, through Broker-J", (*PEERS, "slow_sync.so"), broker_j.measure, broker_j.render
+    ),
     "brokers": Part("the node beside Artemis and RabbitMQ", (*PEERS, "sluice"), brokers.measure, brokers.render),
     "node": Part("selectors, fan-out, idle connections", ("socket_bench", "sluice"), brokers.measure_node),
     "engine": Part("the engine in memory", ENGINES, partial(micro.measure, "engine_bench", micro.ENGINE_CASES)),

@@ -56,7 +56,10 @@ PROTON_37 = Peer("Proton-C 0.37, poll loop", "proton_peer", "poll")
 PROTON_40 = Peer("Proton-C 0.40, poll loop", "proton-0.40/proton_peer", "poll")
 PROTON_40_EAGER = replace(PROTON_40, name="Proton-C 0.40, eager poll loop").tuned(eager=True)
 """Queues a batch beyond its credit, and writes new credit at once. That pays with small messages on one connection."""
-PROTON_40_LOWAT = replace(PROTON_40, name=f"{PROTON_40.name}, `TCP_NOTSENT_LOWAT`").tuned(unsent_max=UNSENT_MAX)
+PROTON_40_LOWAT = replace(PROTON_40, name=f"{PROTON_40.name}, 128 KiB unsent").tuned(unsent_max=UNSENT_MAX)
+CLIENT_ONE_FRAME, PROTON_40_ONE_FRAME = (
+    replace(peer, name=f"{peer.name}, 64 KiB unsent").tuned(unsent_max=64 * 1024) for peer in (CLIENT, PROTON_40)
+)
 PROTON_CPP = Peer("Proton C++ 0.37", "proton_peer", "cpp")
 
 

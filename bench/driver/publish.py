@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from . import broker_j, chart, headlines, tcp
+from . import chart, headlines, tcp
 from .parts import PARTS, markdown
 from .process import BenchError, output_of, proc_field
 from .rounds import ROOT, Results
@@ -18,7 +18,7 @@ MANUAL, BENCH_PAGE = "docs/reference/performance.md", "bench/README.md"
 CHART = "docs/reference/prefetch.svg"
 ON_BENCH_PAGE = {
     "costs", "node", "tuning", "engine", "codec", "audit", "dispatcher", "transactions", "instructions", "links",
-    "hostile", "floods",
+    "hostile", "floods", "prefetch-brokers",
 }
 COMPARED_BY = {"rates": ["rate"], "api": ["rate"], "latency": ["p50_us", "p99_us"]}
 
@@ -80,11 +80,11 @@ def block(part: str, record: Record | None, origin: str = "") -> str:
 
 def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
     """Rewrites every block, so that a page names one machine. `only` selects some
-    parts: the other blocks stay, and each new one names its own machine. The README's main
-    table changes only with all the parts that it compares."""
+    parts: the other blocks stay, and each new one names its own machine unless its whole page is new.
+    The README's table changes only with all the parts that it compares."""
     paths = {part: folder / f"{part}.json" for part in only or PARTS if part != "compare"}
     records = {part: Record(**json.loads(path.read_text())) for part, path in paths.items() if only or path.exists()}
-    missing = [part for part in COMPARED_BY if part not in records]
+    missing = [part for part in ("broker-j", *COMPARED_BY) if part not in records]
     if missing and not only:
         raise BenchError(f"the README needs more results; run ./dev bench {' '.join(missing)}")
     machine, *others = {record.machine for record in records.values()}
@@ -96,16 +96,16 @@ def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
     unreleased = "\n## [Unreleased]" in changelog and f"\n## [{version}]" in changelog
     origin = f"{'Development version after' if unreleased else 'Version'} {version}, measured on {machine}"
     pages = {name: (root / name).read_text("utf-8") for name in (MANUAL, BENCH_PAGE, "README.md")}
-    for part in paths:
-        name = BENCH_PAGE if part in ON_BENCH_PAGE else MANUAL
-        pages[name] = fill(pages[name], part, block(part, records.get(part), f". {origin}" if only else ""))
+    for name, parts in (MANUAL, PARTS.keys() - ON_BENCH_PAGE - {"compare"}), (BENCH_PAGE, ON_BENCH_PAGE):
+        is_whole = parts <= paths.keys()
+        for part in parts & paths.keys():
+            pages[name] = fill(pages[name], part, block(part, records.get(part), "" if is_whole else f". {origin}"))
+        if is_whole:
+            pages[name] = fill(pages[name], "machine", f"{origin}.")
     samples = {part: record.results for part, record in records.items() if not isinstance(record.results, str)}
-    if "broker-j" in samples:
-        pages["README.md"] = fill(pages["README.md"], "broker-j", f"{broker_j.summary(samples['broker-j'])}\n\n{origin}.")
     if not missing:
         pages["README.md"] = fill(pages["README.md"], "headlines", headlines.markdown(samples))
-        for name in ["README.md"] if only else pages:
-            pages[name] = fill(pages[name], "machine", f"{origin}.")
+        pages["README.md"] = fill(pages["README.md"], "machine", f"{origin}.")
     if "prefetch" in samples:
         pages[CHART] = chart.svg(samples["prefetch"])
     for name, page in pages.items():

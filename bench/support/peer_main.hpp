@@ -66,6 +66,7 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
                                                      {"--rate", &w.rate},
                                                      {"--credit", &w.credit},
                                                      {"--in_flight", &w.in_flight},
+                                                     {"--job_us", &w.job_us},
                                                      {"--batch", &w.batch},
                                                      {"--buffer", &w.buffer},
                                                      {"--window", &w.window},

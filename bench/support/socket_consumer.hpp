@@ -14,8 +14,10 @@ inline void consumer_receive(socket_work const& w)
     std::promise<void> all;
     client::container container{sluice_options(w)};
     auto const connection = sluice_connect(container, w);
-    auto const consumer = connection.consume("bench", [&](client::delivery const& d) {
+    auto const address = socket_broker{w.through}.address;
+    auto const consumer = connection.consume(address, [&](client::delivery const& d) {
         sluice_check(w, d);
+        run_job(w);
         if (meter.count())
             all.set_value();
     });

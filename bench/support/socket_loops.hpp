@@ -11,7 +11,7 @@
 
 namespace sluice::bench {
 
-/// Accepts one link and measures `Loop` on it.
+/// Accepts one link, or opens one on the broker, and measures `Loop` on it.
 template <auto Loop>
 void with_receiver(socket_work const& w)
 {
@@ -23,7 +23,16 @@ void with_receiver(socket_work const& w)
         attached.set_value(request.accept_receiver(options));
     };
     client::container container{sluice_options(w)};
-    auto const listener = sluice_listen(container, w, handlers);
+    client::listener listener;
+    client::connection connection;
+    if (w.through.empty()) {
+        listener = sluice_listen(container, w, handlers);
+    } else {
+        client::receiver_options options;
+        options.credit_window = w.credit;
+        connection = sluice_connect(container, w);
+        attached.set_value(connection.open_receiver(socket_broker{w.through}.address, options));
+    }
     auto const receiver = attached.get_future().get();
     socket_meter meter{w};
     Loop(w, receiver, meter);
@@ -37,9 +46,9 @@ void with_sender(socket_work const& w)
 {
     client::container container{sluice_options(w)};
     auto const connection = sluice_connect(container, w);
-    auto const sender = connection.open_sender("bench");
+    auto const sender = connection.open_sender(socket_broker{w.through}.address);
     socket_meter meter{w};
-    Loop(w, sender, message{bytes(w.size, std::byte{'x'})}, meter);
+    Loop(w, sender, build_plain(w), meter);
     meter.report();
     wait_for_driver();
 }
@@ -124,6 +133,33 @@ inline void coroutine_push(socket_work const& w, client::sender const& to, messa
         } while (!meter.count());
     });
     pipeline.flush().or_throw();
+}
+
+/// This thread sends to the broker's queue, while a handler on the same session receives from it.
+inline void sluice_send_and_receive(socket_work const& w)
+{
+    socket_meter meter{w};
+    std::promise<void> all;
+    client::container container{sluice_options(w)};
+    auto const connection = sluice_connect(container, w);
+    auto const session = connection.begin();
+    auto const address = socket_broker{w.through}.address;
+    client::receiver_options options;
+    options.credit_window = w.credit;
+    auto const receiver = session.open_receiver(address, options);
+    receiver.on_message([&](client::delivery const& d) {
+        sluice_consume(w, d);
+        if (meter.count())
+            all.set_value();
+    });
+    client::send_pipeline const pipeline{session.open_sender(address),
+                                         {.messages_max = w.in_flight}};
+    auto const m = build_plain(w);
+    for (std::uint64_t i = 0; i < w.count; ++i) pipeline.push(m);
+    pipeline.flush().or_throw();
+    all.get_future().wait();
+    meter.report();
+    wait_for_driver();
 }
 
 }  // namespace sluice::bench

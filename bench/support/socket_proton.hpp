@@ -198,6 +198,7 @@ private:
         if ((work_.message ? decoded_size() : filled_) < work_.size)
             throw std::runtime_error{"Proton: a message arrived truncated"};
         filled_ = 0;
+        run_job(work_);
         if (!pn_delivery_settled(d))
             pn_delivery_update(d, PN_ACCEPTED);
         pn_delivery_settle(d);
@@ -238,6 +239,8 @@ public:
         return stream() || more;
     }
 
+    bool reports = true;
+
 private:
     /// A connection, which may be touched in its own events only, and its links.
     struct lane {
@@ -263,7 +266,8 @@ private:
     {
         pn_connection_set_context(on.connection, &on);
         pn_connection_open(on.connection);
-        auto* const session = pn_session(on.connection);
+        auto* const shared = pn_session_head(on.connection, 0);
+        auto* const session = shared ? shared : pn_session(on.connection);
         pn_session_open(session);
         for (unsigned i = 0; i < work_.links; ++i)
             on.links.push_back(open_sender(session, "bench" + std::to_string(i), address()));
@@ -366,7 +370,7 @@ private:
     void done()
     {
         ++ended_;
-        if (meter_.count())
+        if (meter_.count() && reports)
             meter_.report();
     }
 
@@ -381,6 +385,31 @@ private:
     std::uint64_t ended_ = 0;
     std::int64_t began_ = 0;
     std::unique_ptr<socket_clock> clock_;
+};
+
+/// Both sides on one session with a broker. The figures are the receiver's.
+class proton_sending_and_receiving final : public proton_side {
+public:
+    explicit proton_sending_and_receiving(socket_work const& w)
+        : proton_side{w, false}, receiving_{w}, sending_{w}
+    {
+        sending_.reports = false;
+    }
+    bool refill(pn_connection_t* c) override { return sending_.refill(c); }
+
+private:
+    void on_event(pn_event_t* e) override
+    {
+        auto* const l = pn_event_link(e);
+        if (!l || pn_link_is_receiver(l))
+            receiving_.handle(e);
+        if (!l || pn_link_is_sender(l))
+            sending_.handle(e);
+        wants_write = std::exchange(receiving_.wants_write, false);
+    }
+
+    proton_receiving receiving_;
+    proton_sending sending_;
 };
 
 }  // namespace sluice::bench

@@ -54,13 +54,23 @@ inline client::listener sluice_listen(client::container& container, socket_work 
 /// Connects to the broker, if there is one, or else to the receiving side.
 inline client::connection sluice_connect(client::container& container, socket_work const& w)
 {
-    if (!w.through.empty())
-        return container.connect(socket_broker{w.through}.url());
-    if (w.tls.empty())
-        return container.connect("amqp://127.0.0.1:" + w.port);
     client::connection_options options;
+    if (w.unsent_max > 0)
+        options.unsent_max = w.unsent_max;
+    if (!w.through.empty())
+        return container.connect(socket_broker{w.through}.url(), options);
+    if (w.tls.empty())
+        return container.connect("amqp://127.0.0.1:" + w.port, options);
     options.tls.ca_file = w.tls + "/cert.pem";
     return container.connect("amqps://127.0.0.1:" + w.port, options);
+}
+
+inline message build_plain(socket_work const& w)
+{
+    message m{bytes(w.size, std::byte{'x'})};
+    if (w.durable)
+        m.header.durable = true;
+    return m;
 }
 
 inline message build_order(socket_work const& w)
@@ -221,8 +231,6 @@ public:
         : work_{w}, lanes_{std::move(lanes)}, meter_{w}, body_(w.size, std::byte{'x'})
     {
         message_writer{encoded_}.data(bytes_view{body_});
-        if (w.durable)
-            message_.header.durable = true;
     }
 
     void run()
@@ -292,7 +300,7 @@ private:
     std::vector<sluice_lane> lanes_;
     basic_socket_meter<Counter> meter_;
     bytes body_;
-    message message_{body_};
+    message message_ = build_plain(work_);
     bytes encoded_;
     Counter begun_{0};
     std::promise<void> all_;

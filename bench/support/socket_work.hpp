@@ -45,13 +45,14 @@ struct socket_work {
     std::string tls;              // folder with cert.pem and key.pem; empty: plain TCP
     std::uint32_t line_rate = 0;  // bytes a second that the sender's socket transmits; 0: no limit
     std::uint32_t credit = 1'000;
-    std::uint64_t in_flight = 0;  // pending sends; 0: twice the credit, or for Proton no limit
-    // The client ignores the next five: it runs with its default options.
+    std::uint64_t in_flight = 0;   // pending sends; 0: twice the credit, or for Proton no limit
+    std::uint32_t job_us = 0;      // for how long consume() or Proton-C computes on each message
+    std::uint32_t unsent_max = 0;  // TCP_NOTSENT_LOWAT; 0: the client's default, none for Proton-C
+    // The client ignores the next four: it runs with its default options.
     std::uint64_t batch = 150;      // messages queued before a write
     std::uint32_t buffer = 65'536;  // maximum frame size and size of the I/O buffers, in bytes
     std::uint32_t window = 0;       // Proton-C's session window in frames; 0: unlimited
-    std::uint32_t unsent_max = 0;   // TCP_NOTSENT_LOWAT of Proton-C's poll loop; 0: none
-    bool eager = false;  // that loop queues a batch beyond its credit, and writes flows at once
+    bool eager = false;  // its poll loop queues a batch beyond its credit, and writes flows at once
 
     static constexpr std::size_t body_size = std::size_t{100} << 20;
     static constexpr std::size_t body_part = 65'536;  // octets written at once
@@ -68,6 +69,15 @@ inline std::int64_t nanoseconds()
     timespec t{};
     clock_gettime(CLOCK_MONOTONIC, &t);
     return std::int64_t{t.tv_sec} * 1'000'000'000 + t.tv_nsec;
+}
+
+/// Keeps the CPU busy, because a short sleep takes much longer than it should.
+inline void run_job(socket_work const& w)
+{
+    if (w.job_us == 0)
+        return;
+    auto const end = nanoseconds() + std::int64_t{w.job_us} * 1'000;
+    while (nanoseconds() < end) {}
 }
 
 /// Prints one JSON object on a line, for bench/run.
