@@ -35,6 +35,7 @@ if(TARGET sluice_command)
         set_property(TEST interop.soak.overlap.${broker} APPEND PROPERTY ENVIRONMENT SLUICE_RUNS=1000)
     endforeach()
 endif()
+sluice_add_interop_test(model.overlap_workarounds BROKER artemis COMMAND model --gtest_filter=ArtemisOverlap.*)
 
 # RabbitMQ 3 fails the random calls, because it can crash when a receiver ends; see docs/reference/interop.md.
 sluice_add_interop_test(soak.model.rabbitmq SOAK BROKER rabbitmq OWN TIMEOUT 900

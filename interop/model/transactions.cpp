@@ -140,6 +140,44 @@ TEST_F(OverlappingTransactions, ASubscriptionOpensAfterAnOpenThatWasGivenUp)
     }
 }
 
+struct ArtemisOverlap : OverlappingTransactions {};
+
+TEST_F(ArtemisOverlap, ACommitThatIsAnsweredAfterItsTimeoutAppliesItsRejection)
+{
+    std::atomic<bool> is_stalled{false};
+    auto const pass = [&](auto, auto chunk) {
+        return is_stalled ? relay::step{.pause = 5ms} : relay::step{.forward_bytes = chunk.size()};
+    };
+    relay stalling{
+        {.port = broker_port(), .on_connection = [&] { return relay::hooks{.on_chunk = pass}; }}};
+    to.send("bad").or_throw();
+    auto const connection = container.connect(url_at(stalling.port()));
+    auto const hasty = connection.begin({.timeout = 3s});
+    auto const from = connection.open_receiver(queue);
+    auto const job = hasty.begin_transaction();
+    job.reject(from.receive(30s));
+    is_stalled = true;
+    EXPECT_THAT(real_rabbitmq::failure_of([&] { job.commit(); }),
+                testing::HasSubstr("may have committed"));
+    is_stalled = false;
+    EXPECT_TRUE(eventually([&] { return from.counters().unsettled == 0; }));
+    connection.close();
+    EXPECT_THAT(take_all(), ElementsAre());
+}
+
+TEST_F(ArtemisOverlap, ATrySendHasCreditRightAfterAnAbortedStream)
+{
+    to.send("first").or_throw();
+    {
+        auto const stream = to.stream();
+        stream.write_data(bytes(300'000));
+        std::this_thread::sleep_for(200ms);
+    }
+    std::this_thread::sleep_for(10ms);
+    EXPECT_TRUE(to.try_send("next").accepted());
+    EXPECT_THAT(take_all(), ElementsAre("first", "next"));
+}
+
 /// Exchanges the handles 1 and 2 in the client's detach frames. When the client closes the one
 /// link, the broker therefore closes the other.
 relay::step swap_detached_handles(relay::origin from, std::span<std::byte const> chunk)

@@ -474,6 +474,10 @@ void sender_core::queue(send_call&& call)
 
 void sender_core::admit(send& s)
 {
+    if (s.call.only_with_credit && carried_credit_ > 0 && !session()->away()) {
+        --carried_credit_;
+        s.call.only_with_credit = false;
+    }
     if (auto why = why_refused(s.call))
         return finish(s, std::move(why));
     if (auto* const extras = s.call.extras.get()) {
@@ -681,6 +685,8 @@ void sender_core::on_body_finished(key id)
 
 void sender_core::on_credit()
 {
+    if (carried_credit_ > 0 && !engine()->needs_detach() && engine()->credit() > 0) [[unlikely]]
+        carried_credit_ = 0;
     auto const unbegun = engine()->unbegun();
     sends_.grant_credit(unbegun - std::min<std::size_t>(unbegun, engine()->credit()), [&](send& s) {
         prefetch(s.call.payload);
@@ -858,8 +864,10 @@ void sender_core::on_aborted(engine::event const& e, send& s)
     finish(s, std::make_shared<client::failure const>(std::move(why)));
     if (e.final)
         release(s);
-    if (engine()->needs_detach())
+    if (engine()->needs_detach()) {
         recovery_.on_aborted();
+        carried_credit_ = hides_detach_for_abort(core().remote()) ? engine()->free_credit() : 0;
+    }
     if (!recovery_.is_flowing()
         || sends_.without_credit() > 0)  // Its credit passes to another send.
         core().schedule_flush(shared_from_this());

@@ -226,4 +226,12 @@ bool transaction_controller::prepare_discharge(connection_core& on, transaction_
     return true;
 }
 
+void transaction_controller::on_late_answer(connection_core& on)
+{
+    for (auto const& session : on.sessions())
+        for (auto const& link : session->links())
+            if (auto* const receiver = link->as_receiver())
+                receiver->unsettled().after_discharge();
+}
+
 }  // namespace sluice::client::detail

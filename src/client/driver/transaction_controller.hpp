@@ -48,6 +48,8 @@ public:
     /// Writes the outcomes that were deferred until the discharge of `of`.
     /// @returns false if the discharge has to wait for the answer to another one
     static bool prepare_discharge(connection_core& on, transaction_posts& of);
+    /// Writes the outcomes that have waited for a discharge beyond its timeout.
+    static void on_late_answer(connection_core& on);
 
 private:
     void begin(waiting_begin call);

@@ -120,6 +120,11 @@ void transaction_core::on_answer(control_message to, failure_ptr why, outcome co
             return carry_out(controller().on_declared(link_.core_->core(), key_, id_), nullptr);
         }
     auto const answer = answer_of(why, o);
+    if (posts_->exchange_overdue(false)) {
+        if (to == control_message::commit && answer == control_answer::done)
+            posts_->set_result(transaction_posts::ending::committed);
+        link_.core_->core().post(&transaction_controller::on_late_answer);
+    }
     if (!why && (declares || answer != control_answer::done))
         why = make_failure(
             make_error_code(o.rejected() ? error::rejected : error::invalid_value),
@@ -139,6 +144,8 @@ bool transaction_core::give_up(std::error_code why, bool is_written)
         key_, [&](transaction_ledger& ledger) { return ledger.give_up(key_, how); });
     if (action.withdraws)
         return true;
+    if (action.concludes)
+        posts_->exchange_overdue(true);
     std::string text = how.is_timeout ? "the call timed out" : "the call was cancelled";
     if (is_open())
         text += " before the peer answered; if it declares the transaction, that is rolled back";

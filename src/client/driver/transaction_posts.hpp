@@ -80,6 +80,9 @@ public:
     void when_over(std::function<void()> then);
     void on_over();
     bool is_over() const noexcept { return over_; }
+    /// It is over because its discharge has timed out, and the peer may yet answer.
+    bool exchange_overdue(bool is) noexcept { return is_overdue_.exchange(is); }
+    bool is_overdue() const noexcept { return is_overdue_; }
 
     /// `failed` from the request for a rollback on, and after a commit that is refused or in doubt.
     enum class ending : std::uint8_t { undecided, committed, failed };
@@ -103,6 +106,7 @@ private:
     bool committing_ = false;
     std::atomic<bool> is_requested_{false};
     std::atomic<bool> is_lost_{false};
+    std::atomic<bool> is_overdue_{false};
     std::atomic<bool> over_{false};
     bool discharging_ = false;
     bool is_irrevocable_ = false;

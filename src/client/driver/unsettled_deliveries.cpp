@@ -357,7 +357,7 @@ void unsettled_deliveries::before_discharge(transaction_posts const& of)
 void unsettled_deliveries::after_discharge()
 {
     for (auto const& d : std::exchange(deferred_, {})) {
-        if (!d->transaction->is_over()) {
+        if (!d->transaction->is_over() || d->transaction->is_overdue()) {
             deferred_.push_back(d);
         } else if (d->incoming) {
             auto const failed = encoded(delivery_state{modified{.delivery_failed = true}});

@@ -53,6 +53,8 @@ public:
     std::size_t deferred() const noexcept { return deferred_.size(); }
     /// The discharge of `of` follows.
     void before_discharge(transaction_posts const& of);
+    /// Writes those that had to wait for the answer to it.
+    void after_discharge();
     /// Makes the deliveries stale that are marked as unseen. The caller returns them.
     std::vector<delivery_ref> claim_unseen();
     /// Makes those transactions roll back if the peer would commit them without their outcomes.
@@ -87,7 +89,6 @@ private:
     void leave(delivery_ref const& d);
     void write_outcome(delivery_ref const& d, raw_value state);
     void write_or_defer(delivery_ref const& d);
-    void after_discharge();
     void discard_body(delivery_ref const& d);
     void await_last_frame(delivery_ref const& d);
     void write_awaiting_outcome();
