@@ -23,7 +23,6 @@ from driver.peers import (
     PROTON_37,
     PROTON_40,
     PROTON_40_LOWAT,
-    PROTON_CPP,
     Timed,
     combine,
     transfer,

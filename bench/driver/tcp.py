@@ -92,18 +92,23 @@ def fastest_opponents(results: Results, *keys: str) -> Results:
 
 
 def settings_cell(name: str, samples: Sequence[Sample]) -> str:
+    """Leaves out the settings that the manual states once."""
     if not samples:
         return ""
     s = samples[0]
-    sizes = "/".join(dict.fromkeys(f"{s[key] / KIB:g}" for key in ("frame", "input", "output"))) + " KiB"
+    buffers = f"{s['frame'] / KIB:g} KiB"
     if name in {BARE.name, BARE_LOOP.name}:
-        return sizes
-    window = f"{s['window']:g}" if s["window"] else "∞"
+        return buffers
     credit = f"{s['credit']:g}" if s["credit"] else "adaptive"
-    return f"{window}, {credit}, {sizes}" + (f", {s['batch']:g}" if s["batch"] else "")
+    words = [credit + (f"/{s['batch']:g}" if s["batch"] else "")]
+    if s["frame"] != cases.DEFAULTS["buffer"]:
+        words.append(buffers)
+    if s["window"] and not name.startswith("Sluice"):
+        words.append(f"window {s['window']:g}")
+    return ", ".join(words)
 
 
-SETTINGS = "Window, credit, buffers, batch"
+SETTINGS = "Credit/batch"
 
 
 def render_rates(results: Results) -> str:
