@@ -117,5 +117,10 @@ TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
             return;
 }
 
+TEST(OverlappingCalls, AnEndWaitsForTheCreditThatItsRollbacksNeed)
+{
+    EXPECT_TRUE(keeps_promises(766713030));
+}
+
 }  // namespace
 }  // namespace sluice::prop::client_simulation_test::overlapping

@@ -792,7 +792,8 @@ void sender_core::finish(send& s, failure_ptr why, outcome o)
     auto const code = why ? why->code : std::error_code{};
     report(s.call, code, std::move(why), std::move(o));
     sends_.apply(s, send_event::completed);
-    if (!recovery_.is_flowing() || (abandoned() && outstanding() == 0) || !room_waiters_.empty())
+    if (!recovery_.is_flowing() || (abandoned() && outstanding() == 0) || !room_waiters_.empty()
+        || (!may_come_back() && session()->closing()))
         core().schedule_flush(shared_from_this());
 }
 
@@ -1263,6 +1264,8 @@ void sender_core::on_events_done()
     }
     if (abandoned())
         close_if_done();
+    if (!may_come_back() && session()->closing())  // See transaction_controller::delays_end().
+        session()->resume_close();
 }
 
 void sender_core::wind_down(end_plan const& plan, failure_ptr const& why)

@@ -53,6 +53,10 @@ public:
     void queue(send_call&& call);
     /// A message to the coordinator whose answer nobody needs.
     void queue_command(encoded_message m);
+    bool has_unwritten() const noexcept
+    {
+        return engine() && !engine()->over() && engine()->queued() > 0;
+    }
     bool has_queued_discharge(transaction_posts const& of);
     /// These three do nothing for a send that has ended.
     void cancel(key id, std::error_code why);

@@ -357,7 +357,8 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
     using manner = close_action::manner;
     auto const action = close_.on(
         event, {.is_connected = engine_ != nullptr,
-                .awaits_detach = closing() && close_.waits_for_links() && awaits_detach(),
+                .awaits_detach = closing() && close_.waits_for_links()
+                                 && (awaits_detach() || transactions_->delays_end()),
                 .answer_is_optional = connection_->profile().drops_frames_at_end && links_.empty(),
                 .frame_is_written = engine_ && engine_->state() != engine::session_state::mapped});
     if (ended())

@@ -180,8 +180,8 @@ void transaction_controller::forget() noexcept
 
 // ---- discharging
 
-/// The first write keeps the rollbacks behind the outcomes of other sessions. The second is needed
-/// because an end withdraws the messages that have not started.
+/// The first write keeps the rollbacks behind the outcomes of other sessions. The second saves the
+/// end a round trip.
 void transaction_controller::before_end(connection_core& on)
 {
     if (std::lock_guard const lock{mutex_}; ledger_.outlasting_end(on.profile()).empty())
@@ -191,6 +191,7 @@ void transaction_controller::before_end(connection_core& on)
     auto const open = ledger_.outlasting_end(on.profile());
     auto const posts = posts_;
     auto const link = link_;
+    discharges_before_end_ = true;
     lock.unlock();
     for (auto const& [which, id] : open)
         if (!link.core_->has_queued_discharge(*posts.at(which))) {
@@ -198,6 +199,12 @@ void transaction_controller::before_end(connection_core& on)
             link.core_->queue_command(encode_control(control_message::rollback, id));
         }
     on.write_queued();
+}
+
+bool transaction_controller::delays_end()
+{
+    std::lock_guard const lock{mutex_};
+    return discharges_before_end_ && link_ && link_.core_->has_unwritten();
 }
 
 bool transaction_controller::conflicts_with(transaction_posts const& next)

@@ -43,6 +43,8 @@ public:
     void lose_all(connection_core& on);
     /// Rolls back what the end of the session would not. It can write, and so lose the connection.
     void before_end(connection_core& on);
+    /// Whether such a rollback still waits for credit or for the socket.
+    bool delays_end();
     /// The session has ended, or is lost.
     void forget() noexcept;
     /// Writes the outcomes that were deferred until the discharge of `of`.
@@ -64,6 +66,7 @@ private:
     std::mutex mutex_;     // guards all members
     client::sender link_;  // invalid before the first begin
     bool is_link_lost_ = false;
+    bool discharges_before_end_ = false;
     std::vector<waiting_begin> waiting_;  // for the link that the first of them opens
     transaction_ledger ledger_;
     std::map<key, std::shared_ptr<transaction_posts>> posts_;  // of each entry of the ledger
