@@ -122,5 +122,15 @@ TEST(OverlappingCalls, AnEndWaitsForTheCreditThatItsRollbacksNeed)
     EXPECT_TRUE(keeps_promises(766713030));
 }
 
+TEST(OverlappingCalls, ACommitDoesNotLetAnOpenPassAnUnrelatedReceiver)
+{
+    EXPECT_TRUE(keeps_promises(766724579));
+}
+
+TEST(OverlappingCalls, ASendThatWaitsDoesNotFollowItsCommit)
+{
+    EXPECT_TRUE(keeps_promises(766724753));
+}
+
 }  // namespace
 }  // namespace sluice::prop::client_simulation_test::overlapping

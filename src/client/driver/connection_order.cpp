@@ -147,7 +147,8 @@ void connection_order::review_commit(transaction_posts const& of)
     if (of.has_settlements())
         for (auto const& session : owner_.sessions())
             for (auto const& link : session->links())
-                if (auto* const receiver = link->abandoned() ? link->as_receiver() : nullptr)
+                if (auto* const receiver = link->abandoned() ? link->as_receiver() : nullptr;
+                    receiver && receiver->unsettled().awaits_discharge())
                     receiver->end().publish_stage();
     for (auto const& [number, held] : holds_)
         if (auto const waiting = held.waiting.lock();

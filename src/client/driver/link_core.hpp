@@ -146,7 +146,7 @@ public:
     tally& counted() noexcept { return tally_; }
     /// After the events at hand: see command_loop::schedule_flush().
     virtual void on_events_done() {}
-    /// Takes back the sends of a transaction that is rolled back, as far as they have not begun.
+    /// Takes back the sends of a transaction that has ended, as far as they have not begun.
     virtual void withdraw(transaction_posts const&) {}
 
 protected:

@@ -964,9 +964,7 @@ bool sender_core::hold_discharge(send& s)
         return true;
     auto& posts = *s.call.extras->posts;
     if (s.call.discharges() == discharge::rollback) {
-        posts.close(true);
-        for (auto const& session : core().sessions().snapshot())  // It may span them. [4.2]
-            for (auto const& link : session->links().snapshot()) link->withdraw(posts);
+        close_transaction(posts, true);
         if (!waits_for_dispositions(posts))
             return false;
         s.call.extras->discharges = discharge::held_rollback;
@@ -986,6 +984,16 @@ bool sender_core::hold_discharge(send& s)
     if (waits)
         core().order().review_commit(posts);
     return true;
+}
+
+/// A send that is still waiting would follow the discharge, with an id that is free again. For a
+/// commit, that can only be one that was started after it.
+void sender_core::close_transaction(transaction_posts& of, bool fails)
+{
+    of.close(fails);
+    if (of.count() > 0)
+        for (auto const& session : core().sessions().snapshot())  // It may span them. [4.2]
+            for (auto const& link : session->links().snapshot()) link->withdraw(of);
 }
 
 /// The id of a lost transaction may belong to another one by now. @returns whether it has failed
@@ -1029,20 +1037,22 @@ void sender_core::release_discharges()
         if (waits_for_dispositions(posts))
             return;
         s.call.extras->discharges = commits ? discharge::commit : discharge::rollback;
-        posts.close(!commits);
+        close_transaction(posts, !commits);
         if (!is_paused())
             hand_over(s);
     });
 }
 
 /// A send that the peer has whole keeps its outcome.
-void sender_core::withdraw(transaction_posts const& rolled_back)
+void sender_core::withdraw(transaction_posts const& of)
 {
     sends_.for_each([&](send& s) {
-        if (s.call.posts() == &rolled_back && s.is_pending() && !s.was_whole()
+        if (s.call.posts() == &of && s.is_pending() && !s.was_whole()
             && !(s.call.delivery && engine()->cancel(*s.call.delivery)))
-            fail(s, rolled_back.closed(),
-                 "the transaction was rolled back before the message was sent");
+            fail(s, of.closed(),
+                 std::string{"the transaction was "}
+                     + (of.closed() == error::invalid_state ? "committed" : "rolled back")
+                     + " before the message was sent");
     });
 }
 

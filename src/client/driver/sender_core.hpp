@@ -66,7 +66,7 @@ public:
     /// Ends each send that the peer cannot have seen with error::operation_aborted.
     void retract_unwritten();
     void publish() noexcept override;
-    void withdraw(transaction_posts const& rolled_back) override;
+    void withdraw(transaction_posts const& of) override;
     void on_events_done() override;
     void on_dependency_changed() override;
     in_flight messages_in_flight() override;
@@ -134,6 +134,7 @@ private:
     void release(send& s);
 
     bool hold_discharge(send& s);
+    void close_transaction(transaction_posts& of, bool fails);
     bool fail_doomed_discharge(send& s);
     bool waits_for_dispositions(transaction_posts& of);
     void release_discharges();
