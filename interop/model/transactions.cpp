@@ -140,6 +140,20 @@ TEST_F(OverlappingTransactions, ASubscriptionOpensAfterAnOpenThatWasGivenUp)
     }
 }
 
+TEST_F(OverlappingTransactions, AReleaseBehindTheDetachLetsTheRestCommit)
+{
+    to.send("job").or_throw();
+    delay_relay distant{broker_port(), 400ms};
+    auto const far = container.connect(url_at(distant.port())).begin();
+    auto const job = far.begin_transaction();
+    auto const from = far.open_receiver(queue);
+    auto const d = from.receive(30s);
+    auto closed = from.async_close(boost::asio::use_future);
+    std::this_thread::sleep_for(variable("BROKER_NAME") == "artemis" ? 50ms : 450ms);
+    std::ignore = real_rabbitmq::failure_of([&] { job.release(d); });
+    EXPECT_NO_THROW(job.commit());
+}
+
 struct ArtemisOverlap : OverlappingTransactions {};
 
 TEST_F(ArtemisOverlap, ACommitThatIsAnsweredAfterItsTimeoutAppliesItsRejection)
@@ -176,6 +190,21 @@ TEST_F(ArtemisOverlap, ATrySendHasCreditRightAfterAnAbortedStream)
     std::this_thread::sleep_for(10ms);
     EXPECT_TRUE(to.try_send("next").accepted());
     EXPECT_THAT(take_all(), ElementsAre("first", "next"));
+}
+
+TEST_F(ArtemisOverlap, ACloseRightAfterAnAbortedStreamFreesTheName)
+{
+    client::sender_options named;
+    named.name = "writer";
+    auto const first = session.open_sender(queue, named);
+    {
+        auto const stream = first.stream();
+        stream.write_data(bytes(300'000));
+        std::this_thread::sleep_for(200ms);
+    }
+    std::this_thread::sleep_for(60ms);
+    first.close();
+    EXPECT_NO_THROW(session.open_sender(queue, named));
 }
 
 /// Exchanges the handles 1 and 2 in the client's detach frames. When the client closes the one

@@ -55,6 +55,7 @@ private:
                                         .tick = 5ms,
                                         .slow = 700ms,
                                         .timeout = 4s};
+        settings.keeps_locks_if_end_is_given_up = !manners_for(seed_).rolls_back_with_link;
         settings.connection.max_frame_size = 512;
         settings.connection.connector = network_->connector();
         runner_.emplace(static_cast<peer&>(*this), std::move(settings));
@@ -130,6 +131,21 @@ TEST(OverlappingCalls, ACommitDoesNotLetAnOpenPassAnUnrelatedReceiver)
 TEST(OverlappingCalls, ASendThatWaitsDoesNotFollowItsCommit)
 {
     EXPECT_TRUE(keeps_promises(766724753));
+}
+
+TEST(OverlappingCalls, AnOpenWaitsForAReceiverThatSettlesJustBeforeTheCommit)
+{
+    EXPECT_TRUE(keeps_promises(766733854));
+}
+
+TEST(OverlappingCalls, ATransactionThatIsDeclaredAgainIsAlive)
+{
+    EXPECT_TRUE(keeps_promises(766735591));
+}
+
+TEST(OverlappingCalls, ACommitThatAnEndingSessionRefusesStopsItsSends)
+{
+    EXPECT_TRUE(keeps_promises(766740137));
 }
 
 }  // namespace

@@ -215,13 +215,14 @@ TEST(OpenPatience, LeavesEachCallHalfOfItsTimeAndRisksNoBacklog)
         std::vector<clock_time> limits{timeout / 2};
         for (clock_time now{0}; now < timeout; now += any_time()) {
             patience.on_wait(now, timeout, reason, is_exclusive);
-            ASSERT_EQ(patience.due(), is_exclusive ? timeout / 2 : std::ranges::min(limits));
+            ASSERT_EQ(patience.due(), is_exclusive || reason == wait_reason::name
+                                          ? timeout / 2
+                                          : std::ranges::min(limits));
             auto const allowed = any_time();
             patience.on_send_held(now, run % 5 == 0 ? clock_time::max() : now + allowed);
             if (run % 5 != 0)
                 limits.push_back(now + allowed / 2);
-            if (reason == wait_reason::source)
-                limits.push_back(now + open_patience::send_wait_max);
+            limits.push_back(now + open_patience::send_wait_max);
         }
     }
 }

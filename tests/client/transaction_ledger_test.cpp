@@ -39,6 +39,7 @@ private:
         bool is_written = false;
         std::optional<bytes> id{};  // while it is open at the peer
         std::vector<bytes> strays{};
+        bool is_begun = false;
         bool has_committed = false;
         bool is_called_rolled_back = false;
         int awaited_conclusions = 0;
@@ -73,7 +74,7 @@ private:
         if (!t.id)
             return;
         auto const id = *std::exchange(t.id, std::nullopt);
-        EXPECT_EQ(ledger_.lose(t.key), id);
+        EXPECT_EQ(ledger_.lose(t.key) == id, t.is_begun);
         ledger_.on_id_lost(id);
         for (auto& other : slots_)
             if (other.pending == control_message::declare)
@@ -103,9 +104,9 @@ private:
         t.id = id;
         t.pending = control_message::none;
         auto const action = ledger_.on_declared(t.key, id);
-        EXPECT_EQ(action.reports == transaction_report::success,
-                  std::ranges::count(std::exchange(t.strays, {}), id) == 0
-                      && t.call != control_message::none)
+        t.is_begun = action.reports == transaction_report::success;
+        EXPECT_EQ(t.is_begun, std::ranges::count(std::exchange(t.strays, {}), id) == 0
+                                  && t.call != control_message::none)
             << "promise 4";
         carry_out(t, action);
     }

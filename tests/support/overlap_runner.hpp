@@ -121,6 +121,11 @@ private:
 
     void check_sessions()
     {
+        for (auto& c : connections_)
+            if (c.has_given_up_end && on_.settings.keeps_locks_if_end_is_given_up) {
+                c.is_closed = true;
+                await(c.handle.async_close(boost::asio::use_future));
+            }
         if (!tick_until([&] { return on_.other_end.open_transactions() == 0; }, on_.settings.slow))
             on_.faults += "truth: a transaction stays open at the peer\n";
         for (auto const& s : sessions_)

@@ -24,6 +24,7 @@ struct peer_settings {
     milliseconds timeout{};  ///< of calls that do not give up
     bool refuses_reopened_subscriptions = false;  ///< see docs/guides/artemis.md
     bool needs_subscribers_at_commit = false;     ///< see docs/guides/transactions.md
+    bool keeps_locks_if_end_is_given_up = false;  ///< the same
 };
 
 /// A simulated or real broker, and the line to it. Connections are numbered as they connect.
@@ -44,6 +45,7 @@ protected:
 struct connection_use {
     client::connection handle{};
     bool is_closed = false;
+    bool has_given_up_end = false;
     bool is_disturbed = false;  ///< the peer has ended transactions
 };
 

@@ -195,7 +195,10 @@ private:
         case stop_receiver:
         case close_receiver: return end_receiver(s);
         case close_sender: return end_sender(s);
-        case end_session: links_.is_ended = true; return links_.handle.async_end(start(s, {}));
+        case end_session:
+            links_.is_ended = true;
+            return links_.handle.async_end(start<>(
+                s, {}, [this](error_code code) { links_.on->has_given_up_end |= code.failed(); }));
         case close_connection:
             links_.on->is_closed = true;
             return links_.on->handle.async_close(start(s, {}));

@@ -148,12 +148,19 @@ void connection_order::review_commit(transaction_posts const& of)
         for (auto const& session : owner_.sessions())
             for (auto const& link : session->links())
                 if (auto* const receiver = link->abandoned() ? link->as_receiver() : nullptr;
-                    receiver && receiver->unsettled().awaits_discharge())
+                    receiver && receiver->unsettled().has_settled_in(of))
                     receiver->end().publish_stage();
+}
+
+void connection_order::on_committing(receiver_core& ending)
+{
     for (auto const& [number, held] : holds_)
-        if (auto const waiting = held.waiting.lock();
-            waiting && of.waits() && is_listed(held.transactions, &of))
-            waiting->end().on_commit_held();
+        for (auto const& weak : held.transactions) {
+            auto const in = weak.lock();
+            auto const waiting = held.waiting.lock();
+            if (in && waiting && in->waits() && ending.unsettled().has_settled_in(*in))
+                waiting->end().on_commit_held();
+        }
 }
 
 /// The sends continue in a task of their own, after the attach for which they have waited.

@@ -95,7 +95,9 @@ void link_core::submit_close(reply_ptr<> r, bool unsubscribes, std::function<voi
 void link_core::start_close(amqp_error why, reply_ptr<> r)
 {
     submit_close(std::move(r), true, [this, why = std::move(why)](call<> c) {
-        if (closing_.add(std::move(c), timeout_, core().now()))
+        // After a hidden reattach it closes like an open link, whose name is then free.
+        if (closing_.add(std::move(c), timeout_, core().now())
+            && !(reattaches_unseen_ && why.empty()))
             end_for(why.empty() ? end_cause::close : end_cause::close_with_error, nullptr, why);
     });
 }
@@ -286,8 +288,12 @@ void link_core::handle(engine::event const& e)
     mark_active();
     switch (e.kind) {
     case engine::event_kind::link_attached:
-        if (late_detach_ != end_plan::frame::none)
+        if (has_late_detach()) {
             std::ignore = e.link->detach(late_detach_ == end_plan::frame::closing);
+            late_detach_ = end_plan::frame::none;
+            core().order().on_end_queued();
+            end_->publish_stage();
+        }
         if (ended())
             return;
         set_shared(remote_attach_, without_unsettled(e.link->remote_attach()));
@@ -305,6 +311,8 @@ void link_core::handle(engine::event const& e)
         tell_dependent();
         if (auto c = attaching_.pop())
             complete(std::move(*c), nullptr);
+        if (std::exchange(reattaches_unseen_, false) && !closing_.empty())
+            end_for(end_cause::close);
         return;
     case engine::event_kind::link_detached: return on_detach(e.code);
     default: return on_event(e);
@@ -490,8 +498,8 @@ bool link_core::recover_from_detach(std::error_code code)
 {
     using kind = recovery_action::kind;
     auto const renewing = recovery_.state() == recovery_state::renewing;
-    if (!may_come_back() || closing() || is_stopping() || (renewing ? closes() : abandoned())
-        || session_->ended()
+    if (!may_come_back() || closing() || is_stopping() || (reattaches_unseen_ && !closing_.empty())
+        || (renewing ? closes() : abandoned()) || session_->ended()
         || (session_->engine() && session_->engine()->state() != engine::session_state::mapped))
         return false;
     auto why = make_failure(code ? code : make_error_code(error::link_detached_by_peer),
@@ -518,6 +526,8 @@ bool link_core::recover_from_detach(std::error_code code)
                                       : " detached to return its messages"));
     if (action.what == kind::attach || action.what == kind::retry)
         tell_detached({.why = why, .comes_back = true});
+    reattaches_unseen_ = renewing && action.what == kind::attach && kind_.side == role::sender
+                         && hides_detach_for_abort(core().remote());
     carry_out(action, why);
     return action.what != kind::none;
 }
@@ -665,8 +675,9 @@ void link_core::lose(loss what)
     held_back_ = nullptr;
     if (ended())
         return on_ended(failure());
-    if (closing() || is_stopping())
+    if (closing() || is_stopping() || (reattaches_unseen_ && !closing_.empty()))
         return on_ended(closed_locally());
+    reattaches_unseen_ = reattaches_unseen_ && what == loss::link;
     if (!may_come_back()) {
         assert(what == loss::connection);
         auto const cause = core().why_closed({});

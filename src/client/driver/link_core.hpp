@@ -122,6 +122,8 @@ public:
     void end_for(end_cause cause, failure_ptr why = nullptr, amqp_error error = {});
     /// See end_plan::awaits_stop.
     bool is_stopping() const noexcept { return end_ && end_->is_stopping(); }
+    /// See end_plan::detach_awaits_attach.
+    bool has_late_detach() const noexcept { return late_detach_ != end_plan::frame::none; }
     /// True on a reattach, which may carry the unsettled map.
     bool comes_back() const noexcept { return recovery_.attaches() > 0; }
     /// @pre it is a receiver
@@ -272,7 +274,8 @@ private:
     bool const attach_first_;
     bool const for_management_;
     bool close_is_confirmed_ = false;
-    end_plan::frame late_detach_ = end_plan::frame::none;  // see end_plan::detach_awaits_attach
+    end_plan::frame late_detach_ = end_plan::frame::none;
+    bool reattaches_unseen_ = false;  // see hides_detach_for_abort()
     std::uint64_t attach_number_ = 0;
     std::weak_ptr<link_core> dependent_;
     link_recovery recovery_{core().reconnect(), core().profile(), timeout_};

@@ -145,6 +145,8 @@ void receiver_end::after(end_plan const& plan)
     using frame = end_plan::frame;
     if (!link_.engine())
         return link_.ended() ? leave() : void();
+    if (plan.detach_awaits_attach)  // A successor must not pass that detach.
+        on_attached();
     if (plan.awaits_stop)
         on(stop_event::stop);
     else if (plan.detach == frame::closing || plan.detach == frame::non_closing
@@ -209,9 +211,12 @@ void receiver_end::publish_stage()
         stage = order_stage::committing;
     else if (stop_.state() == stop_state::silent)
         stage = order_stage::silent;
-    else if (stop_.state() == stop_state::stopped && (link_.closing() || link_.ended()))
+    else if (stop_.state() == stop_state::stopped && (link_.closing() || link_.ended())
+             && !link_.has_late_detach())
         stage = order_stage::detaching;
     link_.core().container().order().set_stage(id(), stage);
+    if (stage == order_stage::committing)
+        link_.core().order().on_committing(link_);
     if (stage == order_stage::open && ends_after_discharge())  // It was requested meanwhile.
         announce();
 }

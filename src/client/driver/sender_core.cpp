@@ -478,8 +478,11 @@ void sender_core::admit(send& s)
         --carried_credit_;
         s.call.only_with_credit = false;
     }
-    if (auto why = why_refused(s.call))
+    if (auto why = why_refused(s.call)) {
+        if (s.call.controls())
+            s.call.controls()->lose();
         return finish(s, std::move(why));
+    }
     if (auto* const extras = s.call.extras.get()) {
         if (!extras->cancel.bind(*this, s.id)) {
             auto const why = make_error_code(error::operation_aborted);
@@ -914,7 +917,7 @@ void sender_core::publish() noexcept
     serve_room_waiters();
     if (!engine())
         return;
-    credit_.store(engine()->free_credit(), std::memory_order_relaxed);
+    credit_.store(std::max(engine()->free_credit(), carried_credit_), std::memory_order_relaxed);
     // The engine has no event for this.
     if (engine()->unbegun() > engine()->credit() + sends_.without_credit()) [[unlikely]]
         on_credit_taken_back();

@@ -41,6 +41,7 @@ public:
     void on_detached(link_core const& link);
     /// The control link or its session ends, while the connection stays.
     void lose_all(connection_core& on);
+    void lose(connection_core& on, key which);
     /// Rolls back what the end of the session would not. It can write, and so lose the connection.
     void before_end(connection_core& on);
     /// Whether such a rollback still waits for credit or for the socket.
@@ -60,7 +61,6 @@ private:
     void on_opened(std::error_code code, failure_ptr const& why, client::sender const& link);
     void declare(waiting_begin call, client::sender const& link);
     void on_id_reused(connection_core& on, bytes const& id);
-    void lose(connection_core& on, key which);
     bool conflicts_with(transaction_posts const& next);
 
     std::mutex mutex_;     // guards all members

@@ -31,6 +31,8 @@ public:
     /// The pending message has timed out, or was cancelled. Runs on the strand.
     /// @returns whether to withdraw it. Otherwise it stays pending until the peer answers.
     bool give_up(std::error_code why, bool is_written);
+    /// The control link takes no more messages, so the peer will end it. Runs on the strand.
+    void lose() const { controller().lose(link_.core_->core(), key_); }
 
 private:
     transaction_controller& controller() const { return *link_.core_->session()->transactions(); }

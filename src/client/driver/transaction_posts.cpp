@@ -64,7 +64,8 @@ failure_ptr transaction_posts::end(std::error_code code, failure_ptr const& why,
 void transaction_posts::when_discharge_requested(std::function<void()> then)
 {
     if (std::lock_guard const lock{mutex_}; !is_requested_)
-        when_requested_.push_back(std::move(then));
+        return when_requested_.push_back(std::move(then));
+    then();
 }
 
 void transaction_posts::on_discharge_requested() noexcept

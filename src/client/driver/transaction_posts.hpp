@@ -70,8 +70,8 @@ public:
     void set_irrevocable() noexcept { is_irrevocable_ = true; }
     bool is_irrevocable() const noexcept { return is_irrevocable_; }
 
-    /// Calls `then` on the thread that asks for the commit or rollback, unless one has asked
-    /// already.
+    /// Calls `then` on the thread that asks for the commit or rollback, or at once if one has
+    /// asked already.
     void when_discharge_requested(std::function<void()> then);
     void on_discharge_requested() noexcept;
     bool is_discharge_requested() const noexcept { return is_requested_; }

@@ -3,6 +3,7 @@
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "client/state/subscription_rules.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/writer.hpp>
@@ -84,10 +85,17 @@ outcome_kind outcome_in_transaction(delivery_core const& d)
     return engine::kind_of(transactional_state_of(d).outcome);
 }
 
-/// False from the moment that either side's detach or end is written.
-bool can_write_outcomes(engine::link const& l) noexcept
+/// Once this side's detach or end is written, no outcome reaches the peer. That matters only for an
+/// accept whose message comes back.
+bool misses_commit(delivery_core const& d, receiver_core& of)
 {
-    return !l.over() && l.attached() && l.session().state() == engine::session_state::mapped;
+    if (!d.incoming || d.incoming->link().over())
+        return true;
+    auto const& link = d.incoming->link();
+    return (!link.attached() || link.session().state() != engine::session_state::mapped)
+           && outcome_in_transaction(d) == outcome_kind::accepted
+           && redelivers_after_end(of.end().asked().source, of.remote().source,
+                                   !of.session()->closing());
 }
 
 }  // namespace
@@ -292,8 +300,7 @@ void unsettled_deliveries::leave(delivery_ref const& d)
         d->outcome == outcome_kind::released || d->outcome == outcome_kind::modified;
     if (!returned || incoming)  // One that is given back during an outage is replayed.
         link_.source().on_settled(d->position);
-    if (d->transaction
-        && (!incoming || !can_write_outcomes(incoming->link())))  // The commit would omit it.
+    if (d->transaction && misses_commit(*d, link_))
         d->transaction->doom(
             make_failure(error::stale_delivery,
                          link_.refers_to() + " was lost or closed before a delivery was settled"));
@@ -461,6 +468,11 @@ bool unsettled_deliveries::awaits_discharge() const noexcept
 bool unsettled_deliveries::awaits_held_commit() const noexcept
 {
     return std::ranges::any_of(transactions_, &transaction_posts::waits);
+}
+
+bool unsettled_deliveries::has_settled_in(transaction_posts const& which) const noexcept
+{
+    return std::ranges::any_of(transactions_, [&](auto const& t) { return t.get() == &which; });
 }
 
 /// A deferred outcome cannot wait for the discharge any longer. Each returns the message, as a

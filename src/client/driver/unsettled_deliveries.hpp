@@ -49,6 +49,7 @@ public:
     bool awaits_discharge() const noexcept;
     /// The commit of one of them waits for its sends.
     bool awaits_held_commit() const noexcept;
+    bool has_settled_in(transaction_posts const& which) const noexcept;
     /// How many outcomes wait for the discharge of their transaction, or for its result.
     std::size_t deferred() const noexcept { return deferred_.size(); }
     /// The discharge of `of` follows.

@@ -8,9 +8,9 @@
 
 namespace sluice::client::detail {
 
-/// Without I/O or a clock. Promises that the wait takes at most half the time of the open, and of
-/// each send behind it. If only the order of messages is at stake, a send waits at most
-/// `send_wait_max`. No send shortens a wait that protects a subscription's backlog.
+/// Without I/O or a clock. Promises that the wait takes at most half the time of the open. A wait
+/// for a source also takes at most `send_wait_max` of each send behind it, or half of that send's
+/// time. No send shortens a wait that keeps a link from being stolen.
 class open_patience {
 public:
     /// The end of a receiver takes two round trips, which this allows between continents.
@@ -20,29 +20,22 @@ public:
                  bool is_exclusive) noexcept
     {
         for_open_ = std::min(for_open_, now + timeout / 2);
-        reason_ = reason;
-        is_exclusive_ = is_exclusive;
+        yields_to_sends_ = reason == wait_reason::source && !is_exclusive;
     }
     /// @param deadline max() if the send has none
     void on_send_held(clock_time now, clock_time deadline) noexcept
     {
-        for_deadlines_ = std::min(for_deadlines_, now + (deadline - now) / 2);
-        for_sends_ = std::min(for_sends_, now + send_wait_max);
+        for_sends_ = std::min({for_sends_, now + (deadline - now) / 2, now + send_wait_max});
     }
     clock_time due() const noexcept
     {
-        if (is_exclusive_)
-            return for_open_;
-        return std::min(
-            {for_open_, for_deadlines_, reason_ == wait_reason::source ? for_sends_ : for_open_});
+        return yields_to_sends_ ? std::min(for_open_, for_sends_) : for_open_;
     }
 
 private:
     clock_time for_open_ = clock_time::max();
-    clock_time for_deadlines_ = clock_time::max();
     clock_time for_sends_ = clock_time::max();
-    wait_reason reason_ = wait_reason::none;
-    bool is_exclusive_ = false;
+    bool yields_to_sends_ = false;
 };
 
 }  // namespace sluice::client::detail

@@ -79,6 +79,13 @@ bool is_plain_subscription(terminus const& asked, terminus const& granted)
            && !asks_to_be_kept(asked);
 }
 
+bool redelivers_after_end(terminus const& asked, terminus const& granted, bool unsubscribes)
+{
+    if (has_capability(asked, "topic") || has_capability(granted, "topic"))
+        return has_capability(asked, "shared") || (asks_to_be_kept(asked) && !unsubscribes);
+    return asked.distribution_mode != "copy" && !asked.dynamic;
+}
+
 bool may_have_routing_keys(receiver_options const& asked)
 {
     return !asked.name.empty() || has_capability(asked.source, "topic")

@@ -29,6 +29,10 @@ bool keeps_messages(receiver_options const& asked, terminus const& granted,
 /// Whether the source is a subscription that ends with this receiver.
 bool is_plain_subscription(terminus const& asked, terminus const& granted);
 
+/// Whether an unsettled message can come again because its receiver has ended.
+/// @param unsubscribes the application has closed the receiver itself
+bool redelivers_after_end(terminus const& asked, terminus const& granted, bool unsubscribes);
+
 /// Whether the source may be an exchange, for which what follows a slash is a routing key. A
 /// receiver of Broker-J that does not ask for a topic waits only if it has a link name.
 bool may_have_routing_keys(receiver_options const& asked);

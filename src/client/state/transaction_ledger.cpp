@@ -32,10 +32,10 @@ transaction_action transaction_ledger::on_declared(key of, bytes id)
     auto& e = entries_.at(of);
     assert(e.pending == control_message::declare);
     e.is_begun = std::ranges::count(std::exchange(e.lost_ids, {}), id) == 0 && e.caller_waits;
-    e.id = std::move(id);
     e.pending = e.is_begun ? control_message::none : control_message::rollback;
     if (!e.is_begun)
         return {.sends = e.pending};
+    e.id = std::move(id);
     return {.reports = report(e, transaction_report::success)};
 }
 
@@ -65,10 +65,8 @@ transaction_action transaction_ledger::answered(entry& e, control_answer answer)
     using enum transaction_report;
     if (e.pending == control_message::declare)
         return {.reports = report(e, failure)};
-    if (!e.is_begun) {
-        e.id.reset();
+    if (!e.is_begun)
         return {.sends = e.caller_waits ? control_message::declare : control_message::none};
-    }
     if (e.pending == control_message::rollback)
         return {.concludes = conclude(e, false), .reports = report(e, success)};
     auto const is_open = answer == control_answer::unsent && e.id;
@@ -111,7 +109,7 @@ std::map<transaction_ledger::key, bytes> transaction_ledger::outlasting_end(
 {
     std::map<key, bytes> found;
     for (auto const& [number, e] : entries_)
-        if (e.id && e.is_begun && peer.keeps_transactions_after_end)
+        if (e.id && peer.keeps_transactions_after_end)
             found.emplace(number, *e.id);
     return found;
 }

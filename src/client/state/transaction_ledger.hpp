@@ -81,7 +81,7 @@ private:
         bool caller_waits = true;
         bool is_begun = false;  // a caller has had it
         bool is_concluded = false;
-        std::optional<bytes> id{};
+        std::optional<bytes> id{};      // once it is begun, until it is lost
         std::vector<bytes> lost_ids{};  // since its declare was sent
     };
 
