@@ -216,6 +216,11 @@ class Generated(LogTest):
         self.check(lambda name, chance: [part for line in log_lines(name, Run(chance).frames, False) for part in textwrap.wrap(line, 45)],
                    2, 'one whole frame on each line')
 
+    def test_a_line_of_the_application_does_not_make_a_trace_unreadable(self):
+        lines = log_lines('sluice', Run(random.Random(1)).frames)
+        for text in 'order #1', 'job #3', 'state=running':
+            self.assertEqual(self.read([*lines[:12], text, *lines[12:]]).status, 0, text)
+
     def test_an_export_shows_its_error_or_is_not_clean(self):
         for name in FORMATS:
             frames = [f for f in Run(random.Random(1)).frames if not f.body or f.body.name != 'end']

@@ -48,11 +48,12 @@ bool mentions_error(frame_line const& line)
            && !std::string_view{"error=n"}.starts_with(line.fields.substr(at, 7));
 }
 
-/// Whether it is the " #2" of a wrapped line of Sluice, after at most a word or a payload's size.
-bool is_end_of_numbered_line(std::string_view text)
+/// The number, if it may be the " #2" of a wrapped line of Sluice: after at most a word or a
+/// payload's size.
+std::string wrapped_number(std::string_view text)
 {
-    return !take_connection_number(text).empty()
-           && (text.find(' ') == std::string_view::npos || text.ends_with(" octets)"));
+    std::string number{take_connection_number(text)};
+    return text.find(' ') == std::string_view::npos || text.ends_with(" octets)") ? number : "";
 }
 
 std::string_view read_chunk(capture_input& input, std::string& buffer)
@@ -157,9 +158,13 @@ void log_audit::on_other_line(std::string_view text, bool looks_like_frame)
         last_omission_ = last_gap_ = line_;
         return;
     }
-    if (first_bare_cut_ == 0 && previous != nullptr && previous->bare_performative
-        && (starts_with_field(*previous, text) || is_end_of_numbered_line(text)))
-        first_bare_cut_ = last_frame_line_;
+    if (previous != nullptr && previous->bare_performative) {
+        auto const number = wrapped_number(text);
+        if ((starts_with_field(*previous, text)
+             || (!number.empty() && connections_.contains({previous, number})))
+            && bare_cuts_++ == 0)
+            first_bare_cut_ = last_frame_line_;
+    }
     auto const quoted = find_frame(text.substr(0, prefix_bytes_max));  // as in a CSV file
     if (looks_like_frame || has_piece_of_frame(text)) {
         unreadable_.add(line_);
@@ -269,8 +274,8 @@ void log_audit::on_frame(connection_ptr const& c, frame_line const& line)
         if (mentions_error(line))
             unreadable_errors_.add(line_);
         c->lacks_lines = true;
-        if (first_bare_cut_ == 0 && line.format->bare_performative
-            && line.kind != line_kind::unreadable)
+        if (line.format->bare_performative && line.kind != line_kind::unreadable
+            && bare_cuts_++ == 0)
             first_bare_cut_ = line_;
         return;
     }
@@ -371,10 +376,6 @@ void log_audit::check_oldest()
             && !c.use()->mixed)
             side_assumed_.add(line);
         has_client_ |= c.side() == log_side::client;
-        if (may_be_cut && oldest.frame->encoding.size() != frame_header_size) {
-            --frames_read_;
-            ++frames_unread_;
-        }
         if (c.check(*oldest.frame, position, clock_, report_))
             jumps_.add(line);
     }
@@ -387,7 +388,9 @@ void log_audit::add_failures()
 {
     // A single one may be where the log was cut off.
     auto const is_lost = [](frame_count n) { return n.unreadable > 1 && n.unreadable > n.read; };
-    if (unreadable_.count + frames_unread_ > frames_read_)
+    // Only some of the cut lines of a bare format show it.
+    if (unreadable_.count + frames_unread_ > frames_read_
+        || (bare_cuts_ > 1 && 4 * bare_cuts_ > frames_read_))
         report_.failure(fmt::format("most frames could not be read. {}", plain_text_advice));
     else if (unreadable_errors_.count != 0)
         report_.failure(fmt::format("{}: an error could not be read. {}", unreadable_errors_.text(),

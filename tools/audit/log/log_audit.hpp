@@ -111,6 +111,7 @@ private:
     std::uint64_t last_gap_ = 0;        // an omission, or a piece of a frame
     std::uint64_t last_time_gap_ = 0;   // the last of those before `last_time_`
     std::uint64_t first_bare_cut_ = 0;  // the line, in a format that does not mark a frame's end
+    std::uint64_t bare_cuts_ = 0;
     audit::time_point last_time_{};
     std::set<log_format const*> formats_;
     std::map<log_format const*, std::uint64_t> mixed_since_;  // the line, if names are lacking
