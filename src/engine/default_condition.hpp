@@ -11,7 +11,7 @@ inline bool lacks_condition(amqp_error const& why) noexcept
     return why.empty() && !(why.description.empty() && why.info.empty());
 }
 
-/// For a rejection or refusal, which the peer takes as a failure with or without an error.
+/// For a rejection, which the peer takes as a failure with or without an error.
 inline void supply_condition(amqp_error& why)
 {
     if (lacks_condition(why))

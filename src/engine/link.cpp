@@ -1,6 +1,5 @@
 // What both ends of a link do when they attach and detach.
 #include "detail/workaround_switches.hpp"
-#include "engine/default_condition.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/engine/connection.hpp>
@@ -109,7 +108,6 @@ std::error_code link::refuse(amqp_error why)
     if (failed)
         return failed;
     refused_ = true;
-    supply_condition(why);
     return detach(true, std::move(why));
 }
 

@@ -91,13 +91,14 @@ TEST_F(Reasons, ARejectionInATransactionKeepsItsDescription)
     rig.peer.shut();
 }
 
-TEST_F(Reasons, ARefusalWithoutAConditionKeepsItsDescription)
+TEST_F(Reasons, ARefusalWithoutAConditionLogsItsDescription)
 {
     auto const refuse = [](auto const& request) { request.refuse({.description = "not today"}); };
     for (auto const& handlers : std::vector<client::server_handlers>{
              {.on_connection = refuse}, {.on_session = refuse}, {.on_link = refuse}})
         EXPECT_THAT(get(in_background([&] { connect(handlers).begin().open_sender("q"); })).what,
-                    HasSubstr("amqp:internal-error: not today"));
+                    testing::Not(HasSubstr("amqp:internal-error")));
+    EXPECT_THAT(log.wait_for("refuse()"), HasSubstr("does not send its reason \"not today\""));
 }
 
 TEST_F(Reasons, ACloseWithoutAConditionStaysGracefulAndLogsItsDescription)

@@ -100,16 +100,6 @@ TEST(Link, ThatIsRefusedByAnAttachOfItsOwnRoleLearnsTheReason)
     }
 }
 
-TEST(Link, ThatIsRefusedWithOnlyADescriptionGetsACondition)
-{
-    engine_peer peer{{.listener = true}};
-    peer.open_session();
-    auto const source = some_source();
-    peer.send(attach{.name = "out", .role = role::receiver, .source = {source}});
-    EXPECT_FALSE(peer.link->refuse({.description = "not today"}));
-    EXPECT_EQ(peer.wire(), "attach(out h0 sender) detach(h0 closed amqp:internal-error)");
-}
-
 TEST(Link, ThatItsOwnerRefusesAttachesWithANullTerminusAndDetachesAtOnce)
 {
     engine_peer peer{{.listener = true}};

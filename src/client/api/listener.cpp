@@ -6,7 +6,6 @@
 #include "client/driver/user_values.hpp"
 #include "client/server/accepted_connection.hpp"
 #include "client/server/listener_core.hpp"
-#include "engine/default_condition.hpp"
 
 #include <sluice/client/container.hpp>
 
@@ -91,7 +90,7 @@ connection connection_request::accept() const
 void connection_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
-    engine::supply_condition(why);
+    detail::warn_if_unsent(why, state_->connection->container(), "refuse()");
     if (answer_attempt const first{*state_}; first)
         state_->on_strand([why = std::move(why)](accepted_connection& on) { on.refuse(why); });
 }
@@ -120,7 +119,7 @@ session session_request::accept(session_options options) const
 void session_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
-    engine::supply_condition(why);
+    detail::warn_if_unsent(why, state_->connection->container(), "refuse()");
     if (answer_attempt const first{*state_}; first)
         state_->on_strand([state = state_, why = std::move(why)](accepted_connection& on) {
             on.requests().refuse(as_asked<session_asked>(state), why);
@@ -237,7 +236,7 @@ receiver link_request::accept_receiver(receiver_options options) const
 void link_request::refuse(amqp_error why) const
 {
     detail::require_none(detail::fault_in(why));
-    engine::supply_condition(why);
+    detail::warn_if_unsent(why, state_->connection->container(), "refuse()");
     if (answer_attempt const first{*state_}; first)
         state_->on_strand([state = state_, why = std::move(why)](accepted_connection& on) {
             on.requests().refuse(as_asked<link_asked>(state), why);

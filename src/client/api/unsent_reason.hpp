@@ -1,4 +1,4 @@
-// The warning for a close, end or stop whose error has no condition.
+// The warning for a close, end, stop or refusal whose error has no condition.
 #pragma once
 
 #include "client/driver/container_core.hpp"
@@ -8,8 +8,8 @@
 
 namespace sluice::client::detail {
 
-/// Such a close is graceful. Supplying a condition would abandon its pending sends and fail the
-/// peer's endpoint, so the reason goes to the log instead.
+/// Supplying a condition would abandon a close's pending sends, and change how the peer recovers.
+/// So the reason goes to the log instead.
 inline void warn_if_unsent(amqp_error const& why, container_core const& container, char const* call)
 {
     constexpr std::size_t description_max = 1'200;
