@@ -188,8 +188,11 @@ TEST_F(ArtemisOverlap, ATrySendHasCreditRightAfterAnAbortedStream)
         std::this_thread::sleep_for(200ms);
     }
     std::this_thread::sleep_for(10ms);
-    EXPECT_TRUE(to.try_send("next").accepted());
-    EXPECT_THAT(take_all(), ElementsAre("first", "next"));
+    auto const credit = to.credit();
+    auto next = to.async_send("next", boost::asio::use_future);
+    EXPECT_TRUE(to.try_send("last").accepted());
+    EXPECT_GT(credit, 0U);
+    EXPECT_THAT(take_all(), ElementsAre("first", "next", "last"));
 }
 
 TEST_F(ArtemisOverlap, ACloseRightAfterAnAbortedStreamFreesTheName)

@@ -55,7 +55,8 @@ private:
                                         .tick = 5ms,
                                         .slow = 700ms,
                                         .timeout = 4s};
-        settings.keeps_locks_if_end_is_given_up = !manners_for(seed_).rolls_back_with_link;
+        settings.keeps_locks_if_end_is_given_up =
+            !manners_for(seed_).rolls_back_with_link || manners_for(seed_).rolls_back_only_accepted;
         settings.connection.max_frame_size = 512;
         settings.connection.connector = network_->connector();
         runner_.emplace(static_cast<peer&>(*this), std::move(settings));
@@ -146,6 +147,11 @@ TEST(OverlappingCalls, ATransactionThatIsDeclaredAgainIsAlive)
 TEST(OverlappingCalls, ACommitThatAnEndingSessionRefusesStopsItsSends)
 {
     EXPECT_TRUE(keeps_promises(766740137));
+}
+
+TEST(OverlappingCalls, AStopEndsWhenOnlyDeferredOutcomesAreLeft)
+{
+    EXPECT_TRUE(keeps_promises(802666598));
 }
 
 }  // namespace

@@ -98,6 +98,7 @@ void simulated_broker::disconnect(client& c)
 {
     while (!c.transactions.empty()) end_transaction(c, c.transactions.begin()->first, false);
     while (!c.links.empty()) on_detach(c, *c.links.back().link);
+    for (auto const& [from, number] : std::exchange(c.locked, {})) from->ready.insert(number);
     c.engine.reset();
     c.stream.reset();
 }
@@ -411,6 +412,8 @@ void simulated_broker::end_transaction(client& c, std::string id, bool commit)
     c.transactions.erase(id);
     if (commit || !manners_.rolls_back_only_accepted || work.is_expired || work.is_orphaned)
         for (auto const& [from, number] : work.returned) from->ready.insert(number);
+    else
+        c.locked.insert(c.locked.end(), work.returned.begin(), work.returned.end());
     if (!commit) {
         for (auto const& [from, number] : work.retired) from->ready.insert(number);
         return;

@@ -96,6 +96,7 @@ private:
         bytes output;
         std::vector<attachment> links;
         std::map<std::string, transaction> transactions;
+        std::vector<std::pair<queue*, std::size_t>> locked;  // until the connection ends
         engine::time_point stalled_until{};
     };
 

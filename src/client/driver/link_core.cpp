@@ -288,12 +288,8 @@ void link_core::handle(engine::event const& e)
     mark_active();
     switch (e.kind) {
     case engine::event_kind::link_attached:
-        if (has_late_detach()) {
+        if (has_late_detach())
             std::ignore = e.link->detach(late_detach_ == end_plan::frame::closing);
-            late_detach_ = end_plan::frame::none;
-            core().order().on_end_queued();
-            end_->publish_stage();
-        }
         if (ended())
             return;
         set_shared(remote_attach_, without_unsettled(e.link->remote_attach()));

@@ -145,7 +145,7 @@ void receiver_end::after(end_plan const& plan)
     using frame = end_plan::frame;
     if (!link_.engine())
         return link_.ended() ? leave() : void();
-    if (plan.detach_awaits_attach)  // A successor must not pass that detach.
+    if (plan.detach_awaits_attach)  // A successor has to wait for the answer to it.
         on_attached();
     if (plan.awaits_stop)
         on(stop_event::stop);

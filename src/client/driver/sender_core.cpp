@@ -465,7 +465,8 @@ void sender_core::queue(send_call&& call)
         return report(call, make_error_code(error::out_of_resources), nullptr, {});
     }
     auto const plain = !added->call.extras && !added->call.only_with_credit
-                       && phase() == detail::phase::open && engine() && !closes() && !is_paused();
+                       && phase() == detail::phase::open && engine() && !closes() && !is_paused()
+                       && carried_credit_ == 0;
     if (plain) [[likely]]
         hand_over(*added);
     else
@@ -474,7 +475,7 @@ void sender_core::queue(send_call&& call)
 
 void sender_core::admit(send& s)
 {
-    if (s.call.only_with_credit && carried_credit_ > 0 && !session()->away()) {
+    if (carried_credit_ > 0 && !session()->away()) {
         --carried_credit_;
         s.call.only_with_credit = false;
     }

@@ -95,7 +95,7 @@ bool misses_commit(delivery_core const& d, receiver_core& of)
     return (!link.attached() || link.session().state() != engine::session_state::mapped)
            && outcome_in_transaction(d) == outcome_kind::accepted
            && redelivers_after_end(of.end().asked().source, of.remote().source,
-                                   !of.session()->closing());
+                                   !of.session()->closing() && !of.abandoned());
 }
 
 }  // namespace
@@ -149,7 +149,7 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
         complete_settle(d, stale_failure());
     count_.store(ledger_.size(), std::memory_order_relaxed);
     link_.reads().serve(d);
-    if (ledger_.empty() && link_.abandoned() && !link_.ended()) {
+    if (ledger_.size() <= deferred_.size() && link_.abandoned() && !link_.ended()) {
         link_.end().announce();  // An open in the same turn comes before the flush.
         link_.core().schedule_flush(link_.shared_from_this());
     }

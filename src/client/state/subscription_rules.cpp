@@ -82,7 +82,8 @@ bool is_plain_subscription(terminus const& asked, terminus const& granted)
 bool redelivers_after_end(terminus const& asked, terminus const& granted, bool unsubscribes)
 {
     if (has_capability(asked, "topic") || has_capability(granted, "topic"))
-        return has_capability(asked, "shared") || (asks_to_be_kept(asked) && !unsubscribes);
+        return has_capability(asked, "shared") || asked.address.find("::") != std::string::npos
+               || (asks_to_be_kept(asked) && !unsubscribes);
     return asked.distribution_mode != "copy" && !asked.dynamic;
 }
 
