@@ -200,7 +200,7 @@ void receiver_core::on_attached()
         && (!asked.capabilities.empty() || !asked.filter.empty() || asks_to_be_kept(asked)))
         warn_of_grant(source_warning(asked, remote(), core().remote()));
     stand_in_ = {};
-    if (core().profile().fails_on_end_with_detach && comes_back() && closes())
+    if (core().profile().fails_on_end_with_detach && closes())
         return end_for(end_cause::session_end);  // The end has waited for this attach.
     auto const& a = engine()->remote_attach();
     auto const resumed =

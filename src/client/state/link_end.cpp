@@ -116,9 +116,9 @@ end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& pe
 bool delays_session_end(end_facts const& link, peer_profile const& peer) noexcept
 {
     auto const is_closing = link.phase == phase::closing;
-    auto const is_reattaching = link.phase == phase::recovering && link.awaits_attach;
     return link.is_stopping || (peer.drops_frames_at_end && is_closing)
-           || (peer.fails_on_end_with_detach && link.is_receiver && (is_closing || is_reattaching));
+           || (peer.fails_on_end_with_detach && link.is_receiver
+               && (is_closing || link.awaits_attach));
 }
 
 bool can_delay_session_end(peer_profile const& peer) noexcept
