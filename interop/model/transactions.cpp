@@ -210,6 +210,19 @@ TEST_F(ArtemisOverlap, ACloseRightAfterAnAbortedStreamFreesTheName)
     EXPECT_NO_THROW(session.open_sender(queue, named));
 }
 
+TEST_F(ArtemisOverlap, AnEndRightAfterAnOpenIsAnswered)
+{
+    auto const connection = container.connect(url_at(line.port()), {.timeout = 20s});
+    for (int round = 0; round < 10; ++round) {
+        auto const ending = connection.begin();
+        if (round % 2 == 0)
+            ending.async_begin_transaction([](auto&&...) {});
+        else
+            ending.async_open_receiver(queue, [](auto&&...) {});
+        ASSERT_NO_THROW(ending.end());
+    }
+}
+
 /// Exchanges the handles 1 and 2 in the client's detach frames. When the client closes the one
 /// link, the broker therefore closes the other.
 relay::step swap_detached_handles(relay::origin from, std::span<std::byte const> chunk)

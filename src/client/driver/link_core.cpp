@@ -309,6 +309,8 @@ void link_core::handle(engine::event const& e)
             complete(std::move(*c), nullptr);
         if (std::exchange(reattaches_unseen_, false) && !closing_.empty())
             end_for(end_cause::close);
+        if (closes())  // See delays_session_end().
+            session_->resume_close();
         return;
     case engine::event_kind::link_detached: return on_detach(e.code);
     default: return on_event(e);

@@ -116,9 +116,11 @@ end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& pe
 bool delays_session_end(end_facts const& link, peer_profile const& peer) noexcept
 {
     auto const is_closing = link.phase == phase::closing;
+    auto const awaits_answer = link.is_receiver
+                                   ? is_closing || link.awaits_attach
+                                   : link.awaits_attach && link.phase == phase::opening;
     return link.is_stopping || (peer.drops_frames_at_end && is_closing)
-           || (peer.fails_on_end_with_detach && link.is_receiver
-               && (is_closing || link.awaits_attach));
+           || (peer.fails_on_end_with_detach && awaits_answer);
 }
 
 bool can_delay_session_end(peer_profile const& peer) noexcept
