@@ -154,5 +154,10 @@ TEST(OverlappingCalls, AStopEndsWhenOnlyDeferredOutcomesAreLeft)
     EXPECT_TRUE(keeps_promises(802666598));
 }
 
+TEST(OverlappingCalls, ADeclareThatPassesTheDetachOfAnotherControlLinkGetsNoStraySend)
+{
+    EXPECT_TRUE(keeps_promises(349080703));
+}
+
 }  // namespace
 }  // namespace sluice::prop::client_simulation_test::overlapping

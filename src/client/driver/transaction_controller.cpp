@@ -98,8 +98,17 @@ void transaction_controller::declare(waiting_begin call, client::sender const& l
 
 transaction_action transaction_controller::on_declared(connection_core& on, key of, bytes const& id)
 {
-    for (auto const& session : on.sessions()) session->transactions()->on_id_reused(on, id);
+    // An unanswered rollback of another session may have met a closed control link.
+    auto may_be_lost = false;
+    for (auto const& session : on.sessions()) {
+        auto& other = *session->transactions();
+        other.on_id_reused(on, id);
+        auto const previous = &other == this ? nullptr : other.find(id);
+        may_be_lost |= previous && previous->closed() == error::transaction_rolled_back;
+    }
     std::unique_lock lock{mutex_};
+    if (may_be_lost)
+        ledger_.on_id_lost(id);
     auto const action = ledger_.on_declared(of, id);
     // The answer may have crossed the end of the session.
     auto const is_late = is_link_lost_ || (link_ && link_.core_->session()->closing());
