@@ -1,4 +1,4 @@
-// Decides the fate of a session's transactions, and what their callers are told. [4.3]
+// Decides the fate of a session's transactions, and the result of each call. [4.3]
 #pragma once
 
 #include "client/state/peer_profile.hpp"
