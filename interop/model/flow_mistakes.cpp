@@ -203,27 +203,24 @@ TEST_F(AnyBrokerFlow, NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable)
     EXPECT_EQ(real_rabbitmq::accept_text(from), "small");
 }
 
-TEST_F(ProtonJFlow, ALargeMessageCanFollowAnAbortedStreamAtOnce)
+TEST_F(ProtonJFlow, ALargeMessageCanFollowAnAbortedStreamOnANewSender)
 {
     auto const session = connect().begin();
-    auto const to = session.open_sender(queue);
+    auto to = session.open_sender(queue);
     auto const from = session.open_receiver(queue);
-    auto const notices = to.detached();
     for (std::size_t size = 300'000; size < 300'010; ++size) {
         abandon_stream(session, to);
+        to.close();
+        to = session.open_sender(queue);
         to.send(std::string(size, 'y')).or_throw();
         ASSERT_EQ(real_rabbitmq::accept_text(from).size(), size);
     }
-    if (peer.is("artemis"))
-        EXPECT_FALSE(notices.next(100ms));
-    else
-        EXPECT_TRUE(notices.next(60s).value().comes_back);
 }
 
 TEST_F(ProtonJFlow, ATransactionOutlastsAnAbortedStream)
 {
     if (!peer.is("artemis"))
-        GTEST_SKIP() << "only on Artemis is the detach for an abort hidden";
+        GTEST_SKIP() << "on Classic the sender detaches instead of aborting";
     auto const session = connect().begin();
     auto const to = session.open_sender(queue);
     auto const from = session.open_receiver(queue);
@@ -243,7 +240,7 @@ TEST_F(ProtonJFlow, ATransactionOutlastsAnAbortedStream)
 TEST_F(ProtonJFlow, ADynamicTargetOutlastsAnAbortedStream)
 {
     if (!peer.is("artemis"))
-        GTEST_SKIP() << "only on Artemis is the detach for an abort hidden";
+        GTEST_SKIP() << "on Classic the sender detaches instead of aborting";
     auto const session = connect().begin();
     client::sender_options options;
     options.target.dynamic = true;

@@ -42,9 +42,7 @@ TEST(PeerProfile, AgreesWithTheSwitchesOfTheBareEngine)
             auto const p = of_product(product, version);
             auto const needed = engine::workarounds_for(engine::identify_peer(product, version));
             EXPECT_EQ(p.fails_on_mixed_settlement, needed.separates_presettled);
-            // Engine programs for Artemis do not expect to have to replace their sender.
-            EXPECT_EQ(p.mishandles_aborted,
-                      needed.aborts_by_detach || std::string_view{product}.ends_with("artemis"));
+            EXPECT_EQ(p.mishandles_aborted, needed.aborts_by_detach);
             EXPECT_EQ(p.answers_drain_early, needed.repeats_drain);
             EXPECT_EQ(p.overruns_credit, needed.expects_overruns);
             EXPECT_EQ(p.needs_session_flow_to_resume, needed.separates_session_flows);

@@ -4,7 +4,6 @@
 #include "client/driver/blame.hpp"
 #include "client/driver/management_link.hpp"
 #include "client/driver/transaction_controller.hpp"
-#include "client/state/abort_rules.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 
@@ -95,9 +94,7 @@ void link_core::submit_close(reply_ptr<> r, bool unsubscribes, std::function<voi
 void link_core::start_close(amqp_error why, reply_ptr<> r)
 {
     submit_close(std::move(r), true, [this, why = std::move(why)](call<> c) {
-        // After a hidden reattach it closes like an open link, whose name is then free.
-        if (closing_.add(std::move(c), timeout_, core().now())
-            && !(reattaches_unseen_ && why.empty()))
+        if (closing_.add(std::move(c), timeout_, core().now()))
             end_for(why.empty() ? end_cause::close : end_cause::close_with_error, nullptr, why);
     });
 }
@@ -260,10 +257,7 @@ void link_core::tell_attached()
 
 void link_core::tell_detached(detach_notice what)
 {
-    auto const is_for_abort = what.comes_back && kind_.side == role::sender && what.why
-                              && what.why->code == error::delivery_aborted;
-    if (!is_for_abort || !hides_detach_for_abort(core().remote()))
-        detaches_.publish(what);
+    detaches_.publish(what);
     if (auto* const o = core().observed(); o && comes_back())
         o->tell(observed_detach{facts(), std::move(what)});
 }
@@ -307,8 +301,6 @@ void link_core::handle(engine::event const& e)
         tell_dependent();
         if (auto c = attaching_.pop())
             complete(std::move(*c), nullptr);
-        if (std::exchange(reattaches_unseen_, false) && !closing_.empty())
-            end_for(end_cause::close);
         if (closes())  // See delays_session_end().
             session_->resume_close();
         return;
@@ -496,8 +488,8 @@ bool link_core::recover_from_detach(std::error_code code)
 {
     using kind = recovery_action::kind;
     auto const renewing = recovery_.state() == recovery_state::renewing;
-    if (!may_come_back() || closing() || is_stopping() || (reattaches_unseen_ && !closing_.empty())
-        || (renewing ? closes() : abandoned()) || session_->ended()
+    if (!may_come_back() || closing() || is_stopping() || (renewing ? closes() : abandoned())
+        || session_->ended()
         || (session_->engine() && session_->engine()->state() != engine::session_state::mapped))
         return false;
     auto why = make_failure(code ? code : make_error_code(error::link_detached_by_peer),
@@ -524,8 +516,6 @@ bool link_core::recover_from_detach(std::error_code code)
                                       : " detached to return its messages"));
     if (action.what == kind::attach || action.what == kind::retry)
         tell_detached({.why = why, .comes_back = true});
-    reattaches_unseen_ = renewing && action.what == kind::attach && kind_.side == role::sender
-                         && hides_detach_for_abort(core().remote());
     carry_out(action, why);
     return action.what != kind::none;
 }
@@ -673,9 +663,8 @@ void link_core::lose(loss what)
     held_back_ = nullptr;
     if (ended())
         return on_ended(failure());
-    if (closing() || is_stopping() || (reattaches_unseen_ && !closing_.empty()))
+    if (closing() || is_stopping())
         return on_ended(closed_locally());
-    reattaches_unseen_ = reattaches_unseen_ && what == loss::link;
     if (!may_come_back()) {
         assert(what == loss::connection);
         auto const cause = core().why_closed({});

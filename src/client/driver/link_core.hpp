@@ -275,7 +275,6 @@ private:
     bool const for_management_;
     bool close_is_confirmed_ = false;
     end_plan::frame late_detach_ = end_plan::frame::none;
-    bool reattaches_unseen_ = false;  // see hides_detach_for_abort()
     std::uint64_t attach_number_ = 0;
     std::weak_ptr<link_core> dependent_;
     link_recovery recovery_{core().reconnect(), core().profile(), timeout_};

@@ -4,7 +4,6 @@
 #include "client/driver/stream_core.hpp"
 #include "client/driver/transaction_core.hpp"
 #include "client/driver/transaction_posts.hpp"
-#include "client/state/abort_rules.hpp"
 #include "client/state/leading_header.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
@@ -375,8 +374,7 @@ engine::link_options sender_core::to_engine()
         source.outcomes = {"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list",
                            "amqp:modified:list"};
     auto o = engine_options(options_, source);
-    set_sender_switches(o, core().profile(),
-                        may_come_back() && may_detach_for_abort(options_.target, core().remote()));
+    set_sender_switches(o, core().profile(), may_come_back());
     if (tells_unsettled())
         o.unsettled = unsettled_map(o.incomplete_unsettled);
     return o;
@@ -465,8 +463,7 @@ void sender_core::queue(send_call&& call)
         return report(call, make_error_code(error::out_of_resources), nullptr, {});
     }
     auto const plain = !added->call.extras && !added->call.only_with_credit
-                       && phase() == detail::phase::open && engine() && !closes() && !is_paused()
-                       && carried_credit_ == 0;
+                       && phase() == detail::phase::open && engine() && !closes() && !is_paused();
     if (plain) [[likely]]
         hand_over(*added);
     else
@@ -475,10 +472,6 @@ void sender_core::queue(send_call&& call)
 
 void sender_core::admit(send& s)
 {
-    if (carried_credit_ > 0 && !session()->away()) {
-        --carried_credit_;
-        s.call.only_with_credit = false;
-    }
     if (auto why = why_refused(s.call)) {
         if (s.call.controls())
             s.call.controls()->lose();
@@ -689,8 +682,6 @@ void sender_core::on_body_finished(key id)
 
 void sender_core::on_credit()
 {
-    if (carried_credit_ > 0 && !engine()->needs_detach() && engine()->credit() > 0) [[unlikely]]
-        carried_credit_ = 0;
     auto const unbegun = engine()->unbegun();
     sends_.grant_credit(unbegun - std::min<std::size_t>(unbegun, engine()->credit()), [&](send& s) {
         prefetch(s.call.payload);
@@ -869,10 +860,8 @@ void sender_core::on_aborted(engine::event const& e, send& s)
     finish(s, std::make_shared<client::failure const>(std::move(why)));
     if (e.final)
         release(s);
-    if (engine()->needs_detach()) {
+    if (engine()->needs_detach())
         recovery_.on_aborted();
-        carried_credit_ = hides_detach_for_abort(core().remote()) ? engine()->free_credit() : 0;
-    }
     if (!recovery_.is_flowing()
         || sends_.without_credit() > 0)  // Its credit passes to another send.
         core().schedule_flush(shared_from_this());
@@ -918,7 +907,7 @@ void sender_core::publish() noexcept
     serve_room_waiters();
     if (!engine())
         return;
-    credit_.store(std::max(engine()->free_credit(), carried_credit_), std::memory_order_relaxed);
+    credit_.store(engine()->free_credit(), std::memory_order_relaxed);
     // The engine has no event for this.
     if (engine()->unbegun() > engine()->credit() + sends_.without_credit()) [[unlikely]]
         on_credit_taken_back();

@@ -180,7 +180,6 @@ private:
     timer unseen_due_{[this] { report_unseen(); }};
     bool stores_durable_ = false;  // the peer has accepted a durable message since the attach
     std::uint64_t presettled_before_ = 0;  // the count at the latest attach
-    std::uint32_t carried_credit_ = 0;     // what callers see during a reattach that is hidden
     std::uint32_t next_tag_ = 0;           // unique over the life of a link that may come back
 };
 

@@ -285,15 +285,13 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(mishandles_aborted),
-        .peers = rabbitmq | classic | artemis,
+        .peers = rabbitmq | classic,
         .behaviour = "RabbitMQ [delivers an aborted "
-                     "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), Classic "
-                     "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort), and "
-                     "Artemis stops answering if a large message closely follows an aborted one.",
+                     "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), and Classic "
+                     "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort).",
         .remedy = "Waits for the outcomes of earlier sends, detaches instead of aborting, and "
                   "attaches again, also without `reconnect`. `detached()` reports this with "
-                  "`comes_back`, and the auditor as `delivery-unfinished`. On Artemis, "
-                  "`detached()` reports nothing, and a sender with a dynamic target still aborts.",
+                  "`comes_back`, and the auditor as `delivery-unfinished`.",
         .broker = "rabbitmq4",
         .test = "AnyBrokerFlow.NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable",
     },
