@@ -176,9 +176,9 @@ TEST_F(ReceiverEnd, AnOpenAfterACommitThatWaitsForASendHoldsNeither)
 TEST_F(ReceiverEnd, ASubscriberGetsASendWhoseCommitItsPredecessorDoesNotNeed)
 {
     auto const options = client::subscribe({.name = "reader"});
-    auto const near = container.connect(url, strict()).begin();
-    auto const to = near.open_sender(client::topic_address("news"));
-    auto const own = near.begin_transaction();
+    auto const nearby = container.connect(url, strict()).begin();
+    auto const to = nearby.open_sender(client::topic_address("news"));
+    auto const own = nearby.begin_transaction();
     auto const session = distant.begin();
     auto const job = session.begin_transaction();
     auto previous = session.open_receiver("news", options);
@@ -189,7 +189,7 @@ TEST_F(ReceiverEnd, ASubscriberGetsASendWhoseCommitItsPredecessorDoesNotNeed)
     auto const unfinished = results.stream(job.posting());
     auto job_committed = job.async_commit(boost::asio::use_future);
 
-    auto next = near.async_open_receiver("news", options, boost::asio::use_future);
+    auto next = nearby.async_open_receiver("news", options, boost::asio::use_future);
     to.async_send("second", own.posting(), [](auto&&...) {});
     auto committed = own.async_commit(boost::asio::use_future);
     std::this_thread::sleep_for(100ms);

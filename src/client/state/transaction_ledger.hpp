@@ -41,10 +41,9 @@ struct transaction_action {
 /// A state machine without I/O, a clock or a lock. Promises:
 ///  1. Each begin, commit and rollback gets one report. Giving one up changes no other transaction.
 ///  2. A commit is a success only if the peer has confirmed it, and rolled back only if the peer
-///  has
-///     refused it or never gets it.
-///  3. Every declared transaction gets exactly one discharge, unless it is lost or its owner keeps
-///  it.
+///     has refused it or never gets it.
+///  3. Every declared transaction gets exactly one discharge, unless it is lost or its owner
+///     keeps it.
 ///  4. A caller never gets an id that work of a lost transaction may still have used.
 class transaction_ledger {
 public:
