@@ -28,8 +28,8 @@ def build(toolchain: Toolchain, folder: Path, targets: list[str], **variables: o
     toolchain.cmake('--build', folder, '-j', JOBS, '--target', *targets, '--', '-k', '0')
 
 
-def build_tests(toolchain: Toolchain, folder: Path, layers: list[str], *more: str, **variables: object) -> None:
-    targets = [f'sluice_{suite}_tests' for suite in (*layers, *more)] + ['sluice_command'] * ('tools' in layers)
+def build_tests(toolchain: Toolchain, folder: Path, layers: list[str], *more_targets: str, **variables: object) -> None:
+    targets = [f'sluice_{layer}_tests' for layer in layers] + ['sluice_command'] * ('tools' in layers) + [*more_targets]
     build(toolchain, folder, targets, SLUICE_TESTS='ON', SLUICE_TEST_LAYERS=';'.join(layers),
           SLUICE_TOOLS='tools' in layers, SLUICE_REDIS='redis' in layers, GTest_ROOT=toolchain.googletest(),
           **variables)
@@ -60,7 +60,7 @@ def layers_with_tests() -> list[str]:
 
 def native(make: Callable[[], Toolchain], standard: int, folder: Path) -> Outcome:
     toolchain = make()
-    build_tests(toolchain, folder, layers_with_tests(), 'exit', 'tokens', CMAKE_CXX_STANDARD=standard)
+    build_tests(toolchain, folder, layers_with_tests(), 'all', CMAKE_CXX_STANDARD=standard)
     run_tests(toolchain, folder)
     command.check([str(folder / 'tools/sluice')], {})
     return toolchain.description, 'Tested: unit tests and the command'
