@@ -80,8 +80,16 @@ TEST_F(ConsumerFailures, GoodMessagesPassManyBadOnesWithAnyPrefetch)
         options.receiver.credit_window = 1;
         auto const consuming = connection.consume(
             "q", [](delivery const& d) { fail_if(number(d) < 12); }, options);
+        std::uint64_t good = 200;
+        ASSERT_TRUE(eventually([&] { return consuming.counters().accepted == good; }));
+        // Only further successes tell the remaining bad messages from an outage.
+        auto const to = session.open_sender("q");
+        EXPECT_TRUE(eventually([&] {
+            to.send(std::to_string(12 + good++)).or_throw();
+            return length("dead") == (adaptive ? 12u : 24u);
+        }));
         finish(consuming);
-        EXPECT_EQ(consuming.counters().accepted, 200u);
+        EXPECT_EQ(consuming.counters().accepted, good);
     }
     EXPECT_EQ(length("dead"), 24u);
 }
