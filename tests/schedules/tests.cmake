@@ -37,9 +37,9 @@ file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/*_test.cpp)
 sluice_add_program(sluice_schedules_tests NAME sluice_schedules_tests FOLDER tests SOURCES ${sources}
     LIBRARIES sluice_client sluice_node sluice_scheduler GTest::gtest_main GTest::gmock)
 sluice_compile_quickly(sluice_schedules_tests codec engine audit node)
-# The assertions of the client and the I/O layer check each turn, so an optimised build compiles that
+# The assertions of the client and the I/O layer check each turn, so a build without them compiles that
 # archive's unit once more. The linker then takes nothing of it from the archive.
-if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
+if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" OR CMAKE_CXX_FLAGS_DEBUG MATCHES "NDEBUG")
     get_target_property(sources sluice_client SOURCES)
     list(FILTER sources EXCLUDE REGEX "/(connect_config|json_tree)[.]cpp$")
     add_library(sluice_asserting_client OBJECT ${sources})
