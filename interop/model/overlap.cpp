@@ -23,6 +23,7 @@ public:
                 .slow = 9s,
                 .timeout = 20s,
                 .refuses_reopened_subscriptions = name == "artemis",
+                .deletes_subscriptions_during_attach = name == "broker-j",
                 .needs_subscribers_at_commit = name == "broker-j"};
     }
     void tick() override { std::this_thread::sleep_for(1ms); }

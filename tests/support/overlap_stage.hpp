@@ -22,9 +22,10 @@ struct peer_settings {
     milliseconds tick{};     ///< about how long peer::tick() takes
     milliseconds slow{};     ///< a call that takes longer, beside stalls, has waited for a timer
     milliseconds timeout{};  ///< of calls that do not give up
-    bool refuses_reopened_subscriptions = false;  ///< see docs/guides/artemis.md
-    bool needs_subscribers_at_commit = false;     ///< see docs/guides/transactions.md
-    bool keeps_locks_if_end_is_given_up = false;  ///< the same
+    bool refuses_reopened_subscriptions = false;       ///< see docs/guides/artemis.md
+    bool deletes_subscriptions_during_attach = false;  ///< see docs/guides/broker-j.md
+    bool needs_subscribers_at_commit = false;          ///< see docs/guides/transactions.md
+    bool keeps_locks_if_end_is_given_up = false;       ///< the same
 };
 
 /// A simulated or real broker, and the line to it. Connections are numbered as they connect.

@@ -133,6 +133,14 @@ private:
     {
         return times_out(s) ? milliseconds{1} + s.ticks * on_.settings.tick : on_.settings.timeout;
     }
+    static bool met_deleted_subscription(auto const&) { return false; }
+    bool met_deleted_subscription(client::receiver const& refused) const
+    {
+        auto const why = refused ? refused.error() : nullptr;
+        return on_.settings.deletes_subscriptions_during_attach
+               && plan_.source == source_kind::shared && why
+               && why->error.condition == "amqp:resource-deleted";
+    }
     /// The completion handler of a new call.
     template <class... Results, class Then>
     auto start(step const& s, excuse may_fail, Then then)
@@ -146,7 +154,9 @@ private:
         on_.note(c.name);
         std::function<void(error_code, Results...)> done = [=, this, &c](error_code code,
                                                                          Results... results) {
-            judge(c, code, may_fail);
+            judge(c, code, [&](error_code why) {
+                return may_fail(why) || (met_deleted_subscription(results) || ...);
+            });
             then(code, results...);
         };
         return boost::asio::bind_cancellation_slot(
