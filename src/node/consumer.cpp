@@ -461,19 +461,28 @@ void consumer::warn_if_stranded(suspended const& s) const
 /// What was not begun is for anybody; what the peer may have waits for its outcome.
 void consumer::hand_over(lent& l, suspended& to)
 {
+    auto const& d = *l.delivery;
+    auto const sent_whole = d.sent_bytes() == l.head.size() + l.what.message->tail(l.head).size();
+    if (!sent_whole && !l.in && !l.committed) {  // The engine has not reported its state yet.
+        auto const state = d.remote_state();
+        if (is_outcome(d.outcome()) && fault_of_state(state).empty())
+            return settle(l, state);
+        auto const t = as_transactional(state).value_or(transactional_state{});
+        if (auto* const in = owner().core().find_transaction(to_bytes(t.txn_id), owner());
+            in && !is_null(t.outcome))
+            in->hold(l, t.outcome);
+    }
     if (l.copy || l.in || l.committed) {  // its transaction still decides
         l.acquired_in = l.in;
         auto const state = std::move(l.state);
         return settle(l, {state});
     }
-    auto const& d = *l.delivery;
     auto const resumed = !l.tag.empty();  // then the peer has it, sent again or not
     if (!resumed && d.sent_bytes() == 0)
         return from_->give_back(release(l));
-    to.unsettled.push_back(
-        {.tag = resumed ? l.tag : to_bytes(d.tag()),
-         .id = d.sent_bytes() > 0 ? std::optional{d.id()} : std::nullopt,
-         .sent_whole = d.sent_bytes() == l.head.size() + l.what.message->tail(l.head).size()});
+    to.unsettled.push_back({.tag = resumed ? l.tag : to_bytes(d.tag()),
+                            .id = d.sent_bytes() > 0 ? std::optional{d.id()} : std::nullopt,
+                            .sent_whole = sent_whole});
     to.unsettled.back().what = release(l);
 }
 

@@ -100,6 +100,28 @@ TEST(NodeAndClient, PassMessagesWithACreditOfOne)
     round_trip({}, in, 500);
 }
 
+TEST(NodeAndClient, ApplyAnOutcomeAlthoughTheLinkEndsBeforeTheLastFrame)
+{
+    enum class way { plain, committed, rolled_back };
+    for (auto const how : {way::plain, way::committed, way::rolled_back}) {
+        rig r;
+        client::container container;
+        auto const connection = container.connect(r.url);
+        connection.open_sender("q").send(numbered(1, 8u << 20)).or_throw();
+        auto const session = connection.begin({.incoming_window = 2});
+        auto transaction = session.begin_transaction();
+        client::receiver_options in;
+        in.streamed = true;
+        auto const receiver = session.open_receiver("q", in);
+        auto const d = receiver.receive(patience);
+        how == way::plain ? d.accept() : transaction.accept(d);
+        receiver.close();
+        how == way::committed ? transaction.commit() : transaction.rollback();
+        connection.close();
+        EXPECT_EQ(r.node.stats().messages, how == way::rolled_back ? 1u : 0u);
+    }
+}
+
 // 20 MiB, made while they are sent and read while they come.
 TEST(NodeAndClient, PassAStreamedMessageOfTwentyMebibytes)
 {
