@@ -73,10 +73,12 @@ void receiver::drain()
     drain_edge_.reset();
     drain_was_crowded_out_ = false;
     drain_from_ = delivery_count_;
+    // What an earlier drain has ended stays in granted_ only as a tolerance.
+    auto const peer_may_send = granted_ > surplus_ && !gave_back_;
     // Such a peer does not answer once the credit is used, so it never confirms a lower limit.
-    if (options_.repeats_drain && granted_ > surplus_)
+    if (options_.repeats_drain && peer_may_send)
         credit_ = std::max(credit_, granted_ - surplus_);
-    if (credit_ == 0 && granted_ <= surplus_)
+    if (credit_ == 0 && !peer_may_send)
         check_drained();  // nothing to ask for: only what is half here is awaited
     else
         request_flow();
@@ -89,7 +91,6 @@ void receiver::stop_drain()
     drain_ = false;
     drain_paused_ = false;
     repeats_drain_ = false;
-    gave_back_ = false;
     request_flow();
 }
 
@@ -120,7 +121,6 @@ void receiver::check_drained()
     if (repeats_drain_)
         return request_flow();
     drain_ = false;
-    gave_back_ = false;
     credit_ = 0;
     session_->emit({.kind = event_kind::drained, .session = session_, .link = this});
 }
@@ -145,7 +145,7 @@ void receiver::on_attached()
 void receiver::on_limit_known(flow const& peer) noexcept
 {
     if (hides_limit_ && distance(written_limit_, hidden_limit_) >= 0) {
-        gave_back_ = drain_ && peer.drain && *peer.link_credit == 0;
+        gave_back_ = gave_back_ || (drain_ && peer.drain && *peer.link_credit == 0);
         return;
     }
     // Its count is ours, unless it is behind what it has sent; its credit may have all of 32 bits.
@@ -294,7 +294,7 @@ std::uint32_t receiver::credit_to_write() noexcept
         credit_ = window_ > held_ ? window_ - held_ : 0;
     // Credit that was taken back may have been used all the same. Qpid Proton says so only to a
     // drain that brings some.
-    auto const written = drain_ && credit_ == 0 ? granted_ : credit_with_surplus();
+    auto const written = drain_ && credit_ == 0 && !gave_back_ ? granted_ : credit_with_surplus();
     auto const limit = delivery_count_ + written;
     if (distance(written_limit_, limit) > 0) {
         auto const highest = delivery_count_ + granted_;
@@ -306,7 +306,7 @@ std::uint32_t receiver::credit_to_write() noexcept
         overruns_ = 0;
     granted_ = std::max(granted_, written);
     written_limit_ = limit;
-    gave_back_ = false;
+    gave_back_ = gave_back_ && written == 0;
     return written;
 }
 

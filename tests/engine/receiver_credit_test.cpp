@@ -212,6 +212,24 @@ TEST_F(ReceiverCredit, ThatThePeerKnowsToBeTakenBackMayNotBeUsedEvenIfItWasToldT
               std::string::npos);
 }
 
+TEST_F(ReceiverCredit, ThatADrainHasEndedIsNotGrantedByTheNextDrain)
+{
+    for (auto const credit : {10u, 1u, 2u}) {
+        (r ? *r : attached()).set_credit(credit);
+        std::ignore = peer.wire();
+    }
+    r->drain();
+    std::ignore = peer.wire();
+    view(2, 0, true);
+    EXPECT_EQ(peer.events(), "drained(R)");
+    r->request_flow();
+    std::ignore = peer.wire();
+    view(2, 0);
+    r->drain();
+    EXPECT_EQ(peer.wire(), "");
+    EXPECT_EQ(peer.events(), "drained(R)");
+}
+
 TEST_F(ReceiverCredit, StartsWhereTheSenderCounts)
 {
     attached(10, 4294967290);
