@@ -95,8 +95,10 @@ std::uint32_t delivery_inbox::promised_window() const noexcept
 std::uint32_t delivery_inbox::window_for_flow(link* l, bool names_link)
 {
     auto* const r = names_link && l->role_ == role::receiver ? static_cast<receiver*>(l) : nullptr;
-    // Links that renew their credit could crowd a drain out for ever, so its round is the last.
-    if (r && r->options_.drain_needs_window && !r->drain_ && r->credit_ != 0)
+    // Links that renew their credit could crowd a drain out for ever, so a round with the full
+    // window is the last.
+    if (r && r->options_.drain_needs_window && !r->drain_ && r->credit_ != 0
+        && (!line_ || line_->frames_for_drain(capacity_) == capacity_))
         for (auto const& other : session_.links_)
             if (other->role_ == role::receiver)
                 if (auto& o = static_cast<receiver&>(*other); o.drain_was_crowded_out_)
@@ -128,16 +130,16 @@ std::uint32_t delivery_inbox::window_for_receiver(receiver& link)
     return promised_window();
 }
 
-/// A round that other links have crowded out is repeated with the full window. If they have filled
-/// the inbox, room for one delivery shows whether the source is empty.
+/// If other links have filled the inbox, room for one delivery shows whether the source is empty.
 std::uint32_t delivery_inbox::window_for_drain(receiver& link, bool has_neighbours)
 {
     auto const before = promised_edge_;
     window_to_write();
     if (!begun_)
         return promised_window();
-    auto const wanted =
-        line_ && !link.drain_was_crowded_out_ ? line_->frames_for_drain(capacity_) : capacity_;
+    if (line_ && !link.drain_edge_)
+        line_->on_drain_round(link.drain_was_crowded_out_);
+    auto const wanted = line_ ? line_->frames_for_drain(capacity_) : capacity_;
     promised_edge_ = later_of(promised_edge_, counted_ + std::min(wanted, free_frames()));
     if (has_neighbours && promised_edge_ != before)
         session_.queue_.request_flow(nullptr, false);

@@ -123,7 +123,7 @@ TEST_F(LineWindow, AcceptsWhatTheFullWindowWouldAndNoMore)
     EXPECT_EQ(peer.session->error().condition, "amqp:session:window-violation");
 }
 
-TEST_F(LineWindow, OpensFullyOnlyForADrainThatOtherLinksHaveCrowdedOut)
+TEST_F(LineWindow, DoublesTheRoomOfADrainThatOtherLinksHaveCrowdedOut)
 {
     open();
     second->set_credit(10);
@@ -134,9 +134,37 @@ TEST_F(LineWindow, OpensFullyOnlyForADrainThatOtherLinksHaveCrowdedOut)
     deliver(*second, 1, 40);
     give_credit_back();
     EXPECT_FALSE(has_drained());
-    EXPECT_NE(flows().find("link 0: 2048 drain"), std::string::npos);
+    auto const spare_now = 1 + (10 * frame_size + 2 * 40 * 900) / 900;
+    auto const written = flows();
+    EXPECT_NE(written.find("link 0: " + std::to_string(14 + 4 * spare_now) + " drain"),
+              std::string::npos)
+        << written;
     give_credit_back();
     EXPECT_TRUE(has_drained());
+}
+
+TEST_F(LineWindow, ADrainGivesWayToALinkThatRenewsItsCreditOnlyAfterTheFullWindow)
+{
+    open({.incoming_window = 200, .line_window_bytes = 1});
+    second->set_credit(1);
+    first->set_credit(1);
+    first->drain();
+    std::uint32_t window = 0;
+    for (int round = 0; round < 10 && !has_drained(); ++round) {
+        std::ignore = flows();
+        second->set_credit(1);
+        window = peer.frames().back().as<flow>().incoming_window;
+        peer.now += 2s;
+        for (auto left = window; left > 0; --left) {
+            auto t = left == window ? engine_peer::first_frame(next_id++, false) : transfer{};
+            t.handle = second->local_handle();
+            t.more = left > 1;
+            peer.send(t, "");
+        }
+        give_credit_back();
+    }
+    EXPECT_EQ(window, 200U);
+    EXPECT_EQ(first->credit(), 0U);
 }
 
 TEST_F(LineWindow, ADrainThatHasUsedTheWindowUpIsRepeatedAlthoughNobodyReads)

@@ -67,14 +67,21 @@ public:
     {
         return static_cast<std::uint32_t>(std::min<std::uint64_t>(credit_ + spare(), capacity));
     }
+    /// Each round that other links crowd out doubles the next one's room, up to the full window.
+    void on_drain_round(bool was_crowded_out) noexcept
+    {
+        drain_spares_ = was_crowded_out ? std::min(2 * drain_spares_, drain_spares_max) : 2;
+    }
     /// The peer can use up the usual window before it reads the drain, and needs room after that.
     std::uint32_t frames_for_drain(std::uint32_t capacity) const noexcept
     {
-        return static_cast<std::uint32_t>(std::min<std::uint64_t>(credit_ + 2 * spare(), capacity));
+        return static_cast<std::uint32_t>(
+            std::min<std::uint64_t>(credit_ + drain_spares_ * spare(), capacity));
     }
 
 private:
     static constexpr time_point period{1000};
+    static constexpr std::uint64_t drain_spares_max = 1U << 31U;
 
     std::uint64_t spare() const noexcept
     {
@@ -89,6 +96,7 @@ private:
     std::uint64_t bytes_ = 0;         // since then
     std::uint64_t bytes_before_ = 0;  // in the period before
     std::uint64_t credit_ = 0;        // at the latest flow, less the messages that came since
+    std::uint64_t drain_spares_ = 2;
     bool is_mid_delivery_ = false;
     bool owes_restart_ = false;
 };
