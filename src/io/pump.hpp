@@ -99,8 +99,6 @@ public:
             change_limit(unsent_max, now);
     }
     bool holds_back() const noexcept { return holds_back_; }
-    /// Encoded bytes wait for the socket, so write() takes no new frame from the engine.
-    bool is_backed_up() const noexcept { return !output_left_.empty(); }
     /// Offers the engine input that it could not take before. @returns true if it took some
     bool feed_unread(clock_time now);
     /// Advances the engine's clock, but leaves a timeout of the peer to on_timer().

@@ -296,10 +296,10 @@ bool connection_core::move_bytes()
         return false;
     if (close_.state() == close_state::awaiting_detaches) [[unlikely]]
         advance_close(close_event::link_removed);  // A close hook's output may be written by now.
-    order_.on_write();
     auto const limits = long_sends_.any() && has_several_links_ && phase() == detail::phase::open;
     pump_->limit_unsent(limits ? options_.unsent_max : 0, now());
     auto const wrote = pump_->write(now());
+    order_.on_write();
     act_on_audit();
     if (ended() && pump_->finish_output())
         advance_close(close_event::output_written);
@@ -310,6 +310,7 @@ void connection_core::write_queued()
 {
     if (!ended() && is_connected())
         pump_->write(now());
+    order_.on_write();
 }
 
 void connection_core::write_held_back()
@@ -380,7 +381,6 @@ net::input_reader::read_result connection_core::try_read() noexcept
 
 bool connection_core::write_as_guest()
 {
-    order_.on_write();
     pump_->write_as_guest(now());
     poll_events();
     if (pump_->has_put_back())

@@ -172,8 +172,6 @@ public:
     /// Writes what the socket takes at once, so that the next frame cannot overtake it. A failed
     /// write ends or suspends everything before this returns.
     void write_queued();
-    /// Whether write_queued() would leave the engine's frames queued.
-    bool is_backed_up() const noexcept { return pump_ && pump_->is_backed_up(); }
     /// Writes what only connection_options::unsent_max has kept from the socket. A close calls this
     /// before it fails the sends that have not started, so that the limit loses none.
     void write_held_back();

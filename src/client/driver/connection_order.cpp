@@ -100,10 +100,21 @@ order_key connection_order::name_key(std::string const& name) const
 
 [[gnu::noinline]] void connection_order::write_queued_ends()
 {
-    if (owner_.is_guest())  // It writes at the end of its turn, and may not lose the connection.
-        return;
-    has_queued_end_ = false;
-    owner_.write_queued();
+    if (!owner_.is_guest())  // A guest writes at the end of its turn, and may not lose the
+                             // connection.
+        owner_.write_queued();
+}
+
+void connection_order::await_write(std::weak_ptr<link_core> receiver)
+{
+    unwritten_.push_back(std::move(receiver));
+}
+
+[[gnu::noinline]] void connection_order::review_unwritten()
+{
+    for (auto const& weak : std::exchange(unwritten_, {}))
+        if (auto const link = weak.lock())
+            link->as_receiver()->end().on_write();
 }
 
 // ---- sends behind a receiver that waits
@@ -163,11 +174,10 @@ void connection_order::on_committing(receiver_core& ending)
         }
 }
 
-/// The sends continue in a task of their own, after the attach for which they have waited.
+/// The sends continue in a task of their own.
 void connection_order::release_sends(std::uint64_t number)
 {
-    owner_.post([this, number](connection_core& on) {
-        on.write_queued();
+    owner_.post([this, number](connection_core&) {
         auto const held = holds_.extract(number);
         for (auto const& weak : held.mapped().senders)
             if (auto const link = weak.lock())

@@ -39,7 +39,15 @@ public:
 
     /// A receiver has queued the withdrawal of its credit, or its detach.
     void on_end_queued() noexcept { has_queued_end_ = true; }
-    void on_write() noexcept { has_queued_end_ = false; }
+    /// Others wait until its queued attach or detach is written; see receiver_end::on_write().
+    void await_write(std::weak_ptr<link_core> receiver);
+    /// Call after a write, which may have left frames queued.
+    void on_write()
+    {
+        has_queued_end_ = false;
+        if (!unwritten_.empty()) [[unlikely]]
+            review_unwritten();
+    }
     /// Call before an attach or a send, which the engine could write first. This can write, and so
     /// lose the connection.
     void write_ends()
@@ -76,6 +84,7 @@ private:
 
     void ask_to_connect(bool is_patient);
     void write_queued_ends();
+    void review_unwritten();
     bool reaches_held_topic(std::string const& target, std::uint64_t latest) const noexcept;
 
     connection_core& owner_;
@@ -85,6 +94,7 @@ private:
     std::map<std::uint64_t, send_hold> holds_;
     std::uint64_t latest_hold_ = 0;
     bool has_queued_end_ = false;
+    std::vector<std::weak_ptr<link_core>> unwritten_;
     io::timer patience_{[this] { ask_to_connect(false); }};
 };
 

@@ -60,7 +60,10 @@ bool receiver_end::may_attach()
         return false;
     }
     auto const verdict = order.ask(request(is_exclusive));
-    hold_sends(verdict.holds_sends && !link_.comes_back());
+    if (verdict.waits_for != wait_reason::none)
+        hold_sends(verdict.holds_sends && !link_.comes_back());
+    else if (hold_ != 0)
+        await_write();
     if (verdict.may_steal)
         on.container().log()->write(
             log_level::warning, "durable subscriptions",
@@ -120,6 +123,37 @@ void receiver_end::hold_sends(bool holds)
         hold_ = order.hold_sends(std::static_pointer_cast<receiver_core>(link_.shared_from_this()));
     else if (!holds && hold_ != 0)
         order.release_sends(std::exchange(hold_, 0));
+}
+
+/// Sessions take turns, so a frame that is only queued can be passed by a later one.
+void receiver_end::await_write()
+{
+    if (!awaits_write_)
+        link_.core().order().await_write(link_.weak_from_this());
+    awaits_write_ = true;
+}
+
+void receiver_end::on_write()
+{
+    awaits_write_ = false;
+    if (standing_ != standing::admitted)
+        return;
+    if (link_.engine() && link_.engine()->state() == engine::link_state::detached)
+        await_write();
+    else
+        hold_sends(false);
+    if (stop_.state() == stop_state::stopped)
+        publish_stage();
+}
+
+bool receiver_end::has_written_detach()
+{
+    auto const* const link = link_.engine();
+    if (!link || link->state() == engine::link_state::detach_sent
+        || link->state() == engine::link_state::ended)
+        return true;
+    await_write();
+    return false;
 }
 
 void receiver_end::on_attached()
@@ -200,8 +234,7 @@ milliseconds receiver_end::drain_limit() const noexcept
     return std::clamp(left / 2, milliseconds{1}, receiver_stop::period);
 }
 
-/// A link that ends with its session has no detach that a later attach could follow. Behind a full
-/// socket, the engine would write that attach first.
+/// A link that ends with its session has no detach that a later attach could follow.
 void receiver_end::publish_stage()
 {
     if (standing_ != standing::admitted)
@@ -216,7 +249,7 @@ void receiver_end::publish_stage()
     else if (stop_.state() == stop_state::silent)
         stage = order_stage::silent;
     else if (stop_.state() == stop_state::stopped && (link_.closing() || link_.ended())
-             && !link_.has_late_detach() && !link_.core().is_backed_up())
+             && !link_.has_late_detach() && has_written_detach())
         stage = order_stage::detaching;
     link_.core().container().order().set_stage(id(), stage);
     if (stage == order_stage::committing)

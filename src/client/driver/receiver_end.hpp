@@ -26,6 +26,8 @@ public:
     bool may_attach();
     /// What the link has waited for is over.
     void resume();
+    /// The connection has written frames, possibly this link's attach or detach.
+    void on_write();
     void on_attached();
     /// A send waits behind it, and fails at `deadline`.
     void on_send_held(io::clock_time deadline);
@@ -56,6 +58,8 @@ private:
     order_id id() const noexcept;
     order_request request(bool is_exclusive) const;
     void hold_sends(bool holds);
+    void await_write();
+    bool has_written_detach();
     void limit_wait();
     bool ends_after_discharge() const noexcept;
     bool ends_after_settlement() const;
@@ -69,6 +73,7 @@ private:
     standing standing_ = standing::outside;
     bool is_patient_ = true;
     bool blocks_commit_ = false;
+    bool awaits_write_ = false;
     open_patience patience_;
     std::uint64_t hold_ = 0;  // see connection_order::hold_sends()
     bool owns_source_ = false;
