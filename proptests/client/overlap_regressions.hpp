@@ -369,6 +369,58 @@ task 0: own session for links, from a plain name, prefetch 0
     set the prefetch
     drain
 )steps"},
+regression{"ASecondDrainGrantsNoWithdrawnCredit", R"steps(
+task 0: own session, from a plain subscription, prefetch 0
+    (another client publishes)
+task 1: connection 1, from a plain subscription, prefetch 3
+    open the receiver
+    set the prefetch
+    receive
+    settle
+    drain
+    (another client publishes)
+    receive
+    drain
+)steps"},
+regression{"ASendDoesNotPassASubscriberOfAnotherSessionBehindAFullSocket", R"steps(
+long messages
+task 0: from a shared subscription, without an address, prefetch 3
+    open the sender
+    open the receiver, cancelled
+    send, not awaited
+    (another client publishes)
+    send, not awaited
+    (another client publishes)
+    open the receiver, not awaited
+    send, not awaited
+    (another client publishes)
+task 1: own session, from a shared subscription, to its source
+    begin
+    send in the transaction
+task 2: own session, from a shared subscription, to its source
+task 3: own session for links, from a plain name with a link name, without an address, prefetch 3
+    send
+)steps"},
+regression{"AnAttachDoesNotPassADetachBehindTheFramesOfAnotherSession", R"steps(
+long messages
+task 0: own session, from a durable subscription, without an address
+    (another client publishes)
+    pause, 4
+    open the sender
+    (another client publishes)
+    send
+task 1: connection 1, from a durable subscription, prefetch 3
+    open the receiver
+    send
+    (another client publishes)
+    send
+task 2: own session, from a plain name, to its source, prefetch 6
+    open the receiver
+    receive, not awaited
+    send
+    settle
+    open the receiver
+)steps"},
 };
 // clang-format on
 

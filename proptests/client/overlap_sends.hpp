@@ -52,8 +52,9 @@ inline void check_send_result(trial& t, call const& c,
     if (last->answered.time < c.ended.time
         && last->answered.time < c.started.time + c.timeout.value_or(t.r.peer.timeout)
         && last->answered < c.cancelled)
-        t.require(has_outcome(c) || last->answered > last->on->left(), "truth", c,
-                  "ignores its outcome");
+        t.require(has_outcome(c) || last->answered > last->on->left()
+                      || t.excuses(charge::ignored_outcome, {&c}),
+                  "truth", c, "ignores its outcome");
 }
 
 inline void check_repetitions(trial& t, call const& c,

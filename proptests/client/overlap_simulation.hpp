@@ -59,14 +59,6 @@ private:
             std::array<decltype(m.time_per_message), 3>{std::nullopt, 0us, 3'000us}.at(below(3));
         return m;
     }
-    /// A small one leaves more sends half written. But if the frames of another session fill it, an
-    /// attach can pass the detach of its predecessor.
-    std::size_t output_buffer_size() const
-    {
-        auto const has_one_session = std::ranges::all_of(
-            program_.tasks, [](auto const& t) { return t.place == overlap::placement::shared; });
-        return has_one_session || program_.tasks.size() == 1 ? 1'024 : 32'768;
-    }
     overlap::peer_settings settings() const
     {
         return {.traits = {.kind = kind_,
@@ -77,7 +69,7 @@ private:
                 .url = "amqp://simulated:1",
                 .connection = {.sasl = client::sasl_choice::none,
                                .max_frame_size = 512,
-                               .output_buffer_size = output_buffer_size(),
+                               .output_buffer_size = 1'024,  // leaves more sends half written
                                .input_buffer_size = 2'048,
                                .audit = client::audit_mode::off},
                 .prefix = "test",

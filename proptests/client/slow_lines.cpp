@@ -1,6 +1,6 @@
 // A client with default options, on lines from 1 MB/s, with messages from 10 bytes to 4 MB:
 //  - No call ends by its timer because of other messages.
-//  - Messages of one frame take no more round trips than with the full session window.
+//  - Messages of one frame never wait for the session window.
 //  - A drain that succeeds has left no message for which there was credit.
 //  - A stream stays within the broker's limit on frames, however it is written.
 //  - On a slower line, a call that times out names the large messages and the remedy.
@@ -173,10 +173,13 @@ std::vector<std::pair<std::size_t, std::size_t>> draw_traffic(dice& d, std::size
     return runs;
 }
 
+constexpr unsigned kinds_of_call = 6;
+constexpr unsigned drain_call = 3;
+
 void make_a_call(slow_line_run& on, client::session const& session, client::sender const& out,
-                 dice& d)
+                 unsigned kind)
 {
-    switch (d.below(6)) {
+    switch (kind) {
     case 0: on.await(on.begin().async_end(use_future)); return;
     case 1: on.await(on.open_receiver(session, "empty", 0).async_close(use_future)); return;
     case 2: {
@@ -184,12 +187,12 @@ void make_a_call(slow_line_run& on, client::session const& session, client::send
         on.await(out.async_send(on.next_message(10), transaction.posting(), use_future));
         return on.await(transaction.async_commit(use_future));
     }
-    case 3: return on.await(on.open_receiver(session, "empty", 1).async_drain(use_future));
+    case drain_call: return on.await(on.open_receiver(session, "empty", 1).async_drain(use_future));
     default: on.await(out.async_send(on.next_message(10), use_future)).or_throw();
     }
 }
 
-void call_beside_traffic(slow_line_run& on, dice& d, std::size_t receivers)
+void call_beside_traffic(slow_line_run& on, dice& d, std::size_t receivers, unsigned call)
 {
     auto const session = on.begin();
     auto const out = on.await(session.async_open_sender("out", use_future));
@@ -210,7 +213,7 @@ void call_beside_traffic(slow_line_run& on, dice& d, std::size_t receivers)
             for (std::size_t i = 0; i < count; ++i)
                 sends.push_back(bulk.async_send(on.next_message(size), use_future));
     on.wait(milliseconds{static_cast<int>(d.between("first call at ms", 100, 3'000))});
-    make_a_call(on, session, out, d);
+    make_a_call(on, session, out, call);
     for (auto& send : sends) on.await(std::move(send)).or_throw();
     if (d.one_in(2, "stops a receiver"))
         on.await(open.back().async_stop(client::default_timeout, use_future));
@@ -219,17 +222,30 @@ void call_beside_traffic(slow_line_run& on, dice& d, std::size_t receivers)
 }
 
 /// The promise is for 1 MB/s for each receiver, because each adds its credit to the window.
+std::string faults_beside_traffic(dice& d, broker_manners const& manners, unsigned call)
+{
+    auto const receivers = d.between("receivers", 1, 2);
+    auto const slowest = receivers * 1'000'000;
+    auto const line = d.line(slowest, d.one_in(8, "faster") ? 8 * slowest : slowest, 1);
+    auto const script = [&](slow_line_run& on) { call_beside_traffic(on, d, receivers, call); };
+    return slow_line_run{manners, line, script}.faults();
+}
+
 TEST(SlowLines, NoCallEndsByItsTimerBecauseOfOtherMessages)
 {
     using enum known_peer;
     for_each_case(100, [](dice& d) {
         auto const manners = d.broker({broker_j, broker_j, broker_j, rabbitmq4, rabbitmq4, artemis,
                                        activemq_classic, sluice});
-        auto const receivers = d.between("receivers", 1, 2);
-        auto const slowest = receivers * 1'000'000;
-        auto const line = d.line(slowest, d.one_in(8, "faster") ? 8 * slowest : slowest, 1);
-        auto const script = [&](slow_line_run& on) { call_beside_traffic(on, d, receivers); };
-        return slow_line_run{manners, line, script}.faults();
+        return faults_beside_traffic(d, manners, d.below(kinds_of_call));
+    });
+}
+
+/// Such a drain widens the window.
+TEST(SlowLines, NoCallEndsByItsTimerAfterADrainOnBrokerJ)
+{
+    for_each_case(50, [](dice& d) {
+        return faults_beside_traffic(d, d.broker({known_peer::broker_j}), drain_call);
     });
 }
 
@@ -328,10 +344,9 @@ struct small_work {
 };
 
 /// Each receiver works off a queue of its own.
-milliseconds time_to_receive(slow_line_run& on, client::session_options const& options,
-                             std::vector<small_work> const& work)
+void receive_all(slow_line_run& on, std::vector<small_work> const& work)
 {
-    auto const session = on.begin(options);
+    auto const session = on.begin();
     auto const left = std::make_shared<std::size_t>(0);
     std::vector<client::receiver> open;
     for (auto const& w : work) {
@@ -344,15 +359,15 @@ milliseconds time_to_receive(slow_line_run& on, client::session_options const& o
             --*left;
         });
     }
-    auto const start = on.now();
     for (std::size_t i = 0; i < work.size(); ++i) open[i].set_credit_window(work[i].prefetch);
     on.wait_until([&] { return *left == 0; });
-    return on.now() - start;
 }
 
-TEST(SlowLines, SmallMessagesTakeNoMoreRoundTripsThanWithTheFullWindow)
+/// So they take no more round trips than with the full window. Comparing times would not show that,
+/// because a few bytes more on the line shift the renewals of credit by up to a round trip.
+TEST(SlowLines, SmallMessagesNeverWaitForTheWindow)
 {
-    for_each_case(100, [](dice& d) {
+    for_each_case(200, [](dice& d) {
         auto const manners = d.broker({known_peer::broker_j, known_peer::rabbitmq4});
         auto const line = d.line(1'000'000, 200'000'000, 20);
         std::vector<small_work> work(d.between("receivers", 1, 3));
@@ -361,19 +376,11 @@ TEST(SlowLines, SmallMessagesTakeNoMoreRoundTripsThanWithTheFullWindow)
             w.count = d.between("messages", w.prefetch, 4 * std::size_t{w.prefetch});
             w.size = d.between("of bytes", 10, std::min<std::size_t>(65'000, 2'000'000 / w.count));
         }
-        milliseconds narrow{};
-        milliseconds full{};
-        auto faults = slow_line_run{
-            manners, line, [&](slow_line_run& on) {
-                narrow = time_to_receive(on, {}, work);
-            }}.faults();
-        faults += slow_line_run{
-            manners, line, [&](slow_line_run& on) {
-                full = time_to_receive(on, {.incoming_window = 2'049}, work);
-            }}.faults();
-        if (narrow >= full + line.delay)
-            faults += std::to_string(narrow.count()) + " ms, not " + std::to_string(full.count());
-        return faults;
+        auto const script = [&](slow_line_run& on) {
+            receive_all(on, work);
+            on.expect(on.broker.history().waits_for_window == 0, "no message waits for the window");
+        };
+        return slow_line_run{manners, line, script}.faults();
     });
 }
 

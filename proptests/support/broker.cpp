@@ -135,6 +135,19 @@ void simulated_broker::handle_events(client& c)
     for (engine::event e; c.engine->poll_event(e);)
         if (!has_too_many || e.kind != engine::event_kind::delivery)
             on_event(c, e);
+    for (auto const& at : c.links) apply_early_outcome(c, at);
+}
+
+/// A broker applies an outcome at once, but the engine reports it only after the last frame.
+void simulated_broker::apply_early_outcome(client& c, attachment const& at)
+{
+    if (at.link->role() != role::sender)
+        return;
+    if (auto& link = static_cast<engine::sender&>(*at.link); link.queued() != link.unbegun())
+        link.for_each_delivery([&](engine::outgoing_delivery const& d) {
+            if (d.state() == engine::outgoing_state::begun && !d.remote_state().empty())
+                apply_outcome(c, link, queues_[at.queue_name], key_of(d.tag()), d.remote_state());
+        });
 }
 
 void simulated_broker::on_event(client& c, engine::event const& e)
@@ -387,7 +400,8 @@ void simulated_broker::attach_sender(client& c, engine::sender& link)
     }
 }
 
-/// The links take turns. A message leaves its queue only when its first frame can be written.
+/// The links take turns, also to answer a drain. A message leaves its queue only when its first
+/// frame can be written.
 void simulated_broker::send_ready(client& c)
 {
     auto const sends = [](attachment const& at) {
@@ -395,15 +409,15 @@ void simulated_broker::send_ready(client& c)
     };
     c.socket->write(*c.engine, now_);
     for (auto has_sent = true; std::exchange(has_sent, false);)
-        for (auto& at : c.links)
-            if (sends(at) && c.socket->has_room() && send_next(at)) {
-                c.socket->write(*c.engine, now_);
+        for (auto& at : c.links) {
+            if (!sends(at))
+                continue;
+            if (c.socket->has_room() && send_next(at))
                 has_sent = true;
-            }
-    for (auto const& at : c.links)
-        if (sends(at))
-            answer_drain(at);
-    c.socket->write(*c.engine, now_);
+            else
+                answer_drain(at);
+            c.socket->write(*c.engine, now_);
+        }
 }
 
 bool simulated_broker::send_next(attachment& at)
@@ -418,8 +432,13 @@ bool simulated_broker::send_next(attachment& at)
                       {.resume = true, .tag = id_of_key(tag)})
                 .value();
     }
-    if (from.ready.empty() || link.free_credit() == 0
-        || link.session().remote_incoming_window() == 0 || !finishes_message(at))
+    if (from.ready.empty() || link.free_credit() == 0)
+        return false;
+    if (link.session().remote_incoming_window() == 0) {
+        ++history_.waits_for_window;
+        return false;
+    }
+    if (!finishes_message(at))
         return false;
     auto const number = *from.ready.begin();
     auto const tag = std::to_string(++history_.last_id);

@@ -108,6 +108,7 @@ private:
     void on_delivery(client& c, engine::incoming_delivery& d);
     void apply_outcome(client& c, engine::link const& on, queue& from, std::string const& tag,
                        raw_value state) const;
+    void apply_early_outcome(client& c, attachment const& at);
     bool finishes_message(attachment& at);
     void accept_some(attachment& at);
     void send_ready(client& c);

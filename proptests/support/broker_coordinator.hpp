@@ -17,6 +17,7 @@ struct broker_history {
     int resumed_by_broker = 0;
     int unknown_discharges = 0;
     std::size_t delivery_frames_max = 0;  ///< the most that a client has used for one
+    std::size_t waits_for_window = 0;     ///< a message had credit, but no session window
     unsigned last_id = 0;                 ///< of tags and transactions
 };
 

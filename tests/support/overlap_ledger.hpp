@@ -140,7 +140,7 @@ private:
             to.maybe_taken += effect_of(c->transaction) == effect::no ? 0 : 1;
         } else if (c->outcome.kind == outcome_kind::accepted) {
             auto taken = effect_of(c->transaction);
-            if (is_unfinished(d)
+            if (is_aborted(d)
                 || (taken != effect::no
                     && t_.excuses(c->transaction ? charge::half_commit : charge::lost_outcome,
                                   {c})))
@@ -151,10 +151,10 @@ private:
             to.maybe_taken += taken == effect::maybe ? 1 : 0;
         }
     }
-    /// An outcome counts only for a message whose last frame is sent.
-    bool is_unfinished(delivery_use const& d) const
+    /// An outcome does not count for a delivery that the peer aborts.
+    bool is_aborted(delivery_use const& d) const
     {
-        return r_.wire.received.contains(d.tag) && !r_.wire.received.at(d.tag)->whole;
+        return r_.wire.received.contains(d.tag) && r_.wire.received.at(d.tag)->aborted;
     }
 
     trial& t_;
