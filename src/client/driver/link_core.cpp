@@ -339,7 +339,8 @@ void link_core::on_detach(std::error_code code)
                                    && recovery_.state() <= recovery_state::attached;
     if (!reason_may_follow && recover_from_detach(code))
         return;
-    close_is_confirmed_ = phase() == detail::phase::closing && error.empty();
+    // Without a code, the error is that of a session which has ended since.
+    close_is_confirmed_ = phase() == detail::phase::closing && (error.empty() || !code);
     if (close_is_confirmed_)
         return on_ended(closed_locally());
     auto text = code == sluice::error::link_refused || !attaching_.empty()

@@ -181,7 +181,8 @@ void transaction_core::carry_out(transaction_action const& action, failure_ptr c
         report(why);
 }
 
-/// One that the application never had has no sends or outcomes for its rollback to consider.
+/// The rollback of one that the application has given up takes its turn like any other. One that is
+/// to be declared again stays open.
 void transaction_core::send(control_message what)
 {
     auto done = [self = shared_from_this(), what](std::error_code code, failure_ptr const& why,
@@ -190,7 +191,10 @@ void transaction_core::send(control_message what)
     };
     std::unique_lock lock{mutex_};
     auto cancelling = cancelling_;
+    auto const is_given_up = what == control_message::rollback && !beginning_;
     lock.unlock();
+    if (is_given_up && is_open())
+        posts_->request_discharge(false);
     link_.core_->start_command(encode_control(what, id_),
                                continue_with<outcome>(std::move(done), std::move(cancelling)),
                                *this, is_open() ? control_message::none : what);

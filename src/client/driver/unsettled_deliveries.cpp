@@ -99,7 +99,8 @@ bool misses_commit(delivery_core const& d, receiver_core& of)
         return true;
     auto const& link = d.incoming->link();
     return (!link.attached() || link.session().state() != engine::session_state::mapped
-            || (of.closing() && of.core().profile().drops_transactional_outcomes_on_detach))
+            || ((of.closing() || of.ended())
+                && of.core().profile().drops_transactional_outcomes_on_detach))
            && is_transactional_accept(d)
            && redelivers_after_end(of.end().asked().source, of.remote().source,
                                    !of.session()->closing() && !of.abandoned());
