@@ -36,7 +36,11 @@ inline void check_link(trial& t, link_use const& link)
                   "truth", open, "succeeds before the peer's answer");
     auto const close = std::ranges::find(link.ends, operation::close_receiver, &call::what);
     for (auto const* const wire : incarnations) {
-        t.require(std::min(wire->left(), wire->over()) < (open.code ? t.r.checkpoint : t.r.cleared),
+        // A dropped link comes back to hand over its outcomes, and can end only after the answer.
+        auto const is_coming_back = wire != incarnations.front() && wire->open_read > t.r.cleared;
+        t.require(is_coming_back
+                      || std::min(wire->left(), wire->over())
+                             < (open.code ? t.r.checkpoint : t.r.cleared),
                   "truth", open, "leaves its link attached");
         if (wire->end_written < wire->over() && open.succeeded() && link.receives)
             t.require(is_ending_before(&link, wire->end_written), "isolation", open,

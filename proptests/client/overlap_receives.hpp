@@ -135,7 +135,7 @@ private:
         } else {
             t_.require(!is_ending_before(&link_, use->got), "truth", by, "runs after the end");
             t_.require(handler_at(link_, use->got) == &by, "truth", by, "runs after its removal");
-            t_.require(wire->is_presettled || !wire->on->lost()
+            t_.require(wire->is_presettled || wire->aborted || !wire->on->lost()
                            || wire->on->over().time >= use->got.time,
                        "truth", by, "gets a message of a lost link");
         }

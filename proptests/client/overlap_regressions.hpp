@@ -421,6 +421,50 @@ task 2: own session, from a plain name, to its source, prefetch 6
     settle
     open the receiver
 )steps"},
+regression{"TheRollbackOfACancelledBeginDoesNotUndoAnotherAccept", R"steps(
+long messages
+task 0: connection 1, own session for links, from a durable subscription, to its source, prefetch 3
+    (another client publishes)
+    pause, 15
+    begin, cancelled, 1
+task 1: connection 1, own session for links, from a durable subscription, without an address, prefetch 3
+    open the receiver
+    receive, not awaited
+    begin
+    settle in the transaction
+    send in the transaction
+    commit
+task 2: connection 1, own session, from a durable subscription, without an address, prefetch 2
+    open the receiver
+)steps"},
+regression{"AnAcceptAfterACancelledCloseIsNotHalfCommitted", R"steps(
+task 0: own session, from a known queue, prefetch 3
+    open the receiver
+    receive
+    begin
+    close the receiver, with a short timeout, not awaited
+    settle in the transaction
+    commit
+)steps"},
+regression{"AConfirmedCloseDoesNotGetTheErrorOfItsSession", R"steps(
+reconnects
+task 0: own session, from a plain name with a link name, prefetch 0
+    open the receiver
+    receive, not awaited
+    begin, not awaited
+    drop the receiver
+    pause, 4
+    (the peer ends the session)
+task 1: own session, from a shared subscription, without an address, prefetch 3
+    open the receiver
+    stop the receiver
+)steps"},
+regression{"APresettledSendBeforeACancelledEndMayBeLost", R"steps(
+task 0: from a plain name with a link name, without an address, prefetch 3
+    begin
+    send in the transaction, presettled, not awaited
+    end the session, cancelled
+)steps"},
 };
 // clang-format on
 

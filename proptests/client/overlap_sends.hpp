@@ -22,6 +22,15 @@ inline void check_transfer(trial& t, call const& c, wire_delivery const& d)
         t.require(d.whole < discharge->whole, "order", c, "follows the end of its transaction");
 }
 
+/// The client ignores input once it has encoded its end, which the wire shows a little later.
+inline bool follows_end(trial const& t, call const& c, wire_delivery const& d, moment at)
+{
+    auto const left = d.on->left();
+    return at > left
+           || (left && is_closed_before(c.link, at)
+               && left.time - at.time <= t.r.lag() + t.r.stalled_between(at.time, left.time));
+}
+
 /// @param whole the attempts whose last frame was written
 inline void check_send_result(trial& t, call const& c,
                               std::vector<wire_delivery const*> const& whole)
@@ -32,8 +41,9 @@ inline void check_send_result(trial& t, call const& c,
         || (!c.code && c.outcome.kind == outcome_kind::none && c.how == form::presettled);
     if (is_written) {
         t.require(last || t.excuses(charge::lost_send, {&c}), "truth", c, "was never written");
-        t.require(!c.code || !last || !last->is_presettled || c.is_possible_duplicate, "truth", c,
-                  "needs no outcome");
+        t.require(!c.code || !last || !last->is_presettled || c.is_possible_duplicate
+                      || (is_ended_abruptly(c.link) && t.excuses(charge::lost_send, {&c})),
+                  "truth", c, "needs no outcome");
     } else if (has_outcome(c)) {
         t.require(last && last->answered < c.ended, "truth", c,
                   "has an outcome that the peer has not given");
@@ -41,20 +51,20 @@ inline void check_send_result(trial& t, call const& c,
             t.require(c.outcome == last->answer, "truth", c,
                       "reports " + text_of(c.outcome) + " for " + text_of(last->answer));
     } else if (last) {
-        t.require(c.code == error::transaction_rolled_back && last->on->lost()
-                      && last->on->lost() != last->on,
+        t.require(c.code == error::transaction_rolled_back && last->on->parent->lost()
+                      && last->on->parent->over() < c.ended,
                   "truth", c, "was written, but reports: " + c.code.message());
     }
     if (!last)
         return;
     auto const done = last->is_presettled ? last->whole : last->answered;
-    t.require(done > last->on->left() || !t.is_late(c, done), "progress", c, "completes late");
+    t.require(follows_end(t, c, *last, done) || !t.is_late(c, done), "progress", c,
+              "completes late");
     if (last->answered.time < c.ended.time
         && last->answered.time < c.started.time + c.timeout.value_or(t.r.peer.timeout)
         && last->answered < c.cancelled)
-        t.require(has_outcome(c) || last->answered > last->on->left()
-                      || t.excuses(charge::ignored_outcome, {&c}),
-                  "truth", c, "ignores its outcome");
+        t.require(has_outcome(c) || follows_end(t, c, *last, last->answered), "truth", c,
+                  "ignores its outcome");
 }
 
 inline void check_repetitions(trial& t, call const& c,

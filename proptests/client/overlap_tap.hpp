@@ -222,7 +222,10 @@ private:
         if (!d.on->is_control) {
             on_.check_message(encoding);
         } else if (discharge ending; !decode(body, ending)) {
-            auto* const t = transaction(ending.txn_id);
+            auto* t = transaction(ending.txn_id);
+            for (auto& each : wire_.transactions)  // Another link may have got the id since.
+                if (t && each.id == t->id && each.declare->on == d.on)
+                    t = &each;
             if (t && t->discharge())
                 wire_.faults += "truth: transaction " + t->id + " is discharged twice\n";
             else if (t)

@@ -15,7 +15,6 @@ enum class charge : std::uint8_t {
     lost_outcome,     ///< a settlement has not reached the peer
     half_commit,      ///< a commit has succeeded without one of its accepts
     lost_send,        ///< a send was written, as the client reports, but has not arrived
-    ignored_outcome,  ///< a send has not reported the outcome that arrived for it
     outcome_asked,    ///< a presettled send has gone out unsettled
     short_batch,      ///< a batch or poll has left a message that had arrived
     over_prefetch,    ///< a receiver has granted one message too many
@@ -371,14 +370,6 @@ inline bool ended_abruptly(record const&, suspect const& s)
 {
     return is_ended_abruptly(s.link ? s.link : s.c->link);
 }
-/// An end with an error discards input from when it is encoded, which the wire shows later.
-inline bool discarded_after_error(record const& r, suspect const& s)
-{
-    auto const answered = transfers_of(r, *s.c).back()->answered;
-    return any_end(s.c->link->parent, [&](call const& end) {
-        return end.how == form::with_error && end.started < answered;
-    });
-}
 inline bool settled_after_close(record const&, suspect const& s)
 {
     auto const& c = *s.c;
@@ -570,7 +561,6 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(half_commit, late_accept_on_classic, "guides/activemq-classic.md#transactions-of-several-sessions"),
     SLUICE_EXCUSE(lost_send, link_lost,                    "guides/recovery.md#guarantees"),
     SLUICE_EXCUSE(lost_send, ended_abruptly,               "guides/shutdown.md#what-closing-guarantees"),
-    SLUICE_EXCUSE(ignored_outcome, discarded_after_error,  "guides/shutdown.md#what-closing-guarantees"),
     SLUICE_EXCUSE(outcome_asked, needs_outcome_on_broker_j, "internals/workarounds.md"),
     SLUICE_EXCUSE(short_batch, small_inbox,                "reference/options.md#receiver_options"),
     SLUICE_EXCUSE(over_prefetch, message_still_arriving, "guides/flow.md#adaptive-prefetch"),
@@ -606,10 +596,10 @@ public:
     /// proptests/run.py shows these lines.
     void print(std::ostream& out) const
     {
-        constexpr std::array charges{
-            "failure",         "lost outcome", "half commit",   "lost send",    "ignored outcome",
-            "outcome asked",   "short batch",  "over prefetch", "not released", "overtaking open",
-            "overtaking send", "lost message", "locks"};
+        constexpr std::array charges{"failure",         "lost outcome",  "half commit",
+                                     "lost send",       "outcome asked", "short batch",
+                                     "over prefetch",   "not released",  "overtaking open",
+                                     "overtaking send", "lost message",  "locks"};
         for (std::size_t i = 0; i < excuse_table.size(); ++i)
             out << "excused " << std::setw(7) << counts_.at(i) << "  "
                 << charges.at(static_cast<std::size_t>(excuse_table.at(i).against)) << ": "

@@ -197,7 +197,11 @@ inline bool has_failed(record const& r, call const& send)
     if (send.how != form::detached)
         return bool{when_failure_was_seen(send)};
     auto const transfers = transfers_of(r, send);
+    auto const is_given_up = [&](call const& end) {
+        return end.code && end.started < transfers.back()->answered;
+    };
     return transfers.empty() || transfers.back()->answer.kind != outcome_kind::accepted
+           || any_end(send.link, is_given_up)
            || (send.timeout
                && transfers.back()->answered.time - send.started.time >= *send.timeout);
 }
