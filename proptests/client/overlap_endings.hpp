@@ -67,8 +67,13 @@ inline moment ending_since(record const& r, link_use const& link)
         if (d.from != &link)
             continue;
         since = std::max({since, d.settlement->started, d.read ? d.read->ended : d.got});
-        if (auto const* const in = d.settlement->transaction)
-            since = std::max(since, in->end ? in->end->started : moment{});
+        if (auto const* const in = d.settlement->transaction) {
+            // After a timeout it is still open, and its late answer can need the receiver.
+            auto const is_ending =
+                in->end
+                && !(in->end->code == error::transaction_in_doubt && has_timed_out(*in->end));
+            since = std::max(since, is_ending ? in->end->started : moment{});
+        }
     }
     return since;
 }

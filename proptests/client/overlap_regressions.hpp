@@ -465,6 +465,20 @@ task 0: from a plain name with a link name, without an address, prefetch 3
     send in the transaction, presettled, not awaited
     end the session, cancelled
 )steps"},
+regression{"ACommitFailsIfThePeerEndsTheSessionOfItsUnwrittenAccept", R"steps(
+long messages
+task 0: own session for links, from a plain name with a link name, without an address, prefetch 3
+    open the receiver
+    begin
+    pause, 1
+    (the peer ends the session)
+    receive
+    settle in the transaction
+    commit
+task 1: from a shared subscription, without an address, prefetch 2
+    begin
+    send in the transaction
+)steps"},
 };
 // clang-format on
 

@@ -186,7 +186,10 @@ private:
         case detach_sender:
         case detach_receiver:
             return broker_.detach(on, link, {.condition = condition::detach_forced});
-        case end_session_by_peer: return broker_.end_session_of(on, link, forced);
+        case end_session_by_peer:  // Classic ends neither a control link nor its session unasked.
+            if (manners_.ties_sessions && broker_.transactions_of(on).open_transactions() > 0)
+                return;
+            return broker_.end_session_of(on, link, forced);
         case close_by_peer: return broker_.close_connection(on, forced);
         case cut: return network_->cut(on);
         default: return;

@@ -543,8 +543,11 @@ void unsettled_deliveries::on_link_ending()
                       "delivered again; commit before closing the receiver");
         leave(d);
     }
+    // The peer's end of the session discards the dispositions that are not written yet.
+    auto const loses_unwritten = link_.engine() && link_.engine()->session().ended_by_peer()
+                                 && link_.core().engine().answers_waiting() > 0;
     for (auto const& t : std::exchange(transactions_, {})) {
-        if (!link_.core().profile().drops_transactional_outcomes_on_detach)
+        if (!link_.core().profile().drops_transactional_outcomes_on_detach && !loses_unwritten)
             continue;
         t->doom(make_failure(error::stale_delivery,
                              link_.refers_to()
