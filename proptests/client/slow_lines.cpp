@@ -387,6 +387,7 @@ TEST(SlowLines, SmallMessagesNeverWaitForTheWindow)
 // ---- drains
 
 /// Nobody reads during a drain on Broker-J. Other brokers wait for the window, and so for a reader.
+/// The promise does not cover a window that is set and shared; see docs/reference/interop.md.
 void drain_backlog(slow_line_run& on, dice& d, bool needs_reader)
 {
     client::session_options options;
@@ -396,11 +397,9 @@ void drain_backlog(slow_line_run& on, dice& d, bool needs_reader)
         options.buffered_bytes_max = d.between("buffers bytes", 1'000, 1'000'000);
     }
     auto const session = on.begin(options);
-    auto const has_neighbour = !needs_reader && d.one_in(3, "beside an unread receiver");
-    // If that one closes the window, each message of either takes a round trip.
-    auto const credit = sets_window && has_neighbour
-                            ? d.between("credit", 1, 40)
-                            : d.between("credit", d.one_in(6, "much") ? 2'000 : 1, 3'000);
+    auto const has_neighbour =
+        !needs_reader && !sets_window && d.one_in(2, "beside an unread receiver");
+    auto const credit = d.between("credit", d.one_in(6, "much") ? 2'000 : 1, 3'000);
     auto const backlog = d.between("messages", 1 + credit / 2, 2 * credit) - 1;
     on.fill("in", backlog, d.between("of bytes", 10, std::max<std::size_t>(size_max / credit, 10)));
     auto const in = on.open_receiver(session, "in", 0);

@@ -97,8 +97,8 @@ std::uint32_t delivery_inbox::window_for_flow(link* l, bool names_link)
     auto* const r = names_link && l->role_ == role::receiver ? static_cast<receiver*>(l) : nullptr;
     // Links that renew their credit could crowd a drain out for ever, so a round with the full
     // window is the last.
-    if (r && r->options_.drain_needs_window && !r->drain_ && r->credit_ != 0
-        && (!line_ || line_->frames_for_drain(capacity_) == capacity_))
+    if (r && r->options_.drain_needs_window && !r->drain_ && r->credit_ != 0 && line_
+        && line_->frames_for_drain(capacity_) == capacity_)
         for (auto const& other : session_.links_)
             if (other->role_ == role::receiver)
                 if (auto& o = static_cast<receiver&>(*other); o.drain_was_crowded_out_)

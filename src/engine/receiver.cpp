@@ -189,7 +189,8 @@ void receiver::on_flow(flow const& peer)
         on_early_drain_answer(wanted, progressed);
     // The peer may have given the credit back only because it had used the window up. A round
     // without an edge was to be the last; see delivery_inbox::window_for_flow().
-    if (drain_ && credit_ == 0 && wanted != 0
+    // A window that cannot grow would be used up by the other links again.
+    if (drain_ && credit_ == 0 && wanted != 0 && (progressed || session_->inbox_.line_)
         && (drain_edge_ ? !precedes(session_->inbox_.counted(), *drain_edge_)
                         : drain_was_crowded_out_ && progressed)) {
         credit_ = wanted;

@@ -197,21 +197,15 @@ TEST_F(LineWindow, ADrainOfSmallMessagesOnAStreamedLinkEndsAlthoughNobodyReads)
     EXPECT_TRUE(has_drained());
 }
 
-TEST_F(LineWindow, ADrainOfAnEmptySourceEndsBesideALinkThatRenewsItsCredit)
+TEST_F(LineWindow, ADrainIsNotRepeatedIfOtherLinksHaveUsedUpAWindowThatIsSet)
 {
     open({.incoming_window = 1});
     second->set_credit(10);
     first->set_credit(10);
     first->drain();
-    for (int round = 0; round < 4; ++round) {
-        EXPECT_FALSE(has_drained());
-        std::ignore = flows();
-        if (round == 3)
-            second->set_credit(10);
-        std::ignore = flows();
-        deliver(*second, 1);
-        give_credit_back();
-    }
+    std::ignore = flows();
+    deliver(*second, 1);
+    give_credit_back();
     EXPECT_TRUE(has_drained());
 }
 

@@ -422,7 +422,7 @@ inline constexpr row table[] = {
         .behaviour = "It ends a drain when the session window is used up, although it has messages "
                      "and credit.",
         .remedy = "Repeats a drain that has used the window up. If other links have used it, it "
-                  "does so with the full window, until they renew their credit.",
+                  "does so only with the default window, which it widens.",
         .broker = "broker-j",
         .test = "BrokerJSlowLine.ADrainBringsMoreMessagesThanTheWindowHolds",
     },
