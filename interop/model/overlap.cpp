@@ -13,13 +13,32 @@
 namespace sluice::test::broker_model::overlapping {
 namespace {
 
+bool is_classic() { return variable("BROKER_NAME") == "activemq"; }
+
+/// ActiveMQ Classic allows one connection for a container id, so no other one could read a named
+/// subscription. It also takes the address of an anonymous send for a queue.
+overlap::program program_for(unsigned seed)
+{
+    auto program = overlap::generator{seed, false}.next();
+    for (auto& t : program.tasks)
+        if (is_classic() && t.subscribes()) {
+            t.source = overlap::source_kind::plain;
+            if (t.sends == overlap::route::anonymous)
+                t.sends = overlap::route::to_source;
+        }
+    return program;
+}
+
 class real_peer final : public overlap::peer {
 public:
     overlap::peer_settings settings() const
     {
         using enum engine::known_peer;
         auto const name = variable("BROKER_NAME");
-        auto const kind = name == "broker-j" ? broker_j : name == "artemis" ? artemis : sluice;
+        auto const kind = name == "broker-j"  ? broker_j
+                          : name == "artemis" ? artemis
+                          : is_classic()      ? activemq_classic
+                                              : sluice;
         return {.traits = {.kind = kind, .tick = 1ms, .slow = 9s, .timeout = 20s},
                 .url = url_at(line_.port()),
                 .connection = {.outgoing_frame_max = 4'096},
@@ -27,7 +46,12 @@ public:
                 .exchange = kind == broker_j ? "amq.direct/" : "",
                 .long_body = 5'000};
     }
-    void prepare(unsigned connection, client::connection_options&) override { next_ = connection; }
+    void prepare(unsigned connection, client::connection_options& options) override
+    {
+        next_ = connection;
+        if (is_classic())
+            options.container_id = unique_name() + std::to_string(connection);
+    }
     void tick() override { std::this_thread::sleep_for(1ms); }
     void stall(unsigned connection, overlap::milliseconds duration) override
     {
@@ -59,7 +83,7 @@ TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
     auto const seeds = seeds_from_environment(20);
     overlap::excuse_counts counts;
     for (auto seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
-        auto const program = overlap::generator{static_cast<unsigned>(seed), false}.next();
+        auto const program = program_for(static_cast<unsigned>(seed));
         real_peer peer;
         overlap::runner run{peer, peer.settings(), counts};
         client::container container{quiet()};

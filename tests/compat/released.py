@@ -93,7 +93,7 @@ def main() -> int:
     brokers = () if options.build_only else options.broker or BROKERS
     overlap = build_program(folder, 'overlap', OVERLAP, '-lgtest_main', '-lgmock', '-lgtest')
     results = {f'overlapping calls on {broker}': succeeds(ROOT / 'interop/with-broker', broker, '--', overlap)
-               for broker in brokers if broker != 'activemq'}
+               for broker in brokers}
     if not options.overlap_only:
         agent = build_program(folder, 'interruption_agent', AGENT.glob('*.cpp'))
         examples = [sys.executable, '-B', ROOT / 'tests/compat/examples.py', build]

@@ -136,7 +136,7 @@ private:
         auto const* const c = d.settlement;
         if (d.is_presettled && (!d.read || d.read->succeeded())) {
             ++to.surely_taken;
-        } else if (c->outcome.kind == outcome_kind::rejected) {  // Brokers differ.
+        } else if (may_be_dead_lettered(c->outcome)) {
             to.maybe_taken += effect_of(c->transaction) == effect::no ? 0 : 1;
         } else if (c->outcome.kind == outcome_kind::accepted) {
             auto taken = effect_of(c->transaction);
@@ -150,6 +150,12 @@ private:
             to.surely_taken += taken == effect::yes ? 1 : 0;
             to.maybe_taken += taken == effect::maybe ? 1 : 0;
         }
+    }
+    bool may_be_dead_lettered(outcome_facts const& outcome) const
+    {
+        return outcome.kind == outcome_kind::rejected
+               || (outcome.undeliverable_here && !r_.peer.is_simulated
+                   && r_.peer.kind == engine::known_peer::activemq_classic);
     }
     /// An outcome does not count for a delivery that the peer aborts.
     bool is_aborted(delivery_use const& d) const
