@@ -16,6 +16,7 @@ class Relay:
     def __init__(self, to, forward_max=None):
         self.to, self.forward_max, self.forwarded = to, forward_max, 0
         self.sockets, self.frozen, self.full = [], threading.Event(), threading.Event()
+        self.copiers = []
         self.listener = socket.create_server(('127.0.0.1', 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
@@ -28,8 +29,10 @@ class Relay:
                 return
             server = socket.create_connection(('127.0.0.1', self.to))
             self.sockets += [client, server]
-            threading.Thread(target=self.copy, args=(client, server, True), daemon=True).start()
-            threading.Thread(target=self.copy, args=(server, client, False), daemon=True).start()
+            for way in ((client, server, True), (server, client, False)):
+                copier = threading.Thread(target=self.copy, args=way, daemon=True)
+                copier.start()
+                self.copiers.append(copier)
 
     def copy(self, source, to, counts):
         try:
@@ -64,6 +67,11 @@ class Relay:
                 s.close()
             except OSError:
                 pass
+
+    def wait_until_cut(self):
+        """A socket is reset only when its reading thread has woken, which can take a while on a busy machine."""
+        for copier in self.copiers:
+            copier.join(60)
 
     def close(self):
         self.listener.close()

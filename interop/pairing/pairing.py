@@ -251,7 +251,11 @@ def server_killed(c, port):
         c.pairing('fill', url, '--to', queue, '--count', 20, parts={})
         holds = c.pairing('hold', c.url(relay.port) if through else url, '--from', queue, '--count', 10,
                           until_ready=True)
-        relay.cut() if through else kill(holds)
+        if through:
+            relay.cut()
+            relay.wait_until_cut()
+        else:
+            kill(holds)
         c.pairing('take', url, '--from', queue, '--count', 20, parts={'come': what + ': 20 messages, 10 held; come'})
     queue = net.fresh('killed')
     sends = c.pairing('half', url, '--to', queue, '--count', 5, until_ready=True)
