@@ -657,6 +657,7 @@ void unsettled_deliveries::forget(delivery_ref const& d)
 void unsettled_deliveries::forget_all()
 {
     ledger_.for_each([&](delivery_ref const& d) { forget(d); });
+    deferred_.clear();  // One that was settled after the link's end would keep the link for ever.
     flush_failed();
 }
 
