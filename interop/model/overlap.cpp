@@ -1,8 +1,8 @@
 // Programs whose calls overlap, against a real broker behind a relay that delays and stalls.
-// tests/support/overlap_runner.hpp has the promises. `./dev released` builds this file too.
+// tests/support/overlap/runner.hpp has the promises. `./dev released` builds this file too.
 #include "broker.hpp"
-#include "support/overlap_generator.hpp"
-#include "support/overlap_runner.hpp"
+#include "support/overlap/generator.hpp"
+#include "support/overlap/runner.hpp"
 #include "support/relay.hpp"
 #include "support/seed_range.hpp"
 

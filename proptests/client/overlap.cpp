@@ -2,7 +2,7 @@
 // SLUICE_SEED=n replays a program, and SLUICE_TRACE=frames shows its frames.
 #include "overlap_regressions.hpp"
 #include "overlap_simulation.hpp"
-#include "support/overlap_generator.hpp"
+#include "support/overlap/generator.hpp"
 #include "support/seed_range.hpp"
 
 #include <gtest/gtest.h>

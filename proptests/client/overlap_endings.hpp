@@ -1,7 +1,7 @@
 // Checks opens and ends against the frames, and the order between a receiver's end and later calls.
 #pragma once
 
-#include "support/overlap_results.hpp"
+#include "support/overlap/results.hpp"
 
 namespace sluice::test::overlap {
 

@@ -1,7 +1,7 @@
 // Checks each receiver against the frames: what it hands out and when, and the outcomes it writes.
 #pragma once
 
-#include "support/overlap_ledger.hpp"
+#include "support/overlap/ledger.hpp"
 
 #include <span>
 

@@ -1,7 +1,7 @@
 // Checks each send against the frames: its result, its outcome, its order and its timeout.
 #pragma once
 
-#include "support/overlap_results.hpp"
+#include "support/overlap/results.hpp"
 
 #include <utility>
 

@@ -8,8 +8,8 @@
 #include "overlap_transactions.hpp"
 #include "simulation_base.hpp"
 #include "support/broker.hpp"
-#include "support/overlap_runner.hpp"
-#include "support/overlap_shrink.hpp"
+#include "support/overlap/runner.hpp"
+#include "support/overlap/shrink.hpp"
 
 #include <optional>
 

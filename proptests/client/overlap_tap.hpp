@@ -2,7 +2,7 @@
 // It knows the standard and not the engine.
 #pragma once
 
-#include "support/overlap_stage.hpp"
+#include "support/overlap/stage.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/fields.hpp>

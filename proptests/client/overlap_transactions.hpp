@@ -1,7 +1,7 @@
 // Checks each begin, commit and rollback against the frames.
 #pragma once
 
-#include "support/overlap_results.hpp"
+#include "support/overlap/results.hpp"
 
 namespace sluice::test::overlap {
 

@@ -1,8 +1,8 @@
 // What a program has done and been told. Its run writes this, and the checks read it afterwards.
 #pragma once
 
-#include "overlap_program.hpp"
-#include "overlap_wire.hpp"
+#include "program.hpp"
+#include "wire.hpp"
 
 #include <sluice/engine/workarounds.hpp>
 

@@ -1,7 +1,7 @@
 // Makes a failing program smaller.
 #pragma once
 
-#include "overlap_program.hpp"
+#include "program.hpp"
 
 #include <cstddef>
 

@@ -1,13 +1,13 @@
 // Runs a program against a peer, and checks what can be seen from outside it:
 //  - Progress. While the peer answers, no call ends by a timer that it has not asked for.
-//  - Isolation. A call fails only for a reason in overlap_excuses.hpp, and with that reason's code.
+//  - Isolation. A call fails only for a reason in excuses.hpp, and with that reason's code.
 //  - Truth. Each call completes once, results agree with the queues, and nothing stays locked.
 //  - Integrity. A message arrives as it was sent.
 // It uses only the interface of version 1.6, so that it also runs on earlier releases.
 #pragma once
 
-#include "overlap_ledger.hpp"
-#include "overlap_task.hpp"
+#include "ledger.hpp"
+#include "task.hpp"
 
 #include <boost/asio/use_future.hpp>
 

@@ -1,8 +1,8 @@
 // A record as text, for the report of a failure.
 #pragma once
 
-#include "overlap_record.hpp"
-#include "overlap_text.hpp"
+#include "record.hpp"
+#include "text.hpp"
 
 namespace sluice::test::overlap {
 

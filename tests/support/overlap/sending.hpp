@@ -1,7 +1,7 @@
 // Performs the steps of a task's sender.
 #pragma once
 
-#include "overlap_calls.hpp"
+#include "calls.hpp"
 
 #include <sluice/client/send_pipeline.hpp>
 

@@ -1,7 +1,7 @@
 // Generates programs whose calls overlap.
 #pragma once
 
-#include "overlap_program.hpp"
+#include "program.hpp"
 
 #include <algorithm>
 #include <random>

@@ -1,8 +1,8 @@
 // Runs the steps of one task through the public interface.
 #pragma once
 
-#include "overlap_receiving.hpp"
-#include "overlap_sending.hpp"
+#include "receiving.hpp"
+#include "sending.hpp"
 
 namespace sluice::test::overlap {
 

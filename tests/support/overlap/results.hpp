@@ -1,8 +1,8 @@
 // Checks the result and the duration of each call, as far as the program alone decides them.
 #pragma once
 
-#include "overlap_excuses.hpp"
-#include "overlap_history.hpp"
+#include "excuses.hpp"
+#include "history.hpp"
 
 namespace sluice::test::overlap {
 

@@ -4,7 +4,7 @@
 // and any other has the program's options.
 #pragma once
 
-#include "overlap_program.hpp"
+#include "program.hpp"
 
 #include <algorithm>
 #include <array>

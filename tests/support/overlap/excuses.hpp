@@ -2,7 +2,7 @@
 // pass without its promise.
 #pragma once
 
-#include "overlap_facts.hpp"
+#include "facts.hpp"
 
 #include <array>
 #include <iomanip>

@@ -1,7 +1,7 @@
 // What the tasks of a program share while it runs: the peer, the clock and the record.
 #pragma once
 
-#include "overlap_record.hpp"
+#include "record.hpp"
 
 #include <sluice/client/client.hpp>
 

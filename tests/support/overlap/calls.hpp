@@ -1,7 +1,7 @@
 // The calls of one task: it records them, makes their completion handlers, and cancels them.
 #pragma once
 
-#include "overlap_stage.hpp"
+#include "stage.hpp"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/bind_executor.hpp>

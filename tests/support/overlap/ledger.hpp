@@ -1,7 +1,7 @@
 // What the results of a program's calls claim about its messages, and whether the queues agree.
 #pragma once
 
-#include "overlap_results.hpp"
+#include "results.hpp"
 
 namespace sluice::test::overlap {
 

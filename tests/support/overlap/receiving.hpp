@@ -1,7 +1,7 @@
 // Performs the steps of a task's receiver, and holds its deliveries.
 #pragma once
 
-#include "overlap_calls.hpp"
+#include "calls.hpp"
 
 #include <sluice/client/source_filters.hpp>
 

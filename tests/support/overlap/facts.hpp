@@ -1,7 +1,7 @@
 // Questions that the checks and their excuses ask of a record.
 #pragma once
 
-#include "overlap_record.hpp"
+#include "record.hpp"
 
 #include <functional>
 
