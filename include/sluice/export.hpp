@@ -37,3 +37,11 @@
 #else
 #define SLUICE_DETAIL_VECTOR_TAG
 #endif
+
+/// After a member function that returns a pointer or reference into its object. Clang then warns if
+/// the result outlives a temporary object. Not for an optional, which may still be tested then.
+#ifdef __clang__
+#define SLUICE_DETAIL_LIFETIMEBOUND [[clang::lifetimebound]]
+#else
+#define SLUICE_DETAIL_LIFETIMEBOUND
+#endif

@@ -114,6 +114,13 @@ TEST(ValueConvenience, StreamsAndGoogleTestPrintAsToStringDoes)
     EXPECT_EQ(testing::PrintToString(value{map}), R"({"a": 1})");
 }
 
+TEST(ValueConvenience, ASymbolPrintsAsItsText)
+{
+    std::ostringstream out;
+    out << symbol_string{"application/json"};
+    EXPECT_EQ(out.str(), "application/json");
+}
+
 TEST(ValueConvenience, ASymbolComparesWithText)
 {
     message m;

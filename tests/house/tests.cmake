@@ -169,6 +169,45 @@ if(NOT MSVC)
         PASS_REGULAR_EXPRESSION "symbol_string .for a symbol." FAIL_REGULAR_EXPRESSION "exactly once")
 endif()
 
+# A consumer's handler with the wrong parameter is an error that names the right one.
+if(TARGET sluice_client AND NOT MSVC)
+    set(wrong_handler ${PROJECT_BINARY_DIR}/house/wrong_handler.cpp)
+    file(CONFIGURE OUTPUT ${wrong_handler} CONTENT [[
+#include <sluice/client/connection.hpp>
+auto f(sluice::client::connection const& c) { return c.consume("q", [](sluice::message const&) {}); }
+]])
+    add_test(NAME house.handler_of_a_wrong_type COMMAND_EXPAND_LISTS
+        COMMAND ${CMAKE_CXX_COMPILER} -std=c++20 -fsyntax-only
+            "-I$<JOIN:$<TARGET_PROPERTY:sluice_client,INCLUDE_DIRECTORIES>,;-I>" ${wrong_handler})
+    set_tests_properties(house.handler_of_a_wrong_type PROPERTIES LABELS install TIMEOUT 120
+        PASS_REGULAR_EXPRESSION "takes a client::delivery const&" FAIL_REGULAR_EXPRESSION "invoke_result")
+endif()
+
+# Clang warns of a pointer into a temporary message, and not of a copy.
+find_program(SLUICE_CLANG_FOR_WARNINGS NAMES clang++-16 clang++)
+mark_as_advanced(SLUICE_CLANG_FOR_WARNINGS)
+if(SLUICE_CLANG_FOR_WARNINGS)
+    set(dangling ${PROJECT_BINARY_DIR}/house/dangling.cpp)
+    file(CONFIGURE OUTPUT ${dangling} CONTENT [[
+#include <sluice/codec/message.hpp>
+sluice::message m();
+void f()
+{
+    auto const* found = m().application_properties.find("k"); // expected-warning {{temporary}}
+    auto const& entry = m().application_properties.at("k");   // expected-warning {{temporary}}
+    auto const* body = m().body_value();                      // expected-warning {{temporary}}
+    bool const has = m().application_properties.find("k");
+    auto const copy = m().application_properties.at("k");
+    std::string const text{*m().body_value()->text()};
+}
+]])
+    add_test(NAME house.pointer_into_a_temporary COMMAND ${SLUICE_CLANG_FOR_WARNINGS} -std=c++20 -fsyntax-only
+        -Xclang -verify -I${PROJECT_SOURCE_DIR}/include ${dangling})
+    set_tests_properties(house.pointer_into_a_temporary PROPERTIES LABELS install TIMEOUT 120)
+else()
+    sluice_skip_test(house.pointer_into_a_temporary install clang)
+endif()
+
 # The command does not compile with another Boost than the library's.
 if(TARGET sluice_tools AND NOT MSVC)
     add_test(NAME house.command_with_another_boost COMMAND_EXPAND_LISTS

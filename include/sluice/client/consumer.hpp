@@ -74,11 +74,17 @@ using consumer_handler = std::variant<consumer_function, consumer_coroutine>;
 template <class Handler>
 consumer_handler as_consumer_handler(Handler handler)
 {
-    using result = std::invoke_result_t<Handler&, delivery const&>;
-    if constexpr (std::is_same_v<result, boost::asio::awaitable<void>>) {
+    constexpr bool takes_delivery = std::is_invocable_v<Handler&, delivery const&>;
+    static_assert(takes_delivery,
+                  "a consumer's handler takes a client::delivery const&; call its message()");
+    if constexpr (!takes_delivery) {
+        return {};  // Avoids further errors.
+    } else if constexpr (std::is_same_v<std::invoke_result_t<Handler&, delivery const&>,
+                                        boost::asio::awaitable<void>>) {
         return consumer_coroutine{std::move(handler)};
     } else {
-        static_assert(std::is_void_v<result>, "a handler returns void or asio::awaitable<void>");
+        static_assert(std::is_void_v<std::invoke_result_t<Handler&, delivery const&>>,
+                      "a handler returns void or asio::awaitable<void>");
         return consumer_handler{std::in_place_type<consumer_function>, std::move(handler)};
     }
 }

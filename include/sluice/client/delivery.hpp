@@ -46,7 +46,8 @@ public:
     /// delivery exists.
     /// @throws boost::system::system_error with a codec error if the message is malformed.
     message_view view() const;
-    /// The same as an object of its own.
+    /// The same as a copy, which each call decodes anew. Keep it in a variable: the results of
+    /// find(), at(), text() and body_value(), and a loop over its properties, point into it.
     sluice::message message() const;
     bytes_view tag() const noexcept;
     delivery_number id() const noexcept;

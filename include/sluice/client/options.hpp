@@ -304,7 +304,7 @@ struct sender_options : link_options {
 };
 
 /// Whether adaptive prefetch releases messages that the application will not reach soon, so that
-/// other receivers get them. See docs/guides/flow.md.
+/// other receivers get them. See docs/guides/tuning.md.
 enum class surplus_release : std::uint8_t {
     automatic,  ///< only a consumer, and only on a broker where no kind of queue loses them
     never,

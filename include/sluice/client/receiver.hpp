@@ -148,6 +148,8 @@ public:
     /// Closes the link and deletes its durable subscription, which stop() would keep. No handler
     /// starts, and a running one may finish (docs/guides/shutdown.md). Prefetched messages are
     /// released, and other unsettled deliveries become stale. Otherwise as sender::async_close().
+    /// A close that the broker refuses succeeds too. error() then has the broker's condition, and
+    /// the subscription may go on collecting messages.
     template <detail::token Token = default_token>
     auto async_close(Token&& token = {}) const
     {

@@ -84,7 +84,10 @@ struct SLUICE_EXPORT message {
     /// The octets of all data sections together, or the body if it is one binary.
     SLUICE_DETAIL_ABI_TAG std::optional<bytes> body_bytes() const;
     /// The body if it is one value; nullptr if it is of another kind.
-    value const* body_value() const noexcept { return std::get_if<value>(&body); }
+    value const* body_value() const noexcept SLUICE_DETAIL_LIFETIMEBOUND
+    {
+        return std::get_if<value>(&body);
+    }
 
     friend SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT bool operator==(message const& a, message const& b);
 };

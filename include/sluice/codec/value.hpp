@@ -58,18 +58,23 @@ public:
 
     /// The value of the entry whose key is this string or symbol, made (null, with a string as its
     /// key) if there is none.
-    SLUICE_DETAIL_ABI_TAG value& operator[](std::string_view key);
+    SLUICE_DETAIL_ABI_TAG value& operator[](std::string_view key) SLUICE_DETAIL_LIFETIMEBOUND;
     /// The same; the key that is made is a symbol.
-    SLUICE_DETAIL_ABI_TAG value& operator[](symbol key);
-    value& operator[](char const* key);
+    SLUICE_DETAIL_ABI_TAG value& operator[](symbol key) SLUICE_DETAIL_LIFETIMEBOUND;
+    value& operator[](char const* key) SLUICE_DETAIL_LIFETIMEBOUND;
 
     /// The value of the first entry whose key is this string or symbol; nullptr if there is none.
-    SLUICE_DETAIL_ABI_TAG value const* find(std::string_view key) const noexcept;
+    SLUICE_DETAIL_ABI_TAG value const* find(std::string_view key) const noexcept
+        SLUICE_DETAIL_LIFETIMEBOUND;
     /// As find(). @throws std::out_of_range, which names the key, if there is no such entry
-    SLUICE_DETAIL_ABI_TAG value const& at(std::string_view key) const;
-    value& at(std::string_view key) { return const_cast<value&>(std::as_const(*this).at(key)); }
+    SLUICE_DETAIL_ABI_TAG value const& at(std::string_view key) const SLUICE_DETAIL_LIFETIMEBOUND;
+    value& at(std::string_view key) SLUICE_DETAIL_LIFETIMEBOUND
+    {
+        return const_cast<value&>(std::as_const(*this).at(key));
+    }
     /// As find(), for a key of any type, which must be equal.
-    SLUICE_DETAIL_ABI_TAG value const* find_key(value const& key) const noexcept;
+    SLUICE_DETAIL_ABI_TAG value const* find_key(value const& key) const noexcept
+        SLUICE_DETAIL_LIFETIMEBOUND;
     bool contains(std::string_view key) const noexcept { return find(key) != nullptr; }
 
     /// Appends an entry, whether or not its key is there already.
@@ -192,7 +197,7 @@ public:
     /// timestamp, uuid, bytes, std::string, symbol_string, value_list, value_map, value_array,
     /// described_value. Otherwise nullptr.
     template <class T>
-    T const* get_if() const noexcept
+    T const* get_if() const noexcept SLUICE_DETAIL_LIFETIMEBOUND
     {
         if constexpr (std::same_as<T, value_array> || std::same_as<T, described_value>) {
             auto const* const b = std::get_if<detail::box<T>>(&held_);
@@ -210,12 +215,12 @@ public:
         }
     }
     template <class T>
-    T* get_if() noexcept
+    T* get_if() noexcept SLUICE_DETAIL_LIFETIMEBOUND
     {
         return const_cast<T*>(static_cast<value const*>(this)->get_if<T>());
     }
 
-    /// The text of a string or a symbol; nullopt for any other type.
+    /// The text of a string or a symbol, which points into this value; nullopt for any other type.
     std::optional<std::string_view> text() const noexcept;
     /// An integer of any width, signed or not, if it fits.
     SLUICE_DETAIL_ABI_TAG std::optional<std::int64_t> integer() const noexcept;
@@ -294,7 +299,10 @@ inline value_map::entry& value_map::add_null()
         entries_.reserve(6);  // maps on the wire are short, but not of one
     return entries_.emplace_back();
 }
-inline value& value_map::operator[](char const* key) { return (*this)[std::string_view{key}]; }
+inline value& value_map::operator[](char const* key) SLUICE_DETAIL_LIFETIMEBOUND
+{
+    return (*this)[std::string_view{key}];
+}
 inline void value_map::add(value key, value content)
 {
     entries_.emplace_back(std::move(key), std::move(content));
@@ -332,12 +340,15 @@ SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT std::string to_string(value const& v);
 /// The same for an encoded value; says so if it is malformed.
 SLUICE_EXPORT std::string to_string(raw_value raw);
 
-/// Prints a value or a value_map as to_string() does.
+/// Prints a value or a value_map as to_string() does, and a symbol_string as its text.
 template <class Traits, class T>
-    requires std::same_as<T, value> || std::same_as<T, value_map>
+    requires std::same_as<T, value> || std::same_as<T, value_map> || std::same_as<T, symbol_string>
 std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& out, T const& v)
 {
-    return out << to_string(static_cast<value const&>(v));
+    if constexpr (std::same_as<T, symbol_string>)
+        return out << v.text;
+    else
+        return out << to_string(static_cast<value const&>(v));
 }
 
 }  // namespace sluice
