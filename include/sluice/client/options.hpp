@@ -344,6 +344,9 @@ struct receiver_options : link_options {
     /// Adaptive prefetch requests no more than this many messages in all. 0: no limit.
     std::uint64_t prefetch_total = 0;
     surplus_release release_surplus = surplus_release::automatic;
+    /// On Broker-J, a drain ends when it has used the session window up, which bounds the memory
+    /// that it takes. Messages may be left then, so repeat the drain until it brings none.
+    bool drain_within_window = false;
 };
 
 /// Settings of one send.
