@@ -164,8 +164,9 @@ dumped_message read_dump_object(json_tree const& json)
         else if (key == "message_format")
             out.format = json_as<std::uint32_t>(member);
         else if (key != "json" && key != "types" && key != "delivery_tag" && key != "settled")
-            throw std::invalid_argument{"unknown key; --input json reads the output of 'sluice "
-                                        "recv --format json'. Omit it to send each line as a body"};
+            throw std::invalid_argument{
+                "unknown key; --input json reads the output of 'sluice "
+                "recv --format json'. Use --input text to send each line as a body"};
     });
     if (seen.contains("json"))
         apply_json_body(json.member("json"), m);
