@@ -15,7 +15,7 @@ from xml.etree import ElementTree
 from driver import broker_j, cases, chart, costs, headlines, links, micro, prefetch, tcp
 from driver.comparisons import CONTROL, earlier_name
 from driver.main import main
-from driver.parts import PARTS, Part
+from driver.parts import PARTS, Part, markdown
 from driver.peers import CLIENT, ENGINE, PROTON_37, PROTON_40, SIDES, Timed, combine, transfer
 from driver.process import BenchError, output_of
 from driver.publish import Record, publish
@@ -240,10 +240,12 @@ class Publishing(unittest.TestCase):
         self.save("rates", cases.DEFAULT_OPTIONS.name, [90, 200, 300], [100] * 3)
         self.assertIn("| 2.00 (0.90–3.00), no clear winner |", self.published())
 
-    def test_an_earlier_release_has_a_column_and_is_no_opponent(self):
+    def test_an_earlier_release_is_printed_but_not_published_and_is_no_opponent(self):
         self.save("rates", "case", [300], [100], **{earlier_name(CLIENT.name, "1.0.0"): [600], CONTROL: [300]})
-        self.assertIn("| Control | Against 1.0.0 |", self.published(self.MANUAL))
-        self.assertIn(f"| 100/s ({PROTON_40.name}) | 3.00, faster | 1.00 | 0.50 |", self.published(self.MANUAL))
+        printed = markdown("rates", Record.load(self.root / "rates.json").results)
+        self.assertIn("| Control | Against 1.0.0 |", printed)
+        self.assertIn(f"| 100/s ({PROTON_40.name}) | 3.00, faster | 1.00 | 0.50 |", printed)
+        self.assertIn("| 3.00, faster | 1.00 |\n", self.published(self.MANUAL))
 
     def test_a_range_says_something_or_is_left_out(self):
         def cell(*rates):

@@ -21,6 +21,10 @@ def earlier_name(name: str, version: str) -> str:
     return f"Version {version}: {name}"
 
 
+def without_earlier(rounds: Rounds) -> Rounds:
+    return {name: samples for name, samples in rounds.items() if not name.startswith("Version ")}
+
+
 @dataclass(frozen=True)
 class Comparison:
     case: str

@@ -32,4 +32,4 @@ def markdown(results: Mapping[str, Results]) -> str:
         for line in lines
         if line in worst or (line.case in MAIN_CASES and line.name == line.first())
     ]
-    return table(["Work", "Sluice", "Best tuned opponent", "Ratio (range)"], rows)
+    return table(["Work", "Sluice", "Best opponent", "Ratio (range)"], rows)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Self
 
 from . import chart, headlines
+from .comparisons import without_earlier
 from .parts import PARTS, markdown
 from .process import BenchError, output_of, proc_field
 from .rounds import ROOT, Results
@@ -86,7 +87,10 @@ def block(part: str, record: Record | None) -> str:
     if not record:
         return f"Run `./dev bench {part}` for these figures."
     warning = f" (other programs were using {record.busy_percent} % of the CPUs)" if record.busy_percent > 20 else ""
-    return f"`{record.command}`. {origin(record.machine)}{warning}:\n\n{markdown(part, record.results)}"
+    results = record.results
+    if not isinstance(results, str):
+        results = {case: without_earlier(rounds) for case, rounds in results.items()}
+    return f"`{record.command}`. {origin(record.machine)}{warning}:\n\n{markdown(part, results)}"
 
 
 def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
