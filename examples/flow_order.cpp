@@ -1,5 +1,6 @@
 // Prints the frames of a sender and a receiver that share a session, to show where the engine puts
 // a flow and what it carries. The peer is a second engine in memory: flow_order
+#include <sluice/audit/checker.hpp>
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/message.hpp>
 #include <sluice/engine/connection.hpp>
@@ -43,23 +44,39 @@ void serve(engine::connection& server, engine::event const& e)
     }
 }
 
+// [checker]
+namespace audit = sluice::audit;
+
+void verify(audit::checker& checker, sluice::bytes_view written, sluice::bytes_view answer)
+{
+    checker.feed(audit::direction::from_client, written, audit::time_point{});
+    checker.feed(audit::direction::from_server, answer, audit::time_point{});
+    if (audit::finding found; checker.poll_finding(found))
+        throw std::runtime_error{found.text()};
+}
+// [checker]
+
 struct connected_engines {
     engine::connection client{{}};
     engine::connection server{{.listener = true, .max_frame_size = 512}};
     engine::frame_trace trace{""};
+    audit::checker checker{};
 
     /// Passes bytes both ways until neither side has any. Returns the client's frames as text.
     std::string exchange()
     {
         constexpr engine::time_point now{};
         sluice::bytes buffer(65536);
+        sluice::bytes answer_buffer(65536);
         std::string frames;
         while (client.wants_write() || server.wants_write()) {
             sluice::bytes_view const written{buffer.data(), client.write(buffer, now)};
             trace.feed(written, frames);
             server.receive(written, now);  // It takes all, because so few events wait.
             for (engine::event e; server.poll_event(e);) serve(server, e);
-            client.receive({buffer.data(), server.write(buffer, now)}, now);
+            sluice::bytes_view const answer{answer_buffer.data(), server.write(answer_buffer, now)};
+            verify(checker, written, answer);
+            client.receive(answer, now);
             for (engine::event e; client.poll_event(e);) check(e.code);
         }
         return frames;

@@ -3,6 +3,7 @@
 //   streaming [amqp://user:password@host:port] [address] [mebibytes]
 #include <sluice/client/client.hpp>
 #include <sluice/codec/data_section.hpp>
+#include <sluice/codec/message_writer.hpp>
 
 #include <future>
 #include <iostream>
@@ -22,7 +23,10 @@ sluice::bytes make_part(std::size_t i)
 void send(client::sender sender, std::size_t parts)
 {
     // [one section]
+    sluice::bytes head;
+    sluice::message_writer{head}.header({.durable = true}).application_property("name", "scan");
     auto const stream = sender.stream();
+    stream.write(head);
     stream.write(sluice::data_section_header(parts * part_size));
     for (std::size_t i = 0; i < parts; ++i) stream.write(make_part(i));
     stream.finish().or_throw();

@@ -28,13 +28,16 @@ struct order_service {
     explicit order_service(std::string const& url)
     {
         auto const connection = container.connect(url, {.reconnect = client::reconnect_options{}});
-        auto const results = connection.open_sender("results");
-        orders = connection.consume("orders", [results](client::delivery const& order) {
+        auto const results = connection.open_sender(client::queue_address("results"));
+        auto const ship = [results](client::delivery const& order) {
             auto const item = order.message().body_text().value_or("");
             if (item.empty())
                 return order.reject();
             results.send("shipped " + item).or_throw();
-        });
+        };
+        orders =
+            connection.consume(client::queue_address("orders"), ship,
+                               {.keep_failed = true, .probe_interval = client::milliseconds{50}});
     }
 
     client::container container;

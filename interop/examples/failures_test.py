@@ -26,8 +26,8 @@ ARGUMENTS = {
     'from_proton': '{}',
     'streaming': 'amqp://{} q 1',
 }
-# These take no broker's address, except poll_loop, which has its own tests.
-EXEMPT = {'flow_order', 'guide_frame', 'guides', 'libuv_loop', 'logging_spdlog', 'poll_loop', 'recovery'}
+# These take no broker's address, except graceful_stop and poll_loop, which have their own tests.
+EXEMPT = {'flow_order', 'graceful_stop', 'guide_frame', 'guides', 'libuv_loop', 'logging_spdlog', 'poll_loop', 'recovery'}
 # examples/README.md says that they wait for a lost broker.
 RECONNECTING = {'at_least_once', 'azure', 'coroutine_service', 'rabbitmq', 'service'}
 NAMES = [name for name in ARGUMENTS if (name == 'rabbitmq') == (len(sys.argv) > 3)]

@@ -410,7 +410,7 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(queues_ahead_of_answers),
         .peers = broker_j | rabbitmq4,
         .behaviour = "It queues every frame that the session window allows ahead of its answers.",
-        .remedy = "[Narrows the default window](../guides/flow.md#data-in-flight). The client's "
+        .remedy = "[Narrows the default window](../guides/tuning.md#data-in-flight). The client's "
                   "auditor then does not report that Broker-J finishes a message beyond it, or "
                   "that RabbitMQ skips the delivery-ids that it had queued for a closed receiver.",
         .broker = "broker-j",

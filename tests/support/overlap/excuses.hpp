@@ -563,7 +563,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(lost_send, ended_abruptly,               "guides/shutdown.md#what-closing-guarantees"),
     SLUICE_EXCUSE(outcome_asked, needs_outcome_on_broker_j, "internals/workarounds.md"),
     SLUICE_EXCUSE(short_batch, small_inbox,                "reference/options.md#receiver_options"),
-    SLUICE_EXCUSE(over_prefetch, message_still_arriving, "guides/flow.md#adaptive-prefetch"),
+    SLUICE_EXCUSE(over_prefetch, message_still_arriving, "guides/tuning.md#adaptive-prefetch"),
     SLUICE_EXCUSE(not_released, ended_abruptly,            "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(not_released, subscription_ends_too,     "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(not_released, left_on_artemis,           "guides/shutdown.md#prefetched-messages"),

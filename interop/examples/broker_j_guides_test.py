@@ -1,0 +1,134 @@
+"""The short manual's programs and queue on Broker-J: broker_j_guides_test.py SLUICE GRACEFUL_STOP STREAMING
+
+It runs under with-broker, and kills that broker.
+"""
+import base64
+import json
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+import urllib.request
+from collections.abc import Callable
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SLUICE, GRACEFUL_STOP, STREAMING = sys.argv[1:]
+URL = f'amqp://guest:guest@127.0.0.1:{os.environ["BROKER_PORT"]}'
+PATIENCE = 90
+STOP_PATIENCE = 20  # below the timeout of any call, so only the program's own deadline can meet it
+
+
+def output_of(*command: str) -> str:
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=PATIENCE).stdout
+
+
+def broker(*arguments: str) -> str:
+    return output_of(str(ROOT / 'interop/brokers/broker-j/broker-j'), *arguments, '--dir', os.environ['BROKER_DIR'])
+
+
+def manage_queue(method: str, name: str, body: str = '') -> bytes:
+    headers = {'Content-Type': 'application/json', 'Authorization': f'Basic {base64.b64encode(b"guest:guest").decode()}'}
+    url = f'http://127.0.0.1:{os.environ["BROKER_HTTP_PORT"]}/api/latest/queue/default/default/{name}'
+    request = urllib.request.Request(url, body.encode(), headers, method=method)
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE) as answer:
+        return bytes(answer.read())
+
+
+def queue_statistics(name: str) -> dict[str, int]:
+    return dict(json.loads(manage_queue('GET', name))['statistics'])
+
+
+def numbers_in(text: str) -> set[int]:
+    return {int(number) for number in re.findall(r'order-(\d+)\D', text)}
+
+
+class Guides(unittest.TestCase):
+    def setUp(self) -> None:
+        guide = (ROOT / 'docs/guides/broker-j.md').read_text('utf-8')
+        for name, body in re.findall(r"^create (\S+) '(.*)'$", guide, re.M):
+            manage_queue('PUT', name, body)
+            self.addCleanup(manage_queue, 'DELETE', name)
+        self.output = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / 'handled'
+
+    def start(self, role: str) -> subprocess.Popen[str]:
+        with self.output.open('a') as output:
+            program = subprocess.Popen([GRACEFUL_STOP, role, URL], stdout=output, stderr=subprocess.PIPE, text=True)
+        self.enterContext(program)
+        self.addCleanup(program.kill)
+        return program
+
+    def start_both(self) -> tuple[subprocess.Popen[str], subprocess.Popen[str]]:
+        programs = self.start('produce'), self.start('consume')
+        self.wait_until(lambda: len(self.handled()) > 100)
+        return programs
+
+    def stop(self, program: subprocess.Popen[str], status: int) -> str:
+        program.terminate()
+        errors = program.communicate(timeout=STOP_PATIENCE)[1]
+        self.assertEqual(program.returncode, status, errors)
+        return errors
+
+    def handled(self) -> set[int]:
+        return numbers_in(self.output.read_text())
+
+    def arrived(self) -> set[int]:
+        return self.handled() | numbers_in(output_of(SLUICE, 'recv', f'{URL}/orders', '--drain', '-o', 'json'))
+
+    def wait_until(self, condition: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + PATIENCE
+        while not condition():
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.2)
+
+    def test_a_killed_broker_loses_no_order(self) -> None:
+        producer, consumer = self.start_both()
+        broker('kill')
+        broker('restart', '--port', os.environ['BROKER_PORT'])
+        self.wait_until(lambda: all(queue_statistics('orders')[key] for key in ('producerCount', 'consumerCount')))
+        before = len(self.handled())
+        self.wait_until(lambda: len(self.handled()) > before + 100)
+        self.stop(consumer, 0)
+        self.stop(producer, 0)
+        arrived = self.arrived()
+        self.assertEqual(arrived, set(range(len(arrived))))
+        self.assertEqual(len(arrived) % 100, 0)
+
+    def test_both_stop_during_an_outage_and_confirmed_orders_are_kept(self) -> None:
+        producer, consumer = self.start_both()
+        broker('kill')
+        try:
+            [unconfirmed] = numbers_in(self.stop(producer, 1))
+            self.stop(consumer, 0)
+        finally:
+            broker('restart', '--port', os.environ['BROKER_PORT'])
+        self.assertGreaterEqual(self.arrived(), set(range(unconfirmed)))
+
+    def test_both_stop_while_the_broker_is_silent(self) -> None:
+        pid = int(re.findall(r'pid=(\d+)', broker('status'))[0])
+        producer, consumer = self.start_both()
+        os.kill(pid, signal.SIGSTOP)
+        self.addCleanup(os.kill, pid, signal.SIGCONT)
+        self.stop(consumer, 1)
+        self.assertIn('unconfirmed from', self.stop(producer, 1))
+
+    def test_a_rejected_order_becomes_a_dead_letter(self) -> None:
+        consumer = self.start('consume')
+        output_of(SLUICE, 'send', f'{URL}/orders', '--body', 'no region')
+        self.assertEqual(output_of(SLUICE, 'recv', f'{URL}/orders.dead', '--count', '1'), 'no region\n')
+        self.stop(consumer, 0)
+
+    def test_a_streamed_message_is_durable_and_has_its_property(self) -> None:
+        output_of(SLUICE, 'send', f'{URL}/orders', '--body', 'The example reads this one, and leaves its own.')
+        output_of(STREAMING, URL, 'orders', '1')
+        message = json.loads(output_of(SLUICE, 'recv', f'{URL}/orders', '--count', '1', '-o', 'json'))
+        self.assertTrue(message['header']['durable'])
+        self.assertEqual(message['application_properties'], {'name': 'scan'})
+
+
+if __name__ == '__main__':
+    unittest.main(argv=sys.argv[:1])
