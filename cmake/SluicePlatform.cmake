@@ -47,7 +47,8 @@ function(sluice_set_warnings target)
 endfunction()
 
 # The macros of wincrypt.h collide with OpenSSL's names.
-set_source_files_properties(${PROJECT_SOURCE_DIR}/src/net/platform/windows.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(${PROJECT_SOURCE_DIR}/src/net/platform/windows.cpp
+    ${PROJECT_SOURCE_DIR}/src/net/platform/thread_state.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # Without inlining, Beast's names overflow the string table of MinGW's object files.
 if(MINGW)

@@ -214,6 +214,9 @@ long syscall(long number, ...) noexcept
     va_start(arguments, number);
     for (auto& one : a) one = va_arg(arguments, long);
     va_end(arguments);
+    // The kernel's state of a thread is not part of the schedule, so the handler pool gets none.
+    if (number == SYS_gettid && is_scheduled())
+        return -1;
     if (number != SYS_futex || !is_scheduled())
         return next(number, a[0], a[1], a[2], a[3], a[4], a[5]);
     return futex(reinterpret_cast<std::uint32_t const*>(a[0]),

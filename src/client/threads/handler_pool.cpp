@@ -1,11 +1,15 @@
 // The pool's threads, and the one that watches whether they are blocked.
 #include "client/threads/handler_pool.hpp"
 
+#include "client/state/pool_growth.hpp"
 #include "net/platform/thread_instance.hpp"
+#include "net/platform/thread_state.hpp"
 #include "net/shared_input.hpp"
 
 #include <sluice/client/detail/reply.hpp>
 #include <sluice/net/detail/thread.hpp>
+
+#include <boost/intrusive/list.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -16,12 +20,18 @@
 #include <mutex>
 #include <optional>
 #include <thread>
+#include <vector>
 
 namespace sluice::client::detail {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr auto blocked_after = 5ms;
+
+/// On the stack of a thread that runs tasks.
+struct pool_worker : boost::intrusive::list_base_hook<> {
+    platform::thread_id const id = platform::this_thread_id();
+    bool is_busy = false;
+};
 
 thread_local pool_state const* worker_of = nullptr;
 thread_local unsigned running_generation = 0;
@@ -160,6 +170,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         tasks.pop_front();
         --waiting;
         ++taken;
+        caught_up |= waiting <= idle;
         ++busy;
         note_load();
         lock.unlock();
@@ -221,7 +232,9 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     void work()
     {
         worker_of = this;
+        pool_worker self;
         std::unique_lock lock{mutex};
+        workers.push_back(self);
         while (true) {
             ++idle;
             auto const is_called = [this] { return !tasks.empty() || is_over(); };
@@ -236,11 +249,54 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
             --idle;
             if (tasks.empty() || is_over())
                 break;
+            self.is_busy = true;
             run_next(lock);
+            self.is_busy = false;
             if (now == stage::last_thread)
                 finish(lock);
         }
+        workers.erase(workers.iterator_to(self));
         --threads;
+    }
+
+    /// Unlocks meanwhile, or the threads would be asleep at this lock. A thread without a task
+    /// counts as awake, because it is about to take one.
+    pool_sample sample_threads(std::unique_lock<std::mutex>& lock) const
+    {
+        std::vector<platform::thread_id> ids;
+        try {
+            for (auto const& worker : workers)
+                if (worker.is_busy)
+                    ids.push_back(worker.id);
+        } catch (std::bad_alloc const&) {
+            return {.unknown = threads};
+        }
+        pool_sample seen{.awake = threads - static_cast<unsigned>(ids.size())};
+        lock.unlock();
+        for (auto id = ids.begin(); id != ids.end() && seen.awake < threads_usual; ++id) {
+            auto const state = platform::state_of(*id);
+            seen.awake += state == platform::thread_state::awake ? 1U : 0U;
+            seen.unknown += state == platform::thread_state::unknown ? 1U : 0U;
+        }
+        lock.lock();
+        return seen;
+    }
+
+    bool may_grow() const noexcept { return !is_over() && waiting > idle && threads < threads_max; }
+
+    void watch_backlog(std::unique_lock<std::mutex>& lock)
+    {
+        pool_growth growth{threads_usual};
+        for (caught_up = false; may_grow();) {
+            auto const before = taken;
+            watch_here.wait_for(lock, pool_growth::interval, [this] { return is_over(); });
+            if (caught_up)
+                return;
+            auto seen = sample_threads(lock);
+            seen.took_task = taken != before;
+            if (growth.needs_thread(seen) && may_grow())
+                add_thread();
+        }
     }
 
     void watch()
@@ -249,17 +305,14 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
         while (!is_over()) {
             // Who was called for a task that is gone by then sleeps on, and has to be called again.
             auto const pressed = [this] {
-                watcher_sleeps = !is_over() && (waiting <= idle || threads >= threads_max);
+                watcher_sleeps = !is_over() && !may_grow();
                 return !watcher_sleeps;
             };
             auto const called = watch_here.wait_for(lock, idle_max, pressed);
             watcher_sleeps = false;
             if (!called)
                 break;
-            auto const before = taken;
-            watch_here.wait_for(lock, blocked_after, [this] { return is_over(); });
-            if (!is_over() && waiting > idle && taken == before && threads < threads_max)
-                add_thread();
+            watch_backlog(lock);
         }
         watching = false;
     }
@@ -319,6 +372,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     std::condition_variable watch_here;
     std::condition_variable drained;
     thread_list live;
+    boost::intrusive::list<pool_worker> workers;
     std::thread retired;
     std::deque<std::unique_ptr<pool_task>> tasks;
     std::uint64_t taken = 0;
@@ -329,6 +383,7 @@ struct pool_state : std::enable_shared_from_this<pool_state> {
     unsigned pushed_from_outside = 0;    // since it began to stop
     std::atomic<bool> exhausted{false};  // read without the lock
     bool has_leader = false;             // an idle thread that waits for input, not for work_here
+    bool caught_up = false;              // every task has had a thread since the backlog began
     bool watching = false;
     bool watcher_sleeps = false;  // until there are more tasks than threads
     stage now = stage::running;

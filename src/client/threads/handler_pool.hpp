@@ -41,9 +41,9 @@ inline std::atomic<unsigned> user_executors{0};
 
 struct pool_state;
 
-/// Begins with no thread. Grows to the number of processors at once, and beyond only when a task
-/// has waited for 5 ms while no thread took one; never beyond `threads_max`: then tasks wait. A
-/// thread without work for `idle_max` ends, except the last: the system may refuse a new one.
+/// Begins with no thread. Grows to the number of processors at once, and beyond as pool_growth
+/// decides; never beyond `threads_max`: then tasks wait. A thread without work for `idle_max` ends,
+/// except the last: the system may refuse a new one.
 ///
 /// Executors keep the pool's memory, so that one which outlives stop() is harmless.
 class handler_pool : public boost::asio::execution_context,
