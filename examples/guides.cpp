@@ -385,15 +385,20 @@ void dispatched(client::session const& session)
 void requests(client::session const& session)
 {
     // [responder]
-    auto const address = client::queue_address("prices");
-    auto const serving = client::responder::open(session, address, [](sluice::message const& m) {
+    auto const price_of = [](sluice::message const& m) {
         // An exception rejects the request.
         return sluice::message{m.body_text().value_or("") == "tea" ? 3 : 5};
-    });
+    };
+    client::responder_options options{.skip_expired = true};
+    options.receiver.adaptive_prefetch = true;
+    auto const serving =
+        client::responder::open(session, client::queue_address("prices"), price_of, options);
     // [responder]
     // [requester]
     auto const prices = client::requester::open(session, client::queue_address("prices"));
-    sluice::message const reply = prices.request(sluice::message{"tea"}, 5s);
+    sluice::message question{"tea"};
+    question.header.set_ttl(5s);  // Nobody waits for a later reply.
+    sluice::message const reply = prices.request(question, 5s);
     // [requester]
     expect(*reply.body_value() == sluice::value{3}, "the price of tea");
 }

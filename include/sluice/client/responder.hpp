@@ -14,11 +14,15 @@ class responder_core;
 }
 
 struct responder_options {
+    /// Prefetches 100 requests by default. If responders share a queue, set `adaptive_prefetch`.
     receiver_options receiver{};
     /// Of the link for replies, which has no target address: each reply says in `to` where it goes.
     sender_options sender{};
     /// Sends replies through this link instead, such as one to a peer that has no anonymous relay.
     std::optional<client::sender> replies{};
+    /// Gives a request that has expired back to the broker, without calling the handler. A
+    /// requester sets no TTL unless its message has one.
+    bool skip_expired = false;
 };
 
 /// One request, to be answered once; the first answer counts. Copies refer to the same one. It may
@@ -114,6 +118,11 @@ public:
     std::uint64_t served() const noexcept;
     /// Replies that the peer did not accept, for example because the requester is gone.
     std::uint64_t undelivered() const noexcept;
+    /// Why it takes no more requests; null before, also while it reconnects. After a stop or close
+    /// by this side, the code is error::closed_locally.
+    failure_ptr error() const;
+    /// One notification with that cause, once it has ended and its last handler has returned.
+    notifications<failure_ptr> ended() const;
     /// Graceful shutdown: takes no more requests, and completes when those in progress are settled,
     /// which happens after their replies are sent. See receiver::async_stop().
     template <detail::token Token = default_token>

@@ -25,8 +25,12 @@ void reject_request(delivery const& request, amqp_error why)
 }
 
 reply_route::reply_route(sender to, std::shared_ptr<session_core> on,
-                         std::optional<sender_options> reopen)
-    : session_{std::move(on)}, reopen_{std::move(reopen)}, to_{std::move(to)}
+                         std::optional<sender_options> reopen,
+                         std::shared_ptr<responder_status> status)
+    : session_{std::move(on)},
+      reopen_{std::move(reopen)},
+      status_{std::move(status)},
+      to_{std::move(to)}
 {
 }
 
@@ -108,9 +112,9 @@ void reply_route::on_sent(sender const& link, pending p, std::error_code code,
         options.name.clear();
         return send_on(open_link(std::move(options)), std::move(p));
     }
-    counts_->undelivered.fetch_add(1, std::memory_order_relaxed);
+    status_->undelivered.fetch_add(1, std::memory_order_relaxed);
     if (ended && !(reopen_ && was_detached(link)))
-        return stop_responder(p.request, *ended);
+        return stop_responder(p.request, ended);
     session_->connection()->container().log()->write(
         log_level::warning, "undelivered replies",
         "the reply to '" + p.reply.properties.to.value_or("") + "' was not delivered: "
@@ -127,16 +131,17 @@ void reply_route::on_sent(sender const& link, pending p, std::error_code code,
         give_back(p.request, return_cause::unwanted);
 }
 
-void reply_route::stop_responder(delivery const& request, client::failure const& why) const
+void reply_route::stop_responder(delivery const& request, failure_ptr const& why) const
 {
     auto& from = *delivery_core::of(request).link;
+    status_->fail(why);
     from.handlers()->close();
     give_back(request, return_cause::link_end);
     from.start_close({}, nullptr);
-    if (why.code != error::closed_locally && why.code != error::operation_aborted)
+    if (is_unasked(why))
         session_->connection()->container().log()->write(log_level::error, "stopped responders",
                                                          "the responder on '" + from.address()
-                                                             + "' stopped: " + why.text);
+                                                             + "' stopped: " + why->text);
 }
 
 }  // namespace sluice::client::detail

@@ -1,21 +1,16 @@
 // Sends a responder's replies, and settles each request according to what became of its reply.
 #pragma once
 
+#include "client/api/responder_status.hpp"
 #include "client/driver/sender_core.hpp"
 #include "client/threads/gate.hpp"
 
 #include <sluice/client/session.hpp>
 
-#include <atomic>
 #include <mutex>
 #include <optional>
 
 namespace sluice::client::detail {
-
-struct responder_counts {
-    std::atomic<std::uint64_t> served{0};
-    std::atomic<std::uint64_t> undelivered{0};
-};
 
 /// Rejects `request`, after a backoff if its source would deliver it again at once.
 /// @pre no other thread is settling it
@@ -26,9 +21,10 @@ void reject_request(delivery const& request, amqp_error why);
 class reply_route : public std::enable_shared_from_this<reply_route> {
 public:
     /// @param reopen the options for replacing `to`; none if it is the application's own link
-    reply_route(sender to, std::shared_ptr<session_core> on, std::optional<sender_options> reopen);
+    reply_route(sender to, std::shared_ptr<session_core> on, std::optional<sender_options> reopen,
+                std::shared_ptr<responder_status> status);
 
-    std::shared_ptr<responder_counts> const& counts() const noexcept { return counts_; }
+    std::shared_ptr<responder_status> const& status() const noexcept { return status_; }
     /// @param m has its address in `to`
     void send(delivery request, message m);
 
@@ -47,11 +43,11 @@ private:
     void send_on(sender const& link, pending p);
     void on_sent(sender const& link, pending p, std::error_code code, failure_ptr const& why,
                  outcome const& o);
-    void stop_responder(delivery const& request, client::failure const& why) const;
+    void stop_responder(delivery const& request, failure_ptr const& why) const;
 
     std::shared_ptr<session_core> const session_;  // a handle: it outlasts a link that has ended
     std::optional<sender_options> const reopen_;
-    std::shared_ptr<responder_counts> const counts_ = std::make_shared<responder_counts>();
+    std::shared_ptr<responder_status> const status_;
     std::mutex mutex_;
     sender to_;                    // guarded
     bool needs_new_link_ = false;  // guarded

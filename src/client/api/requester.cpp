@@ -39,6 +39,11 @@ std::string key_of(value const& id)
     return out;
 }
 
+/// This fails no open, because a server can send its replies on that link all the same.
+constexpr auto missing_reply_address =
+    "the peer gave the reply link no address, so requests have an empty reply-to; have it name "
+    "its dynamic source, or set requester_options::reply_to";
+
 constexpr std::string_view jms_prefix = "ID:";
 
 bool has_jms_prefix(value const& id) { return id.text().value_or("").starts_with(jms_prefix); }
@@ -71,6 +76,10 @@ requester_core::requester_core(session on, receiver from, sender to,
       matches_uncorrelated_{options.match_uncorrelated},
       reply_to_is_untyped_{!reply_to_.empty() && options.receiver.source.capabilities.empty()}
 {
+    if (reply_address().empty())
+        core().container().log()->write(
+            log_level::warning, "missing reply addresses",
+            "the requester for '" + to_.address() + "': " + missing_reply_address);
 }
 
 // ---- any thread
@@ -78,7 +87,7 @@ requester_core::requester_core(session on, receiver from, sender to,
 void requester_core::start(message m, milliseconds timeout, reply_ptr<message> r)
 {
     if (m.properties.message_id.is_null())
-        m.properties.message_id = from_.name() + '-' + std::to_string(next_id_++);
+        m.properties.message_id = id_prefix_ + std::to_string(next_id_++);
     auto const has_own_correlation = !m.properties.correlation_id.is_null();
     if (!has_own_correlation)  // Some servers copy only this id into the reply.
         m.properties.correlation_id = m.properties.message_id;
@@ -170,6 +179,7 @@ void requester_core::add(request_call c, bytes payload, milliseconds timeout)
     auto const sending = c.sending = std::make_shared<step_canceller>();
     c.late_before = late_;
     c.unrelated_before = unrelated_;
+    c.reconnects_before = core().reports().reconnects();
     auto key = c.key;
     auto const correlation = c.correlation;
     if (!calls_.add(std::move(c), timeout, core().now()))
@@ -252,7 +262,7 @@ void requester_core::take(delivery const& d)
         replies_.fetch_add(1, std::memory_order_relaxed);
         return answer(std::move(c->reply), nullptr, std::move(m));
     }
-    if (text.starts_with(from_.name() + '-'))
+    if (text.starts_with(id_prefix_))
         return void(late_.fetch_add(1, std::memory_order_relaxed));
     last_unrelated_ = id.is_null() ? "it came without a correlation-id; have the server set one, "
                                      "or see requester_options::match_uncorrelated"
@@ -306,12 +316,18 @@ std::string requester_core::explain_timeout(request_call const& c) const
 {
     constexpr auto as_queue = "add \"queue\" to requester_options::receiver.source.capabilities";
     auto const creates_topics = core().profile().creates_topics_by_default;
-    if (reply_to_.empty() && !c.awaited_at.empty()
+    if (reply_to_.empty() && c.awaited_at
         && (from_.core_->away() || c.awaited_at != reply_address()))
         return "its temporary reply queue was lost in a reconnect. The request may have been "
                "processed; requester_options::reply_to names a queue that outlives the connection"
                + (creates_topics ? std::string{". On this broker, also "} + as_queue : "");
-    std::string seen = c.awaited_at.empty() ? "the peer has not accepted the request; " : "";
+    std::string seen = c.awaited_at ? "" : "the peer has not accepted the request; ";
+    if (core().away())
+        return seen + "the connection was lost, and the client is reconnecting";
+    if (from_.core_->away() || to_.core_->away())
+        return seen + "a link of the requester was lost, and is being restored";
+    if (core().reports().reconnects() != c.reconnects_before)
+        seen += "the connection was lost for a part of that time; ";
     if (unrelated_ != c.unrelated_before)
         return seen + "a reply matched no request: " + last_unrelated_
                + ". This request has the message-id " + text_of_key(c.key)
@@ -320,6 +336,8 @@ std::string requester_core::explain_timeout(request_call const& c) const
     if (late_ != c.late_before)
         return seen
                + "a reply to an earlier request came too late, so the timeout may be too short";
+    if (reply_address().empty())
+        return seen + missing_reply_address;
     seen += "check that a responder is running. A late reply is dropped";
     if (creates_topics && reply_to_is_untyped_)
         seen += ". This broker makes a new reply_to address a topic, which the replies of JMS and "

@@ -32,9 +32,10 @@ private:
         std::string key{};                          ///< its message-id, encoded
         std::string correlation{};                  ///< its own correlation-id, encoded
         std::shared_ptr<step_canceller> sending{};  ///< also tells it from others with this key
-        std::string awaited_at{};       ///< the reply address when the peer took the request
-        std::uint64_t late_before = 0;  ///< this and the next: the counters when it began
+        std::optional<std::string> awaited_at{};    ///< the reply address when the peer took it
+        std::uint64_t late_before = 0;  ///< this and the next two: the counters when it began
         std::uint64_t unrelated_before = 0;
+        std::uint64_t reconnects_before = 0;
     };
     using request_list = call_list<request_call>;
 
@@ -66,6 +67,8 @@ private:
     milliseconds const timeout_;
     bool const matches_uncorrelated_;
     bool const reply_to_is_untyped_;
+    // Not the reply link's name, which an earlier process may have had too.
+    std::string const id_prefix_ = core().container().unique_name("receiver") + '-';
     std::atomic<std::uint64_t> next_id_{0};
     std::atomic<bool> sent_jms_prefix_ = false;  // A reply with that prefix may then be a late one.
 

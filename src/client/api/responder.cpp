@@ -1,7 +1,9 @@
 // Requests in, replies out.
+#include "client/api/consumer_source.hpp"
 #include "client/api/reply_route.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
+#include "client/state/expired_request.hpp"
 #include "client/threads/library_reply.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "codec/send_check.hpp"
@@ -18,10 +20,11 @@ namespace detail {
 /// Owned by the handles alone, so that the last one closes the receiver's gate.
 class responder_core {
 public:
-    responder_core(receiver requests, std::shared_ptr<reply_route> replies, responder::handler h);
+    responder_core(receiver requests, std::shared_ptr<reply_route> replies, responder::handler h,
+                   bool skips_expired);
 
     receiver const from;
-    std::shared_ptr<responder_counts> const counts;
+    std::shared_ptr<responder_status> const status;
 };
 
 namespace {
@@ -34,6 +37,24 @@ void log_failed_request(delivery const& request, std::string_view cause)
                                          "the responder on '" + from.address()
                                              + "' rejects a request: "
                                              + printable(cause, cause_max));
+}
+
+void return_expired_request(delivery const& request)
+{
+    auto const facts = return_facts_of(request);
+    map_reader const annotations{sections_of(request).message_annotations};
+    auto const is_locked = !is_null(annotations.find("x-opt-locked-until"));
+    switch (plan_expired_request(facts.source, facts.message, is_locked)) {
+    case expired_outcome::release: std::ignore = request.try_release(); break;
+    case expired_outcome::fail: give_back(request, return_cause::failure); break;
+    case expired_outcome::undeliverable_here:
+        std::ignore = request.try_modify({.delivery_failed = true, .undeliverable_here = true});
+        break;
+    case expired_outcome::reject:
+        reject_request(request, {.condition = condition::precondition_failed,
+                                 .description = "the request has expired"});
+        break;
+    }
 }
 
 /// Without the type, Artemis creates a missing reply queue as a topic, which drops the reply.
@@ -111,7 +132,7 @@ void incoming_request::reply(sluice::message m) const
     detail::restore_request_id(state_->delivery, m.properties.correlation_id);
     if (!state_->take())
         return;
-    state_->replies->counts()->served.fetch_add(1, std::memory_order_relaxed);
+    state_->replies->status()->served.fetch_add(1, std::memory_order_relaxed);
     if (asked.reply_to)
         state_->replies->send(state_->delivery, std::move(m));
     else
@@ -128,10 +149,14 @@ void incoming_request::reject(amqp_error why) const
 namespace detail {
 
 responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> replies,
-                               responder::handler h)
-    : from{std::move(requests)}, counts{replies->counts()}
+                               responder::handler h, bool skips_expired)
+    : from{std::move(requests)}, status{replies->status()}
 {
-    from.on_message([replies = std::move(replies), h = std::move(h)](delivery d) {
+    std::shared_ptr<void> reports_end{nullptr, [to = status](void*) { to->on_handler_gone(); }};
+    from.on_message([reports_end = std::move(reports_end), replies = std::move(replies),
+                     h = std::move(h), skips_expired](delivery d) {
+        if (skips_expired && has_expired(d))
+            return return_expired_request(d);
         sluice::message m;
         if (auto const malformed = decode_leniently(d.body(), m)) {
             log_failed_request(d, malformed.message());
@@ -158,17 +183,20 @@ void responder::start_open(session const& on, std::string address, handler h,
     options.receiver.source.address = std::move(address);
     options.sender.target.address.clear();
     auto reopen = options.replies ? std::nullopt : std::optional{options.sender};
-    auto finish = [on, reopen = std::move(reopen), h = std::move(h), r = std::move(r)](
-                      std::error_code code, failure_ptr why, sender to, receiver from) mutable {
+    auto finish = [on, reopen = std::move(reopen), skips_expired = options.skip_expired,
+                   h = std::move(h), r = std::move(r)](std::error_code code, failure_ptr why,
+                                                       sender to, receiver from) mutable {
         auto& connection = *on.core_->connection();
         responder out;
-        if (code)
+        if (code) {
             detail::let_go_at(connection.container().own_executor(), std::move(h));
-        else
+        } else {
+            auto replies = std::make_shared<detail::reply_route>(
+                std::move(to), on.core_, std::move(reopen),
+                std::make_shared<detail::responder_status>(*from.core_));
             out.core_ = std::make_shared<detail::responder_core>(
-                std::move(from),
-                std::make_shared<detail::reply_route>(std::move(to), on.core_, std::move(reopen)),
-                std::move(h));
+                std::move(from), std::move(replies), std::move(h), skips_expired);
+        }
         connection.answer(*on.core_->completions(), std::move(r), code, std::move(why),
                           std::move(out));
     };
@@ -213,12 +241,19 @@ responder::handler responder::as_handler(function f)
 
 std::uint64_t responder::served() const noexcept
 {
-    return core_->counts->served.load(std::memory_order_relaxed);
+    return core_->status->served.load(std::memory_order_relaxed);
 }
 
 std::uint64_t responder::undelivered() const noexcept
 {
-    return core_->counts->undelivered.load(std::memory_order_relaxed);
+    return core_->status->undelivered.load(std::memory_order_relaxed);
+}
+
+failure_ptr responder::error() const { return core_->status->error(); }
+
+notifications<failure_ptr> responder::ended() const
+{
+    return notifications<failure_ptr>{core_->status->ends()};
 }
 
 void responder::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
