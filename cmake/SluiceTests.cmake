@@ -222,6 +222,10 @@ set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/dispatch/interleavings_t
 # ---- property tests: proptests/**.cpp -----------------------------------------------------------
 
 if(SLUICE_PROPTESTS AND layers)
+    add_custom_target(property_tests)
+    if(SLUICE_PROPTEST_FOLDER MATCHES "^(forms)?$")
+        include(${PROJECT_SOURCE_DIR}/proptests/forms/tests.cmake)
+    endif()
     include(${PROJECT_SOURCE_DIR}/proptests/folders.cmake)
     sluice_property_folder("${SLUICE_PROPTEST_FOLDER}" sources libraries)
     sluice_select_tests(sources)
@@ -235,6 +239,7 @@ if(SLUICE_PROPTESTS AND layers)
         target_include_directories(sluice_proptests PRIVATE
             ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR}/proptests ${PROJECT_SOURCE_DIR}/src)
         sluice_link_proton(sluice_proptests)
+        add_dependencies(property_tests sluice_proptests)
         if(SLUICE_PROPTEST_FOLDER)
             sluice_unite(sluice_proptests 0)
         else()

@@ -13,6 +13,7 @@ function(sluice_property_folder folder sources libraries)
     if(NOT files)
         message(FATAL_ERROR "SLUICE_PROPTEST_FOLDER: proptests/${folder} has no tests")
     endif()
+    list(FILTER files EXCLUDE REGEX "/proptests/forms/[^/]+$")  # see forms/tests.cmake
     foreach(name IN LISTS support_${folder})
         list(APPEND files ${here}/support/${name}.cpp)
     endforeach()

@@ -63,14 +63,16 @@ def repeat_line(options: argparse.Namespace, test: str, cases: int) -> str:
     return f'Repeat: ./dev proptest --seed {options.seed} --cases {cases} {" ".join(selection)}'
 
 
-async def run_test(options: argparse.Namespace, test: str, cases: int) -> Result:
+async def run_test(options: argparse.Namespace, binary: Path, test: str, cases: int) -> Result:
     settings = {'RC_PARAMS': f'seed={options.seed} max_success={cases}', 'SLUICE_REPEAT': repeat_line(options, test, cases),
                 'SLUICE_TEST_SEED': str(options.seed % 2**32), 'SLUICE_RUNS': str(cases)}  # for tests without RapidCheck
+    if options.histories:
+        settings['SLUICE_HISTORIES'] = str(options.histories)
     began = time.monotonic()
     limit = SECONDS_MAX * max(1, cases / usual_cases(test))
     with tempfile.TemporaryFile() as log:
         process = await asyncio.create_subprocess_exec(
-            options.binary, f'--gtest_filter={test}', '--gtest_color=no', cwd=HERE.parent, stdout=log, stderr=log,
+            binary, f'--gtest_filter={test}', '--gtest_color=no', cwd=HERE.parent, stdout=log, stderr=log,
             env=os.environ | settings, start_new_session=True)
         try:
             status = await asyncio.wait_for(process.wait(), limit)
@@ -97,12 +99,12 @@ def generated_cases(result: Result) -> int:
     return result.cases if result.verdict == 'passed' and 'Using configuration:' in result.output else 0
 
 
-async def run_all(options: argparse.Namespace, tests: list[str], results: list[Result]) -> None:
+async def run_all(options: argparse.Namespace, tests: dict[str, Path], results: list[Result]) -> None:
     waiting = iter(tests)
 
     async def work() -> None:
         for test in waiting:
-            result = await run_test(options, test, options.cases or usual_cases(test))
+            result = await run_test(options, tests[test], test, options.cases or usual_cases(test))
             results.append(result)
             cases = f'{result.cases:,} cases, ' if generated_cases(result) else ''
             print(f'[{len(results):3}/{len(tests)}] {result.verdict:7} {test} ({cases}{result.seconds:.1f} s)',
@@ -119,11 +121,19 @@ async def run_all(options: argparse.Namespace, tests: list[str], results: list[R
         await workers
 
 
+def absolute_path(text: str) -> Path:
+    return Path(text).resolve()
+
+
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
-    parser.add_argument('binary', metavar='BINARY', type=lambda text: Path(text).resolve(), help='sluice_proptests')
+    parser.add_argument('binary', metavar='BINARY', type=absolute_path, help='sluice_proptests')
     parser.add_argument('family', metavar='FAMILY', nargs='?', default='',
                         help='a file in proptests/, or part of a test name')
+    parser.add_argument('--also', metavar='BINARY', type=absolute_path, action='append', default=[],
+                        help='another executable with property tests')
+    parser.add_argument('--histories', metavar='DIRECTORY', type=absolute_path,
+                        help="write the seed and a hash of each generated program's history to DIRECTORY/Suite.Name.txt")
     parser.add_argument('--folder', default='', help='the folder that BINARY was built from, if it has only one')
     parser.add_argument('--mutant', metavar='NAME', default='', help='the mutant that BINARY was built with')
     parser.add_argument('--jobs', metavar='N', type=int, default=os.cpu_count() or 1, help='tests to run at once')
@@ -133,16 +143,21 @@ def parse_options() -> argparse.Namespace:
     for name, least, most in ('jobs', 1, 2**31 - 1), ('cases', 1, 10**8), ('seed', 0, 2**64 - 1):
         if (value := getattr(options, name)) is not None and not least <= value <= most:
             parser.error(f'--{name} must be between {least} and {most}')
+    if options.histories:
+        try:
+            options.histories.mkdir(parents=True, exist_ok=True)
+        except OSError as error:
+            parser.error(f'--histories: {error}')
     return options
 
 
 def main() -> int:
     options = parse_options()
     try:
-        known = list(list_tests(options.binary))
+        known = {test: binary for binary in [options.binary, *options.also] for test in list_tests(binary)}
     except (OSError, subprocess.CalledProcessError) as error:
         sys.exit(f'Error: cannot list the property tests: {error}')
-    tests = select(known, options.family)
+    tests = {test: known[test] for test in select(list(known), options.family)}
     if not tests:
         families = ' '.join(sorted({test.partition('.')[0] for test in known}))
         sys.exit(f"Error: no property test is called '{options.family}'; the families are: {families}")

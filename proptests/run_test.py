@@ -56,6 +56,13 @@ class Runner(unittest.TestCase):
     def test_the_printed_command_builds_the_same_mutant(self):
         self.assertRegex(self.output('--mutant', 'stale', 'Bad.Fails', status=1), r'Repeat: .* --mutant stale Bad')
 
+    def test_a_second_executable_runs_its_own_tests_and_gets_a_folder_for_histories(self):
+        second, folder = self.program.with_name('second'), self.program.with_name('histories')
+        second.write_text(PROGRAM.replace('New.', 'Second.').replace('$SLUICE_RUNS', '$SLUICE_HISTORIES'))
+        second.chmod(0o700)
+        self.assertIn(f'excused {folder.resolve()} by', self.output('--also', second, '--histories', folder, 'Second.Holds'))
+        self.assertTrue(folder.is_dir())
+
     def test_a_skip_shows_its_reason(self):
         self.assertRegex(self.output('Skips'), '(?s)needs Redis.*0 passed, 0 failed, 1 skipped')
 

@@ -32,6 +32,7 @@ PROGRAMS = {
     'redis': ('sluice_redis_tests', 'tests/sluice_redis_tests'),
     'schedules': ('sluice_schedules_tests', 'tests/sluice_schedules_tests'),
     'property': ('sluice_proptests', 'proptests/sluice_proptests'),
+    'forms': ('sluice_forms', 'proptests/sluice_forms'),
     'command': ('sluice_command', 'tools/sluice'),
     'tools': ('sluice_tools_tests', 'tests/sluice_tools_tests'),
     'probe_client': ('interop_probe_client', 'interop/probe_client'),
@@ -129,7 +130,7 @@ def load(folder):
 
 def test_names(root, program):
     """The tests of a program as its sources name them: [(suite, test)]."""
-    folder = 'proptests' if program == 'property' else 'tests/' + program
+    folder = {'property': 'proptests', 'forms': 'proptests/forms'}.get(program, 'tests/' + program)
     found = []
     for path in sorted(pathlib.Path(root, folder).rglob('*.cpp')):
         found += re.findall(r'^(?:TEST|TEST_F|TEST_P|TYPED_TEST|RC_GTEST_PROP|RC_GTEST_FIXTURE_PROP)\(\s*(\w+),\s*(\w+)',

@@ -131,6 +131,8 @@ class Workshop:
         environment = dict(self.environment, GTEST_OUTPUT='json:%s' % report)
         if program == 'property':
             environment['RC_PARAMS'] = 'seed=%d max_success=%d noshrink=1' % (seed, cases)
+        elif program == 'forms':
+            environment['RC_PARAMS'] = 'noshrink=1'
         # A file and not a pipe, for nobody reads while it runs; one that repeats itself without end is cut off.
         log = self.build_folder / ('%s.log' % program)
         ended = 'well'

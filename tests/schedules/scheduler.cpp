@@ -71,6 +71,8 @@ public:
 
     std::uint64_t draw() noexcept { return random_(); }
     nanoseconds now() const noexcept { return now_; }
+    nanoseconds idle_time() const noexcept { return idle_time_; }
+    nanoseconds busy_time() const noexcept { return now_ - busy_since_; }
     void run_at_full_speed() noexcept
     {
         step_time_ = 10ns;
@@ -94,7 +96,9 @@ public:
         if (progress_.steps >= next_change_) {
             next_change_ = progress_.steps + 1 + draw() % (2 * change_gap_mean_);
             if (stalls_ && draw() % 16 == 0) {
+                ++stalled_threads_;
                 block(wait_kind::sleep, 0, now_ + 1ms * (draw() % 8));
+                --stalled_threads_;
                 return;
             }
             self->priority = --lowest_priority_;
@@ -228,6 +232,10 @@ private:
             report_hang("no thread can run");
         if (earliest > start_time + duration_max)
             report_hang("only timers have run for ten minutes");
+        if (stalled_threads_ == 0) {
+            idle_time_ += earliest - now_;
+            busy_since_ = earliest;
+        }
         now_ = earliest;
         return *best_runnable();
     }
@@ -261,6 +269,9 @@ private:
     std::deque<thread_record> threads_;
     nanoseconds now_ = start_time;
     nanoseconds step_time_{};
+    nanoseconds idle_time_{};
+    nanoseconds busy_since_ = start_time;
+    unsigned stalled_threads_ = 0;
     std::uint64_t change_gap_mean_ = 0;
     std::uint64_t next_change_ = 0;
     std::int64_t lowest_priority_ = 0;
@@ -352,6 +363,8 @@ schedule_result run_without_preemption(std::function<std::string()> const& progr
 
 void describe_thread(std::string activity) { self->activity = std::move(activity); }
 std::size_t thread_number() noexcept { return self->number; }
+nanoseconds idle_time() noexcept { return active->idle_time(); }
+nanoseconds busy_time() noexcept { return active->busy_time(); }
 
 bool is_scheduled() noexcept { return self != nullptr; }
 nanoseconds virtual_now() noexcept { return active->now(); }
