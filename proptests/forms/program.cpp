@@ -199,7 +199,8 @@ void sleep(microseconds time) { std::this_thread::sleep_for(time); }
 
 void rest(microseconds time)
 {
-    for (stopwatch const resting; resting.idle() < time;) sleep(time - resting.idle());
+    for (stopwatch const resting; resting.idle() < time;)
+        sleep(std::chrono::ceil<milliseconds>(time - resting.idle()));
 }
 
 bool eventually(std::function<bool()> const& condition, milliseconds idle_max)
