@@ -23,9 +23,11 @@ TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
     auto const seeds = test::seeds_from_environment(programs_in_ci);
 
     overlap::excuse_counts counts;
+    history_hashes hashes;
     for (std::uint64_t i = 0; i < seeds.count; ++i) {
         auto const seed = static_cast<unsigned>(seeds.first + i);
-        auto const failure = smallest_failure(overlap::generator{seed, true}.next(), seed, counts);
+        auto const failure =
+            smallest_failure(overlap::generator{seed, true}.next(), seed, counts, hashes);
         ASSERT_TRUE(failure.empty()) << failure << "SLUICE_SEED=" << seed << " replays this.";
     }
     counts.print(std::cout);
@@ -35,10 +37,12 @@ TEST(OverlappingCalls, KeepTheirPromisesInProgramsThatOnceFailed)
 {
     auto const seeds = test::seeds_from_environment(programs_in_ci);
     overlap::excuse_counts counts;
+    history_hashes hashes;
     for (auto const& [name, text] : overlap::regressions)
         for (std::uint64_t i = 0; i < std::max<std::uint64_t>(seeds.count / 100, 5); ++i) {
             auto const seed = static_cast<unsigned>(seeds.first + i);
-            auto const failure = smallest_failure(overlap::parse_program(text), seed, counts);
+            auto const failure =
+                smallest_failure(overlap::parse_program(text), seed, counts, hashes);
             ASSERT_TRUE(failure.empty()) << name << ", with the seed " << seed << ":\n" << failure;
         }
 }

@@ -8,6 +8,7 @@
 #include "overlap_transactions.hpp"
 #include "simulation_base.hpp"
 #include "support/broker.hpp"
+#include "support/history_hashes.hpp"
 #include "support/overlap/runner.hpp"
 #include "support/overlap/shrink.hpp"
 
@@ -208,12 +209,17 @@ private:
 
 /// @returns a report on the smallest program that breaks the same promise; empty if none is broken
 inline std::string smallest_failure(overlap::program const& program, unsigned seed,
-                                    overlap::excuse_counts& counts)
+                                    overlap::excuse_counts& counts, history_hashes& hashes)
 {
     auto const promise_of = [](std::string const& faults) {
         return faults.substr(0, faults.find(':'));
     };
-    auto const broken = promise_of(overlap_simulation{seed, program, counts}.faults());
+    auto const broken = [&] {
+        overlap_simulation const first{seed, program, counts};
+        if (hashes.is_wanted())
+            hashes.add(seed, first.history());
+        return promise_of(first.faults());
+    }();
     if (broken.empty())
         return {};
     overlap::excuse_counts ignored;
