@@ -1,7 +1,7 @@
 // The simulated broker: connections, links and deliveries.
 #include "broker.hpp"
 
-#include "client/driver/peer_frames.hpp"
+#include "client/driver/connection/peer_frames.hpp"
 
 #include <sluice/codec/fields.hpp>
 #include <sluice/codec/message.hpp>

@@ -4,7 +4,7 @@
 #include "channel/backend.hpp"
 #include "channel/link_retries.hpp"
 #include "channel/port_core.hpp"
-#include "client/driver/close_hooks.hpp"
+#include "client/driver/connection/close_hooks.hpp"
 
 #include <boost/asio/bind_executor.hpp>
 

@@ -1,8 +1,8 @@
 // Applies the option `redeliver` to the profile of a message's source.
 #include "dispatch/redelivery_policy.hpp"
 
-#include "client/driver/give_back.hpp"
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/receiving/give_back.hpp"
 
 #include <algorithm>
 

@@ -1,8 +1,8 @@
 // The thread of a dispatcher, the calls that wait for it, and its links.
 #pragma once
 
-#include "client/driver/give_back.hpp"
-#include "client/driver/link_news.hpp"
+#include "client/driver/receiving/give_back.hpp"
+#include "client/driver/receiving/link_news.hpp"
 #include "client/threads/gate.hpp"
 #include "dispatch/failure_backoff.hpp"
 

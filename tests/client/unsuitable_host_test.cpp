@@ -1,5 +1,5 @@
 // How long a connection retries a host whose certificate, protocol or mechanisms do not suit it.
-#include "client/driver/dialer.hpp"
+#include "client/driver/connection/dialer.hpp"
 
 #include <gtest/gtest.h>
 

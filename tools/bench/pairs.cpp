@@ -1,7 +1,7 @@
 // A pair: a sender that keeps a window of sends under way and a receiver of the same queue.
 #include "tools/bench/pairs.hpp"
 
-#include "client/driver/give_back.hpp"
+#include "client/driver/receiving/give_back.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/interrupt.hpp"
 #include "tools/common/plain_text.hpp"

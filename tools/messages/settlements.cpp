@@ -1,7 +1,7 @@
 // Settling deliveries at once, or when the run ends.
 #include "tools/messages/settlements.hpp"
 
-#include "client/driver/give_back.hpp"
+#include "client/driver/receiving/give_back.hpp"
 #include "io/memory_limit.hpp"
 
 #include <utility>

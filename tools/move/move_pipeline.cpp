@@ -1,7 +1,7 @@
 // The I/O of a move.
 #include "tools/move/move_pipeline.hpp"
 
-#include "client/driver/give_back.hpp"
+#include "client/driver/receiving/give_back.hpp"
 #include "client/state/returned_messages.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/move/message_edits.hpp"

@@ -1,8 +1,8 @@
 // Translates between a consumer's deliveries and the terms of its policy.
 #pragma once
 
-#include "client/driver/give_back.hpp"
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/receiving/give_back.hpp"
 #include "client/state/consumer_policy.hpp"
 
 #include <sluice/client/consumer.hpp>

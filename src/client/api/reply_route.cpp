@@ -1,8 +1,8 @@
 // Replies that are delivered, refused, or that cost their link.
 #include "client/api/reply_route.hpp"
 
-#include "client/driver/give_back.hpp"
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/receiving/give_back.hpp"
 #include "client/threads/library_reply.hpp"
 
 namespace sluice::client::detail {

@@ -1,7 +1,7 @@
 // The links to a broker's management node, for the RabbitMQ and Azure layers.
 #pragma once
 
-#include "client/driver/source_watchers.hpp"
+#include "client/driver/connection/source_watchers.hpp"
 
 #include <sluice/client/connection.hpp>
 #include <sluice/client/detail/spawn.hpp>

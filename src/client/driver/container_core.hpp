@@ -1,7 +1,7 @@
 // The threads of a container and what they share.
 #pragma once
 
-#include "client/driver/container_order.hpp"
+#include "client/driver/order/container_order.hpp"
 #include "client/state/io_names.hpp"
 #include "client/threads/completion_queue.hpp"
 #include "client/threads/handler_pool.hpp"

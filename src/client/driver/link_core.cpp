@@ -3,7 +3,7 @@
 
 #include "client/driver/blame.hpp"
 #include "client/driver/management_link.hpp"
-#include "client/driver/transaction_controller.hpp"
+#include "client/driver/transactions/transaction_controller.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 

@@ -2,7 +2,7 @@
 #include "client/driver/receiver_core.hpp"
 
 #include "client/driver/management_link.hpp"
-#include "client/driver/stream_probe.hpp"
+#include "client/driver/receiving/stream_probe.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/state/unseen_messages.hpp"
 #include "codec/flatten.hpp"

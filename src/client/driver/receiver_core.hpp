@@ -1,14 +1,14 @@
 // A receiver on its strand: grants credit, and moves deliveries from the engine to the application.
 #pragma once
 
-#include "client/driver/adaptive_credit.hpp"
-#include "client/driver/inbox.hpp"
 #include "client/driver/link_core.hpp"
-#include "client/driver/link_news.hpp"
-#include "client/driver/link_state_watch.hpp"
-#include "client/driver/source_tracker.hpp"
-#include "client/driver/streamed_reads.hpp"
-#include "client/driver/unsettled_deliveries.hpp"
+#include "client/driver/receiving/adaptive_credit.hpp"
+#include "client/driver/receiving/inbox.hpp"
+#include "client/driver/receiving/link_news.hpp"
+#include "client/driver/receiving/link_state_watch.hpp"
+#include "client/driver/receiving/source_tracker.hpp"
+#include "client/driver/receiving/streamed_reads.hpp"
+#include "client/driver/receiving/unsettled_deliveries.hpp"
 
 #include <sluice/client/receiver.hpp>
 

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "client/driver/link_core.hpp"
-#include "client/driver/send_stall.hpp"
-#include "client/driver/unseen_failures.hpp"
+#include "client/driver/sending/send_stall.hpp"
+#include "client/driver/sending/unseen_failures.hpp"
 #include "client/state/discharge_state.hpp"
 #include "client/state/long_send.hpp"
 #include "client/state/send_ledger.hpp"

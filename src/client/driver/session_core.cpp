@@ -4,7 +4,7 @@
 #include "client/driver/blame.hpp"
 #include "client/driver/link_core.hpp"
 #include "client/driver/receiver_core.hpp"
-#include "client/driver/transaction_controller.hpp"
+#include "client/driver/transactions/transaction_controller.hpp"
 
 #include <cstring>
 

@@ -1,8 +1,8 @@
 // One transaction, from its declare to the answer to its discharge. [4.3]
 #pragma once
 
-#include "client/driver/transaction_controller.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "client/driver/transactions/transaction_controller.hpp"
 
 namespace sluice::client::detail {
 

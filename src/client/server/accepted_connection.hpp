@@ -1,7 +1,7 @@
 // Joins a connection to its listener: login, buffer limits, and the application's handlers.
 #pragma once
 
-#include "client/driver/server_role.hpp"
+#include "client/driver/connection/server_role.hpp"
 #include "client/server/admission.hpp"
 #include "client/server/listener_core.hpp"
 #include "io/sasl_acceptor.hpp"

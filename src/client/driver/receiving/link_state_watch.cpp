@@ -1,5 +1,5 @@
 // Decodes link-state properties and publishes their changes.
-#include "client/driver/link_state_watch.hpp"
+#include "client/driver/receiving/link_state_watch.hpp"
 
 #include "client/threads/subscription.hpp"
 

@@ -1,7 +1,7 @@
 // Attempts, failover, redirects and backoff.
-#include "client/driver/dialer.hpp"
+#include "client/driver/connection/dialer.hpp"
 
-#include "client/driver/user_connector.hpp"
+#include "client/driver/connection/user_connector.hpp"
 #include "client/state/peer_profile.hpp"
 
 namespace sluice::client::detail {

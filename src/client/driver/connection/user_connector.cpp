@@ -1,5 +1,5 @@
 // Guards against a connector that misbehaves.
-#include "client/driver/user_connector.hpp"
+#include "client/driver/connection/user_connector.hpp"
 
 #include "client/threads/endpoint.hpp"
 

@@ -1,5 +1,5 @@
 // Counters, notifications and log lines of a connection.
-#include "client/driver/connection_reports.hpp"
+#include "client/driver/connection/connection_reports.hpp"
 
 #include "client/threads/endpoint.hpp"
 #include "client/threads/subscription.hpp"

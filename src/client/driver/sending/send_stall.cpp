@@ -1,5 +1,5 @@
 // What a sender waits for, and the text of the warning.
-#include "client/driver/send_stall.hpp"
+#include "client/driver/sending/send_stall.hpp"
 
 #include "client/driver/link_core.hpp"
 

@@ -1,8 +1,8 @@
 // Keeps the profile, resumes logs, and reports where messages may have been missed.
-#include "client/driver/source_tracker.hpp"
+#include "client/driver/receiving/source_tracker.hpp"
 
 #include "client/driver/link_core.hpp"
-#include "client/driver/stream_probe.hpp"
+#include "client/driver/receiving/stream_probe.hpp"
 #include "client/driver/user_values.hpp"
 
 namespace sluice::client::detail {

@@ -1,9 +1,9 @@
 // The client's side of the SASL exchange. [5.3]
 #pragma once
 
-#include "client/driver/connection_handle.hpp"
+#include "client/driver/connection/connection_handle.hpp"
+#include "client/driver/connection/dialer.hpp"
 #include "client/driver/container_core.hpp"
-#include "client/driver/dialer.hpp"
 #include "client/state/login_choice.hpp"
 
 #include <sluice/engine/connection.hpp>

@@ -1,5 +1,5 @@
 // One management request: GET /queues/NAME.
-#include "client/driver/stream_probe.hpp"
+#include "client/driver/receiving/stream_probe.hpp"
 
 #include "client/driver/management_link.hpp"
 #include "client/driver/receiver_core.hpp"

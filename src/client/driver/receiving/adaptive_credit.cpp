@@ -1,5 +1,5 @@
 // Observes a receiver, and grants the credit that the policy asks for.
-#include "client/driver/adaptive_credit.hpp"
+#include "client/driver/receiving/adaptive_credit.hpp"
 
 #include <sluice/engine/connection.hpp>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client/driver/audit_watch.hpp"
-#include "client/driver/connection_handle.hpp"
+#include "client/driver/connection/connection_handle.hpp"
 #include "client/driver/container_core.hpp"
 #include "client/threads/observing.hpp"
 #include "client/threads/tally.hpp"

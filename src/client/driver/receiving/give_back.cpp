@@ -1,5 +1,5 @@
 // Gathers the facts of a return, and carries out its plan.
-#include "client/driver/give_back.hpp"
+#include "client/driver/receiving/give_back.hpp"
 
 #include "client/driver/receiver_core.hpp"
 #include "client/state/returned_messages.hpp"

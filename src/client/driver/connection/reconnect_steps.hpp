@@ -1,7 +1,7 @@
 // The application's steps between a reconnect and the return of its links.
 #pragma once
 
-#include "client/driver/connection_handle.hpp"
+#include "client/driver/connection/connection_handle.hpp"
 #include "client/driver/container_core.hpp"
 #include "client/state/io_names.hpp"
 #include "io/deadline_queue.hpp"

@@ -1,9 +1,9 @@
 // Outcomes, settlement and resumption.
-#include "client/driver/unsettled_deliveries.hpp"
+#include "client/driver/receiving/unsettled_deliveries.hpp"
 
 #include "client/driver/receiver_core.hpp"
-#include "client/driver/transaction_controller.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "client/driver/transactions/transaction_controller.hpp"
 #include "client/state/subscription_rules.hpp"
 
 #include <sluice/codec/codec.hpp>

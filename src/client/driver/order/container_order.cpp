@@ -1,5 +1,5 @@
 // Carries the decisions of link_order to the strands that they concern.
-#include "client/driver/container_order.hpp"
+#include "client/driver/order/container_order.hpp"
 
 #include "client/driver/receiver_core.hpp"
 

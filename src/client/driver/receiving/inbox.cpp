@@ -1,5 +1,5 @@
 // The inbox's operations, each under its lock.
-#include "client/driver/inbox.hpp"
+#include "client/driver/receiving/inbox.hpp"
 
 namespace sluice::client::detail {
 

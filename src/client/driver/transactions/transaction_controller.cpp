@@ -1,5 +1,5 @@
 // The control link, and the transactions that the peer ends by itself.
-#include "client/driver/transaction_controller.hpp"
+#include "client/driver/transactions/transaction_controller.hpp"
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_core.hpp"

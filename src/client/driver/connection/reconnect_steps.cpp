@@ -1,5 +1,5 @@
 // Runs reconnect steps off the I/O thread and waits for them.
-#include "client/driver/reconnect_steps.hpp"
+#include "client/driver/connection/reconnect_steps.hpp"
 
 #include "client/threads/endpoint.hpp"
 

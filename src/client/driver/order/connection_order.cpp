@@ -1,5 +1,5 @@
 // The keys of a connection, the wait before its connect, and sends that are held back.
-#include "client/driver/connection_order.hpp"
+#include "client/driver/order/connection_order.hpp"
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"

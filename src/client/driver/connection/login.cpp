@@ -1,5 +1,5 @@
 // Runs the chosen SASL mechanism and explains a refusal.
-#include "client/driver/login.hpp"
+#include "client/driver/connection/login.hpp"
 
 #include "client/threads/endpoint.hpp"
 

@@ -1,5 +1,5 @@
 // Copies the parts of streamed deliveries to their readers.
-#include "client/driver/streamed_reads.hpp"
+#include "client/driver/receiving/streamed_reads.hpp"
 
 #include "client/driver/receiver_core.hpp"
 

@@ -1,5 +1,5 @@
 // Forgets the sends that have become ordinary.
-#include "client/driver/long_sends.hpp"
+#include "client/driver/connection/long_sends.hpp"
 
 #include "client/driver/sender_core.hpp"
 

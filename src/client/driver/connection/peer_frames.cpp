@@ -1,5 +1,5 @@
 // Copies the fields of the peer's open and attach.
-#include "client/driver/peer_frames.hpp"
+#include "client/driver/connection/peer_frames.hpp"
 
 #include <sluice/codec/reader.hpp>
 

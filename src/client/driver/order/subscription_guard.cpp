@@ -1,5 +1,5 @@
 // Creates and looks up the temporary queues that mark connections.
-#include "client/driver/subscription_guard.hpp"
+#include "client/driver/order/subscription_guard.hpp"
 
 #include "client/driver/link_core.hpp"
 #include "client/state/subscription_rules.hpp"
