@@ -895,7 +895,7 @@ void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
         break;
     case end_plan::work::closing:
         unsettled_.flush_for_end();
-        unsettled_.on_link_ending();
+        unsettled_.transacted().on_link_ending();
         break;
     case end_plan::work::failed:
         stand_in_ = {};
@@ -1025,8 +1025,8 @@ void receiver_core::close_if_done()
     auto const was_stopped = failure() != nullptr;
     auto const cannot_send_outcomes = was_stopped && away() && unsettled_.all_have_outcomes();
     if (cannot_send_outcomes
-        || (unsettled_.count() <= unsettled_.deferred()
-            && (was_stopped || !unsettled_.in_transaction())))
+        || (unsettled_.count() <= unsettled_.transacted().deferred()
+            && (was_stopped || !unsettled_.transacted().in_transaction())))
         close_abandoned();
 }
 
@@ -1071,7 +1071,7 @@ void receiver_core::fail_calls(failure_ptr const& why)
     if (engine() && !abandoned())
         fill_inbox(true);  // What came before the end can still be received.
     hand_out_presettled_batch();
-    unsettled_.on_link_ending();
+    unsettled_.transacted().on_link_ending();
     close_inbox(why);
     complete_drains(why ? why : make_failure(error::link_not_attached, refers_to()));
     unsettled_.end_reads();

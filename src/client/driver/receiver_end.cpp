@@ -244,7 +244,8 @@ void receiver_end::publish_stage()
         stage = await_settlement();
     else if (stop_.state() == stop_state::running && !ends_after_discharge())
         stage = order_stage::open;
-    else if (stop_.state() == stop_state::running && link_.unsettled().awaits_held_commit())
+    else if (stop_.state() == stop_state::running
+             && link_.unsettled().transacted().awaits_held_commit())
         stage = order_stage::committing;
     else if (stop_.state() == stop_state::silent)
         stage = order_stage::silent;
@@ -260,7 +261,7 @@ void receiver_end::publish_stage()
 
 bool receiver_end::ends_after_discharge() const noexcept
 {
-    return link_.abandoned() && link_.unsettled().awaits_discharge();
+    return link_.abandoned() && link_.unsettled().transacted().awaits_discharge();
 }
 
 /// The application is done with it. It waits for the answer to a reattach or, in mode second, for
@@ -271,7 +272,7 @@ bool receiver_end::ends_after_settlement() const
     auto& unsettled = link_.unsettled();
     return link_.abandoned() && engine
            && (link_.away() || engine->rcv_settle_mode() == receiver_settle_mode::second)
-           && !unsettled.in_transaction() && unsettled.all_have_outcomes();
+           && !unsettled.transacted().in_transaction() && unsettled.all_have_outcomes();
 }
 
 /// A reattach has its timeout. A settlement has none, and Broker-J sends none after a rollback.

@@ -159,7 +159,7 @@ void connection_order::review_commit(transaction_posts const& of)
         for (auto const& session : owner_.sessions())
             for (auto const& link : session->links())
                 if (auto* const receiver = link->abandoned() ? link->as_receiver() : nullptr;
-                    receiver && receiver->unsettled().has_settled_in(of))
+                    receiver && receiver->unsettled().transacted().has_settled_in(of))
                     receiver->end().publish_stage();
 }
 
@@ -169,7 +169,7 @@ void connection_order::on_committing(receiver_core& ending)
         for (auto const& weak : held.transactions) {
             auto const in = weak.lock();
             auto const waiting = held.waiting.lock();
-            if (in && waiting && in->waits() && ending.unsettled().has_settled_in(*in))
+            if (in && waiting && in->waits() && ending.unsettled().transacted().has_settled_in(*in))
                 waiting->end().on_commit_held();
         }
 }

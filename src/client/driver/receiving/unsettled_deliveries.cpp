@@ -3,8 +3,6 @@
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_posts.hpp"
-#include "client/driver/transactions/transaction_controller.hpp"
-#include "client/state/subscription_rules.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/writer.hpp>
@@ -73,39 +71,6 @@ failure_ptr overruled(raw_value our_state, raw_value their_state)
                         said.error());
 }
 
-/// It refers to `d`, which has an outcome in a transaction.
-transactional_state transactional_state_of(delivery_core const& d)
-{
-    delivery_state state;
-    std::ignore = decode(d.encoded_outcome(), state);
-    return std::get<transactional_state>(state);
-}
-
-outcome_kind outcome_in_transaction(delivery_core const& d)
-{
-    return engine::kind_of(transactional_state_of(d).outcome);
-}
-
-bool is_transactional_accept(delivery_core const& d)
-{
-    return outcome_in_transaction(d) == outcome_kind::accepted;
-}
-
-/// Once this side's detach or end is written, no outcome reaches the peer, and some peers forget
-/// one that precedes the detach. That matters only for an accept whose message comes back.
-bool misses_commit(delivery_core const& d, receiver_core& of)
-{
-    if (!d.incoming || d.incoming->link().over())
-        return true;
-    auto const& link = d.incoming->link();
-    return (!link.attached() || link.session().state() != engine::session_state::mapped
-            || ((of.closing() || of.ended())
-                && of.core().profile().drops_transactional_outcomes_on_detach))
-           && is_transactional_accept(d)
-           && redelivers_after_end(of.end().asked().source, of.remote().source,
-                                   !of.session()->closing() && !of.abandoned());
-}
-
 }  // namespace
 
 unsettled_deliveries::unsettled_deliveries(receiver_core& link, milliseconds failure_backoff_max)
@@ -159,7 +124,7 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
         complete_settle(d, stale_failure());
     count_.store(ledger_.size(), std::memory_order_relaxed);
     link_.reads().serve(d);
-    if (ledger_.size() <= deferred_.size() && link_.abandoned())
+    if (ledger_.size() <= transacted_.deferred() && link_.abandoned())
         announce_end();
 }
 
@@ -317,12 +282,8 @@ void unsettled_deliveries::leave(delivery_ref const& d)
         d->outcome == outcome_kind::released || d->outcome == outcome_kind::modified;
     if (!returned || incoming)  // One that is given back during an outage is replayed.
         link_.source().on_settled(d->position);
-    if (d->transaction && misses_commit(*d, link_))
-        d->transaction->doom(
-            make_failure(error::stale_delivery,
-                         link_.refers_to() + " was lost or closed before a delivery was settled"));
-    else if (d->transaction)
-        join(d->transaction);
+    if (d->transaction)
+        transacted_.on_settled(*d);
     if (d->away)  // Its transaction will be over when the link is back.
         return d->is_transactional() ? forget(d) : apply(d, delivery_event::answered);
     if (!incoming)
@@ -337,88 +298,7 @@ void unsettled_deliveries::leave(delivery_ref const& d)
 
 void unsettled_deliveries::write_or_defer(delivery_ref const& d)
 {
-    if (!d->transaction)
-        return write_outcome(d, d->encoded_outcome());
-    auto const action = d->transaction->state().at_settlement(
-        link_.core().profile(), is_transactional_accept(*d), !d->incoming->link().over());
-    if (action != outcome_action::defer)
-        return write_as(d, action);
-    deferred_.push_back(d);
-    d->incoming->link().exclude_from_window(*d->incoming);
-    if (link_.streamed())
-        discard_body(d);
-    if (link_.abandoned())
-        link_.core().schedule_flush(link_.shared_from_this());
-}
-
-void unsettled_deliveries::write_as(delivery_ref const& d, outcome_action action)
-{
-    auto const write = [&](delivery_state const& state) {
-        auto const octets = encoded(state);
-        write_outcome(d, {octets});
-    };
-    switch (action) {
-    case outcome_action::defer: return deferred_.push_back(d);
-    case outcome_action::in_transaction: return write_outcome(d, d->encoded_outcome());
-    case outcome_action::accept_in_transaction:
-        return write(transactional_state{.txn_id = transactional_state_of(*d).txn_id,
-                                         .outcome = {encoded_accepted}});
-    case outcome_action::outside_transaction:
-        return write_outcome(d, transactional_state_of(*d).outcome);
-    case outcome_action::return_as_failed: return write(modified{.delivery_failed = true});
-    }
-}
-
-void unsettled_deliveries::resume_deferred(delivery_ref const& d, outcome_action action)
-{
-    if (action != outcome_action::defer) {
-        if (!d->incoming)
-            return;
-        link_.on_traffic();
-    }
-    write_as(d, action);
-}
-
-bool unsettled_deliveries::has_deferred_in(transaction_posts const& which) const noexcept
-{
-    return std::ranges::any_of(deferred_,
-                               [&](auto const& d) { return d->transaction.get() == &which; });
-}
-
-void unsettled_deliveries::before_discharge(transaction_posts& of, bool is_session_shared)
-{
-    for (auto const& d : std::exchange(deferred_, {})) {
-        if (d->transaction.get() != &of) {
-            deferred_.push_back(d);
-            continue;
-        }
-        auto const is_accept = is_transactional_accept(*d);
-        auto const action =
-            of.state().before_discharge(link_.core().profile(), is_accept, is_session_shared);
-        if (action == outcome_action::defer && is_accept)
-            warn_of_late_accept();
-        if (d->incoming && action == outcome_action::in_transaction && !is_accept)
-            of.set_irrevocable();
-        resume_deferred(d, action);
-    }
-}
-
-void unsettled_deliveries::warn_of_late_accept()
-{
-    if (!std::exchange(warned_of_late_accept_, true))
-        link_.core().container().log()->write(
-            log_level::warning, "accepts after commits",
-            link_.refers_to()
-                + ": transactions of several sessions use its session, which this broker cannot "
-                  "keep apart, so accepts follow their commit and a crash in between repeats the "
-                  "message; begin all transactions on one session, or give the receiver a session "
-                  "without senders");
-}
-
-void unsettled_deliveries::after_discharge()
-{
-    for (auto const& d : std::exchange(deferred_, {}))
-        resume_deferred(d, d->transaction->state().after_discharge());
+    d->transaction ? transacted_.write_or_defer(d) : write_outcome(d, d->encoded_outcome());
 }
 
 std::vector<delivery_ref> unsettled_deliveries::claim_unseen()
@@ -482,79 +362,6 @@ void unsettled_deliveries::write_outcome(delivery_ref const& d, raw_value state)
         && (link_.core().recovers() || d->awaited);
     apply(d, stays ? delivery_event::answered : delivery_event::settled);
     tell(*incoming, state);
-}
-
-void unsettled_deliveries::join(std::shared_ptr<transaction_posts> const& transaction)
-{
-    if (std::ranges::count(transactions_, transaction) > 0)
-        return;
-    transactions_.push_back(transaction);
-    transaction->on_settlement(&*link_.session());
-    transaction->when_discharge_requested([weak = link_.weak_from_this()] {
-        if (auto const link = weak.lock(); link && link->abandoned())
-            link->as_receiver()->end().announce();
-    });
-    transaction->when_over([this, weak = link_.weak_from_this(), over = transaction.get()] {
-        if (auto const link = weak.lock())
-            link->core().post([this, link, over](connection_core&) {
-                std::erase_if(transactions_, [&](auto const& t) {
-                    return t.get() == over && t->state().is_over();
-                });
-                after_discharge();
-                if (link->abandoned())
-                    link->on_events_done();
-            });
-    });
-}
-
-bool unsettled_deliveries::awaits_discharge() const noexcept
-{
-    return std::ranges::any_of(transactions_,
-                               [](auto const& t) { return t->state().is_requested(); });
-}
-
-bool unsettled_deliveries::awaits_held_commit() const noexcept
-{
-    return std::ranges::any_of(transactions_, &transaction_posts::waits);
-}
-
-bool unsettled_deliveries::has_settled_in(transaction_posts const& which) const noexcept
-{
-    return std::ranges::any_of(transactions_, [&](auto const& t) { return t.get() == &which; });
-}
-
-/// A deferred outcome cannot wait for the discharge any longer. Each returns the message, as a
-/// rollback would, so it is written outside the transaction or left to the detach. The exception is
-/// a rejection on a peer that transacts only accepts, which would remove the message.
-void unsettled_deliveries::on_link_ending()
-{
-    after_discharge();
-    for (auto const& d : std::exchange(deferred_, {})) {
-        if (!link_.core().profile().transacts_only_accepted && d->incoming
-            && !d->incoming->link().over()) {
-            write_outcome(d, transactional_state_of(*d).outcome);
-            continue;
-        }
-        if (outcome_in_transaction(*d) == outcome_kind::rejected)
-            link_.core().container().log()->write(
-                log_level::warning, "rejections in transactions",
-                link_.refers_to()
-                    + " ended before its transaction was committed, so the rejected message is "
-                      "delivered again; commit before closing the receiver");
-        leave(d);
-    }
-    // The peer's end of the session discards the dispositions that are not written yet.
-    auto const loses_unwritten = link_.engine() && link_.engine()->session().ended_by_peer()
-                                 && link_.core().engine().answers_waiting() > 0;
-    for (auto const& t : std::exchange(transactions_, {})) {
-        if (!link_.core().profile().drops_transactional_outcomes_on_detach && !loses_unwritten)
-            continue;
-        t->doom(make_failure(error::stale_delivery,
-                             link_.refers_to()
-                                 + " ended before the commit, and the peer forgets its "
-                                   "settlements; commit before closing the receiver"));
-        transaction_controller::withdraw_commit(link_.core(), *t);  // The detach would overtake it.
-    }
 }
 
 /// A state that fits no frame is shortened, or the peer would wait for it and keep its credit.
@@ -657,7 +464,7 @@ void unsettled_deliveries::forget(delivery_ref const& d)
 void unsettled_deliveries::forget_all()
 {
     ledger_.for_each([&](delivery_ref const& d) { forget(d); });
-    deferred_.clear();  // One that was settled after the link's end would keep the link for ever.
+    transacted_.on_link_gone();
     flush_failed();
 }
 
@@ -671,7 +478,7 @@ void unsettled_deliveries::suspend_if_unheard(delivery_ref const& d)
 
 void unsettled_deliveries::on_lost()
 {
-    on_link_ending();
+    transacted_.on_link_ending();
     ledger_.for_each([&](delivery_ref const& d) {
         // A transaction ends with its connection, and the peer has the message again. [4.4.2]
         auto const rolled_back = has_outcome(ledger_.status(d->key)) && d->is_transactional();

@@ -3,8 +3,8 @@
 
 #include "client/driver/call.hpp"
 #include "client/driver/delivery_core.hpp"
+#include "client/driver/receiving/transacted_outcomes.hpp"
 #include "client/state/delivery_ledger.hpp"
-#include "client/state/discharge_state.hpp"
 #include "client/state/returned_messages.hpp"
 #include "client/state/unsettled_reader.hpp"
 #include "io/backoff.hpp"
@@ -44,28 +44,18 @@ public:
     /// The sender has taken `d` back. It is settled, and stale for the application.
     void on_withdrawn(delivery_ref const& d);
     bool all_have_outcomes() { return ledger_.all_have_outcomes(); }
-    /// Whether an outcome was given in a transaction that is not over.
-    bool in_transaction() const noexcept { return !transactions_.empty(); }
-    /// Whether the commit or rollback of such a transaction has been requested.
-    bool awaits_discharge() const noexcept;
-    /// The commit of one of them waits for its sends.
-    bool awaits_held_commit() const noexcept;
-    bool has_settled_in(transaction_posts const& which) const noexcept;
-    /// How many outcomes wait for the discharge of their transaction, or for its result.
-    std::size_t deferred() const noexcept { return deferred_.size(); }
-    bool has_deferred_in(transaction_posts const& which) const noexcept;
-    /// The discharge of `of` follows. See discharge_state::before_discharge().
-    void before_discharge(transaction_posts& of, bool is_session_shared);
-    /// Writes those that had to wait for the answer to it.
-    void after_discharge();
     /// Makes the deliveries stale that are marked as unseen. The caller returns them.
     std::vector<delivery_ref> claim_unseen();
-    /// Makes those transactions roll back if the peer would commit them without their outcomes.
-    void on_link_ending();
     /// The link is about to end. Writes the outcomes that are held back, and holds back no more.
     void flush_for_end();
     /// No more parts come for the streamed deliveries.
     void end_reads();
+
+    transacted_outcomes& transacted() noexcept { return transacted_; }
+    /// These three carry out its decisions.
+    void write_outcome(delivery_ref const& d, raw_value state);
+    void discard_body(delivery_ref const& d);
+    void leave(delivery_ref const& d);
 
     /// The peer will not resume `d`.
     void forget(delivery_ref const& d);
@@ -89,16 +79,9 @@ private:
     void flush_failed();
     bool is_ending() const;
     way_back way_for_dropped(delivery_core const& d) const;
-    void leave(delivery_ref const& d);
-    void write_outcome(delivery_ref const& d, raw_value state);
-    void write_as(delivery_ref const& d, outcome_action action);
-    void resume_deferred(delivery_ref const& d, outcome_action action);
-    void warn_of_late_accept();
     void write_or_defer(delivery_ref const& d);
-    void discard_body(delivery_ref const& d);
     void await_last_frame(delivery_ref const& d);
     void write_awaiting_outcome();
-    void join(std::shared_ptr<transaction_posts> const& transaction);
     void apply(delivery_ref const& d, delivery_event event);
     void announce_end();
     void begin_settle(settle_call c);
@@ -112,11 +95,9 @@ private:
     delivery_ledger<delivery_ref> ledger_;
     std::atomic<std::uint64_t> count_{0};
     call_list<settle_call> settling_;
-    std::vector<std::shared_ptr<transaction_posts>> transactions_;
-    std::vector<delivery_ref> deferred_;
+    transacted_outcomes transacted_{link_};
     delivery_ref awaiting_last_frame_;  // with its outcome
     bool ending_ = false;
-    bool warned_of_late_accept_ = false;
 
     // Failed deliveries are held back, so that a poison message does not spin.
     std::vector<delivery_ref> failed_;

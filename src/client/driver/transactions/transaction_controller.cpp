@@ -323,8 +323,8 @@ void transaction_controller::prepare_discharge(connection_core& on, transaction_
         };
         for (auto const& link : session->links())
             if (auto* const receiver = link->as_receiver();
-                receiver && receiver->unsettled().has_deferred_in(of))
-                receiver->unsettled().before_discharge(
+                receiver && receiver->unsettled().transacted().has_deferred_in(of))
+                receiver->unsettled().transacted().before_discharge(
                     of, std::ranges::any_of(on.sessions(), is_shared));
     }
 }
@@ -334,7 +334,7 @@ void transaction_controller::on_late_answer(connection_core& on)
     for (auto const& session : on.sessions())
         for (auto const& link : session->links())
             if (auto* const receiver = link->as_receiver())
-                receiver->unsettled().after_discharge();
+                receiver->unsettled().transacted().after_discharge();
 }
 
 }  // namespace sluice::client::detail

@@ -1,0 +1,215 @@
+// Joining transactions, and writing or deferring their outcomes.
+#include "client/driver/receiving/transacted_outcomes.hpp"
+
+#include "client/driver/receiver_core.hpp"
+#include "client/driver/transaction_posts.hpp"
+#include "client/driver/transactions/transaction_controller.hpp"
+#include "client/state/subscription_rules.hpp"
+#include "client/state/transacted_end.hpp"
+
+#include <sluice/codec/codec.hpp>
+
+namespace sluice::client::detail {
+namespace {
+
+/// It refers to `d`, which has an outcome in a transaction.
+transactional_state transactional_state_of(delivery_core const& d)
+{
+    delivery_state state;
+    std::ignore = decode(d.encoded_outcome(), state);
+    return std::get<transactional_state>(state);
+}
+
+outcome_kind outcome_in_transaction(delivery_core const& d)
+{
+    return engine::kind_of(transactional_state_of(d).outcome);
+}
+
+bool is_transactional_accept(delivery_core const& d)
+{
+    return outcome_in_transaction(d) == outcome_kind::accepted;
+}
+
+end_progress end_progress_of(delivery_core const& d)
+{
+    if (!d.incoming || d.incoming->link().over())
+        return end_progress::over;
+    auto const& link = d.incoming->link();
+    if (!link.attached() || link.session().state() != engine::session_state::mapped)
+        return end_progress::written;
+    return d.link->closing() || d.link->ended() ? end_progress::requested : end_progress::none;
+}
+
+}  // namespace
+
+void transacted_outcomes::on_settled(delivery_core const& d)
+{
+    auto const end = end_progress_of(d);
+    auto const would_repeat =
+        end != end_progress::none && is_transactional_accept(d)
+        && redelivers_after_end(link_.end().asked().source, link_.remote().source,
+                                !link_.session()->closing() && !link_.abandoned());
+    if (!misses_commit(link_.core().profile(), end, would_repeat))
+        return join(d.transaction);
+    d.transaction->doom(
+        make_failure(error::stale_delivery,
+                     link_.refers_to() + " was lost or closed before a delivery was settled"));
+}
+
+void transacted_outcomes::join(std::shared_ptr<transaction_posts> const& transaction)
+{
+    if (std::ranges::count(transactions_, transaction) > 0)
+        return;
+    transactions_.push_back(transaction);
+    transaction->on_settlement(&*link_.session());
+    transaction->when_discharge_requested([this, weak = link_.weak_from_this()] {
+        if (auto const link = weak.lock(); link && link->abandoned())
+            link_.end().announce();
+    });
+    transaction->when_over([this, weak = link_.weak_from_this(), over = transaction.get()] {
+        if (auto const link = weak.lock())
+            link->core().post([this, link, over](connection_core&) {
+                std::erase_if(transactions_, [&](auto const& t) {
+                    return t.get() == over && t->state().is_over();
+                });
+                after_discharge();
+                if (link->abandoned())
+                    link->on_events_done();
+            });
+    });
+}
+
+void transacted_outcomes::write_or_defer(delivery_ref const& d)
+{
+    auto const action = d->transaction->state().at_settlement(
+        link_.core().profile(), is_transactional_accept(*d), !d->incoming->link().over());
+    if (action != outcome_action::defer)
+        return write_as(d, action);
+    deferred_.push_back(d);
+    d->incoming->link().exclude_from_window(*d->incoming);
+    if (link_.streamed())
+        link_.unsettled().discard_body(d);
+    if (link_.abandoned())
+        link_.core().schedule_flush(link_.shared_from_this());
+}
+
+void transacted_outcomes::write_as(delivery_ref const& d, outcome_action action)
+{
+    auto const write = [&](delivery_state const& state) {
+        auto const octets = encoded(state);
+        link_.unsettled().write_outcome(d, {octets});
+    };
+    switch (action) {
+    case outcome_action::defer: return deferred_.push_back(d);
+    case outcome_action::in_transaction:
+        return link_.unsettled().write_outcome(d, d->encoded_outcome());
+    case outcome_action::accept_in_transaction:
+        return write(transactional_state{.txn_id = transactional_state_of(*d).txn_id,
+                                         .outcome = {encoded_accepted}});
+    case outcome_action::outside_transaction:
+        return link_.unsettled().write_outcome(d, transactional_state_of(*d).outcome);
+    case outcome_action::return_as_failed: return write(modified{.delivery_failed = true});
+    }
+}
+
+void transacted_outcomes::resume_deferred(delivery_ref const& d, outcome_action action)
+{
+    if (action != outcome_action::defer) {
+        if (!d->incoming)
+            return;
+        link_.on_traffic();
+    }
+    write_as(d, action);
+}
+
+bool transacted_outcomes::has_deferred_in(transaction_posts const& which) const noexcept
+{
+    return std::ranges::any_of(deferred_,
+                               [&](auto const& d) { return d->transaction.get() == &which; });
+}
+
+void transacted_outcomes::before_discharge(transaction_posts& of, bool is_session_shared)
+{
+    for (auto const& d : std::exchange(deferred_, {})) {
+        if (d->transaction.get() != &of) {
+            deferred_.push_back(d);
+            continue;
+        }
+        auto const is_accept = is_transactional_accept(*d);
+        auto const action =
+            of.state().before_discharge(link_.core().profile(), is_accept, is_session_shared);
+        if (action == outcome_action::defer && is_accept)
+            warn_of_late_accept();
+        if (d->incoming && action == outcome_action::in_transaction && !is_accept)
+            of.set_irrevocable();
+        resume_deferred(d, action);
+    }
+}
+
+void transacted_outcomes::warn_of_late_accept()
+{
+    if (!std::exchange(warned_of_late_accept_, true))
+        link_.core().container().log()->write(
+            log_level::warning, "accepts after commits",
+            link_.refers_to()
+                + ": transactions of several sessions use its session, which this broker cannot "
+                  "keep apart, so accepts follow their commit and a crash in between repeats the "
+                  "message; begin all transactions on one session, or give the receiver a session "
+                  "without senders");
+}
+
+void transacted_outcomes::after_discharge()
+{
+    for (auto const& d : std::exchange(deferred_, {}))
+        resume_deferred(d, d->transaction->state().after_discharge());
+}
+
+bool transacted_outcomes::awaits_discharge() const noexcept
+{
+    return std::ranges::any_of(transactions_,
+                               [](auto const& t) { return t->state().is_requested(); });
+}
+
+bool transacted_outcomes::awaits_held_commit() const noexcept
+{
+    return std::ranges::any_of(transactions_, &transaction_posts::waits);
+}
+
+bool transacted_outcomes::has_settled_in(transaction_posts const& which) const noexcept
+{
+    return std::ranges::any_of(transactions_, [&](auto const& t) { return t.get() == &which; });
+}
+
+// ---- the end of the link
+
+void transacted_outcomes::give_up_deferred(delivery_ref const& d)
+{
+    if (writes_deferred_at_end(link_.core().profile(), end_progress_of(*d)))
+        return write_as(d, outcome_action::outside_transaction);
+    if (outcome_in_transaction(*d) == outcome_kind::rejected)
+        link_.core().container().log()->write(
+            log_level::warning, "rejections in transactions",
+            link_.refers_to()
+                + " ended before its transaction was committed, so the rejected message is "
+                  "delivered again; commit before closing the receiver");
+    link_.unsettled().leave(d);
+}
+
+void transacted_outcomes::on_link_ending()
+{
+    after_discharge();
+    for (auto const& d : std::exchange(deferred_, {})) give_up_deferred(d);
+    auto const loses_unwritten = link_.engine() && link_.engine()->session().ended_by_peer()
+                                 && link_.core().engine().answers_waiting() > 0;
+    for (auto const& t : std::exchange(transactions_, {})) {
+        if (!end_dooms_transactions(link_.core().profile(), loses_unwritten))
+            continue;
+        t->doom(make_failure(error::stale_delivery,
+                             link_.refers_to()
+                                 + " ended before the commit, and the peer forgets its "
+                                   "settlements; commit before closing the receiver"));
+        transaction_controller::withdraw_commit(link_.core(), *t);  // The detach would overtake it.
+    }
+}
+
+}  // namespace sluice::client::detail

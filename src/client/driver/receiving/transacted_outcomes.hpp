@@ -1,0 +1,54 @@
+// A receiver's outcomes in transactions. [4.4.2]
+#pragma once
+
+#include "client/driver/delivery_core.hpp"
+#include "client/state/discharge_state.hpp"
+
+#include <memory>
+#include <vector>
+
+namespace sluice::client::detail {
+
+/// Tracks the transactions in which a receiver has settled, and keeps the outcomes that must wait
+/// for a discharge. discharge_state and transacted_end.hpp decide. Strand only.
+class transacted_outcomes {
+public:
+    explicit transacted_outcomes(receiver_core& link) noexcept : link_{link} {}
+
+    /// Joins the transaction of `d`, or dooms it if the outcome cannot become part of it.
+    void on_settled(delivery_core const& d);
+    void write_or_defer(delivery_ref const& d);
+    /// The discharge of `of` follows. See discharge_state::before_discharge().
+    void before_discharge(transaction_posts& of, bool is_session_shared);
+    /// Writes the outcomes that had to wait for the answer to a discharge.
+    void after_discharge();
+    /// Gives up the deferred outcomes, and dooms the transactions that would commit only in part.
+    void on_link_ending();
+    /// An outcome that was deferred after the link's end would keep the link for ever.
+    void on_link_gone() noexcept { deferred_.clear(); }
+
+    /// Whether an outcome was given in a transaction that is not over.
+    bool in_transaction() const noexcept { return !transactions_.empty(); }
+    /// Whether the commit or rollback of such a transaction has been requested.
+    bool awaits_discharge() const noexcept;
+    /// The commit of one of them waits for its sends.
+    bool awaits_held_commit() const noexcept;
+    bool has_settled_in(transaction_posts const& which) const noexcept;
+    /// How many outcomes wait for the discharge of their transaction, or for its result.
+    std::size_t deferred() const noexcept { return deferred_.size(); }
+    bool has_deferred_in(transaction_posts const& which) const noexcept;
+
+private:
+    void join(std::shared_ptr<transaction_posts> const& transaction);
+    void write_as(delivery_ref const& d, outcome_action action);
+    void resume_deferred(delivery_ref const& d, outcome_action action);
+    void give_up_deferred(delivery_ref const& d);
+    void warn_of_late_accept();
+
+    receiver_core& link_;
+    std::vector<std::shared_ptr<transaction_posts>> transactions_;
+    std::vector<delivery_ref> deferred_;
+    bool warned_of_late_accept_ = false;
+};
+
+}  // namespace sluice::client::detail
