@@ -2,32 +2,26 @@
 #pragma once
 
 #include "client/driver/call.hpp"
-#include "client/state/transaction_ledger.hpp"
+#include "client/driver/control_call.hpp"
 
 #include <sluice/client/outcome.hpp>
 #include <sluice/engine/delivery.hpp>
 
 namespace sluice::client::detail {
 
-class transaction_core;
-
 /// The parts that most sends do without.
 struct send_extras {
     std::shared_ptr<stream_core> stream{};  ///< instead of a payload and a reply
     bytes tag{};
     bytes state{};
-    /// The transaction that it is part of, or that it discharges.
-    std::shared_ptr<transaction_posts> posts{};
-    /// Of a message to the coordinator. The reply owns it, so it is valid while the send is
-    /// pending.
-    transaction_core* controls = nullptr;
+    std::shared_ptr<transaction_posts> posts{};  ///< the transaction that it is part of
+    std::unique_ptr<control_call> control{};
     std::uint64_t follows_hold = 0;  ///< see connection_order::hold()
     cancellation cancel{};
     milliseconds timeout{0};                          ///< 0: the link's
     clock_time deadline = clock_time::max();          ///< of the whole call
     std::chrono::steady_clock::time_point started{};  ///< if there is an observer
     std::uint32_t message_format = 0;
-    control_message discharges = control_message::none;  ///< or commit or rollback
     bool timed_from_finish = false;  ///< a streamed send gets the link's timeout then
 
     [[gnu::noinline]] ~send_extras() = default;  // so that a send without them ends inline
@@ -54,19 +48,11 @@ struct send_call {
         return *extras;
     }
     stream_core* stream() const noexcept { return extras ? extras->stream.get() : nullptr; }
-    transaction_core* controls() const noexcept { return extras ? extras->controls : nullptr; }
+    control_call* control() const noexcept { return extras ? extras->control.get() : nullptr; }
     bytes_view tag() const noexcept { return extras ? bytes_view{extras->tag} : bytes_view{}; }
     raw_value state() const noexcept { return extras ? raw_value{extras->state} : raw_value{}; }
-    control_message discharges() const noexcept
-    {
-        return extras ? extras->discharges : control_message::none;
-    }
     /// The transaction that it is part of, or null.
-    transaction_posts* posts() const noexcept
-    {
-        return extras && extras->discharges == control_message::none ? extras->posts.get()
-                                                                     : nullptr;
-    }
+    transaction_posts* posts() const noexcept { return extras ? extras->posts.get() : nullptr; }
     bool is_transactional() const noexcept
     {
         return !state().empty() && engine::kind_of(state()) == outcome_kind::transactional;

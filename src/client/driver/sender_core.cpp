@@ -2,8 +2,8 @@
 #include "client/driver/sender_core.hpp"
 
 #include "client/driver/stream_core.hpp"
-#include "client/driver/transaction_core.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "client/driver/transactions/transaction_controller.hpp"
 #include "client/state/leading_header.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
@@ -65,12 +65,6 @@ failure_ptr end_post(send_call const& call, std::error_code code, failure_ptr co
         || (call.reply && call.reply->is_detached() && (code || o.code())))
         posts.doom(why ? why : make_failure(code ? code : o.code(), "a send failed"));
     return posts.end(code, why, o);
-}
-
-bool is_held_discharge(send_call const& call) noexcept
-{
-    return call.discharges() != control_message::none
-           && call.extras->posts->state().holds(call.discharges() == control_message::commit);
 }
 
 [[gnu::noinline]] void add_missing_header(send_call& call)
@@ -173,15 +167,11 @@ void sender_core::start_send(bytes&& payload, send_options const& options, bool 
     start(std::move(call));
 }
 
-void sender_core::start_command(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
-                                control_message discharges)
+void sender_core::start_command(encoded_message m, reply_ptr<outcome> r,
+                                std::unique_ptr<control_call> control)
 {
     send_call call{.reply = std::move(r), .payload = std::move(m.octets)};
-    auto& extras = call.make_extras();
-    extras.controls = &of;
-    extras.discharges = discharges;
-    if (discharges != control_message::none)
-        extras.posts = of.posts();
+    call.make_extras().control = std::move(control);
     start(std::move(call));
 }
 
@@ -213,7 +203,7 @@ void sender_core::connect_extras(send_call& call)
 /// to share the write: it is about to block, or sends have been coming one at a time.
 bool sender_core::try_send_here(send_call& call, bool blocks) noexcept
 {
-    if (!blocks && (!call.reply || call.controls() || outstanding() > 1))
+    if (!blocks && (!call.reply || call.control() || outstanding() > 1))
         return false;
     return core().try_here([&] {
         auto const at_once =
@@ -481,14 +471,14 @@ void sender_core::queue(send_call&& call)
 void sender_core::admit(send& s)
 {
     if (auto why = why_refused(s.call)) {
-        if (s.call.controls())
-            s.call.controls()->lose();
+        if (s.call.control())
+            s.call.control()->on_refused();
         return finish(s, std::move(why));
     }
     if (auto* const extras = s.call.extras.get()) {
         if (!extras->cancel.bind(*this, s.id)) {
             auto const why = make_error_code(error::operation_aborted);
-            if (!extras->controls || extras->controls->give_up(why, false))
+            if (!extras->control || extras->control->give_up(why, false))
                 return fail(s, why, "send cancelled");
         }
         // doom_transaction() needs the outcome.
@@ -500,8 +490,9 @@ void sender_core::admit(send& s)
         if (extras->stream)
             extras->stream->on_queued(s.id);
         limit(s, extras->deadline);
-        if (!away() && !reason_is_late() && hold_discharge(s))
-            return;
+        if (auto const id = s.id;
+            extras->control && !away() && !reason_is_late() && extras->control->hold(id))
+            return pending(id) ? start_timeout(s) : void();
     }
     if (has_subscriber_ahead()) {  // resend() checks the credit again.
         auto& extras = s.call.make_extras();
@@ -590,7 +581,7 @@ void sender_core::hand_over(send& s)
         return fail_to_hand_over(s, made.error());
     call.delivery = *made;
     sends_.apply(s, send_event::handed_over);
-    if (has_credit || call.controls())
+    if (has_credit || call.control())
         start_timeout(s);
     if (!has_credit) {
         sends_.wait_for_credit(s);
@@ -719,7 +710,7 @@ void sender_core::on_credit_taken_back() noexcept
         sends_.wait_for_credit(s);
         blocked_.start(core().now());
         auto const* const extras = s.call.extras.get();
-        if (s.call.controls())
+        if (s.call.control())
             return;
         s.timing = false;
         s.due = extras ? extras->deadline : clock_time::max();
@@ -758,17 +749,14 @@ void sender_core::cancel(key id, std::error_code why)
         return;
     auto& call = s->call;
     auto const timed_out = why == error::timed_out;
-    if (call.controls() && !call.controls()->give_up(why, call.is_written())) {
-        if (timed_out) {
+    if (auto* const control = call.control()) {
+        if (timed_out) {  // It may stay pending.
             s->due = clock_time::max();
             call.extras->timeout = no_timeout;
         }
-        return;
+        if (!control->give_up(why, call.is_written()))
+            return;
     }
-    if (call.discharges() == control_message::commit && is_held_discharge(call))
-        return fail(*s, make_error_code(error::transaction_rolled_back),
-                    "given up while " + std::to_string(call.extras->posts->count())
-                        + " sends in it waited for their outcome" + core().why_late(why));
     std::string text = timed_out ? "send timed out" : "send cancelled";
     auto const live = call.delivery && !reason_is_late();
     auto const written = call.is_written();
@@ -953,105 +941,22 @@ void sender_core::queue_command(encoded_message m)
     queue(std::move(call));
 }
 
-bool sender_core::has_queued_discharge(transaction_posts const& of)
+send_call const* sender_core::pending(key id) noexcept
 {
-    auto found = false;
-    sends_.for_each([&](send const& s) {
-        found |= s.is_pending() && s.call.delivery && s.call.controls()
-                 && s.call.extras->posts.get() == &of;
-    });
-    return found;
+    auto const* const s = sends_.find(id);
+    return s && s->is_pending() ? &s->call : nullptr;
 }
 
-/// A commit waits for the sends in its transaction. A rollback withdraws those that wait, because
-/// credit would let them out after its end. @returns false if `s` can be sent now
-bool sender_core::hold_discharge(send& s)
+void sender_core::write_held(key id)
 {
-    if (s.call.discharges() == control_message::none)
-        return false;
-    auto& posts = *s.call.extras->posts;
-    auto const commits = s.call.discharges() == control_message::commit;
-    posts.hold(commits);
-    auto const step = transaction_controller::next_step(core(), posts);
-    if (step == discharge_step::fail) {
-        fail_discharge(s);
-        return true;
-    }
-    if (!commits)
-        withdraw_everywhere(posts);
-    auto const resume = [self = std::static_pointer_cast<sender_core>(shared_from_this())] {
-        self->core().post([self](connection_core&) { self->release_discharges(); });
-    };
-    auto const waits = commits && posts.when_none(resume);
-    if (!waits && try_release(posts, step))
-        return false;
-    start_timeout(s);
-    if (waits)
-        core().order().review_commit(posts);
-    return true;
+    if (!is_paused())
+        hand_over(*sends_.find(id));
 }
 
-/// A send that is still waiting would follow the discharge, with an id that is free again. For a
-/// commit, that can only be one that was started after it.
-void sender_core::withdraw_everywhere(transaction_posts const& of)
+bool sender_core::take_back(key id)
 {
-    if (of.count() > 0)
-        for (auto const& session : core().sessions().snapshot())  // It may span them. [4.2]
-            for (auto const& link : session->links().snapshot()) link->withdraw(of);
-}
-
-void sender_core::fail_discharge(send& s)
-{
-    auto const why =
-        s.call.discharges() == control_message::commit ? s.call.extras->posts->failed() : nullptr;
-    finish(s,
-           why ? make_failure(error::transaction_rolled_back, "a part of it failed: " + why->text)
-               : s.call.controls()->why_lost());
-}
-
-/// Sessions take turns to write, so a discharge could overtake the transaction's dispositions on
-/// another session. The peer would then commit without them.
-bool sender_core::try_release(transaction_posts& of, discharge_step step)
-{
-    if (engine() && step == discharge_step::write)
-        session()->transactions()->prepare_discharge(core(), of);
-    if (engine()
-        && (step != discharge_step::write
-            || (of.settles_outside(&*session()) && core().engine().answers_waiting() > 0))) {
-        core().disarm(discharge_due_);
-        core().arm(discharge_due_, milliseconds{1});
-        return false;
-    }
-    of.release();
-    withdraw_everywhere(of);
-    return true;
-}
-
-void sender_core::release_discharges()
-{
-    sends_.for_each([&](send& s) {
-        if (!s.is_pending() || !is_held_discharge(s.call))
-            return;
-        auto& posts = *s.call.extras->posts;
-        auto const step = transaction_controller::next_step(core(), posts);
-        if (step == discharge_step::await_sends)
-            return;
-        if (step == discharge_step::fail)
-            return fail_discharge(s);
-        core().order().review_commit(posts);
-        if (try_release(posts, step) && !is_paused())
-            hand_over(s);
-    });
-}
-
-void sender_core::withdraw_commit(transaction_posts const& doomed)
-{
-    sends_.for_each([&](send& s) {
-        if (s.is_pending() && s.call.discharges() == control_message::commit
-            && s.call.extras->posts.get() == &doomed && s.call.delivery && !engine()->over()
-            && !engine()->cancel(*s.call.delivery))
-            fail_discharge(s);
-    });
+    auto* const delivery = pending(id)->delivery;
+    return delivery && !engine()->over() && !engine()->cancel(*delivery);
 }
 
 /// A send that the peer has whole keeps its outcome.
@@ -1238,7 +1143,7 @@ void sender_core::resend(unsettled_reader const& theirs)
         core().arm(turn_, turn_period);
     }
     sends_.for_each([&](send& s) {
-        if (s.call.delivery || is_held_discharge(s.call))
+        if (s.call.delivery || (s.call.control() && s.call.control()->is_held()))
             return;
         auto const known = s.was_whole() ? theirs.find(s.call.tag()) : std::nullopt;
         auto const next = recovery_.plan_resend(s.was_whole(), knowledge_in(known));
@@ -1338,7 +1243,6 @@ void sender_core::free_sends()
 {
     core().trials().give_back(this);
     core().disarm(turn_);
-    core().disarm(discharge_due_);
     core().disarm(unseen_due_);
     sends_.for_each([&](send& s) { sends_.apply(s, send_event::released); });
     core().disarm(due_);

@@ -4,7 +4,6 @@
 #include "client/driver/link_core.hpp"
 #include "client/driver/sending/send_stall.hpp"
 #include "client/driver/sending/unseen_failures.hpp"
-#include "client/state/discharge_state.hpp"
 #include "client/state/long_send.hpp"
 #include "client/state/send_ledger.hpp"
 #include "client/state/unsettled_reader.hpp"
@@ -28,10 +27,9 @@ public:
     void start_open(std::shared_ptr<sender_core> user, reply_ptr<client::sender> r);
     void start_send(bytes&& payload, send_options const& options, bool only_with_credit,
                     reply_ptr<outcome>&& r);
-    /// Sends to a coordinator; the timeout runs even without credit. A commit waits for the
-    /// outcomes of the transaction's sends. A rollback withdraws those that have not begun.
-    void start_command(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
-                       control_message discharges);
+    /// Sends to a coordinator; the timeout runs even without credit.
+    void start_command(encoded_message m, reply_ptr<outcome> r,
+                       std::unique_ptr<control_call> control);
     body_stream start_stream(send_options const& options, std::size_t buffer_max);
     void start_wait_for_room(milliseconds timeout, reply_ptr<> r);
     /// The connection has ended before the send reached the strand.
@@ -52,6 +50,7 @@ public:
 
     // ---- strand
 
+    engine::sender* engine() const noexcept { return static_cast<engine::sender*>(engine_link_); }
     void queue(send_call&& call);
     /// A message to the coordinator whose answer nobody needs.
     void queue_command(encoded_message m);
@@ -59,8 +58,12 @@ public:
     {
         return engine() && !engine()->over() && engine()->queued() > 0;
     }
-    bool has_queued_discharge(transaction_posts const& of);
-    void withdraw_commit(transaction_posts const& doomed);
+    /// Null once the send has its result.
+    send_call const* pending(key id) noexcept;
+    /// These three require a pending send. take_back() fails unless the engine has it, unwritten.
+    void write_held(key id);
+    bool take_back(key id);
+    void fail_send(key id, failure_ptr why) { finish(*sends_.find(id), std::move(why)); }
     /// These three do nothing for a send that has ended.
     void cancel(key id, std::error_code why);
     void on_body_ready(key id);
@@ -78,7 +81,6 @@ public:
 private:
     using send = send_ledger<send_call>::entry;
 
-    engine::sender* engine() const noexcept { return static_cast<engine::sender*>(engine_link_); }
     result<engine::link*> attach(engine::session& on) override;
     engine::link_options to_engine() override;
     std::string remote_address(engine::link const& l) const override;
@@ -137,12 +139,6 @@ private:
     void fail(send& s, std::error_code code, std::string const& what);
     void release(send& s);
 
-    bool hold_discharge(send& s);
-    void withdraw_everywhere(transaction_posts const& of);
-    void fail_discharge(send& s);
-    bool try_release(transaction_posts& of, discharge_step step);
-    void release_discharges();
-
     failure_ptr why_not_replayable(send const& s) const;
     bytes unsettled_map(bool& incomplete);
     undecided_sends undecided();
@@ -180,7 +176,6 @@ private:
     call_list<> room_waiters_;
     send_recovery recovery_;
     timer turn_{[this] { continue_recovery(); }};  // runs while another sender has the trial_turn
-    timer discharge_due_{[this] { release_discharges(); }};
     timer unseen_due_{[this] { report_unseen(); }};
     send_stall stall_{*this};
     // A listener's peer may pause for as long as it likes, and a control message has a timeout.

@@ -62,10 +62,11 @@ encoded_message encode_control(control_message what, bytes_view id)
     return out;
 }
 
-transaction_core::transaction_core(transaction_controller::waiting_begin call, client::sender link,
+transaction_core::transaction_core(transaction_controller::waiting_begin call, control_link link,
                                    transaction_ledger::key key,
                                    std::shared_ptr<transaction_posts> posts)
-    : link_{std::move(link)},
+    : link_{std::move(link.sender)},
+      discharges_{std::move(link.discharges)},
       key_{key},
       posts_{std::move(posts)},
       user_{std::move(call.session)},
@@ -195,9 +196,9 @@ void transaction_core::send(control_message what)
     lock.unlock();
     if (is_given_up && is_open())
         posts_->request_discharge(false);
-    link_.core_->start_command(encode_control(what, id_),
-                               continue_with<outcome>(std::move(done), std::move(cancelling)),
-                               *this, is_open() ? control_message::none : what);
+    discharges_->send(encode_control(what, id_),
+                      continue_with<outcome>(std::move(done), std::move(cancelling)), *this,
+                      is_open() ? control_message::none : what);
 }
 
 void transaction_core::report(failure_ptr const& why)

@@ -13,7 +13,7 @@ encoded_message encode_control(control_message what, bytes_view id);
 /// Thread-safe.
 class transaction_core : public std::enable_shared_from_this<transaction_core> {
 public:
-    transaction_core(transaction_controller::waiting_begin call, client::sender link,
+    transaction_core(transaction_controller::waiting_begin call, control_link link,
                      transaction_ledger::key key, std::shared_ptr<transaction_posts> posts);
     static transaction_core& of(transaction const& t) noexcept { return *t.core_; }
 
@@ -44,6 +44,7 @@ private:
     void release_session(bool& condition);
 
     client::sender const link_;
+    std::shared_ptr<discharge_queue> const discharges_;
     transaction_ledger::key const key_;
     std::shared_ptr<transaction_posts> const posts_;
     bytes id_;  // constant once the application has the transaction

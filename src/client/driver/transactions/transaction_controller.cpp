@@ -57,7 +57,7 @@ void transaction_controller::begin(waiting_begin call)
     if (cancelling)
         cancelling->on_step(std::make_shared<wait_for_link>(weak_from_this(), cancelling.get()));
     std::unique_lock lock{mutex_};
-    if (auto const link = link_; link && !is_link_lost_ && !link.error()) {
+    if (auto const link = link_; link.sender && !is_link_lost_ && !link.sender.error()) {
         lock.unlock();
         return declare(std::move(call), link);
     }
@@ -74,7 +74,7 @@ void transaction_controller::begin(waiting_begin call)
 
 /// Cancelling the call that opens the link does not fail those that wait for it.
 void transaction_controller::on_opened(std::error_code code, failure_ptr const& why,
-                                       client::sender const& link)
+                                       control_link const& link)
 {
     std::unique_lock lock{mutex_};
     if (!code) {
@@ -112,15 +112,15 @@ void transaction_controller::open(std::shared_ptr<session_core> const& session,
     // It has no handle of the session, which therefore ends with the application's last one.
     auto const core = std::make_shared<sender_core>(session->shared_from_this(), nullptr, nullptr,
                                                     std::move(options));
-    auto done = [self = shared_from_this()](std::error_code code, failure_ptr const& why,
-                                            client::sender const& link) {
-        self->on_opened(code, why, link);
+    auto done = [self = shared_from_this(), discharges = std::make_shared<discharge_queue>(*core)](
+                    std::error_code code, failure_ptr const& why, client::sender const& link) {
+        self->on_opened(code, why, {link, discharges});
     };
     core->start_open(make_user_pointer(core), library_reply<decltype(done), client::sender>::make(
                                                   std::move(done), std::move(cancelling)));
 }
 
-void transaction_controller::declare(waiting_begin call, client::sender const& link)
+void transaction_controller::declare(waiting_begin call, control_link const& link)
 {
     auto posts = std::make_shared<transaction_posts>(call.session->connection().get());
     std::unique_lock lock{mutex_};
@@ -146,7 +146,8 @@ transaction_action transaction_controller::on_declared(connection_core& on, key 
         ledger_.on_id_lost(id);
     auto const action = ledger_.on_declared(of, id);
     // The answer may have crossed the end of the session.
-    auto const is_late = is_link_lost_ || (link_ && link_.core_->session()->closing());
+    auto const is_late =
+        is_link_lost_ || (link_.sender && link_.sender.core_->session()->closing());
     lock.unlock();
     if (is_late)
         lose(on, of);
@@ -190,7 +191,7 @@ void transaction_controller::on_id_reused(connection_core& on, bytes const& id)
 
 void transaction_controller::on_detached(link_core const& link)
 {
-    if (std::lock_guard const lock{mutex_}; link_.core_.get() != &link)
+    if (std::lock_guard const lock{mutex_}; link_.sender.core_.get() != &link)
         return;
     lose_all(link.core());
 }
@@ -229,7 +230,7 @@ void transaction_controller::lose(connection_core& on, key which)
 
 void transaction_controller::forget() noexcept
 {
-    client::sender link;  // is destroyed outside the lock
+    control_link link;  // is destroyed outside the lock
     std::lock_guard const lock{mutex_};
     std::swap(link, link_);
     for (auto const& [which, posts] : posts_)
@@ -253,9 +254,9 @@ void transaction_controller::before_end(connection_core& on)
     discharges_before_end_ = true;
     lock.unlock();
     for (auto const& [which, id] : open)
-        if (!link.core_->has_queued_discharge(*posts.at(which))) {
+        if (!link.discharges->has_released(*posts.at(which))) {
             lose(on, which);
-            link.core_->queue_command(encode_control(control_message::rollback, id));
+            link.sender.core_->queue_command(encode_control(control_message::rollback, id));
         }
     on.write_queued();
 }
@@ -263,7 +264,7 @@ void transaction_controller::before_end(connection_core& on)
 bool transaction_controller::delays_end()
 {
     std::lock_guard const lock{mutex_};
-    return discharges_before_end_ && link_ && link_.core_->has_unwritten();
+    return discharges_before_end_ && link_.sender && link_.sender.core_->has_unwritten();
 }
 
 bool transaction_controller::conflicts_with(transaction_posts const& next)
@@ -293,8 +294,8 @@ void transaction_controller::withdraw_commit(connection_core& on, transaction_po
         std::unique_lock lock{each.mutex_};
         auto const link = each.link_;
         lock.unlock();
-        if (link)
-            link.core_->withdraw_commit(doomed);
+        if (link.sender)
+            link.discharges->withdraw_commit(doomed);
     }
 }
 

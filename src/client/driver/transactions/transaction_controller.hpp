@@ -1,7 +1,7 @@
 // A session's link to the transaction coordinator, which is opened with the first begin. [4.2]
 #pragma once
 
-#include "client/driver/sender_core.hpp"
+#include "client/driver/transactions/discharge_queue.hpp"
 #include "client/state/discharge_state.hpp"
 #include "client/state/transaction_ledger.hpp"
 #include "client/threads/library_reply.hpp"
@@ -9,6 +9,12 @@
 #include <sluice/client/transaction.hpp>
 
 namespace sluice::client::detail {
+
+/// Empty before a session's first begin.
+struct control_link {
+    client::sender sender{};
+    std::shared_ptr<discharge_queue> discharges{};
+};
 
 /// Owns the control link and the session's transaction_ledger. Thread-safe, unless stated
 /// otherwise.
@@ -67,14 +73,14 @@ private:
     void cancel_waiting(step_canceller const* which) noexcept;
     void open(std::shared_ptr<session_core> const& session,
               std::shared_ptr<step_canceller> cancelling);
-    void on_opened(std::error_code code, failure_ptr const& why, client::sender const& link);
-    void declare(waiting_begin call, client::sender const& link);
+    void on_opened(std::error_code code, failure_ptr const& why, control_link const& link);
+    void declare(waiting_begin call, control_link const& link);
     void on_id_reused(connection_core& on, bytes const& id);
     bool conflicts_with(transaction_posts const& next);
     bool has_sent_on(session_core const& session);
 
-    std::mutex mutex_;     // guards all members
-    client::sender link_;  // invalid before the first begin
+    std::mutex mutex_;  // guards all members
+    control_link link_;
     bool is_link_lost_ = false;
     bool discharges_before_end_ = false;
     std::vector<waiting_begin> waiting_;  // for the link that the first of them opens

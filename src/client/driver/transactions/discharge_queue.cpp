@@ -1,0 +1,175 @@
+// Holding, releasing and withdrawing discharges.
+#include "client/driver/transactions/discharge_queue.hpp"
+
+#include "client/driver/transaction_core.hpp"
+
+#include <optional>
+
+namespace sluice::client::detail {
+
+class discharge_queue::entry final : public control_call {
+public:
+    entry(std::shared_ptr<discharge_queue> queue, transaction_core& of, control_message discharges)
+        : transaction{of}, posts{of.posts()}, queue_{std::move(queue)}, discharges_{discharges}
+    {
+    }
+    ~entry() override
+    {
+        if (id)
+            queue_->remove(*id);
+    }
+
+    bool commits() const noexcept { return discharges_ == control_message::commit; }
+    bool hold(std::uint64_t send) override
+    {
+        if (discharges_ == control_message::none)
+            return false;
+        id = send;
+        return queue_->hold(*this);
+    }
+    bool is_held() const noexcept override { return id && posts->state().holds(commits()); }
+    bool give_up(std::error_code why, bool is_written) override
+    {
+        auto const withdraws = transaction.give_up(why, is_written);
+        if (!withdraws || !commits() || !is_held())
+            return withdraws;
+        auto& link = queue_->link_;
+        link.fail_send(*id, make_failure(error::transaction_rolled_back,
+                                         link.refers_to() + ": given up while "
+                                             + std::to_string(posts->count())
+                                             + " sends in it waited for their outcome"
+                                             + link.core().why_late(why)));
+        return false;
+    }
+    void on_refused() override { transaction.lose(); }
+
+    transaction_core& transaction;  ///< valid while the send is pending
+    std::shared_ptr<transaction_posts> const posts;
+    std::optional<sender_core::key> id;  ///< once it is in the queue
+
+private:
+    std::shared_ptr<discharge_queue> const queue_;
+    control_message const discharges_;
+};
+
+void discharge_queue::send(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
+                           control_message discharges)
+{
+    auto control = std::make_unique<entry>(shared_from_this(), of, discharges);
+    link_.start_command(std::move(m), std::move(r), std::move(control));
+}
+
+/// `f` may end any send, and the last one may own this queue.
+template <class F>
+void discharge_queue::for_each_pending(F f)
+{
+    auto const self = shared_from_this();
+    for (auto at = discharges_.begin(); at != discharges_.end();) {
+        auto const id = at->first;
+        if (link_.pending(id))
+            f(*at->second);
+        at = discharges_.upper_bound(id);
+    }
+}
+
+/// A rollback withdraws the sends that wait, because credit would let them out after its end.
+/// @returns false if it can be written now
+bool discharge_queue::hold(entry& discharge)
+{
+    discharges_.emplace(*discharge.id, &discharge);
+    auto& posts = *discharge.posts;
+    posts.hold(discharge.commits());
+    auto const step = transaction_controller::next_step(link_.core(), posts);
+    if (step == discharge_step::fail) {
+        fail(discharge);
+        return true;
+    }
+    if (!discharge.commits())
+        withdraw_sends(posts);
+    auto const resume = [self = shared_from_this(), link = link_.shared_from_this()] {
+        link->core().post([self, link](connection_core&) { self->review(); });
+    };
+    if (!discharge.commits() || !posts.when_none(resume))
+        return !try_release(posts, step);
+    link_.core().order().review_commit(posts);
+    return true;
+}
+
+void discharge_queue::review()
+{
+    for_each_pending([&](entry const& discharge) {
+        if (!discharge.is_held())
+            return;
+        auto& posts = *discharge.posts;
+        auto const step = transaction_controller::next_step(link_.core(), posts);
+        if (step == discharge_step::await_sends)
+            return;
+        if (step == discharge_step::fail)
+            return fail(discharge);
+        link_.core().order().review_commit(posts);
+        if (try_release(posts, step))
+            link_.write_held(*discharge.id);
+    });
+}
+
+/// Sessions take turns to write, so a discharge could overtake the transaction's dispositions on
+/// another session. The peer would then commit without them.
+bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
+{
+    auto& on = link_.core();
+    if (link_.engine() && step == discharge_step::write)
+        link_.session()->transactions()->prepare_discharge(on, of);
+    if (link_.engine()
+        && (step != discharge_step::write
+            || (of.settles_outside(&*link_.session()) && on.engine().answers_waiting() > 0))) {
+        on.arm(retry_, milliseconds{1});
+        return false;
+    }
+    of.release();
+    withdraw_sends(of);
+    return true;
+}
+
+/// A send that is still waiting would follow the discharge, with an id that is free again. For a
+/// commit, that can only be one that was started after it.
+void discharge_queue::withdraw_sends(transaction_posts const& of)
+{
+    if (of.count() > 0)
+        for (auto const& session : link_.core().sessions().snapshot())
+            for (auto const& link : session->links().snapshot()) link->withdraw(of);
+}
+
+void discharge_queue::fail(entry const& discharge)
+{
+    auto const why = discharge.commits() ? discharge.posts->failed() : nullptr;
+    link_.fail_send(*discharge.id, why ? make_failure(error::transaction_rolled_back,
+                                                      "a part of it failed: " + why->text)
+                                       : discharge.transaction.why_lost());
+}
+
+void discharge_queue::remove(sender_core::key id) noexcept
+{
+    discharges_.erase(id);
+    if (discharges_.empty() && retry_.armed())
+        link_.core().disarm(retry_);
+}
+
+bool discharge_queue::has_released(transaction_posts const& of)
+{
+    auto found = false;
+    for_each_pending([&](entry const& discharge) {
+        found |= discharge.posts.get() == &of && link_.pending(*discharge.id)->delivery;
+    });
+    return found;
+}
+
+void discharge_queue::withdraw_commit(transaction_posts const& doomed)
+{
+    for_each_pending([&](entry const& discharge) {
+        if (discharge.commits() && discharge.posts.get() == &doomed
+            && link_.take_back(*discharge.id))
+            fail(discharge);
+    });
+}
+
+}  // namespace sluice::client::detail
