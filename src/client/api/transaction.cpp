@@ -101,7 +101,7 @@ void transaction::start_discharge(bool fail, detail::reply_ptr<> r) const
 
 void session::start_transaction(detail::reply_ptr<transaction> r) const
 {
-    core_->transactions()->begin(core_, std::move(r));
+    detail::controller_of(*core_).begin(core_, std::move(r));
 }
 
 void transaction::commit() const

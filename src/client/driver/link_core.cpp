@@ -3,7 +3,6 @@
 
 #include "client/driver/blame.hpp"
 #include "client/driver/management_link.hpp"
-#include "client/driver/transactions/transaction_controller.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 
@@ -332,7 +331,7 @@ void link_core::on_detach(std::error_code code)
     if (ended())  // given up before: nobody waits any more
         return on_ended(failure());
     if (!may_come_back())
-        session_->transactions()->on_detached(*this);
+        session_->transactions().on_detached(*this);
     auto error = engine_link_->error();
     auto const reason_may_follow = error.empty() && engine_link_->closed_by_peer()
                                    && code != sluice::error::session_ended_by_peer

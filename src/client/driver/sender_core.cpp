@@ -3,7 +3,6 @@
 
 #include "client/driver/stream_core.hpp"
 #include "client/driver/transaction_posts.hpp"
-#include "client/driver/transactions/transaction_controller.hpp"
 #include "client/state/leading_header.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
@@ -497,6 +496,8 @@ void sender_core::admit(send& s)
     if (has_subscriber_ahead()) {  // resend() checks the credit again.
         auto& extras = s.call.make_extras();
         extras.follows_hold = core().order().hold(*this, extras.deadline, s.call.posts());
+        if (extras.posts && extras.posts->waits())
+            session()->transactions().review_receivers(*extras.posts);
     } else if (!is_interrupted()) {
         s.call.only_with_credit = false;
         hand_over(s);
@@ -921,14 +922,14 @@ void sender_core::publish() noexcept
 
 void sender_core::join_transaction(send_call const& call)
 {
-    if (auto const posts = transaction_controller::find_for(core(), call))
+    if (auto const posts = session()->transactions().find_for(call))
         posts->on_send(&*session());
 }
 
 /// The peer would have rolled back but for the default outcomes, and programs rely on that.
 void sender_core::doom_transaction(send_call const& call, outcome const& refusal) const
 {
-    if (auto const posts = transaction_controller::find_for(core(), call))
+    if (auto const posts = session()->transactions().find_for(call))
         posts->doom(make_failure(make_error_code(error::rejected),
                                  refers_to() + ": " + refusal.to_string(), refusal.error()));
 }
@@ -1194,7 +1195,7 @@ void sender_core::on_events_done()
     }
     if (abandoned())
         close_if_done();
-    if (!may_come_back() && session()->closing())  // See transaction_controller::delays_end().
+    if (!may_come_back() && session()->closing())  // See transaction_hooks::delays_end().
         session()->resume_close();
 }
 

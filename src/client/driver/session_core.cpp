@@ -4,7 +4,6 @@
 #include "client/driver/blame.hpp"
 #include "client/driver/link_core.hpp"
 #include "client/driver/receiver_core.hpp"
-#include "client/driver/transactions/transaction_controller.hpp"
 
 #include <cstring>
 
@@ -50,7 +49,7 @@ session_core::session_core(std::shared_ptr<connection_core> connection,
       completions_{connection_->container().make_completions(connection_->completions().get())},
       options_{std::move(options)},
       timeout_{options_.timeout.count() == 0 ? connection_->options().timeout : options_.timeout},
-      transactions_{std::make_shared<transaction_controller>()},
+      transactions_{make_transaction_hooks(*connection_)},
       tally_{&connection_->reports().counted()}
 {
 }
@@ -89,7 +88,7 @@ void session_core::start_end(amqp_error why, reply_ptr<> r)
         connection_->make_call(std::move(r)),
         [self, why = std::move(why)](connection_core& on, call<> c) {
             on.write_held_back();
-            self->transactions_->before_end(on);
+            self->transactions_->before_end();
             if (!why.empty())
                 on.write_queued();
             if (self->ended())
@@ -305,7 +304,7 @@ void session_core::handle(engine::event const& e)
         publish();
         if (!ended() && ended_with_connection(*engine_, e.code) && connection_->is_curable(e.code))
             return;  // it waits for the connection: see lose()
-        transactions_->lose_all(*connection_);
+        transactions_->lose_all();
         if (!restore_after_end(e.code))
             on_ended(ended() ? failure() : why_ended(e.code));
         return;
@@ -370,7 +369,7 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
     }
     if (action.frame != manner::none && engine_) {
         std::ignore = engine_->end(std::move(why), action.frame == manner::overtaking);
-        transactions_->lose_all(*connection_);
+        transactions_->lose_all();
     }
     if (action.finishes) {
         if (!cause)

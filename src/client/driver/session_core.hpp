@@ -3,14 +3,13 @@
 
 #include "client/driver/connection_core.hpp"
 #include "client/driver/session_handlers.hpp"
+#include "client/driver/transaction_hooks.hpp"
 #include "client/state/active_links.hpp"
 #include "client/state/session_recovery.hpp"
 
 namespace sluice::client::detail {
 
 class link_core;
-class transaction_controller;
-class transaction_posts;
 
 /// Whether `session` has ended with `code` because its connection did, without an end of its own.
 bool ended_with_connection(engine::session const& session, std::error_code code);
@@ -48,10 +47,7 @@ public:
     /// Before it is begun: why what it was to be begun with cannot go out. Null: it can.
     void set_unfit(failure_ptr why) noexcept { unfit_ = std::move(why); }
 
-    std::shared_ptr<transaction_controller> const& transactions() const noexcept
-    {
-        return transactions_;
-    }
+    transaction_hooks& transactions() const noexcept { return *transactions_; }
 
     // ---- strand
 
@@ -146,7 +142,7 @@ private:
     engine::session* engine_ = nullptr;
     failure_ptr unfit_;
     failure_ptr link_failure_;
-    std::shared_ptr<transaction_controller> const transactions_;
+    std::shared_ptr<transaction_hooks> const transactions_;
     call_list<> beginning_{connection_->deadlines(), retraction::possible,
                            [this](call<> c, std::error_code why) {
                                give_up(why, "begin");

@@ -127,12 +127,13 @@ void transaction_core::on_answer(control_message to, failure_ptr why, outcome co
     if (declares && !why && !decode(raw_value{o.state()}, state))
         if (auto const* const made = std::get_if<declared>(&state)) {
             id_.assign(made->txn_id.begin(), made->txn_id.end());
-            return carry_out(controller().on_declared(link_.core_->core(), key_, id_), nullptr);
+            return carry_out(controller().on_declared(key_, id_), nullptr);
         }
     auto const answer = answer_of(why, o);
     if (posts_->state().is_overdue()) {
         posts_->on_concluded(to == control_message::commit && answer == control_answer::done);
-        link_.core_->core().post(&transaction_controller::on_late_answer);
+        link_.core_->core().post(
+            [](connection_core& on) { connection_transactions{on}.on_late_answer(); });
     }
     if (!why && (declares || answer != control_answer::done))
         why = failure_of_answer(to, o);

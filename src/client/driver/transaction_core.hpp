@@ -32,10 +32,10 @@ public:
     /// @returns whether to withdraw it. Otherwise it stays pending until the peer answers.
     bool give_up(std::error_code why, bool is_written);
     /// The control link takes no more messages, so the peer will end it. Runs on the strand.
-    void lose() const { controller().lose(link_.core_->core(), key_); }
+    void lose() const { controller().lose(key_); }
 
 private:
-    transaction_controller& controller() const { return *link_.core_->session()->transactions(); }
+    transaction_controller& controller() const { return controller_of(*link_.core_->session()); }
     void on_answer(control_message to, failure_ptr why, outcome const& o);
     /// @param is_answered false if the message stays pending
     void carry_out(transaction_action const& action, failure_ptr const& cause,

@@ -148,19 +148,7 @@ std::uint64_t connection_order::hold(sender_core& of, io::clock_time deadline,
         if (auto const waiting = held.waiting.lock())
             waiting->end().on_send_held(deadline);
     }
-    if (in && in->waits())
-        review_commit(*in);
     return latest_hold_;
-}
-
-void connection_order::review_commit(transaction_posts const& of)
-{
-    if (of.has_settlements())
-        for (auto const& session : owner_.sessions())
-            for (auto const& link : session->links())
-                if (auto* const receiver = link->abandoned() ? link->as_receiver() : nullptr;
-                    receiver && receiver->unsettled().transacted().has_settled_in(of))
-                    receiver->end().publish_stage();
 }
 
 void connection_order::on_committing(receiver_core& ending)

@@ -67,8 +67,6 @@ public:
     }
     /// Tells the receivers that a send waits for them. @returns the latest hold
     std::uint64_t hold(sender_core& of, io::clock_time deadline, transaction_posts const* in);
-    /// A commit has begun or ceased to wait for its sends.
-    void review_commit(transaction_posts const& of);
     /// `ending` waits for such a commit, so the opens that hold its sends must not wait for
     /// commits.
     void on_committing(receiver_core& ending);

@@ -3,7 +3,6 @@
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_posts.hpp"
-#include "client/driver/transactions/transaction_controller.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/state/transacted_end.hpp"
 
@@ -208,7 +207,7 @@ void transacted_outcomes::on_link_ending()
                              link_.refers_to()
                                  + " ended before the commit, and the peer forgets its "
                                    "settlements; commit before closing the receiver"));
-        transaction_controller::withdraw_commit(link_.core(), *t);  // The detach would overtake it.
+        link_.session()->transactions().withdraw_commit(*t);  // The detach would overtake it.
     }
 }
 

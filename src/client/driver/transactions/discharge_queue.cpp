@@ -72,6 +72,13 @@ void discharge_queue::for_each_pending(F f)
     }
 }
 
+discharge_step discharge_queue::next_step(transaction_posts const& of) const
+{
+    return of.state().next_step({.has_failed = of.failed() != nullptr,
+                                 .awaits_sends = of.waits(),
+                                 .is_turn_taken = all_.is_turn_taken(of)});
+}
+
 /// A rollback withdraws the sends that wait, because credit would let them out after its end.
 /// @returns false if it can be written now
 bool discharge_queue::hold(entry& discharge)
@@ -79,19 +86,19 @@ bool discharge_queue::hold(entry& discharge)
     discharges_.emplace(*discharge.id, &discharge);
     auto& posts = *discharge.posts;
     posts.hold(discharge.commits());
-    auto const step = transaction_controller::next_step(link_.core(), posts);
+    auto const step = next_step(posts);
     if (step == discharge_step::fail) {
         fail(discharge);
         return true;
     }
     if (!discharge.commits())
-        withdraw_sends(posts);
+        all_.withdraw_sends(posts);
     auto const resume = [self = shared_from_this(), link = link_.shared_from_this()] {
         link->core().post([self, link](connection_core&) { self->review(); });
     };
     if (!discharge.commits() || !posts.when_none(resume))
         return !try_release(posts, step);
-    link_.core().order().review_commit(posts);
+    all_.review_receivers(posts);
     return true;
 }
 
@@ -101,12 +108,12 @@ void discharge_queue::review()
         if (!discharge.is_held())
             return;
         auto& posts = *discharge.posts;
-        auto const step = transaction_controller::next_step(link_.core(), posts);
+        auto const step = next_step(posts);
         if (step == discharge_step::await_sends)
             return;
         if (step == discharge_step::fail)
             return fail(discharge);
-        link_.core().order().review_commit(posts);
+        all_.review_receivers(posts);
         if (try_release(posts, step))
             link_.write_held(*discharge.id);
     });
@@ -117,8 +124,10 @@ void discharge_queue::review()
 bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
 {
     auto& on = link_.core();
-    if (link_.engine() && step == discharge_step::write)
-        link_.session()->transactions()->prepare_discharge(on, of);
+    if (link_.engine() && step == discharge_step::write) {
+        of.take_turn();
+        all_.before_discharge(*link_.session(), of);
+    }
     if (link_.engine()
         && (step != discharge_step::write
             || (of.settles_outside(&*link_.session()) && on.engine().answers_waiting() > 0))) {
@@ -126,17 +135,8 @@ bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
         return false;
     }
     of.release();
-    withdraw_sends(of);
+    all_.withdraw_sends(of);
     return true;
-}
-
-/// A send that is still waiting would follow the discharge, with an id that is free again. For a
-/// commit, that can only be one that was started after it.
-void discharge_queue::withdraw_sends(transaction_posts const& of)
-{
-    if (of.count() > 0)
-        for (auto const& session : link_.core().sessions().snapshot())
-            for (auto const& link : session->links().snapshot()) link->withdraw(of);
 }
 
 void discharge_queue::fail(entry const& discharge)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/driver/sender_core.hpp"
+#include "client/driver/transactions/connection_transactions.hpp"
 #include "client/state/discharge_state.hpp"
 #include "client/state/transaction_ledger.hpp"
 
@@ -34,14 +35,15 @@ private:
 
     template <class F>
     void for_each_pending(F f);
+    discharge_step next_step(transaction_posts const& of) const;
     bool hold(entry& discharge);
     void review();
     bool try_release(transaction_posts& of, discharge_step step);
-    void withdraw_sends(transaction_posts const& of);
     void fail(entry const& discharge);
     void remove(sender_core::key id) noexcept;
 
     sender_core& link_;
+    connection_transactions const all_{link_.core()};
     std::map<sender_core::key, entry*> discharges_;  // each is owned by its send
     timer retry_{[this] { review(); }};              // runs while one waits for 2 or 3
 };

@@ -1,12 +1,16 @@
 // The control link, and the transactions that the peer ends by itself.
 #include "client/driver/transactions/transaction_controller.hpp"
 
-#include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_core.hpp"
 
 #include <sluice/codec/codec.hpp>
 
 namespace sluice::client::detail {
+
+std::shared_ptr<transaction_hooks> make_transaction_hooks(connection_core& on)
+{
+    return std::make_shared<transaction_controller>(on);
+}
 
 // ---- beginning
 
@@ -131,16 +135,10 @@ void transaction_controller::declare(waiting_begin call, control_link const& lin
         ->send(control_message::declare);
 }
 
-transaction_action transaction_controller::on_declared(connection_core& on, key of, bytes const& id)
+transaction_action transaction_controller::on_declared(key of, bytes const& id)
 {
     // An unanswered rollback of another session may have met a closed control link.
-    auto may_be_lost = false;
-    for (auto const& session : on.sessions()) {
-        auto& other = *session->transactions();
-        other.on_id_reused(on, id);
-        auto const previous = &other == this ? nullptr : other.find(id);
-        may_be_lost |= previous && previous->state().closed() == error::transaction_rolled_back;
-    }
+    auto const may_be_lost = all_.claim_id(*this, id);
     std::unique_lock lock{mutex_};
     if (may_be_lost)
         ledger_.on_id_lost(id);
@@ -150,7 +148,7 @@ transaction_action transaction_controller::on_declared(connection_core& on, key 
         is_link_lost_ || (link_.sender && link_.sender.core_->session()->closing());
     lock.unlock();
     if (is_late)
-        lose(on, of);
+        lose(of);
     return action;
 }
 
@@ -161,52 +159,36 @@ std::shared_ptr<transaction_posts> transaction_controller::find(bytes_view id)
     return found ? posts_.at(*found) : nullptr;
 }
 
-std::shared_ptr<transaction_posts> transaction_controller::find_for(connection_core& on,
-                                                                    send_call const& call)
-{
-    if (auto const* const own = call.posts())  // Its id may name a later transaction by now.
-        return own->state().closed() ? nullptr : call.extras->posts;
-    delivery_state state;
-    if (!call.is_transactional() || decode(call.state(), state))
-        return nullptr;
-    for (auto const& session : on.sessions())
-        if (auto posts = session->transactions()->find(std::get<transactional_state>(state).txn_id);
-            posts && !posts->state().closed())  // After a discharge, the id may name another one.
-            return posts;
-    return nullptr;
-}
-
 // ---- losing
 
 /// After a discharge the id is free, although the answer may still be on its way.
-void transaction_controller::on_id_reused(connection_core& on, bytes const& id)
+void transaction_controller::on_id_reused(bytes const& id)
 {
     std::unique_lock lock{mutex_};
     auto const previous = ledger_.find(id);
     if (!previous || posts_.at(*previous)->state().closed())
         return;
     lock.unlock();
-    lose(on, *previous);
+    lose(*previous);
 }
 
 void transaction_controller::on_detached(link_core const& link)
 {
     if (std::lock_guard const lock{mutex_}; link_.sender.core_.get() != &link)
         return;
-    lose_all(link.core());
+    lose_all();
 }
 
-void transaction_controller::lose_all(connection_core& on)
+void transaction_controller::lose_all()
 {
     std::unique_lock lock{mutex_};
     is_link_lost_ = true;
     auto const all = posts_;
     lock.unlock();
-    for (auto const& [which, posts] : all) lose(on, which);
+    for (auto const& [which, posts] : all) lose(which);
 }
 
-/// An id is valid on all sessions of the connection [4.2], so they must all stop using it.
-void transaction_controller::lose(connection_core& on, key which)
+void transaction_controller::lose(key which)
 {
     std::unique_lock lock{mutex_};
     auto const id = ledger_.lose(which);
@@ -215,17 +197,13 @@ void transaction_controller::lose(connection_core& on, key which)
     auto const posts = posts_.at(which);
     posts->on_lost();
     lock.unlock();
-    for (auto const& session : on.sessions().snapshot()) {
-        auto& other = *session->transactions();
-        {
-            std::lock_guard const others_lock{other.mutex_};
-            other.ledger_.on_id_lost(*id);
-        }
-        // The sends of a session that is ending fail with that cause.
-        if (!session->closing() && session->engine()
-            && session->engine()->state() == engine::session_state::mapped)
-            for (auto const& link : session->links().snapshot()) link->withdraw(*posts);
-    }
+    all_.on_lost(*posts, *id);
+}
+
+void transaction_controller::on_id_lost(bytes const& id)
+{
+    std::lock_guard const lock{mutex_};
+    ledger_.on_id_lost(id);
 }
 
 void transaction_controller::forget() noexcept
@@ -240,25 +218,31 @@ void transaction_controller::forget() noexcept
 
 // ---- discharging
 
+control_link transaction_controller::current_link()
+{
+    std::lock_guard const lock{mutex_};
+    return link_;
+}
+
 /// The first write keeps the rollbacks behind the outcomes of other sessions. The second saves the
 /// end a round trip.
-void transaction_controller::before_end(connection_core& on)
+void transaction_controller::before_end()
 {
-    if (std::lock_guard const lock{mutex_}; ledger_.outlasting_end(on.profile()).empty())
+    if (std::lock_guard const lock{mutex_}; ledger_.outlasting_end(on_.profile()).empty())
         return;
-    on.write_queued();
+    on_.write_queued();
     std::unique_lock lock{mutex_};
-    auto const open = ledger_.outlasting_end(on.profile());
+    auto const open = ledger_.outlasting_end(on_.profile());
     auto const posts = posts_;
     auto const link = link_;
     discharges_before_end_ = true;
     lock.unlock();
     for (auto const& [which, id] : open)
         if (!link.discharges->has_released(*posts.at(which))) {
-            lose(on, which);
+            lose(which);
             link.sender.core_->queue_command(encode_control(control_message::rollback, id));
         }
-    on.write_queued();
+    on_.write_queued();
 }
 
 bool transaction_controller::delays_end()
@@ -285,57 +269,6 @@ bool transaction_controller::has_sent_on(session_core const& session)
         return entry.second->has_sent_on(&session)
                && (discharges_before_end_ || !entry.second->state().is_lost());
     });
-}
-
-void transaction_controller::withdraw_commit(connection_core& on, transaction_posts const& doomed)
-{
-    for (auto const& session : on.sessions().snapshot()) {
-        auto& each = *session->transactions();
-        std::unique_lock lock{each.mutex_};
-        auto const link = each.link_;
-        lock.unlock();
-        if (link.sender)
-            link.discharges->withdraw_commit(doomed);
-    }
-}
-
-discharge_step transaction_controller::next_step(connection_core& on, transaction_posts const& of)
-{
-    auto const conflicts = [&](auto const& session) {
-        return session->transactions()->conflicts_with(of);
-    };
-    return of.state().next_step(
-        {.has_failed = of.failed() != nullptr,
-         .awaits_sends = of.waits(),
-         .is_turn_taken =
-             on.profile().mixes_transactions && std::ranges::any_of(on.sessions(), conflicts)});
-}
-
-void transaction_controller::prepare_discharge(connection_core& on, transaction_posts& of)
-{
-    auto const& peer = on.profile();
-    of.take_turn();
-    if (!of.has_settlements() || !(peer.mixes_transactions || peer.rolls_back_only_accepted))
-        return;
-    for (auto const& session : on.sessions()) {
-        auto const is_shared = [&](auto const& other) {
-            return other->transactions().get() != this
-                   && other->transactions()->has_sent_on(*session);
-        };
-        for (auto const& link : session->links())
-            if (auto* const receiver = link->as_receiver();
-                receiver && receiver->unsettled().transacted().has_deferred_in(of))
-                receiver->unsettled().transacted().before_discharge(
-                    of, std::ranges::any_of(on.sessions(), is_shared));
-    }
-}
-
-void transaction_controller::on_late_answer(connection_core& on)
-{
-    for (auto const& session : on.sessions())
-        for (auto const& link : session->links())
-            if (auto* const receiver = link->as_receiver())
-                receiver->unsettled().transacted().after_discharge();
 }
 
 }  // namespace sluice::client::detail

@@ -1,8 +1,8 @@
 // A session's link to the transaction coordinator, which is opened with the first begin. [4.2]
 #pragma once
 
+#include "client/driver/transaction_hooks.hpp"
 #include "client/driver/transactions/discharge_queue.hpp"
-#include "client/state/discharge_state.hpp"
 #include "client/state/transaction_ledger.hpp"
 #include "client/threads/library_reply.hpp"
 
@@ -18,7 +18,8 @@ struct control_link {
 
 /// Owns the control link and the session's transaction_ledger. Thread-safe, unless stated
 /// otherwise.
-class transaction_controller : public std::enable_shared_from_this<transaction_controller> {
+class transaction_controller final : public transaction_hooks,
+                                     public std::enable_shared_from_this<transaction_controller> {
 public:
     using key = transaction_ledger::key;
     struct waiting_begin {
@@ -26,6 +27,8 @@ public:
         reply_ptr<transaction> reply;
         std::shared_ptr<step_canceller> cancelling;
     };
+
+    explicit transaction_controller(connection_core& on) noexcept : on_{on} {}
 
     void begin(std::shared_ptr<session_core> const& session, reply_ptr<transaction> r);
     /// Passes an event of one transaction to the ledger.
@@ -38,36 +41,36 @@ public:
             posts_.erase(of);
         return action;
     }
-    /// @returns null unless it is alive on this session
-    std::shared_ptr<transaction_posts> find(bytes_view id);
 
     // ---- strand
 
-    transaction_action on_declared(connection_core& on, key of, bytes const& id);
-    /// `link` has been detached. If it is the control link, the peer has ended its transactions.
-    void on_detached(link_core const& link);
-    /// The control link or its session ends, while the connection stays.
-    void lose_all(connection_core& on);
-    void lose(connection_core& on, key which);
-    /// Rolls back what the end of the session would not. It can write, and so lose the connection.
-    void before_end(connection_core& on);
-    /// Whether such a rollback still waits for credit or for the socket.
-    bool delays_end();
-    /// The session has ended, or is lost.
-    void forget() noexcept;
-    /// The open transaction of a send, which may have only transaction::state(); or null.
-    static std::shared_ptr<transaction_posts> find_for(connection_core& on, send_call const& call);
-    /// Takes back the commit of `doomed` if the engine has not written it.
-    static void withdraw_commit(connection_core& on, transaction_posts const& doomed);
-    /// What the held discharge of `of` does next.
-    static discharge_step next_step(connection_core& on, transaction_posts const& of);
-    /// Writes the outcomes that were deferred until the discharge of `of`, one of its own.
-    void prepare_discharge(connection_core& on, transaction_posts& of);
-    /// Writes the outcomes that have waited for a discharge beyond its timeout.
-    static void on_late_answer(connection_core& on);
+    transaction_action on_declared(key of, bytes const& id);
+    void lose(key which);
+
+    // ---- strand, for connection_transactions
+
+    /// @returns null unless it is alive on this session
+    std::shared_ptr<transaction_posts> find(bytes_view id);
+    control_link current_link();
+    void on_id_reused(bytes const& id);
+    void on_id_lost(bytes const& id);
+    bool conflicts_with(transaction_posts const& next);
+    bool has_sent_on(session_core const& session);
 
 private:
     class wait_for_link;
+
+    void on_detached(link_core const& link) override;
+    void before_end() override;
+    bool delays_end() override;
+    void lose_all() override;
+    void forget() noexcept override;
+    std::shared_ptr<transaction_posts> find_for(send_call const& call) override
+    {
+        return all_.find_for(call);
+    }
+    void withdraw_commit(transaction_posts const& doomed) override { all_.withdraw_commit(doomed); }
+    void review_receivers(transaction_posts const& of) override { all_.review_receivers(of); }
 
     void begin(waiting_begin call);
     void cancel_waiting(step_canceller const* which) noexcept;
@@ -75,11 +78,10 @@ private:
               std::shared_ptr<step_canceller> cancelling);
     void on_opened(std::error_code code, failure_ptr const& why, control_link const& link);
     void declare(waiting_begin call, control_link const& link);
-    void on_id_reused(connection_core& on, bytes const& id);
-    bool conflicts_with(transaction_posts const& next);
-    bool has_sent_on(session_core const& session);
 
-    std::mutex mutex_;  // guards all members
+    connection_core& on_;
+    connection_transactions const all_{on_};
+    std::mutex mutex_;  // guards the rest
     control_link link_;
     bool is_link_lost_ = false;
     bool discharges_before_end_ = false;
@@ -87,5 +89,10 @@ private:
     transaction_ledger ledger_;
     std::map<key, std::shared_ptr<transaction_posts>> posts_;  // of each entry of the ledger
 };
+
+inline transaction_controller& controller_of(session_core const& session) noexcept
+{
+    return static_cast<transaction_controller&>(session.transactions());
+}
 
 }  // namespace sluice::client::detail

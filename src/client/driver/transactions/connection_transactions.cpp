@@ -1,0 +1,116 @@
+// The searches through all sessions.
+#include "client/driver/transactions/connection_transactions.hpp"
+
+#include "client/driver/receiver_core.hpp"
+#include "client/driver/transactions/transaction_controller.hpp"
+
+#include <sluice/codec/codec.hpp>
+
+namespace sluice::client::detail {
+
+template <class F>
+void connection_transactions::for_each_receiver(F f) const
+{
+    for (auto const& session : on_.sessions())
+        for (auto const& link : session->links())
+            if (auto* const receiver = link->as_receiver())
+                f(*receiver, receiver->unsettled().transacted());
+}
+
+// ---- ids
+
+std::shared_ptr<transaction_posts> connection_transactions::find_for(send_call const& call) const
+{
+    if (auto const* const own = call.posts())  // Its id may name a later transaction by now.
+        return own->state().closed() ? nullptr : call.extras->posts;
+    delivery_state state;
+    if (!call.is_transactional() || decode(call.state(), state))
+        return nullptr;
+    for (auto const& session : on_.sessions())
+        if (auto posts = controller_of(*session).find(std::get<transactional_state>(state).txn_id);
+            posts && !posts->state().closed())  // After a discharge, the id may name another one.
+            return posts;
+    return nullptr;
+}
+
+bool connection_transactions::claim_id(transaction_controller const& owner, bytes const& id) const
+{
+    auto is_rolling_back = false;
+    for (auto const& session : on_.sessions()) {
+        auto& other = controller_of(*session);
+        other.on_id_reused(id);
+        auto const previous = &other == &owner ? nullptr : other.find(id);
+        is_rolling_back |= previous && previous->state().closed() == error::transaction_rolled_back;
+    }
+    return is_rolling_back;
+}
+
+void connection_transactions::on_lost(transaction_posts const& lost, bytes const& id) const
+{
+    for (auto const& session : on_.sessions().snapshot()) {
+        controller_of(*session).on_id_lost(id);
+        // The sends of a session that is ending fail with that cause.
+        if (!session->closing() && session->engine()
+            && session->engine()->state() == engine::session_state::mapped)
+            for (auto const& link : session->links().snapshot()) link->withdraw(lost);
+    }
+}
+
+// ---- discharges
+
+bool connection_transactions::is_turn_taken(transaction_posts const& next) const
+{
+    auto const conflicts = [&](auto const& session) {
+        return controller_of(*session).conflicts_with(next);
+    };
+    return on_.profile().mixes_transactions && std::ranges::any_of(on_.sessions(), conflicts);
+}
+
+void connection_transactions::before_discharge(session_core const& owner,
+                                               transaction_posts& of) const
+{
+    auto const& peer = on_.profile();
+    if (!of.has_settlements() || !(peer.mixes_transactions || peer.rolls_back_only_accepted))
+        return;
+    for_each_receiver([&](receiver_core const& receiver, transacted_outcomes& outcomes) {
+        auto const shares_session = [&](auto const& other) {
+            return other.get() != &owner && controller_of(*other).has_sent_on(*receiver.session());
+        };
+        if (outcomes.has_deferred_in(of))
+            outcomes.before_discharge(of, std::ranges::any_of(on_.sessions(), shares_session));
+    });
+}
+
+void connection_transactions::on_late_answer() const
+{
+    for_each_receiver(
+        [](receiver_core&, transacted_outcomes& outcomes) { outcomes.after_discharge(); });
+}
+
+/// A send that is still waiting would follow the discharge, with an id that is free again. For a
+/// commit, that can only be one that was started after it.
+void connection_transactions::withdraw_sends(transaction_posts const& of) const
+{
+    if (of.count() > 0)
+        for (auto const& session : on_.sessions().snapshot())
+            for (auto const& link : session->links().snapshot()) link->withdraw(of);
+}
+
+void connection_transactions::withdraw_commit(transaction_posts const& doomed) const
+{
+    for (auto const& session : on_.sessions().snapshot())
+        if (auto const link = controller_of(*session).current_link(); link.sender)
+            link.discharges->withdraw_commit(doomed);
+}
+
+void connection_transactions::review_receivers(transaction_posts const& of) const
+{
+    if (!of.has_settlements())
+        return;
+    for_each_receiver([&](receiver_core& receiver, transacted_outcomes const& outcomes) {
+        if (receiver.abandoned() && outcomes.has_settled_in(of))
+            receiver.end().publish_stage();
+    });
+}
+
+}  // namespace sluice::client::detail
