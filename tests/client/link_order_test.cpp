@@ -2,6 +2,7 @@
 #include "client/state/link_order.hpp"
 #include "client/state/member_list.hpp"
 #include "client/state/open_patience.hpp"
+#include "client/state/receiver_stage.hpp"
 #include "support/seed.hpp"
 
 #include <gtest/gtest.h>
@@ -71,6 +72,25 @@ TEST(LinkOrder, AMarkerReleasesTheWaitersOfItsConnectionInTheirOrder)
     EXPECT_FALSE(order.empty());
 }
 
+TEST(LinkOrder, AReceiversStageFollowsItsObstacleUntilItsStopBegins)
+{
+    // One letter for each obstacle: open, stopping, detaching, quiet (silent) or committing.
+    auto const stages = [](stop_state stop, bool has_written_detach) {
+        using enum end_obstacle;
+        std::string letters;
+        for (auto const obstacle : {application, peer, overdue_peer, discharge, held_commit})
+            letters += "osdqc"[static_cast<int>(stage_of(stop, obstacle, has_written_detach))];
+        return letters;
+    };
+    for (auto const is_written : {false, true}) {
+        EXPECT_EQ(stages(stop_state::running, is_written), "osqsc");
+        EXPECT_EQ(stages(stop_state::awaiting_echo, is_written), "sssss");
+        EXPECT_EQ(stages(stop_state::finishing_delivery, is_written), "sssss");
+        EXPECT_EQ(stages(stop_state::stopped, is_written), is_written ? "ddddd" : "sssss");
+        EXPECT_EQ(stages(stop_state::silent, is_written), "qqqqq");
+    }
+}
+
 /// Runs random events, and checks the promises after each.
 class model {
 public:
@@ -105,7 +125,9 @@ public:
     }
 
 private:
-    struct receiver {
+    struct receiver final : order_member {
+        void wake() override {}
+
         std::optional<order_request> request;
         std::optional<order_stage> stage;  // none while it waits
         wait_reason reason = wait_reason::none;
@@ -137,7 +159,7 @@ private:
         auto const session = below(6);
         link.request = receiver_on({session / 2 + 1, session + 1, number}, std::to_string(below(2)),
                                    std::to_string(below(4)));
-        link.request->owner = std::shared_ptr<void>{alive_, &link};
+        link.request->owner = std::shared_ptr<order_member>{alive_, &link};
         link.request->is_exclusive = below(2) == 0;
         link.request->is_patient = below(4) != 0;
         link.request->blocks_commit = below(3) == 0;

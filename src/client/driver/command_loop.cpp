@@ -71,7 +71,7 @@ bool command_loop::push_outcome(delivery_ref d, bool alone) noexcept
 {
     auto const size = d->body.size();
     if (d->link->abandoned()) [[unlikely]]  // It may be the last, and an open may follow at once.
-        d->link->end().announce();
+        d->link->end().place().announce_end();
     if (!mailbox_.push(std::in_place_type<delivery_ref>, std::move(d)))
         return false;
     if (alone) {

@@ -93,7 +93,7 @@ void link_core::submit_close(reply_ptr<> r, bool unsubscribes, std::function<voi
         self->complete(std::move(c), nullptr);
     };
     if (end_)
-        end_->announce();
+        end_->place().announce_end();
     core().submit(
         core().make_call(std::move(r)),
         [self, too_late, start = std::move(start)](connection_core& on, call<> c) {
@@ -126,7 +126,7 @@ void link_core::start_stop(milliseconds timeout, reply_ptr<> r)
 void link_core::abandon(std::shared_ptr<link_core> self)
 {
     if (end_)
-        end_->announce();
+        end_->place().announce_end();
     auto const queued = core().submit(
         self,
         [](connection_core&, std::shared_ptr<link_core> const& link) {

@@ -579,7 +579,7 @@ void receiver_core::on_events_done()
         renew_credit_early();
     if (abandoned()) [[unlikely]] {
         close_if_done();
-        ending_.publish_stage();
+        ending_.place().publish_stage();
     }
 }
 
@@ -1026,7 +1026,7 @@ void receiver_core::close_if_done()
     auto const cannot_send_outcomes = was_stopped && away() && unsettled_.all_have_outcomes();
     if (cannot_send_outcomes
         || (unsettled_.count() <= unsettled_.transacted().deferred()
-            && (was_stopped || !unsettled_.transacted().in_transaction())))
+            && (was_stopped || transactions().empty())))
         close_abandoned();
 }
 

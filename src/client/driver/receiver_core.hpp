@@ -17,7 +17,7 @@
 
 namespace sluice::client::detail {
 
-class receiver_core final : public link_core, private flow_request {
+class receiver_core final : public link_core, private flow_request, private ending_receiver {
 public:
     receiver_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                   std::shared_ptr<connection_core> connection_user, receiver_options options);
@@ -88,8 +88,6 @@ public:
         return static_cast<engine::receiver*>(engine_link_);
     }
     receiver_end& end() noexcept { return ending_; }
-    /// Begins a stop.
-    void withdraw_credit();
     /// See demand_policy. @pre it has no credit, and the application no handle
     void request_on_demand(std::uint32_t unsettled_max, milliseconds round_trip)
     {
@@ -151,6 +149,12 @@ private:
     bool is_durable() const override;
     bool is_reserving() const override;
     void wind_down(end_plan const& plan, failure_ptr const& why) override;
+    void withdraw_credit() override;
+    bool all_have_outcomes() override { return unsettled_.all_have_outcomes(); }
+    std::span<std::shared_ptr<transaction_posts> const> transactions() override
+    {
+        return unsettled_.transacted().joined();
+    }
 
     std::shared_ptr<void> keep_credit_in_order();
     void apply(std::uint64_t what) override;
@@ -227,7 +231,7 @@ private:
     streamed_reads reads_{*this};
     link_state_watch link_state_;
     return_cause end_cause_ = return_cause::link_end;
-    receiver_end ending_{*this, options_};
+    receiver_end ending_{*this, *this, options_};
     client::receiver stand_in_;
     std::function<void(link_news)> watcher_;
     std::size_t withdrawn_ = 0;           // by the peer, since the last discard_withdrawn()

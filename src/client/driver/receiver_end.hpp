@@ -1,9 +1,8 @@
-// Carries out a receiver's stop, and keeps its attach in order with the ends of other receivers.
+// Carries out a receiver's stop.
 #pragma once
 
+#include "client/driver/order/receiver_place.hpp"
 #include "client/state/link_end.hpp"
-#include "client/state/link_order.hpp"
-#include "client/state/open_patience.hpp"
 #include "client/state/receiver_stop.hpp"
 #include "io/deadline_queue.hpp"
 
@@ -11,29 +10,17 @@
 
 namespace sluice::client::detail {
 
-class receiver_core;
-
-/// Passes a receiver's events to its receiver_stop and to the container's link_order. Strand only,
-/// unless stated otherwise.
+/// Passes a receiver's events to its receiver_stop, and owns its receiver_place. Strand only.
 class receiver_end {
 public:
-    receiver_end(receiver_core& link, receiver_options const& asked) : link_{link}, asked_{asked} {}
+    receiver_end(link_core& link, ending_receiver& receiver, receiver_options const& asked)
+        : link_{link}, receiver_{receiver}, asked_{asked}
+    {
+    }
 
-    /// Any thread: the application has asked for the end.
-    void announce() noexcept;
-
-    /// @returns false if the link has to wait. It is then told to attach, or to back off.
-    bool may_attach();
-    /// What the link has waited for is over.
-    void resume();
-    /// The connection has written frames, possibly this link's attach or detach.
-    void on_write();
+    /// Any thread.
+    receiver_place& place() noexcept { return place_; }
     void on_attached();
-    /// A send waits behind it, and fails at `deadline`.
-    void on_send_held(io::clock_time deadline);
-    /// A commit waits for such a send.
-    void on_commit_held();
-
     receiver_options const& asked() const noexcept { return asked_; }
     std::string const& asked_source() const noexcept { return asked_.source.address; }
     /// See is_plain_subscription().
@@ -47,40 +34,22 @@ public:
     void on(stop_event event);
     /// A close or stop fails after `timeout`.
     void expect_end_within(milliseconds timeout) noexcept;
-    /// Corrects announce() if the link stays for a delivery or a transaction of the application.
-    void publish_stage();
     /// The engine's link is gone, or will not be made for now.
     void leave();
 
 private:
-    enum class standing : std::uint8_t { outside, waiting, admitted };
-
-    order_id id() const noexcept;
-    order_request request(bool is_exclusive) const;
-    void hold_sends(bool holds);
-    void await_write();
-    bool has_written_detach();
-    void limit_wait();
-    bool ends_after_discharge() const noexcept;
-    bool ends_after_settlement() const;
-    order_stage await_settlement();
     milliseconds drain_limit() const noexcept;
     void on_timer();
 
-    receiver_core& link_;
+    link_core& link_;
+    ending_receiver& receiver_;
     receiver_options const& asked_;
     receiver_stop stop_;
-    standing standing_ = standing::outside;
-    bool is_patient_ = true;
-    bool blocks_commit_ = false;
-    bool awaits_write_ = false;
-    open_patience patience_;
-    std::uint64_t hold_ = 0;  // see connection_order::hold_sends()
+    receiver_place place_{link_, receiver_, asked_, stop_};
     bool owns_source_ = false;
     io::clock_time end_due_ = io::clock_time::max();
-    io::clock_time settlement_due_ = io::clock_time::max();
-    std::uint64_t received_before_ = 0;        // by the connection, when the timer was set
-    io::timer timer_{[this] { on_timer(); }};  // for the stop, or for the wait before the attach
+    std::uint64_t received_before_ = 0;  // by the connection, when the timer was set
+    io::timer timer_{[this] { on_timer(); }};
 };
 
 }  // namespace sluice::client::detail

@@ -495,7 +495,8 @@ void sender_core::admit(send& s)
     }
     if (has_subscriber_ahead()) {  // resend() checks the credit again.
         auto& extras = s.call.make_extras();
-        extras.follows_hold = core().order().hold(*this, extras.deadline, s.call.posts());
+        extras.follows_hold =
+            core().order().hold(*this, options_.target.address, extras.deadline, s.call.posts());
         if (extras.posts && extras.posts->waits())
             session()->transactions().review_receivers(*extras.posts);
     } else if (!is_interrupted()) {

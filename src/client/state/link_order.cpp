@@ -53,7 +53,7 @@ link_order::holding const* link_order::blocker(order_key const& key, order_id as
 }
 
 /// The engine refuses a name that is in use on the asker's own session.
-std::weak_ptr<void> link_order::displace(order_key const& name, order_id asker) noexcept
+std::weak_ptr<order_member> link_order::displace(order_key const& name, order_id asker) noexcept
 {
     for (auto const* held = first(name, order_stage::open, {}); held;) {
         auto id = held->id;
@@ -194,7 +194,7 @@ link_order::woken link_order::take(std::vector<waiters::iterator> found)
     return out;
 }
 
-void link_order::add_waiter(order_key const& key, order_id id, std::weak_ptr<void> owner,
+void link_order::add_waiter(order_key const& key, order_id id, std::weak_ptr<order_member> owner,
                             tolerance waits)
 {
     auto& place = waiting_by_id_.emplace(id, waiting_.end()).first->second;
@@ -208,7 +208,7 @@ void link_order::remove_waiter(order_id id) noexcept
         waiting_.erase(node.mapped());
 }
 
-void link_order::wait_for_marker(order_id id, std::weak_ptr<void> owner)
+void link_order::wait_for_marker(order_id id, std::weak_ptr<order_member> owner)
 {
     remove_waiter(id);
     add_waiter({.kind = wait_reason::marker}, id, std::move(owner), {});

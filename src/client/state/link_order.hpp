@@ -45,10 +45,25 @@ struct order_key {
     auto operator<=>(order_key const&) const = default;
 };
 
+/// The owner of a request. link_order only keeps it, and container_order calls it.
+class order_member {
+public:
+    /// Any thread: what it has waited for is over, so it has to ask again.
+    virtual void wake() = 0;
+    /// Any thread: see order_verdict::displaced.
+    virtual void displace() {}
+    /// On its strand: the wait for a marker is over.
+    /// @param is_free false if the peer still has the previous connection
+    virtual void on_marker(bool /*is_free*/) {}
+
+protected:
+    ~order_member() = default;
+};
+
 /// A receiver that is about to attach, or a connection that is about to connect.
 struct order_request {
     order_id id{};
-    std::weak_ptr<void> owner{};
+    std::weak_ptr<order_member> owner{};
     std::vector<order_key> needs{};
     std::vector<order_key> holds{};  ///< once it is admitted
     bool is_exclusive = false;       ///< the peer deletes its subscription if its link is stolen
@@ -60,8 +75,8 @@ struct order_verdict {
     wait_reason waits_for = wait_reason::none;
     /// A later send must not pass it, because its source may not keep the message for it.
     bool holds_sends = false;
-    std::weak_ptr<void> displaced{};  ///< an open receiver that has to end
-    bool may_steal = false;           ///< it is exclusive, and is admitted beside a silent namesake
+    std::weak_ptr<order_member> displaced{};  ///< an open receiver that has to end
+    bool may_steal = false;  ///< it is exclusive, and is admitted beside a silent namesake
 };
 
 /// A state machine without I/O, a clock or a lock. Promises:
@@ -77,7 +92,7 @@ class link_order {
 public:
     struct waiter {
         order_id id;
-        std::weak_ptr<void> owner;
+        std::weak_ptr<order_member> owner;
     };
     /// In the order in which they began to wait. They no longer wait, and have to ask again.
     using woken = std::vector<waiter>;
@@ -93,14 +108,14 @@ public:
     /// It has ended, or waits no longer.
     [[nodiscard]] woken remove(order_id id);
 
-    void wait_for_marker(order_id id, std::weak_ptr<void> owner);
+    void wait_for_marker(order_id id, std::weak_ptr<order_member> owner);
     [[nodiscard]] woken end_marker_wait(std::uintptr_t connection);
 
     bool empty() const noexcept { return members_.empty() && waiting_.empty(); }
 
 private:
     struct member {
-        std::weak_ptr<void> owner;
+        std::weak_ptr<order_member> owner;
         std::vector<order_key> holds;
         order_key added{};
         order_stage stage = order_stage::open;
@@ -123,7 +138,7 @@ private:
         bool waits_for_commits = true;
     };
     struct waiting {
-        std::weak_ptr<void> owner;
+        std::weak_ptr<order_member> owner;
         std::uint64_t number;
         tolerance waits;
     };
@@ -136,9 +151,10 @@ private:
     holding const* held_on(order_key const& key, order_stage stage,
                            std::uintptr_t connection) const noexcept;
     holding const* blocker(order_key const& key, order_id asker, tolerance waits) const noexcept;
-    std::weak_ptr<void> displace(order_key const& name, order_id asker) noexcept;
+    std::weak_ptr<order_member> displace(order_key const& name, order_id asker) noexcept;
     void move_to(members::value_type& each, order_stage stage) noexcept;
-    void add_waiter(order_key const& key, order_id id, std::weak_ptr<void> owner, tolerance waits);
+    void add_waiter(order_key const& key, order_id id, std::weak_ptr<order_member> owner,
+                    tolerance waits);
     void remove_waiter(order_id id) noexcept;
     woken wake_after(order_id id, member const& changed, order_stage before);
     woken take(std::vector<waiters::iterator> found);

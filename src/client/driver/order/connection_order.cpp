@@ -1,8 +1,7 @@
 // The keys of a connection, the wait before its connect, and sends that are held back.
 #include "client/driver/order/connection_order.hpp"
 
-#include "client/driver/receiver_core.hpp"
-#include "client/driver/sender_core.hpp"
+#include "client/driver/link_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/state/subscription_rules.hpp"
 
@@ -44,10 +43,12 @@ void connection_order::connect(std::string const& site)
     ask_to_connect(true);
 }
 
-void connection_order::resume_connect()
+void connection_order::wake()
 {
-    if (patience_.armed())
-        ask_to_connect(true);
+    owner_.post([this](connection_core&) {
+        if (patience_.armed())
+            ask_to_connect(true);
+    });
 }
 
 /// The peer refuses a second connection if either of the two asks to be the only one.
@@ -55,7 +56,7 @@ void connection_order::ask_to_connect(bool is_patient)
 {
     auto const verdict = owner_.container().order().ask(
         {.id = id(),
-         .owner = owner_.weak_from_this(),
+         .owner = std::shared_ptr<order_member>{owner_.shared_from_this(), this},
          .needs = {key_of_site(site_, !asks_to_be_sole(owner_.options()))},
          .holds = {key_of_site(site_, false)},
          .is_patient = is_patient});
@@ -105,7 +106,7 @@ order_key connection_order::name_key(std::string const& name) const
         owner_.write_queued();
 }
 
-void connection_order::await_write(std::weak_ptr<link_core> receiver)
+void connection_order::await_write(std::weak_ptr<receiver_place> receiver)
 {
     unwritten_.push_back(std::move(receiver));
 }
@@ -113,17 +114,17 @@ void connection_order::await_write(std::weak_ptr<link_core> receiver)
 [[gnu::noinline]] void connection_order::review_unwritten()
 {
     for (auto const& weak : std::exchange(unwritten_, {}))
-        if (auto const link = weak.lock())
-            link->as_receiver()->end().on_write();
+        if (auto const receiver = weak.lock())
+            receiver->on_write();
 }
 
 // ---- sends behind a receiver that waits
 
-std::uint64_t connection_order::hold_sends(std::shared_ptr<receiver_core> waiting)
+std::uint64_t connection_order::hold_sends(std::weak_ptr<receiver_place> waiting,
+                                           receiver_options const& asked)
 {
-    auto const& asked = waiting->end().asked();
-    holds_.emplace(++latest_hold_,
-                   send_hold{waiting, asked.source.address, may_have_routing_keys(asked)});
+    holds_.emplace(++latest_hold_, send_hold{std::move(waiting), asked.source.address,
+                                             may_have_routing_keys(asked)});
     return latest_hold_;
 }
 
@@ -135,30 +136,30 @@ std::uint64_t connection_order::hold_sends(std::shared_ptr<receiver_core> waitin
     });
 }
 
-std::uint64_t connection_order::hold(sender_core& of, io::clock_time deadline,
-                                     transaction_posts const* in)
+std::uint64_t connection_order::hold(link_core& of, std::string const& target,
+                                     io::clock_time deadline, transaction_posts const* in)
 {
     for (auto& [number, held] : holds_) {
-        if (!may_reach(of.options().target.address, held.topic, held.has_routing_keys))
+        if (!may_reach(target, held.topic, held.has_routing_keys))
             continue;
-        if (!is_listed(held.senders, static_cast<link_core*>(&of)))
+        if (!is_listed(held.senders, &of))
             held.senders.push_back(of.weak_from_this());
         if (in && !is_listed(held.transactions, in))
             held.transactions.push_back(in->weak_from_this());
         if (auto const waiting = held.waiting.lock())
-            waiting->end().on_send_held(deadline);
+            waiting->on_send_held(deadline);
     }
     return latest_hold_;
 }
 
-void connection_order::on_committing(receiver_core& ending)
+void connection_order::on_committing(receiver_place const& ending)
 {
     for (auto const& [number, held] : holds_)
         for (auto const& weak : held.transactions) {
             auto const in = weak.lock();
             auto const waiting = held.waiting.lock();
-            if (in && waiting && in->waits() && ending.unsettled().transacted().has_settled_in(*in))
-                waiting->end().on_commit_held();
+            if (in && waiting && in->waits() && ending.has_settled_in(*in))
+                waiting->on_commit_held();
         }
 }
 

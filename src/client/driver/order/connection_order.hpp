@@ -4,18 +4,19 @@
 #include "client/state/link_order.hpp"
 #include "io/deadline_queue.hpp"
 
+#include <sluice/client/options.hpp>
+
 #include <functional>
 
 namespace sluice::client::detail {
 
 class connection_core;
 class link_core;
-class receiver_core;
-class sender_core;
+class receiver_place;
 class transaction_posts;
 
 /// A connection's part in its container's link_order. Strand only, unless stated otherwise.
-class connection_order {
+class connection_order final : public order_member {
 public:
     connection_order(connection_core& owner, std::function<void()> dial)
         : owner_{owner}, dial_{std::move(dial)}
@@ -27,7 +28,6 @@ public:
     /// Dials for the first time, once no closing connection would make the peer refuse it.
     /// @param site see dialer::site()
     void connect(std::string const& site);
-    void resume_connect();
     /// @param peer tells this broker and virtual host from all others
     void on_opened(std::string peer);
     void on_ended();
@@ -39,8 +39,8 @@ public:
 
     /// A receiver has queued the withdrawal of its credit, or its detach.
     void on_end_queued() noexcept { has_queued_end_ = true; }
-    /// Others wait until its queued attach or detach is written; see receiver_end::on_write().
-    void await_write(std::weak_ptr<link_core> receiver);
+    /// Others wait until its queued attach or detach is written; see receiver_place::on_write().
+    void await_write(std::weak_ptr<receiver_place> receiver);
     /// Call after a write, which may have left frames queued.
     void on_write()
     {
@@ -58,7 +58,7 @@ public:
 
     /// Later sends stay behind the attach of `waiting`; see order_verdict::holds_sends.
     /// @returns the number of the hold, which needs one release
-    std::uint64_t hold_sends(std::shared_ptr<receiver_core> waiting);
+    std::uint64_t hold_sends(std::weak_ptr<receiver_place> waiting, receiver_options const& asked);
     void release_sends(std::uint64_t number);
     /// @param latest ignores the holds that began after this one
     bool holds_sends(std::string const& target, std::uint64_t latest = UINT64_MAX) const noexcept
@@ -66,20 +66,22 @@ public:
         return !holds_.empty() && reaches_held_topic(target, latest);
     }
     /// Tells the receivers that a send waits for them. @returns the latest hold
-    std::uint64_t hold(sender_core& of, io::clock_time deadline, transaction_posts const* in);
-    /// `ending` waits for such a commit, so the opens that hold its sends must not wait for
-    /// commits.
-    void on_committing(receiver_core& ending);
+    std::uint64_t hold(link_core& of, std::string const& target, io::clock_time deadline,
+                       transaction_posts const* in);
+    /// `ending` waits for a commit that waits for its sends, so the opens that hold those must not
+    /// wait for commits.
+    void on_committing(receiver_place const& ending);
 
 private:
     struct send_hold {
-        std::weak_ptr<receiver_core> waiting;
+        std::weak_ptr<receiver_place> waiting;
         std::string topic;
         bool has_routing_keys;
         std::vector<std::weak_ptr<link_core>> senders{};
         std::vector<std::weak_ptr<transaction_posts const>> transactions{};
     };
 
+    void wake() override;
     void ask_to_connect(bool is_patient);
     void write_queued_ends();
     void review_unwritten();
@@ -92,7 +94,7 @@ private:
     std::map<std::uint64_t, send_hold> holds_;
     std::uint64_t latest_hold_ = 0;
     bool has_queued_end_ = false;
-    std::vector<std::weak_ptr<link_core>> unwritten_;
+    std::vector<std::weak_ptr<receiver_place>> unwritten_;
     io::timer patience_{[this] { ask_to_connect(false); }};
 };
 

@@ -1,23 +1,14 @@
 // Carries the decisions of link_order to the strands that they concern.
 #include "client/driver/order/container_order.hpp"
 
-#include "client/driver/receiver_core.hpp"
-
 namespace sluice::client::detail {
 namespace {
 
 void resume_waiters(link_order::woken const& waiters)
 {
-    for (auto const& [id, weak] : waiters) {
-        auto const owner = weak.lock();
-        if (owner && id.link == 0) {
-            static_cast<connection_core*>(owner.get())->post([](connection_core& on) {
-                on.order().resume_connect();
-            });
-        } else if (auto const link = std::static_pointer_cast<link_core>(owner)) {
-            link->core().post([link](connection_core&) { link->as_receiver()->end().resume(); });
-        }
-    }
+    for (auto const& each : waiters)
+        if (auto const member = each.owner.lock())
+            member->wake();
 }
 
 }  // namespace
@@ -25,8 +16,8 @@ void resume_waiters(link_order::woken const& waiters)
 order_verdict container_order::ask(order_request request)
 {
     auto verdict = locked([&](link_order& order) { return order.ask(std::move(request)); });
-    if (auto const link = std::static_pointer_cast<link_core>(verdict.displaced.lock()))
-        link->core().post([link](connection_core&) { link->yield_subscription(); });
+    if (auto const member = verdict.displaced.lock())
+        member->displace();
     return verdict;
 }
 
@@ -50,19 +41,17 @@ void container_order::remove(order_id id)
     resume_waiters(locked([&](link_order& order) { return order.remove(id); }));
 }
 
-void container_order::wait_for_marker(order_id id, std::weak_ptr<void> owner)
+void container_order::wait_for_marker(order_id id, std::weak_ptr<order_member> owner)
 {
     locked([&](link_order& order) { order.wait_for_marker(id, std::move(owner)); });
 }
 
-std::vector<std::shared_ptr<link_core>> container_order::end_marker_wait(std::uintptr_t connection)
+void container_order::end_marker_wait(std::uintptr_t connection, bool is_free)
 {
     auto const woken = locked([&](link_order& order) { return order.end_marker_wait(connection); });
-    std::vector<std::shared_ptr<link_core>> links;
     for (auto const& each : woken)
-        if (auto link = std::static_pointer_cast<link_core>(each.owner.lock()))
-            links.push_back(std::move(link));
-    return links;
+        if (auto const member = each.owner.lock())
+            member->on_marker(is_free);
 }
 
 }  // namespace sluice::client::detail

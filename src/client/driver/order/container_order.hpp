@@ -7,10 +7,7 @@
 
 namespace sluice::client::detail {
 
-class link_core;
-
-/// Thread-safe. It resumes each waiter on that waiter's strand. The owner of a request is a
-/// link_core or a connection_core.
+/// Thread-safe. It calls each order_member outside its lock.
 class container_order {
 public:
     /// Also tells a receiver that is displaced.
@@ -20,8 +17,8 @@ public:
     void announce_end(order_id scope) noexcept;
     void set_stage(order_id id, order_stage stage);
     void remove(order_id id);
-    void wait_for_marker(order_id id, std::weak_ptr<void> owner);
-    std::vector<std::shared_ptr<link_core>> end_marker_wait(std::uintptr_t connection);
+    void wait_for_marker(order_id id, std::weak_ptr<order_member> owner);
+    void end_marker_wait(std::uintptr_t connection, bool is_free);
 
 private:
     template <class Change>

@@ -1,7 +1,8 @@
 // Creates and looks up the temporary queues that mark connections.
 #include "client/driver/order/subscription_guard.hpp"
 
-#include "client/driver/link_core.hpp"
+#include "client/driver/session_core.hpp"
+#include "client/driver/termini.hpp"
 #include "client/state/subscription_rules.hpp"
 
 #include <sluice/codec/reader.hpp>
@@ -116,17 +117,8 @@ void subscription_guard::finish(step next)
     next = start(next);
     if (next == step::wait)
         return;
-    for (auto const& link :
-         owner_.container().order().end_marker_wait(owner_.order().id().connection)) {
-        if (next == step::attach)
-            link->attach_if_waiting();
-        else
-            link->back_off(make_failure(
-                error::link_name_in_use,
-                link->refers_to()
-                    + " waits until the broker has dropped the previous connection, because "
-                      "attaching now would delete the subscription"));
-    }
+    owner_.container().order().end_marker_wait(owner_.order().id().connection,
+                                               next == step::attach);
 }
 
 void subscription_guard::on_silence()

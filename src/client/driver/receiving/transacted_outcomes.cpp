@@ -63,7 +63,7 @@ void transacted_outcomes::join(std::shared_ptr<transaction_posts> const& transac
     transaction->on_settlement(&*link_.session());
     transaction->when_discharge_requested([this, weak = link_.weak_from_this()] {
         if (auto const link = weak.lock(); link && link->abandoned())
-            link_.end().announce();
+            link_.end().place().announce_end();
     });
     transaction->when_over([this, weak = link_.weak_from_this(), over = transaction.get()] {
         if (auto const link = weak.lock())
@@ -161,22 +161,6 @@ void transacted_outcomes::after_discharge()
 {
     for (auto const& d : std::exchange(deferred_, {}))
         resume_deferred(d, d->transaction->state().after_discharge());
-}
-
-bool transacted_outcomes::awaits_discharge() const noexcept
-{
-    return std::ranges::any_of(transactions_,
-                               [](auto const& t) { return t->state().is_requested(); });
-}
-
-bool transacted_outcomes::awaits_held_commit() const noexcept
-{
-    return std::ranges::any_of(transactions_, &transaction_posts::waits);
-}
-
-bool transacted_outcomes::has_settled_in(transaction_posts const& which) const noexcept
-{
-    return std::ranges::any_of(transactions_, [&](auto const& t) { return t.get() == &which; });
 }
 
 // ---- the end of the link

@@ -27,13 +27,11 @@ public:
     /// An outcome that was deferred after the link's end would keep the link for ever.
     void on_link_gone() noexcept { deferred_.clear(); }
 
-    /// Whether an outcome was given in a transaction that is not over.
-    bool in_transaction() const noexcept { return !transactions_.empty(); }
-    /// Whether the commit or rollback of such a transaction has been requested.
-    bool awaits_discharge() const noexcept;
-    /// The commit of one of them waits for its sends.
-    bool awaits_held_commit() const noexcept;
-    bool has_settled_in(transaction_posts const& which) const noexcept;
+    /// The transactions in which it has settled, until they are over.
+    std::vector<std::shared_ptr<transaction_posts>> const& joined() const noexcept
+    {
+        return transactions_;
+    }
     /// How many outcomes wait for the discharge of their transaction, or for its result.
     std::size_t deferred() const noexcept { return deferred_.size(); }
     bool has_deferred_in(transaction_posts const& which) const noexcept;

@@ -133,7 +133,7 @@ void unsettled_deliveries::announce_end()
 {
     if (link_.ended())
         return;
-    link_.end().announce();
+    link_.end().place().announce_end();
     link_.core().schedule_flush(link_.shared_from_this());
 }
 

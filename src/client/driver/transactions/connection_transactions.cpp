@@ -14,7 +14,7 @@ void connection_transactions::for_each_receiver(F f) const
     for (auto const& session : on_.sessions())
         for (auto const& link : session->links())
             if (auto* const receiver = link->as_receiver())
-                f(*receiver, receiver->unsettled().transacted());
+                f(*receiver);
 }
 
 // ---- ids
@@ -72,7 +72,8 @@ void connection_transactions::before_discharge(session_core const& owner,
     auto const& peer = on_.profile();
     if (!of.has_settlements() || !(peer.mixes_transactions || peer.rolls_back_only_accepted))
         return;
-    for_each_receiver([&](receiver_core const& receiver, transacted_outcomes& outcomes) {
+    for_each_receiver([&](receiver_core& receiver) {
+        auto& outcomes = receiver.unsettled().transacted();
         auto const shares_session = [&](auto const& other) {
             return other.get() != &owner && controller_of(*other).has_sent_on(*receiver.session());
         };
@@ -84,7 +85,7 @@ void connection_transactions::before_discharge(session_core const& owner,
 void connection_transactions::on_late_answer() const
 {
     for_each_receiver(
-        [](receiver_core&, transacted_outcomes& outcomes) { outcomes.after_discharge(); });
+        [](receiver_core& receiver) { receiver.unsettled().transacted().after_discharge(); });
 }
 
 /// A send that is still waiting would follow the discharge, with an id that is free again. For a
@@ -107,9 +108,9 @@ void connection_transactions::review_receivers(transaction_posts const& of) cons
 {
     if (!of.has_settlements())
         return;
-    for_each_receiver([&](receiver_core& receiver, transacted_outcomes const& outcomes) {
-        if (receiver.abandoned() && outcomes.has_settled_in(of))
-            receiver.end().publish_stage();
+    for_each_receiver([&](receiver_core& receiver) {
+        if (receiver.abandoned() && receiver.end().place().has_settled_in(of))
+            receiver.end().place().publish_stage();
     });
 }
 
