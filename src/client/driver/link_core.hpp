@@ -24,6 +24,13 @@ struct link_kind {
     bool never_expires = false;  ///< a receiver whose source has the expiry policy `never`
 };
 
+/// What a receiver has that the application has not taken.
+struct unread_messages {
+    std::size_t inbox_bytes = 0;
+    bool occupy_window = false;  ///< more of them wait in the session
+    bool is_starved = false;     ///< it has none, and a call or a handler is ready for one
+};
+
 class link_core : public endpoint, public std::enable_shared_from_this<link_core> {
 public:
     virtual ~link_core();
@@ -146,6 +153,7 @@ public:
     std::size_t marked_at = 0;
     list_place<link_core> place;
     virtual receiver_core* as_receiver() noexcept { return nullptr; }
+    virtual unread_messages unread() const { return {}; }
     tally& counted() noexcept { return tally_; }
     /// After the events at hand: see command_loop::schedule_flush().
     virtual void on_events_done() {}

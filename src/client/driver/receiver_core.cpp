@@ -60,10 +60,14 @@ void receiver_core::publish() noexcept
         credit_.store(engine()->credit(), std::memory_order_relaxed);
 }
 
-bool receiver_core::awaits_delivery() const
+unread_messages receiver_core::unread() const
 {
-    return inbox_.filled().count == 0 && !occupies_window()
-           && (inbox_.has_handler() || !receiving_.empty());
+    auto const ready = inbox_.filled();
+    auto const occupy_window = engine() && engine()->waiting_frames() > 0;
+    return {.inbox_bytes = ready.bytes,
+            .occupy_window = occupy_window,
+            .is_starved = ready.count == 0 && !occupy_window
+                          && (!receiving_.empty() || inbox_.has_handler())};
 }
 
 // ---- attaching

@@ -115,10 +115,7 @@ public:
     }
     unsigned short_slice() const noexcept;
     void tell_watcher(link_news what);
-    std::size_t inbox_bytes() const { return inbox_.filled().bytes; }
-    bool occupies_window() const noexcept { return engine() && engine()->waiting_frames() > 0; }
-    /// Whether a call or a handler is ready for a delivery and none is here.
-    bool awaits_delivery() const;
+    unread_messages unread() const override;
     void publish() noexcept override;
     void on_events_done() override;
 

@@ -593,7 +593,10 @@ void sender_core::hand_over(send& s)
 
 [[gnu::noinline]] void sender_core::watch_length(key id)
 {
-    core().watched_sends().add(std::static_pointer_cast<sender_core>(shared_from_this()), id);
+    core().watched_sends().add([this, weak = weak_from_this(), id] {
+        auto const alive = weak.lock();
+        return alive ? length_of_send(id) : send_length::ordinary;
+    });
 }
 
 send_length sender_core::length_of_send(key id)

@@ -68,7 +68,6 @@ public:
     void cancel(key id, std::error_code why);
     void on_body_ready(key id);
     void on_body_finished(key id);
-    send_length length_of_send(key id);
     /// Ends each send that the peer cannot have seen with error::operation_aborted.
     void retract_unwritten();
     void publish() noexcept override;
@@ -113,6 +112,7 @@ private:
     bool has_subscriber_ahead() const;
     bool is_paused() const;
     void watch_length(key id);
+    send_length length_of_send(key id);
     bool waits_for_replies() const;
     void hand_over(send& s);
     [[gnu::cold]] void fail_to_hand_over(send& s, std::error_code why);

@@ -3,7 +3,6 @@
 
 #include "client/driver/blame.hpp"
 #include "client/driver/link_core.hpp"
-#include "client/driver/receiver_core.hpp"
 
 #include <cstring>
 
@@ -208,9 +207,7 @@ void session_core::publish(bool with_idle_links) noexcept
 std::size_t session_core::untaken_bytes() const
 {
     auto sum = engine_ ? engine_->buffered_bytes() : 0;
-    for (auto const& l : links_)
-        if (auto* const r = l->as_receiver())
-            sum += r->inbox_bytes();
+    for (auto const& l : links_) sum += l->unread().inbox_bytes;
     return sum;
 }
 
@@ -225,8 +222,8 @@ std::string session_core::why_window_is_closed() const
         return {};
     std::string names;
     for (auto const& l : links_)
-        if (auto* const r = l->as_receiver(); r && r->occupies_window())
-            names += (names.empty() ? "'" : ", '") + r->address() + "'";
+        if (l->unread().occupy_window)
+            names += (names.empty() ? "'" : ", '") + l->address() + "'";
     return "the session window is closed by unread messages from " + names
            + "; receive them, lower that receiver's prefetch (credit_window), or give it its own "
              "session";
@@ -236,9 +233,9 @@ std::string session_core::why_window_is_closed() const
 void session_core::report_stall()
 {
     for (auto const& l : links_)
-        if (auto* const r = l->as_receiver(); r && window_is_closed() && r->awaits_delivery())
+        if (window_is_closed() && l->unread().is_starved)
             connection_->container().log()->write(log_level::warning, "stalled receivers",
-                                                  "the receiver from '" + r->address()
+                                                  "the receiver from '" + l->address()
                                                       + "' is stalled: " + why_window_is_closed());
 }
 

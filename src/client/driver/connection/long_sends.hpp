@@ -1,32 +1,27 @@
 // The sends of a connection that may be too long for its socket.
 #pragma once
 
-#include <cstdint>
-#include <memory>
+#include "client/state/long_send.hpp"
+
+#include <functional>
 #include <vector>
 
 namespace sluice::client::detail {
 
-class sender_core;
-
 /// See length_of(). Strand only.
 class long_sends {
 public:
-    void add(std::weak_ptr<sender_core> link, std::uint64_t send)
-    {
-        all_.push_back({std::move(link), send});
-    }
+    /// Tells how long one send is now.
+    using measure = std::function<send_length()>;
+
+    void add(measure send) { all_.push_back(std::move(send)); }
     /// Whether one of them is being written, and is very long.
     bool any() { return !all_.empty() && review(); }
 
 private:
-    struct entry {
-        std::weak_ptr<sender_core> link;
-        std::uint64_t send;
-    };
     bool review();
 
-    std::vector<entry> all_;
+    std::vector<measure> all_;
 };
 
 }  // namespace sluice::client::detail
