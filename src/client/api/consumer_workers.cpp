@@ -272,9 +272,9 @@ void consumer_workers::make_room_for_redelivery()
 void consumer_workers::request_redelivery(guard& lock)
 {
     lock.unlock();
-    link_.start_drain(nullptr);
+    link_.credit().start_drain(nullptr);
     if (fixed_prefetch_ != 0)
-        link_.request_credit(flow_request::window | fixed_prefetch_);
+        link_.credit().request(flow_request::window | fixed_prefetch_);
     lock.lock();
 }
 
@@ -430,7 +430,7 @@ void consumer_workers::return_held(guard& lock)
     // With credit left they would come straight back, and a broker counts those that cross the
     // detach.
     if (!returned.empty() && !link_.source().profile().returns_by_detach)
-        link_.request_credit(flow_request::set);
+        link_.credit().request(flow_request::set);
     for (auto const& each : returned)
         if (each.has_failed)
             source_.hand_over(each.handle, each.others_succeeded);

@@ -53,24 +53,24 @@ void receiver::on_message(std::function<void(delivery)> handler) const&&
     on_message([link = core_, handler = std::move(handler)](delivery d) { handler(std::move(d)); });
 }
 
-void receiver::add_credit(std::uint32_t more) const { core_->request_credit(flags::add | more); }
+void receiver::add_credit(std::uint32_t more) const { core_->credit().request(flags::add | more); }
 void receiver::set_credit(std::uint32_t credit) const
 {
-    core_->request_credit(flags::set | credit);
+    core_->credit().request(flags::set | credit);
 }
 void receiver::set_credit_window(std::uint32_t window) const
 {
-    core_->request_credit(flags::window | window);
+    core_->credit().request(flags::window | window);
 }
 void receiver::request_flow(bool echo) const
 {
-    core_->request_credit(echo ? flags::flow | flags::echo : flags::flow);
+    core_->credit().request(echo ? flags::flow | flags::echo : flags::flow);
 }
 
 std::string const& receiver::name() const noexcept { return core_->name(); }
 remote_attach receiver::remote() const { return core_->remote(); }
 std::string receiver::address() const { return core_->address(); }
-std::uint32_t receiver::credit() const noexcept { return core_->credit(); }
+std::uint32_t receiver::credit() const noexcept { return core_->credit().published(); }
 std::uint64_t receiver::possible_gaps() const noexcept { return core_->possible_gaps(); }
 receiver_counters receiver::counters() const noexcept { return core_->counters(); }
 notifications<detach_notice> receiver::detached() const
@@ -93,7 +93,10 @@ void receiver::start_receive(milliseconds timeout, detail::reply_ptr<delivery> r
 {
     core_->start_receive(timeout, std::move(r));
 }
-void receiver::start_drain(detail::reply_ptr<> r) const { core_->start_drain(std::move(r)); }
+void receiver::start_drain(detail::reply_ptr<> r) const
+{
+    core_->credit().start_drain(std::move(r));
+}
 void receiver::start_close(amqp_error why, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::prepare_to_send(why)))

@@ -115,7 +115,7 @@ void command_loop::hand_over_batch() noexcept
     loan_.on_written(weight);
     if (!mailbox_.has_commands())
         return;
-    writes_large_batch = weight >= receiver_core::early_credit_min;
+    writes_large_batch = weight >= receiver_credit::early_credit_min;
     if (runs_handlers_of != this)
         run_here_or_wake(true);
     else if (writes_large_batch)  // A small rest is left to the turn that follows.

@@ -32,12 +32,6 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
     end_ = &ending_;
     if (options_.max_message_size == 0 && !options_.streamed)
         options_.max_message_size = std::min(std::size_t{1} << 30, process_memory_limit() / 4);
-    if (options_.adaptive_prefetch)
-        adaptive_ = std::make_unique<adaptive_credit>(
-            engine::prefetch_limits{
-                .messages_max = options_.prefetch_max,
-                .bytes_max = std::min(options_.prefetch_bytes_max, process_memory_limit() / 8)},
-            options_.prefetch_total);
 }
 
 receiver_core::~receiver_core()
@@ -48,16 +42,10 @@ receiver_core::~receiver_core()
 
 receiver_counters receiver_core::counters() const noexcept
 {
-    receiver_counters out{tally_.received(), unsettled_.count(), ended() ? 0 : credit()};
-    if (adaptive_)
-        adaptive_->read(out);
+    receiver_counters out{tally_.received(), unsettled_.count(), ended() ? 0 : credit_.published()};
+    if (adaptive())
+        adaptive()->read(out);
     return out;
-}
-
-void receiver_core::publish() noexcept
-{
-    if (engine())
-        credit_.store(engine()->credit(), std::memory_order_relaxed);
 }
 
 unread_messages receiver_core::unread() const
@@ -152,8 +140,8 @@ engine::link_options receiver_core::to_engine()
 
 result<engine::link*> receiver_core::attach(engine::session& on)
 {
-    if (adaptive_)
-        adaptive_->on_attach_sent();
+    if (adaptive())
+        adaptive()->on_attach_sent();
     auto made = on.attach_receiver(to_engine());
     if (!made)
         return unexpected{made.error()};
@@ -212,93 +200,16 @@ void receiver_core::on_attached()
                      : 0;
     tell_watcher(link_news::attached);
     if (closes())
-        plan_.stop();
-    grant(plan_.on_attached(resumed, inbox_.filled().count));
-    if (adaptive_)
-        start_adapting();
-    if (!draining_.empty())
-        write_drain();
+        credit_.stop();
+    credit_.on_attached(resumed, inbox_.filled().count);
     core().schedule_flush(shared_from_this());
 }
 
-// ---- credit
-
-/// While the result exists, credit requests go through the mailbox and cannot overtake a drain.
-std::shared_ptr<void> receiver_core::keep_credit_in_order()
-{
-    in_order_.fetch_add(1, std::memory_order_acq_rel);
-    return {this,
-            [link = self()](void*) { link->in_order_.fetch_sub(1, std::memory_order_acq_rel); }};
-}
-
-void receiver_core::request_credit(std::uint64_t what)
-{
-    if (ended() || core().ended())
-        return;
-    if (in_order_.load(std::memory_order_acquire) > 0)
-        core().post([this, what, kept = keep_credit_in_order()](connection_core&) { apply(what); });
-    else if (merge(what))
-        core().push_flow(*this);
-}
-
-void receiver_core::apply(std::uint64_t what)
-{
-    if (ended() || abandoned())
-        return;
-    mark_active();
-    auto const order = order_of(what);
-    auto const attached = engine() && !away();
-    auto const withdraws = order == credit_order{credit_order::kind::set, 0} && !draining_.empty();
-    if (withdraws && attached)
-        engine()->stop_drain();
-    if (adaptive_ && order.what != credit_order::kind::none)
-        adaptive_->turn_off();
-    auto const now = plan_.on_request(order);
-    if (withdraws)
-        complete_drains(make_failure(error::operation_aborted,
-                                     refers_to() + ": drain cancelled by setting credit to 0"));
-    grant(now);
-    if (attached && (what & (flow | echo)) != 0)
-        engine()->request_flow((what & echo) != 0);
-}
-
-[[gnu::noinline]] void receiver_core::grant(credit_order order)
-{
-    if (order.what != credit_order::kind::none)
-        window_.store(order.what == credit_order::kind::window ? order.value : 0,
-                      std::memory_order_relaxed);
-    switch (order.what) {
-    case credit_order::kind::none: return;
-    case credit_order::kind::add: return engine()->add_credit(order.value);
-    case credit_order::kind::set: return engine()->set_credit(order.value);
-    case credit_order::kind::window: return engine()->set_credit_window(order.value);
-    }
-}
-
-/// A delivery that the application never sees costs none of its manual credit.
-[[gnu::noinline]] void receiver_core::refund_credit()
-{
-    if (plan_.refunds() && !ended())  // After a loss, the next attach grants it.
-        engine()->add_credit(1);
-}
-
-/// The engine renews a window when half of it is free, so a fast consumer and its peer would take
-/// turns. A write that settles an eighth of it carries the flow at once.
-void receiver_core::renew_credit_early()
-{
-    auto const window = plan_.window();
-    auto const& peer = core().profile();
-    if (std::exchange(batched_outcomes_, 0) < std::max(early_credit_min, window / 8)
-        || peer.ignores_delivery_count || peer.overruns_credit)
-        return;
-    if (plan_.state() == credit_state::flowing && phase() == detail::phase::open && engine()
-        && engine()->attached() && std::uint64_t{engine()->held()} + engine()->credit() < window)
-        engine()->request_flow();
-}
+// ---- what the application's pace means for the credit
 
 void receiver_core::exclude_from_window(client::delivery const& d)
 {
-    if (adaptive_)
+    if (adaptive())
         return;
     core().post([held = delivery_ref{&delivery_core::of(d)}](connection_core&) {
         held->excluded = true;
@@ -309,49 +220,25 @@ void receiver_core::exclude_from_window(client::delivery const& d)
 
 void receiver_core::keep_prefetch(bool keeps)
 {
-    if (adaptive_ && adaptive_->keep_messages(keeps))
+    if (adaptive() && adaptive()->keep_messages(keeps))
         request_refill();
 }
 
 void receiver_core::set_free_workers(std::uint32_t count)
 {
-    if (adaptive_ && adaptive_->set_free_workers(count))
+    if (adaptive() && adaptive()->set_free_workers(count))
         request_refill();
-}
-
-void receiver_core::start_adapting()
-{
-    auto const peer = core().is_server() ? peer_profile{} : core().profile();
-    auto const source = source_.profile();
-    auto releases = prefetch_policy::releasing::never;
-    if (source.is_shared && options_.release_surplus == surplus_release::any_order)
-        releases = prefetch_policy::releasing::any_order;
-    if (source.is_shared && options_.release_surplus == surplus_release::in_order
-        && source.keeps_order && peer.completes_drains)
-        releases = prefetch_policy::releasing::in_order;
-    adaptive_->on_attached({.drains = peer.completes_drains,
-                            .releases = releases,
-                            .tops_up = !peer.ignores_delivery_count});
 }
 
 [[gnu::noinline]] void receiver_core::adapt_credit()
 {
-    auto const flowing = plan_.state() == credit_state::flowing && phase() == detail::phase::open
-                         && engine() && !engine()->over()
-                         && (!gate_->is_closed() || !receiving_.empty());
     auto const ready = inbox_.filled();
-    auto const due =
-        adaptive_->update(flowing ? engine() : nullptr, {.messages = ready.count + backlog_.size(),
-                                                         .bytes = ready.bytes,
-                                                         .calls = messages_awaited(),
-                                                         .has_handler = inbox_.has_handler()});
-    if (due.drain && draining_.add({}, timeout(), core().now()) && plan_.on_drain())
-        write_drain();
-    if (due.release)
+    adaptive_credit::supply const supply{.messages = ready.count + backlog_.size(),
+                                         .bytes = ready.bytes,
+                                         .calls = messages_awaited(),
+                                         .has_handler = inbox_.has_handler()};
+    if (credit_.adapt(supply, !gate_->is_closed() || !receiving_.empty()))
         release_surplus();
-    if (flowing && !prefetch_review_.armed())
-        if (auto const time = adaptive_->time_to_review())
-            core().arm(prefetch_review_, *time);
 }
 
 /// The application may take the oldest messages meanwhile.
@@ -371,12 +258,12 @@ void receiver_core::release_surplus()
                              == way_back::release);
     }
     std::vector<std::uint64_t> keys;
-    for (auto const i : adaptive_->policy().surplus(releasable)) keys.push_back(queued[i]->key);
+    for (auto const i : adaptive()->policy().surplus(releasable)) keys.push_back(queued[i]->key);
     auto surplus = inbox_.extract_if(
         [&](delivery_core const& d) { return std::ranges::binary_search(keys, d.key); });
     while (!surplus.empty()) {
         unsettled_.give_back(surplus.pop(), way_back::release);
-        adaptive_->on_returned(1);
+        adaptive()->on_returned(1);
     }
     request_refill();
 }
@@ -384,87 +271,8 @@ void receiver_core::release_surplus()
 /// Any thread: the application is ready for a message, and the inbox is empty.
 void receiver_core::on_miss()
 {
-    if (adaptive_ && adaptive_->on_miss()) [[unlikely]]
+    if (adaptive() && adaptive()->on_miss()) [[unlikely]]
         refill();
-}
-
-void receiver_core::start_drain(reply_ptr<> r)
-{
-    core().submit(
-        drain_call{core().make_call(std::move(r)), keep_credit_in_order()},
-        [this](connection_core&, drain_call c) { begin_drain(std::move(c)); },
-        [this](drain_call c) {
-            complete(std::move(c.reply), why_disconnected()->code, why_disconnected());
-        });
-}
-
-void receiver_core::begin_drain(drain_call c)
-{
-    if (ended() || (!engine() && !away()))
-        return complete(std::move(c.reply), code_of(failure(), error::link_not_attached),
-                        failure());
-    if (source_.profile().refuses_drain && (away() || engine()->may_receive()))
-        return complete(
-            std::move(c.reply), make_error_code(error::invalid_state),
-            make_failure(
-                error::invalid_state,
-                refers_to()
-                    + ": this version of RabbitMQ ends the session for the "
-                      "drain of a classic queue; receive with a timeout, or upgrade the broker"));
-    if (adaptive_ && adaptive_->unsettled_max() != 0)  // The caller wants all that the peer has.
-        apply(window | adaptive_->unsettled_max());
-    if (adaptive_)
-        adaptive_->on_drain();
-    c.credit = away() ? std::numeric_limits<std::uint32_t>::max() : engine()->credit();
-    if (draining_.add(std::move(c), timeout(), core().now()) && plan_.on_drain() && !away())
-        write_drain();
-}
-
-void receiver_core::write_drain()
-{
-    engine()->drain();
-    core().arm(drain_silence_, drain_silence_max);
-}
-
-/// Artemis ignores a drain that closely follows its answer to the previous one.
-void receiver_core::on_drain_silence()
-{
-    if (plan_.state() != credit_state::draining || !engine())
-        return;
-    engine()->repeat_drain();
-    core().arm(drain_silence_, drain_silence_max);
-}
-
-/// As for a send, the default timeout counts time without progress. The credit limits the total.
-void receiver_core::give_up_drain(drain_call c, std::error_code why)
-{
-    if (why == error::timed_out && options_.timeout.count() == 0 && session()->has_default_timeout()
-        && engine() && !away()
-        && std::exchange(c.credit, engine()->credit()) > engine()->credit()) {
-        draining_.add(std::move(c), timeout(), core().now());
-        return;
-    }
-    auto const stall = session()->why_window_is_closed();
-    complete(std::move(c.reply), why,
-             make_failure(why, refers_to() + ": no answer to the drain"
-                                   + (stall.empty() ? "" : ": " + stall) + core().why_late(why)));
-    if (!draining_.empty())
-        return;
-    core().disarm(drain_silence_);
-    if (plan_.state() == credit_state::draining)
-        engine()->stop_drain();
-    grant(plan_.on_drain_end());
-    on_traffic();
-}
-
-[[gnu::noinline]] void receiver_core::complete_drains(failure_ptr const& why)
-{
-    core().disarm(drain_silence_);
-    while (auto c = draining_.pop())
-        complete(std::move(c->reply), why ? why->code : std::error_code{}, why);
-    if (!ended())
-        grant(plan_.on_drain_end());
-    on_traffic();
 }
 
 // ---- from the engine to the inbox
@@ -504,22 +312,17 @@ void receiver_core::on_event(engine::event const& e)
     case kind::drained:
         ending_.on(stop_event::echo);  // The engine reports no echo during a drain.
         fill_inbox(true);              // The caller of drain() finds what came before it.
-        publish();
-        if (plan_.state() == credit_state::draining && engine()->credit() != 0)
-            return;  // That drain was given up, and the next one has begun in the same turn.
-        if (adaptive_)
-            adaptive_->on_drained();
-        return complete_drains(nullptr);
+        return credit_.on_drained();
     default: return;
     }
 }
 
 void receiver_core::on_delivery(engine::incoming_delivery& d)
 {
-    if (adaptive_) [[unlikely]] {
+    if (adaptive()) [[unlikely]] {
         on_traffic();
         if (!d.resumed())
-            adaptive_->on_arrival(d.body().size());
+            adaptive()->on_arrival(d.body().size());
     }
     if (d.resumed() && !ended())
         return unsettled_.on_resumed(d);
@@ -538,11 +341,11 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     tally_.add(tally::got_aborted);
     ending_.on(stop_event::arrival);
     if (unreported)
-        return d.resumed() ? unsettled_.forget_away(d.tag()) : refund_credit();
+        return d.resumed() ? unsettled_.forget_away(d.tag()) : credit_.refund();
     if (auto const known = unsettled_.find(d))
         unsettled_.on_aborted(known);
     else
-        refund_credit();
+        credit_.refund();
     std::erase(backlog_, &d);
     std::ignore = engine()->settle(d, {});
 }
@@ -563,7 +366,7 @@ void receiver_core::on_withdrawn(engine::incoming_delivery& d)
     auto in_use = std::exchange(withdrawn_, 0);
     auto unread = inbox_.extract_if([](delivery_core const& d) { return d.stale.load(); });
     for (; !unread.empty(); unread.pop(), in_use -= std::min<std::size_t>(in_use, 1))
-        refund_credit();
+        credit_.refund();
     core().container().log()->write(
         log_level::warning, "withdrawn deliveries",
         refers_to() + ": the peer took back unsettled deliveries, " + std::to_string(in_use)
@@ -577,10 +380,9 @@ void receiver_core::on_events_done()
         discard_withdrawn();
     if (engine())
         fill_inbox();
-    if (adaptive_) [[unlikely]]
+    if (adaptive()) [[unlikely]]
         adapt_credit();
-    if (batched_outcomes_ > 0)
-        renew_credit_early();
+    credit_.renew_early();
     if (abandoned()) [[unlikely]] {
         close_if_done();
         ending_.place().publish_stage();
@@ -593,7 +395,7 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
 {
     std::optional<std::int64_t> position;
     if (auto const withdrawn = d.withdrawn(); withdrawn || !source_.admit(d, position)) {
-        refund_credit();
+        credit_.refund();
         std::ignore = engine()->settle(d, {withdrawn ? encoded_released : encoded_accepted});
         return nullptr;
     }
@@ -629,11 +431,12 @@ SLUICE_FLATTEN void receiver_core::fill_inbox(bool beyond_limits)
             moved.push(std::move(d));
         }
     }
-    auto const more_waits = !backlog_.empty() || plan_.state() == credit_state::backlogged;
-    auto const unread = inbox_.add(moved, added, more_waits,
-                                   adaptive_ && adaptive_->is_on() ? adaptive_->update_after() : 0);
+    auto const more_waits = !backlog_.empty() || credit_.is_backlogged();
+    auto const unread =
+        inbox_.add(moved, added, more_waits,
+                   adaptive() && adaptive()->is_on() ? adaptive()->update_after() : 0);
     if (!ended())
-        grant(plan_.on_taken(unread));
+        credit_.on_taken(unread);
     if (unread == 0 && !backlog_.empty())  // It was emptied meanwhile, so nobody asks for more.
         core().schedule_flush(link);
     if (added.bytes >= connection_loan::large_message && core().in_turn() && inbox_.has_handler())
@@ -650,7 +453,7 @@ client::delivery receiver_core::hand_out(inbox::taken taken)
     if (d && d->settled && !streamed() && !d->answered.exchange(true, std::memory_order_acq_rel))
         core().push_outcome(d);
     if (taken.needs_refill)
-        adaptive_ ? refill() : request_refill();
+        adaptive() ? refill() : request_refill();
     return delivery_core::make_handle(std::move(d));
 }
 
@@ -691,7 +494,8 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
                                   std::size_t batch)
 {
     inbox::refusal why{};
-    auto const opens_window = demand() && demand()->opens_window(adaptive_->shared_status(), batch);
+    auto const opens_window =
+        demand() && demand()->opens_window(adaptive()->shared_status(), batch);
     if (!opens_window || inbox_.has_handler())
         if (auto d = hand_out(inbox_.take(why)))
             return complete(std::move(r), {}, nullptr, std::move(d));
@@ -727,9 +531,9 @@ void receiver_core::begin_receive(receive_call c)
 {
     demand_policy::wait plan{.time = c.timeout};
     if (demand())
-        plan = demand()->plan_wait(adaptive_->status(), c.batch, c.timeout, receiving_.empty());
+        plan = demand()->plan_wait(adaptive()->status(), c.batch, c.timeout, receiving_.empty());
     if (plan.opens_window)
-        adaptive_->open_window();
+        adaptive()->open_window();
     c.batch = plan.gathers;
     wait_for_message(std::move(c), plan.time);
 }
@@ -747,7 +551,7 @@ void receiver_core::wait_for_message(receive_call c, milliseconds timeout)
         return;
     inbox_.set_calls_wait(true);
     serve();
-    if (adaptive_)
+    if (adaptive())
         adapt_credit();
     if (auto const why = failure(); why && !receiving_.empty()) {
         hand_out_presettled_batch();
@@ -763,12 +567,11 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
     }
     inbox_.set_calls_wait(!receiving_.empty());
     if (demand()) {
-        adaptive_->set_open_request(demand_policy::leaves_request_open(c.timeout));
+        adaptive()->set_open_request(demand_policy::leaves_request_open(c.timeout));
         on_traffic();
     }
     auto stall = session()->why_window_is_closed();
-    auto const held_max =
-        adaptive_ && adaptive_->is_on() ? adaptive_->unsettled_max() : plan_.window();
+    auto const held_max = credit_.unsettled_max();
     if (auto const held = unsettled_.count(); held_max > 0 && held >= held_max)
         stall = "the prefetch (credit_window) is full with " + std::to_string(held)
                 + " unsettled deliveries, so waiting cannot help; settle some, or raise it";
@@ -811,7 +614,7 @@ void receiver_core::set_handler(std::function<void(client::delivery)> handler)
         handler ? std::make_shared<inbox::handler::element_type>(std::move(handler)) : nullptr;
     if (inbox_.swap_handler(next))
         completions()->push(handler_entry_.for_queue(self()));
-    else if (adaptive_ && (adaptive_->on_miss() || inbox_.has_handler()))
+    else if (adaptive() && (adaptive()->on_miss() || inbox_.has_handler()))
         request_refill();
 }
 
@@ -821,8 +624,8 @@ void receiver_core::set_handler(std::function<void(client::delivery)> handler)
 /// @returns after how many commands a slice ends, or 0 for the usual number
 unsigned receiver_core::short_slice() const noexcept
 {
-    auto const half = window_.load(std::memory_order_relaxed) / 2;
-    auto const is_short = half >= early_credit_min && half < command_batch::slice
+    auto const half = credit_.engine_window() / 2;
+    auto const is_short = half >= receiver_credit::early_credit_min && half < command_batch::slice
                           && core().container().loans().load(std::memory_order_relaxed) <= 1;
     return is_short ? half : 0;
 }
@@ -911,16 +714,6 @@ void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
         close_if_done();
 }
 
-void receiver_core::withdraw_credit()
-{
-    plan_.stop();
-    if (ending_.drains())
-        return engine()->drain();
-    engine()->stop_drain();  // The engine reports no echo during a drain.
-    engine()->set_credit(0);
-    engine()->request_flow(true);
-}
-
 way_back receiver_core::way_at_end() const
 {
     return plan_return(end_cause_, source_.profile(), {});
@@ -963,11 +756,11 @@ bool receiver_core::reattaches_alone() const
 void receiver_core::reattach_beside(client::receiver stand_in)
 {
     core().post(
-        [this, kept = std::move(stand_in), order = keep_credit_in_order()](connection_core&) {
+        [this, kept = std::move(stand_in), order = credit_.keep_in_order()](connection_core&) {
             if (phase() != detail::phase::open || !engine()->attached() || closes() || abandoned())
                 return;
             stand_in_ = kept;
-            plan_.on_lost(engine()->credit(), 0);
+            credit_.on_lost();
             renew();
         });
 }
@@ -1000,10 +793,10 @@ void receiver_core::release_unseen()
     unsettled_.flush_for_end();
     if (unseen.empty())
         return;
-    plan_.stop();
+    credit_.stop();
     auto const how = way_at_end();
     if (how == way_back::release)
-        engine()->set_credit(0);
+        credit_.withdraw();
     for (auto const& d : unseen) unsettled_.give_back(d, how);
 }
 
@@ -1039,8 +832,7 @@ void receiver_core::suspend_deliveries()
 {
     auto returned =
         std::erase_if(backlog_, [](auto const* d) { return !d->complete() || !d->settled(); });
-    auto const remaining = engine() ? engine()->credit() : 0;
-    plan_.on_lost(remaining, 0);
+    credit_.on_lost();
     fill_inbox(true);
     auto untaken = inbox_.extract_if([](delivery_core& d) {
         if (d.incoming)  // It may have been settled since its first frame, or lack its last.
@@ -1048,9 +840,7 @@ void receiver_core::suspend_deliveries()
         return !d.settled;
     });
     for (; !untaken.empty(); ++returned) unsettled_.forget(untaken.pop());
-    plan_.on_lost(remaining, static_cast<std::uint32_t>(returned));
-    if (adaptive_)
-        adaptive_->on_lost(returned);
+    credit_.on_returned(returned);
     unsettled_.on_lost();
     link_state_.set({});
 }
@@ -1077,7 +867,7 @@ void receiver_core::fail_calls(failure_ptr const& why)
     hand_out_presettled_batch();
     unsettled_.transacted().on_link_ending();
     close_inbox(why);
-    complete_drains(why ? why : make_failure(error::link_not_attached, refers_to()));
+    credit_.complete_drains(why ? why : make_failure(error::link_not_attached, refers_to()));
     unsettled_.end_reads();
     link_state_.close(why);
     tell_watcher(link_news::ended);
@@ -1126,8 +916,7 @@ void receiver_core::prepare_late_end()
     end_cause_ = return_cause::late_link_end;
     if (way_at_end() == usual)
         return;
-    plan_.stop();
-    engine()->set_credit(0);
+    credit_.withdraw();
     core().write_queued();
 }
 
@@ -1136,10 +925,10 @@ void receiver_core::release_and_drop_unseen()
     unsettled_.flush_for_end();
     prepare_late_end();
     auto untaken = drop_inbox();
-    plan_.stop();
+    credit_.stop();
     if (engine() && !ended()) {
         if (!away())  // See on_attached().
-            engine()->set_credit(0);
+            credit_.withdraw();
         for (auto* const d : std::exchange(backlog_, {})) turn_away(*d);
     }
     for (auto const& d : unsettled_.claim_unseen()) unsettled_.give_back(d, way_at_end());
@@ -1151,7 +940,7 @@ void receiver_core::free_deliveries()
     if (core().is_server())
         inbox_.count_in(core().server().detached_bytes());
     backlog_.clear();
-    core().disarm(prefetch_review_);
+    credit_.on_link_gone();
     unsettled_.forget_all();
 }
 

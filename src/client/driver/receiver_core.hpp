@@ -1,11 +1,11 @@
-// A receiver on its strand: grants credit, and moves deliveries from the engine to the application.
+// A receiver on its strand: moves deliveries from the engine to the application.
 #pragma once
 
 #include "client/driver/link_core.hpp"
-#include "client/driver/receiving/adaptive_credit.hpp"
 #include "client/driver/receiving/inbox.hpp"
 #include "client/driver/receiving/link_news.hpp"
 #include "client/driver/receiving/link_state_watch.hpp"
+#include "client/driver/receiving/receiver_credit.hpp"
 #include "client/driver/receiving/source_tracker.hpp"
 #include "client/driver/receiving/streamed_reads.hpp"
 #include "client/driver/receiving/unsettled_deliveries.hpp"
@@ -17,7 +17,7 @@
 
 namespace sluice::client::detail {
 
-class receiver_core final : public link_core, private flow_request, private ending_receiver {
+class receiver_core final : public link_core, private ending_receiver {
 public:
     receiver_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                   std::shared_ptr<connection_core> connection_user, receiver_options options);
@@ -49,9 +49,6 @@ public:
     void watch(std::function<void(link_news)> watcher);
     /// The last handle is gone.
     void abandon(std::shared_ptr<link_core> self);
-    void start_drain(reply_ptr<> r);
-    /// @param what flags and a value, as flow_request encodes them
-    void request_credit(std::uint64_t what);
     /// From now on `d` does not count against a fixed prefetch.
     void exclude_from_window(client::delivery const& d);
     /// While true, adaptive prefetch releases no surplus.
@@ -59,7 +56,6 @@ public:
     /// For how many messages a pending receive stands.
     void set_free_workers(std::uint32_t count);
 
-    std::uint32_t credit() const noexcept { return credit_.load(std::memory_order_relaxed); }
     std::uint64_t possible_gaps() const noexcept { return source_.possible_gaps(); }
     receiver_counters counters() const noexcept;
     bool streamed() const noexcept { return options_.streamed; }
@@ -67,6 +63,7 @@ public:
     {
         return "receiver from " + quoted_address(options_.source);
     }
+    receiver_credit& credit() noexcept { return credit_; }
     source_tracker& source() noexcept { return source_; }
     unsettled_deliveries& unsettled() noexcept { return unsettled_; }
     streamed_reads& reads() noexcept { return reads_; }
@@ -91,42 +88,35 @@ public:
     /// See demand_policy. @pre it has no credit, and the application no handle
     void request_on_demand(std::uint32_t unsettled_max, milliseconds round_trip)
     {
-        adaptive_ = std::make_unique<adaptive_credit>(
-            demand_policy{unsettled_max, round_trip, is_presettled()});
+        credit_.request_on_demand(demand_policy{unsettled_max, round_trip, is_presettled()});
     }
     /// Any thread. Whether an empty inbox says nothing, because no message has been requested.
     bool awaits_demand() const noexcept
     {
-        return demand() && demand_policy::must_ask(adaptive_->shared_status());
+        return demand() && demand_policy::must_ask(adaptive()->shared_status());
     }
     /// A message has arrived or was settled.
     void on_traffic()
     {
-        if (adaptive_ && adaptive_->on_change()) [[unlikely]]
+        if (adaptive() && adaptive()->on_change()) [[unlikely]]
             core().schedule_flush(shared_from_this());
     }
-    /// The fewest outcomes in one write that take new credit with them.
-    static constexpr std::uint32_t early_credit_min = 32;
     /// This turn writes an outcome from a batch of quick handlers.
     void count_batched_outcome()
     {
-        if (batched_outcomes_++ == 0) [[unlikely]]
+        if (credit_.count_batched_outcome()) [[unlikely]]
             core().schedule_flush(shared_from_this());
     }
     unsigned short_slice() const noexcept;
     void tell_watcher(link_news what);
     unread_messages unread() const override;
-    void publish() noexcept override;
+    void publish() noexcept override { credit_.publish(); }
     void on_events_done() override;
 
 private:
     struct receive_call : call<client::delivery> {
         milliseconds timeout{0};
         std::size_t batch = 1;  // see demand_policy::wait::gathers
-    };
-    struct drain_call : call<> {
-        std::shared_ptr<void> in_order{};
-        std::uint32_t credit = 0;  ///< when its timer started
     };
 
     std::shared_ptr<receiver_core> self()
@@ -146,27 +136,17 @@ private:
     bool is_durable() const override;
     bool is_reserving() const override;
     void wind_down(end_plan const& plan, failure_ptr const& why) override;
-    void withdraw_credit() override;
+    void withdraw_credit() override { credit_.withdraw_with_answer(ending_.drains()); }
     bool all_have_outcomes() override { return unsettled_.all_have_outcomes(); }
     std::span<std::shared_ptr<transaction_posts> const> transactions() override
     {
         return unsettled_.transacted().joined();
     }
 
-    std::shared_ptr<void> keep_credit_in_order();
-    void apply(std::uint64_t what) override;
-    void grant(credit_order order);
-    void refund_credit();
-    void renew_credit_early();
+    adaptive_credit* adaptive() const noexcept { return credit_.adaptive(); }
     void adapt_credit();
-    void start_adapting();
     void release_surplus();
     void on_miss();
-    void begin_drain(drain_call c);
-    void write_drain();
-    void on_drain_silence();
-    void give_up_drain(drain_call c, std::error_code why);
-    void complete_drains(failure_ptr const& why);
 
     void on_rare_event(engine::event const& e);
     void on_delivery(engine::incoming_delivery& d);
@@ -184,7 +164,7 @@ private:
     }
     demand_policy const* demand() const noexcept
     {
-        return adaptive_ ? adaptive_->demand() : nullptr;
+        return adaptive() ? adaptive()->demand() : nullptr;
     }
     void begin_receive(receive_call c);
     void wait_for_message(receive_call c, milliseconds timeout);
@@ -209,11 +189,8 @@ private:
 
     receiver_options options_;
     std::shared_ptr<gate> const gate_ = std::make_shared<gate>(completions()->handlers());
-    std::unique_ptr<adaptive_credit> adaptive_;  // null without the option
-    std::atomic<bool> taken_back_{false};        // the peer has its unsettled messages again
-    std::atomic<std::uint32_t> credit_{0};
-    std::atomic<std::uint32_t> window_{0};    // the engine's credit window
-    std::atomic<std::uint32_t> in_order_{0};  // drains, and credit requests queued behind them
+    std::atomic<bool> taken_back_{false};  // the peer has its unsettled messages again
+    receiver_credit credit_{*this, options_};
 
     [[maybe_unused]] cache_gap before_inbox_;
     inbox inbox_{options_.inbox_max};
@@ -222,7 +199,6 @@ private:
     // strand
     [[maybe_unused]] cache_gap after_inbox_;
     std::deque<engine::incoming_delivery*> backlog_;  // what the inbox has no room for
-    credit_plan plan_{options_.adaptive_prefetch ? 0 : options_.credit_window};
     source_tracker source_{*this, options_};
     unsettled_deliveries unsettled_{*this, options_.failure_backoff_max};
     streamed_reads reads_{*this};
@@ -231,16 +207,10 @@ private:
     receiver_end ending_{*this, *this, options_};
     client::receiver stand_in_;
     std::function<void(link_news)> watcher_;
-    std::size_t withdrawn_ = 0;           // by the peer, since the last discard_withdrawn()
-    std::size_t dropped_unseen_ = 0;      // since its end began
-    std::uint32_t batched_outcomes_ = 0;  // in this turn
+    std::size_t withdrawn_ = 0;       // by the peer, since the last discard_withdrawn()
+    std::size_t dropped_unseen_ = 0;  // since its end began
     call_list<receive_call> receiving_{core().deadlines(), retraction::possible,
                                        std::bind_front(&receiver_core::give_up_receive, this)};
-    call_list<drain_call> draining_{core().deadlines(), retraction::impossible,
-                                    std::bind_front(&receiver_core::give_up_drain, this)};
-    static constexpr milliseconds drain_silence_max{500};
-    timer drain_silence_{[this] { on_drain_silence(); }};
-    timer prefetch_review_{[this] { on_traffic(); }};
 };
 
 }  // namespace sluice::client::detail

@@ -1,0 +1,115 @@
+// Decides how much credit a receiver writes, and runs its drains. [2.6.7]
+#pragma once
+
+#include "client/driver/call.hpp"
+#include "client/driver/receiving/adaptive_credit.hpp"
+#include "client/state/credit_plan.hpp"
+#include "client/threads/flow_request.hpp"
+#include "client/threads/prefetch.hpp"
+
+#include <sluice/client/options.hpp>
+
+namespace sluice::client::detail {
+
+/// Every change of a receiver's credit passes through this class. The amount comes from credit_plan
+/// for manual credit and a fixed prefetch, whose window the engine renews, and otherwise from
+/// adaptive_credit. Strand only, unless stated otherwise.
+class receiver_credit final : private flow_request {
+public:
+    /// The fewest outcomes in one write that take new credit with them.
+    static constexpr std::uint32_t early_credit_min = 32;
+
+    receiver_credit(receiver_core& link, receiver_options const& options);
+
+    // ---- any thread
+
+    /// @param what flags and a value, as flow_request encodes them
+    void request(std::uint64_t what);
+    void start_drain(reply_ptr<> r);
+    /// While the result exists, requests go through the mailbox and cannot overtake a command.
+    std::shared_ptr<void> keep_in_order();
+    /// The link's credit at the end of the latest turn.
+    std::uint32_t published() const noexcept { return published_.load(std::memory_order_relaxed); }
+    /// The engine's credit window; 0 without a fixed prefetch.
+    std::uint32_t engine_window() const noexcept { return window_.load(std::memory_order_relaxed); }
+    /// Null unless the prefetch is adaptive, or messages are requested on demand.
+    adaptive_credit* adaptive() const noexcept { return adaptive_.get(); }
+
+    // ---- while messages flow
+
+    /// @pre it has no credit, and the application no handle
+    void request_on_demand(demand_policy policy)
+    {
+        adaptive_ = std::make_unique<adaptive_credit>(policy);
+    }
+    /// See credit_plan::on_attached().
+    void on_attached(std::uint32_t resumed, std::size_t unread);
+    /// Whether credit waits for the application to take messages, which on_taken() reports.
+    bool is_backlogged() const noexcept { return plan_.state() == credit_state::backlogged; }
+    void on_taken(std::size_t unread) { grant(plan_.on_taken(unread)); }
+    /// A delivery that the application never sees costs none of its manual credit.
+    void refund();
+    /// This turn writes an outcome from a batch of quick handlers. @returns true for the first
+    bool count_batched_outcome() noexcept { return batched_outcomes_++ == 0; }
+    /// Call after the events of a turn.
+    void renew_early();
+    /// @pre adaptive()
+    /// @param has_reader false once only a handler could receive, and handlers no longer run
+    /// @returns whether the surplus is to be released
+    bool adapt(adaptive_credit::supply ready, bool has_reader);
+    /// How many unsettled deliveries use up the prefetch; 0: no limit.
+    std::uint32_t unsettled_max() const noexcept;
+    /// The peer has answered a drain, and all that it sent before is in the inbox.
+    void on_drained();
+    void publish() noexcept;
+
+    // ---- loss and end
+
+    /// The link is lost, or is about to be renewed. The next attach grants what is left.
+    void on_lost();
+    /// After on_lost(): the peer will send `count` unseen messages again.
+    void on_returned(std::size_t count);
+    /// Grants no more.
+    void stop() noexcept { plan_.stop(); }
+    /// Also takes back what the peer has.
+    void withdraw();
+    /// Also asks the peer to confirm that, with an echo or the answer to a drain.
+    void withdraw_with_answer(bool drains);
+    /// @param why null for success
+    void complete_drains(failure_ptr const& why);
+    void on_link_gone() noexcept;
+
+private:
+    struct drain_call : call<> {
+        std::shared_ptr<void> in_order{};
+        std::uint32_t credit = 0;  ///< when its timer started
+    };
+    static constexpr milliseconds drain_silence_max{500};
+
+    engine::receiver* engine() const noexcept;
+    connection_core& core() const noexcept;
+    void apply(std::uint64_t what) override;
+    void grant(credit_order order);
+    void start_adapting();
+    void begin_drain(drain_call c);
+    void write_drain();
+    void on_drain_silence();
+    void give_up_drain(drain_call c, std::error_code why);
+
+    receiver_core& link_;
+    receiver_options const& options_;
+    std::unique_ptr<adaptive_credit> adaptive_;
+    std::atomic<std::uint32_t> published_{0};
+    std::atomic<std::uint32_t> window_{0};
+    std::atomic<std::uint32_t> in_order_{0};  // drains, and requests queued behind them
+
+    // strand
+    [[maybe_unused]] cache_gap after_shared_;
+    credit_plan plan_{options_.adaptive_prefetch ? 0 : options_.credit_window};
+    std::uint32_t batched_outcomes_ = 0;  // in this turn
+    call_list<drain_call> draining_;
+    timer drain_silence_{[this] { on_drain_silence(); }};
+    timer prefetch_review_;
+};
+
+}  // namespace sluice::client::detail
