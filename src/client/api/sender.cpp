@@ -158,7 +158,7 @@ void sender::wait_for_room(milliseconds timeout) const
 }
 void sender::start_wait_for_room(milliseconds timeout, detail::reply_ptr<> r) const
 {
-    core_->start_wait_for_room(timeout, std::move(r));
+    core_->limits().start_wait_for_room(timeout, std::move(r));
 }
 
 body_stream sender::stream(send_options options, std::size_t buffer_max) const
@@ -179,7 +179,10 @@ remote_attach sender::remote() const { return core_->remote(); }
 std::string sender::address() const { return core_->address(); }
 std::uint32_t sender::credit() const noexcept { return core_->credit(); }
 std::size_t sender::outstanding() const noexcept { return core_->outstanding(); }
-std::size_t sender::outstanding_bytes() const noexcept { return core_->outstanding_bytes(); }
+std::size_t sender::outstanding_bytes() const noexcept
+{
+    return core_->limits().outstanding_bytes();
+}
 sender_counters sender::counters() const noexcept { return core_->counters(); }
 notifications<send_result> sender::outcomes() const
 {

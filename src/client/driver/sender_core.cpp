@@ -7,7 +7,6 @@
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 #include "codec/flatten.hpp"
-#include "io/memory_limit.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
@@ -17,11 +16,8 @@
 namespace sluice::client::detail {
 namespace {
 
-constexpr milliseconds progress_period{1'000};
 constexpr milliseconds turn_period{20};
 constexpr milliseconds unseen_period{1'000};
-/// About what a send without an outcome takes beside its payload, here and in the engine.
-constexpr std::size_t send_record_bytes = 1'024;
 
 /// The payload goes back with the reply: see reply_base::spent and completion_queue::defer().
 void return_payload(send_call& call) noexcept { call.reply->spent.swap(call.payload); }
@@ -111,18 +107,8 @@ sender_core::sender_core(std::shared_ptr<session_core> session, std::shared_ptr<
                 options,
                 options.target,
                 link_kind{.side = role::sender, .may_come_back = options.encoded_target.empty()}},
-      options_{std::move(options)},
-      room_waiters_{
-          core().deadlines(), retraction::possible, [this](call<> c, std::error_code why) {
-              complete(std::move(c), make_failure(why, refers_to() + ": still waiting for outcomes"
-                                                           + core().why_late(why)));
-          }}
+      options_{std::move(options)}
 {
-    if (options_.outstanding_bytes_max != 0)
-        return;
-    options_.outstanding_bytes_max = process_memory_limit() / 2;
-    record_bytes_ = send_record_bytes;
-    unchecked_max_ = std::min(unchecked_max_, options_.outstanding_bytes_max / (2 * record_bytes_));
 }
 
 sender_core::~sender_core() = default;
@@ -141,13 +127,12 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
     if (call.extras || core().observed() || (reply && reply->cancellable()))
         connect_extras(call);
     call.counted_bytes = call.payload.size();
-    auto const too_many = !messages_.add(1, unchecked_max_) && exceeds_outstanding_max();
+    auto const excess = limits_.add(call.counted_bytes);
     auto const blocks = reply && !reply->batched() && reply->blocks();
     // A blocked caller cannot add more, and a stream has its own bounded buffer.
-    auto const too_much =
-        !bytes_.add(call.counted_bytes, options_.outstanding_bytes_max) && reply && !blocks;
-    if (too_many || too_much) [[unlikely]]
-        return refuse_as_full(call, too_many);
+    if (excess == send_limits::excess::messages
+        || (excess == send_limits::excess::bytes && reply && !blocks)) [[unlikely]]
+        return refuse_as_full(call, excess);
     if (blocks)
         core().expect_reply();
     if (!(blocks || core().lone().allowed()) || !try_send_here(call, blocks))
@@ -215,37 +200,9 @@ bool sender_core::try_send_here(send_call& call, bool blocks) noexcept
     });
 }
 
-/// Also warns if the sends take more memory than wait_for_room() allows. Refusing them for that
-/// would break programs that fit.
-bool sender_core::exceeds_outstanding_max() noexcept
+void sender_core::refuse_as_full(send_call& call, send_limits::excess what)
 {
-    if (unchecked_max_ == options_.outstanding_max || outstanding() > options_.outstanding_max)
-        return true;
-    auto const used = outstanding_memory();
-    // The margin is for threads that have all found room at the same time.
-    if (used - used / 16 > options_.outstanding_bytes_max && !warned_of_memory_.exchange(true)) {
-        try {
-            core().container().log()->write(
-                log_level::warning, "outstanding sends",
-                refers_to() + ": " + std::to_string(outstanding())
-                    + " sends without an outcome take about " + std::to_string(used >> 20U)
-                    + " MiB, more than half of the process's memory limit; call wait_for_room() "
-                      "before async_send()");
-        } catch (std::bad_alloc const&) {  // The send itself may still fit.
-        }
-    }
-    return false;
-}
-
-void sender_core::refuse_as_full(send_call& call, bool too_many)
-{
-    auto const exceeded =
-        too_many
-            ? std::to_string(options_.outstanding_max) + " sends (outstanding_max)"
-            : std::to_string(options_.outstanding_bytes_max) + " bytes (outstanding_bytes_max)";
-    auto const why =
-        make_failure(error::queue_full, refers_to() + ": " + exceeded
-                                            + " have no outcome yet; call wait_for_room() first");
+    auto const why = limits_.why_full(what);
     report(call, why->code, why, {});
 }
 
@@ -260,8 +217,7 @@ void sender_core::refuse_as_full(send_call& call, bool too_many)
                                                               std::uint64_t size) noexcept
 {
     tally_.add(kind, 1, tally::sent_octets, size);
-    messages_.complete(1);
-    bytes_.complete(call.counted_bytes);
+    limits_.on_outcome(call.counted_bytes);
 }
 
 [[gnu::noinline]] void sender_core::report(send_call& call, std::error_code code, failure_ptr why,
@@ -269,8 +225,7 @@ void sender_core::refuse_as_full(send_call& call, bool too_many)
 {
     if (code) {
         tally_.add_anywhere(tally::sent_failed);
-        messages_.withdraw(1);
-        bytes_.withdraw(call.counted_bytes);
+        limits_.on_failure(call.counted_bytes);
     } else {
         count_outcome(call, tally::sent_as(o.kind()),
                       call.stream() ? call.stream()->pulled() : call.counted_bytes);
@@ -315,26 +270,6 @@ void sender_core::note_unseen_failure(std::string_view cause)
         if (!ended())
             on.arm(unseen_due_, unseen_period);
     });
-}
-
-bool sender_core::has_room() const noexcept
-{
-    return outstanding() < options_.outstanding_max
-           && outstanding_memory() < options_.outstanding_bytes_max;
-}
-
-void sender_core::start_wait_for_room(milliseconds timeout, reply_ptr<> r)
-{
-    if (has_room() && !ended())
-        return complete(std::move(r), {}, nullptr);
-    auto const self = std::static_pointer_cast<sender_core>(shared_from_this());
-    core().submit(
-        core().make_call(std::move(r)),
-        [self, timeout](connection_core& on, call<> c) {
-            self->room_waiters_.add(std::move(c), timeout, on.now());
-            self->serve_room_waiters();
-        },
-        [self](call<> c) { self->complete(std::move(c), self->why_disconnected()); });
 }
 
 sender_counters sender_core::counters() const noexcept
@@ -488,10 +423,10 @@ void sender_core::admit(send& s)
             join_transaction(s.call);
         if (extras->stream)
             extras->stream->on_queued(s.id);
-        limit(s, extras->deadline);
+        timeouts_.limit(s, extras->deadline);
         if (auto const id = s.id;
             extras->control && !away() && !reason_is_late() && extras->control->hold(id))
-            return pending(id) ? start_timeout(s) : void();
+            return pending(id) ? timeouts_.start(s) : void();
     }
     if (has_subscriber_ahead()) {  // resend() checks the credit again.
         auto& extras = s.call.make_extras();
@@ -584,7 +519,7 @@ void sender_core::hand_over(send& s)
     call.delivery = *made;
     sends_.apply(s, send_event::handed_over);
     if (has_credit || call.control())
-        start_timeout(s);
+        timeouts_.start(s);
     if (!has_credit) {
         sends_.wait_for_credit(s);
         blocked_.start(core().now());
@@ -626,66 +561,14 @@ void sender_core::on_body_ready(key id)
         engine()->body_ready(*s->call.delivery);
 }
 
-// ---- deadlines
-
-inline void sender_core::limit(send& s, clock_time due)
-{
-    if (sends_.limit(s, due))
-        core().arm(due_, due - core().now());
-}
-
-/// A send's timeout runs from the moment that there is credit for it.
-void sender_core::start_timeout(send& s)
-{
-    auto const* const extras = s.call.extras.get();
-    if (s.timing || (extras && extras->timed_from_finish))
-        return;
-    s.timing = true;
-    auto const allowed = extras && extras->timeout.count() != 0 ? extras->timeout : timeout();
-    if (allowed < net::never)
-        limit(s, core().now() + allowed);
-    if (!tick_.armed() && has_default_timeout(s))
-        core().arm(tick_, progress_period);
-}
-
-inline bool sender_core::has_default_timeout(send const& s) const noexcept
-{
-    return default_timeout_ && !(s.call.extras && s.call.extras->timeout.count() != 0);
-}
-
-/// The default timeout counts time without progress. Sampling keeps that off the path of a send.
-bool sender_core::sample_progress(bool extends)
-{
-    auto watched = false;
-    auto const written = [](send_call const& call) {
-        auto const count = call.delivery ? call.delivery->sent_bytes() : 0;
-        return write_progress{.bytes = count, .partial = count > 0 && !call.is_written()};
-    };
-    sends_.sample_progress(written, [&](send& s, bool advanced) {
-        if (!s.timing || !has_default_timeout(s))
-            return;
-        watched = true;
-        if (advanced && extends)
-            s.due = core().now() + timeout();
-    });
-    return watched;
-}
-
-void sender_core::on_tick()
-{
-    auto const resuming = recovery_.state() == send_mode::resuming && !ended() && !away();
-    if (sample_progress(true) || resuming)
-        core().arm(tick_, progress_period);
-    if (resuming)
-        continue_recovery(true);
-}
+// ---- credit and cancellation
 
 void sender_core::on_body_finished(key id)
 {
     auto* const s = sends_.find(id);
     if (s && std::exchange(s->call.extras->timed_from_finish, false) && s->call.delivery
         && !s->waits_for_credit)
-        start_timeout(*s);
+        timeouts_.start(*s);
 }
 
 void sender_core::on_credit()
@@ -693,7 +576,7 @@ void sender_core::on_credit()
     auto const unbegun = engine()->unbegun();
     sends_.grant_credit(unbegun - std::min<std::size_t>(unbegun, engine()->credit()), [&](send& s) {
         prefetch(s.call.payload);
-        start_timeout(s);
+        timeouts_.start(s);
     });
     if (sends_.without_credit() == 0)
         blocked_.stop(core().now());
@@ -714,23 +597,9 @@ void sender_core::on_credit_taken_back() noexcept
         }
         sends_.wait_for_credit(s);
         blocked_.start(core().now());
-        auto const* const extras = s.call.extras.get();
-        if (s.call.control())
-            return;
-        s.timing = false;
-        s.due = extras ? extras->deadline : clock_time::max();
+        if (!s.call.control())
+            send_timeouts::suspend(s);
     });
-}
-
-void sender_core::on_due()
-{
-    if (tick_.armed())
-        sample_progress(true);
-    for (auto const id : sends_.expire(core().now())) cancel(id, make_error_code(error::timed_out));
-    if (tick_.armed())
-        sample_progress(false);  // A timeout is no progress for the sends behind it.
-    if (sends_.next_due() != clock_time::max())
-        core().arm(due_, sends_.next_due() - core().now());
 }
 
 void sender_core::on_cancel(key id, bool only_without_effect)
@@ -755,10 +624,8 @@ void sender_core::cancel(key id, std::error_code why)
     auto& call = s->call;
     auto const timed_out = why == error::timed_out;
     if (auto* const control = call.control()) {
-        if (timed_out) {  // It may stay pending.
-            s->due = clock_time::max();
-            call.extras->timeout = no_timeout;
-        }
+        if (timed_out)
+            send_timeouts::lift(*s);
         if (!control->give_up(why, call.is_written()))
             return;
     }
@@ -794,7 +661,7 @@ void sender_core::finish(send& s, failure_ptr why, outcome o)
     auto const code = why ? why->code : std::error_code{};
     report(s.call, code, std::move(why), std::move(o));
     sends_.apply(s, send_event::completed);
-    if (!recovery_.is_flowing() || (abandoned() && outstanding() == 0) || !room_waiters_.empty()
+    if (!recovery_.is_flowing() || (abandoned() && outstanding() == 0) || limits_.has_waiters()
         || (!may_come_back() && session()->closing()))
         core().schedule_flush(shared_from_this());
 }
@@ -903,15 +770,9 @@ void sender_core::on_outcome(engine::event const& e, send& s)
         release(s);
 }
 
-void sender_core::serve_room_waiters()
-{
-    while (!room_waiters_.empty() && (ended() || has_room()))
-        complete(*room_waiters_.pop(), failure());
-}
-
 void sender_core::publish() noexcept
 {
-    serve_room_waiters();
+    limits_.serve_waiters();
     if (!engine())
         return;
     credit_.store(engine()->free_credit(), std::memory_order_relaxed);
@@ -942,7 +803,7 @@ void sender_core::queue_command(encoded_message m)
 {
     send_call call{.payload = std::move(m.octets)};
     connect_extras(call);
-    std::ignore = messages_.add(1, unchecked_max_);
+    limits_.add(0);
     queue(std::move(call));
 }
 
@@ -1103,7 +964,7 @@ void sender_core::on_attached()
     if (!recovery_.is_flowing() || abandoned())
         core().schedule_flush(shared_from_this());
     if (recovery_.state() == send_mode::resuming)
-        core().arm(tick_, progress_period);
+        timeouts_.start_tick();
 }
 
 void sender_core::on_dependency_changed()
@@ -1189,7 +1050,7 @@ void sender_core::conclude(send& s, raw_value state)
 
 void sender_core::on_events_done()
 {
-    serve_room_waiters();  // publish() does it too, but only while there is a transport
+    limits_.serve_waiters();  // publish() does it too, but only while there is a transport
     if (refusal_ && !core().recovers())
         end_for(end_cause::attach_given_up, refusal_);
     if (engine() && !ended()) {
@@ -1232,8 +1093,8 @@ void sender_core::fail_sends(failure_ptr const& why)
         note_closed_send(s, cause);
         finish(s, s.call.is_written() ? unknown : cause);
     });
-    core().disarm(due_);
-    serve_room_waiters();
+    timeouts_.stop();
+    limits_.serve_waiters();
     close_reports(why);
 }
 
@@ -1250,8 +1111,7 @@ void sender_core::free_sends()
     core().disarm(turn_);
     core().disarm(unseen_due_);
     sends_.for_each([&](send& s) { sends_.apply(s, send_event::released); });
-    core().disarm(due_);
-    core().disarm(tick_);
+    timeouts_.stop();
     stall_.stop();
     blocked_.stop(core().now());
 }

@@ -2,12 +2,13 @@
 #pragma once
 
 #include "client/driver/link_core.hpp"
+#include "client/driver/sending/send_limits.hpp"
 #include "client/driver/sending/send_stall.hpp"
+#include "client/driver/sending/send_timeouts.hpp"
 #include "client/driver/sending/unseen_failures.hpp"
 #include "client/state/long_send.hpp"
 #include "client/state/send_ledger.hpp"
 #include "client/state/unsettled_reader.hpp"
-#include "client/threads/outstanding_gauge.hpp"
 #include "codec/flatten.hpp"
 
 #include <sluice/client/sender.hpp>
@@ -31,7 +32,6 @@ public:
     void start_command(encoded_message m, reply_ptr<outcome> r,
                        std::unique_ptr<control_call> control);
     body_stream start_stream(send_options const& options, std::size_t buffer_max);
-    void start_wait_for_room(milliseconds timeout, reply_ptr<> r);
     /// The connection has ended before the send reached the strand.
     void refuse(send_call call) noexcept;
     /// Logs the failure of a send whose result nobody receives.
@@ -39,8 +39,8 @@ public:
 
     std::uint32_t credit() const noexcept { return credit_.load(std::memory_order_relaxed); }
     sender_counters counters() const noexcept;
-    std::size_t outstanding() const noexcept { return messages_.value(); }
-    std::size_t outstanding_bytes() const noexcept { return bytes_.value(); }
+    std::size_t outstanding() const noexcept { return limits_.outstanding(); }
+    send_limits& limits() noexcept { return limits_; }
     sender_options const& options() const noexcept { return options_; }
     std::shared_ptr<notice_channel<send_result>> results();
     std::string refers_to() const override
@@ -68,6 +68,12 @@ public:
     void cancel(key id, std::error_code why);
     void on_body_ready(key id);
     void on_body_finished(key id);
+    /// Whether it resumes sends after a reattach. It then needs on_resumption_tick().
+    bool is_resuming() const noexcept
+    {
+        return recovery_.state() == send_mode::resuming && !ended() && !away();
+    }
+    void on_resumption_tick() { continue_recovery(true); }
     /// Ends each send that the peer cannot have seen with error::operation_aborted.
     void retract_unwritten();
     void publish() noexcept override;
@@ -97,14 +103,7 @@ private:
     void start(send_call&& call);
     [[gnu::noinline]] void connect_extras(send_call& call);
     [[gnu::noinline]] bool try_send_here(send_call& call, bool blocks) noexcept;
-    [[gnu::cold]] void refuse_as_full(send_call& call, bool too_many);
-    [[gnu::cold]] bool exceeds_outstanding_max() noexcept;
-    std::size_t outstanding_memory() const noexcept
-    {
-        return outstanding_bytes() + outstanding() * record_bytes_;
-    }
-    bool has_room() const noexcept;
-    void serve_room_waiters();
+    [[gnu::cold]] void refuse_as_full(send_call& call, send_limits::excess what);
     [[gnu::noinline]] void admit(send& s);
     std::string lost_with_transaction() const;
     failure_ptr why_refused(send_call const& call) const;
@@ -118,15 +117,8 @@ private:
     [[gnu::cold]] void fail_to_hand_over(send& s, std::error_code why);
     void renew_reply_address(send_call& call) const;
 
-    void limit(send& s, clock_time due);
-    void start_timeout(send& s);
     [[gnu::cold]] void on_credit_taken_back() noexcept;
     [[gnu::noinline]] SLUICE_FLATTEN void on_credit();
-    void on_due();
-    bool has_default_timeout(send const& s) const noexcept;
-    /// @returns whether a send has the default timeout running
-    bool sample_progress(bool extends);
-    void on_tick();
 
     bool try_complete_plainly(engine::event const& e, send& s);
     [[gnu::noinline]] void on_outcome(engine::event const& e, send& s);
@@ -158,11 +150,7 @@ private:
     void close_if_done();
 
     sender_options options_;
-    std::size_t unchecked_max_ = options_.outstanding_max;  // sends that need no closer look
-    std::size_t record_bytes_ = 0;  // counted for each send, with the default byte limit
-    std::atomic<bool> warned_of_memory_{false};
-    outstanding_gauge messages_;
-    outstanding_gauge bytes_;
+    send_limits limits_{*this, options_};
     std::atomic<std::uint32_t> credit_{0};
     stopwatch blocked_;  // runs while sends wait for credit
     notice_board<send_result> results_;
@@ -170,10 +158,7 @@ private:
 
     // strand
     send_ledger<send_call> sends_;
-    timer due_{[this] { on_due(); }};
-    timer tick_{[this] { on_tick(); }};  // samples progress
-    bool const default_timeout_ = options_.timeout.count() == 0 && session()->has_default_timeout();
-    call_list<> room_waiters_;
+    send_timeouts timeouts_{*this, sends_};
     send_recovery recovery_;
     timer turn_{[this] { continue_recovery(); }};  // runs while another sender has the trial_turn
     timer unseen_due_{[this] { report_unseen(); }};
