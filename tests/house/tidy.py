@@ -40,6 +40,17 @@ LIBRARIES = {
 }
 # The folders of src/client/. A file may include its own folder and those to the right of it.
 CLIENT_FOLDERS = ('composed', 'api', 'server', 'driver', 'threads', 'state')
+# The parts of src/client/driver/, from the top, by subfolder or module. What is not listed is the foundation. A file may include
+# its own part and those below it.
+DRIVER_PARTS = {
+    'transactions': ('transactions', 'transaction_core'),
+    'senders and receivers': ('sending', 'sender_core', 'stream_core', 'receiving', 'receiver_core', 'delivery_core'),
+    'endpoints': ('connection_core', 'session_core', 'link_core', 'receiver_end', 'connection_order', 'receiver_place',
+                  'subscription_guard', 'blame', 'call', 'send_call', 'command', 'command_loop', 'session_handlers'),
+    'the foundation': (),
+}
+# These include senders and receivers, so that the path of a message has no indirect call.
+MESSAGE_PATH = ('command', 'command_loop', 'session_handlers')
 # Private headers that the layers above their own may include.
 SHARED_INTERNALS = {'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/cxx20.hpp', 'sluice/codec/detail/wire.hpp',
                     'sluice/net/detail/thread.hpp', 'sluice/client/detail/build_check.hpp'}
@@ -69,7 +80,7 @@ PURE_TOKENS = [(re.compile(pattern), what) for pattern, what in (
 )]
 FUNCTION_LINES_MAX = 60
 # A switch for a broker is read in src/client/state/, away from I/O. This many other lines name one. Lower the figures when they fall.
-SWITCH_LINES_MAX = {'the client': 62, 'the layers above the client': 23}
+SWITCH_LINES_MAX = {'the client': 59, 'the layers above the client': 23}
 # How often a folder includes the private headers of src/client/. Lower the figures when they fall. rabbitmq and azure may use them.
 CLIENT_INCLUDES_MAX = {'src/dispatch': 11, 'src/node': 0, 'src/channel': 2, 'src/test': 0, 'src/redis': 1, 'tools': 16}
 CODE_FOLDERS = ('include', 'src', 'tests', 'proptests', 'interop', 'examples', 'bench', 'fuzz', 'tools')
@@ -140,6 +151,17 @@ def without_comments(text):
                   blank, text, flags=re.S | re.M)
 
 
+def check_driver_order(path: pathlib.PurePath, target: pathlib.PurePath) -> str | None:
+    def part_of(file: pathlib.PurePath) -> str:
+        return next((part for part, names in DRIVER_PARTS.items() if {file.stem, file.parent.name} & set(names)), 'the foundation')
+
+    parts = list(DRIVER_PARTS)
+    ours, theirs = 'senders and receivers' if path.stem in MESSAGE_PATH else part_of(path), part_of(target)
+    if parts.index(theirs) < parts.index(ours):
+        return 'in the driver, %s may not use %s; includes %s' % (ours, theirs, target.name)
+    return None
+
+
 def check_client_order(path: pathlib.PurePath, name: str) -> str | None:
     """What is wrong with an include in quotes between the folders of src/client/, or None."""
     relative = name.split('/')[0] not in USES
@@ -152,7 +174,7 @@ def check_client_order(path: pathlib.PurePath, name: str) -> str | None:
         return 'includes %s: the files of the client belong in one of %s' % (name, order)
     if CLIENT_FOLDERS.index(theirs) < CLIENT_FOLDERS.index(ours):
         return 'client/%s may not use client/%s (%s); includes %s' % (ours, theirs, order, name)
-    return None
+    return check_driver_order(path, target) if ours == theirs == 'driver' else None
 
 
 def check_include(path, kind, name):

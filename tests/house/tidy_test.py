@@ -72,6 +72,13 @@ class Tidy(unittest.TestCase):
         self.expect('src/client/a.cpp', '#include <sluice/engine/detail/b.hpp>\n', 1, 'the inside of engine')
         self.expect_clean('src/engine/a.cpp', '#include <sluice/engine/detail/b.hpp>\n')
 
+    def test_includes_point_down_in_the_driver(self):
+        for lower, upper in (('sender_core', 'transactions/a'), ('command_loop', 'transaction_core'), ('session_core', 'receiving/a'),
+                             ('order/container_order', 'link_core'), ('connection/a', 'connection_core')):
+            self.expect(f'src/client/driver/{lower}.cpp', f'#include "client/driver/{upper}.hpp"\n', 1, 'in the driver')
+            self.expect_clean(f'src/client/driver/{upper}.cpp', f'#include "client/driver/{lower}.hpp"\n')
+        self.expect_clean('src/client/driver/command_loop.cpp', '#include "client/driver/sender_core.hpp"\n')
+
     def test_a_layer_may_not_be_made_up(self):
         self.expect('src/shortcut/a.cpp', '\n', 1, 'no layer shortcut')
         self.expect('src/client/a.cpp', '#include <sluice/shortcut/b.hpp>\n', 1, 'no layer shortcut')
