@@ -89,7 +89,10 @@ void runner::drain(consumer_id of, std::uint64_t round)
     if (client::detail::profile_of(receiver_core::of(link).core().remote()).fails_on_drain)
         return boost::asio::post(session_.get_executor(),
                                  [done] { done(make_error_code(error::invalid_state)); });
-    link.async_drain(std::move(done));
+    client::detail::initiate<>(link.get_executor(), std::move(done), [link](auto r) {
+        receiver_core::of(link).credit().start_drain(client::detail::drain_purpose::withdraw,
+                                                     std::move(r));
+    });
 }
 
 void runner::ask_for_echo(consumer_id of)

@@ -150,7 +150,7 @@ credit_plan plan_in(credit_state state)
     if (state != detached && state != detached_draining)
         plan.on_attached(0, state == backlogged ? 10 : 0);
     if (state == draining || state == detached_draining)
-        plan.on_drain();
+        plan.on_drain(drain_purpose::withdraw);
     if (state == stopped)
         plan.stop();
     return plan;
@@ -166,7 +166,7 @@ TEST(CreditPlan, EveryStateMeetsEveryEvent)
     credit_order const two{kind::set, 2};
     std::vector<std::function<credit_order(credit_plan&)>> const events{
         [&](credit_plan& p) { return p.on_request(add); },
-        [&](credit_plan& p) { return p.on_drain(), none; },
+        [&](credit_plan& p) { return p.on_drain(drain_purpose::withdraw), none; },
         [&](credit_plan& p) { return p.on_drain_end(); },
         [&](credit_plan& p) { return p.on_lost(5, 1), none; },
         [&](credit_plan& p) { return p.on_attached(2, 0); },
@@ -229,6 +229,35 @@ TEST(CreditPlan, ManualCreditSurvivesTwoLossesWithWhatWasReturnedAndAdded)
     plan.on_request({kind::add, 2});
     plan.on_lost(0, 0);
     EXPECT_EQ(plan.on_attached(3, 0), (credit_order{kind::set, 10}));
+}
+
+TEST(CreditPlan, OnlyADrainThatFetchesKeepsItsCreditAcrossALoss)
+{
+    for (auto const purpose : {drain_purpose::withdraw, drain_purpose::fetch}) {
+        auto const if_fetching = [&](std::uint32_t credit) {
+            return purpose == drain_purpose::fetch ? credit_order{kind::set, credit}
+                                                   : credit_order{};
+        };
+        auto interrupted = plan_in(credit_state::flowing);
+        interrupted.on_drain(purpose);
+        interrupted.on_lost(7, 0);
+        interrupted.on_lost(0, 0);
+        EXPECT_EQ(interrupted.on_attached(0, 0), if_fetching(7));
+
+        auto prefetching = plan_in(credit_state::detached);
+        prefetching.on_drain(purpose);
+        EXPECT_EQ(prefetching.on_attached(0, 0), if_fetching(10));
+
+        auto manual = plan_in(credit_state::detached);
+        manual.on_request({kind::set, 4});
+        manual.on_drain(purpose);
+        auto taken_back = manual;
+        EXPECT_EQ(manual.on_attached(0, 0), if_fetching(4));
+
+        taken_back.on_request({kind::set, 0});
+        taken_back.on_drain_end();
+        EXPECT_EQ(taken_back.on_attached(0, 0), credit_order{});
+    }
 }
 
 TEST(CreditPlan, CreditRequestedDuringADrainFollowsIt)

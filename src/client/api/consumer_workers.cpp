@@ -272,7 +272,7 @@ void consumer_workers::make_room_for_redelivery()
 void consumer_workers::request_redelivery(guard& lock)
 {
     lock.unlock();
-    link_.credit().start_drain(nullptr);
+    link_.credit().start_drain(drain_purpose::withdraw, nullptr);
     if (fixed_prefetch_ != 0)
         link_.credit().request(flow_request::window | fixed_prefetch_);
     lock.lock();

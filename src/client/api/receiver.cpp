@@ -95,7 +95,7 @@ void receiver::start_receive(milliseconds timeout, detail::reply_ptr<delivery> r
 }
 void receiver::start_drain(detail::reply_ptr<> r) const
 {
-    core_->credit().start_drain(std::move(r));
+    core_->credit().start_drain(detail::drain_purpose::fetch, std::move(r));
 }
 void receiver::start_close(amqp_error why, detail::reply_ptr<> r) const
 {

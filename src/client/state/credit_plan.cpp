@@ -47,10 +47,15 @@ credit_order credit_plan::on_request(credit_order order) noexcept
     return {};
 }
 
-bool credit_plan::on_drain() noexcept
+bool credit_plan::on_drain(drain_purpose purpose) noexcept
 {
     using enum credit_state;
-    window_ = manual_credit_ = 0;
+    fetches_ = purpose == drain_purpose::fetch || (fetches_ && is_draining());
+    if (!fetches_)
+        manual_credit_ = 0;
+    else if (state_ == detached && window_ > 0)
+        manual_credit_ = window_;
+    window_ = 0;
     after_drain_ = {};
     if (state_ != stopped)
         state_ = state_ == detached || state_ == detached_draining ? detached_draining : draining;
@@ -69,7 +74,7 @@ void credit_plan::on_lost(std::uint32_t remaining, std::uint32_t returned) noexc
 {
     if (state_ == credit_state::stopped)
         return;
-    if (refunds())
+    if (restores())
         manual_credit_ = remaining;
     if (window_ == 0)
         manual_credit_ = saturated_sum(manual_credit_, returned);

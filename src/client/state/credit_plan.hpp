@@ -26,7 +26,13 @@ enum class credit_state : std::uint8_t {
     stopped,     ///< nobody receives any more
 };
 
-/// Each event returns the credit update to apply to the engine.
+enum class drain_purpose : bool {
+    withdraw,  ///< the library wants the credit back, which the loss of the link also achieves
+    fetch,     ///< the application wants all that the credit can bring
+};
+
+/// Each event returns the credit update to apply to the engine. The credit of a drain that fetches
+/// outlasts any loss, until the peer has answered or the application takes it back.
 class credit_plan {
 public:
     /// @param window the prefetch; 0 for manual credit
@@ -37,9 +43,15 @@ public:
     /// Whether the credit of a delivery that the application never saw has to be given again.
     bool refunds() const noexcept { return state_ == credit_state::flowing && window_ == 0; }
 
+    /// Whether the next attach would grant the credit that the link has left.
+    bool restores() const noexcept
+    {
+        return refunds() || (state_ == credit_state::draining && fetches_);
+    }
+
     credit_order on_request(credit_order order) noexcept;
     /// @returns whether the link is attached
-    bool on_drain() noexcept;
+    bool on_drain(drain_purpose purpose) noexcept;
     credit_order on_drain_end() noexcept;
     /// @param remaining the peer's credit
     /// @param returned deliveries that the peer will send again
@@ -57,6 +69,7 @@ private:
     std::uint32_t window_;
     std::uint32_t manual_credit_ = 0;  // to grant at the next attach
     credit_order after_drain_;
+    bool fetches_ = false;  // the current drain
 };
 
 }  // namespace sluice::client::detail

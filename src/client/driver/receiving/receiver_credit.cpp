@@ -96,7 +96,7 @@ void receiver_credit::apply(std::uint64_t what)
 
 [[gnu::noinline]] void receiver_credit::refund()
 {
-    if (plan_.refunds() && !link_.ended())  // After a loss, the next attach grants it.
+    if (!link_.ended() && (engine()->over() ? plan_.restores() : plan_.refunds()))
         engine()->add_credit(1);
 }
 
@@ -139,7 +139,8 @@ bool receiver_credit::adapt(adaptive_credit::supply ready, bool has_reader)
                          && link_.phase() == detail::phase::open && engine() && !engine()->over()
                          && has_reader;
     auto const due = adaptive_->update(flowing ? engine() : nullptr, ready);
-    if (due.drain && draining_.add({}, link_.timeout(), core().now()) && plan_.on_drain())
+    if (due.drain && draining_.add({}, link_.timeout(), core().now())
+        && plan_.on_drain(drain_purpose::withdraw))
         write_drain();
     if (flowing && !prefetch_review_.armed())
         if (auto const time = adaptive_->time_to_review())
@@ -154,10 +155,10 @@ std::uint32_t receiver_credit::unsettled_max() const noexcept
 
 // ---- drains
 
-void receiver_credit::start_drain(reply_ptr<> r)
+void receiver_credit::start_drain(drain_purpose purpose, reply_ptr<> r)
 {
     core().submit(
-        drain_call{core().make_call(std::move(r)), keep_in_order()},
+        drain_call{core().make_call(std::move(r)), keep_in_order(), purpose},
         [this](connection_core&, drain_call c) { begin_drain(std::move(c)); },
         [this](drain_call c) {
             link_.complete(std::move(c.reply), link_.why_disconnected()->code,
@@ -183,7 +184,8 @@ void receiver_credit::begin_drain(drain_call c)
     if (adaptive_)
         adaptive_->on_drain();
     c.credit = link_.away() ? std::numeric_limits<std::uint32_t>::max() : engine()->credit();
-    if (draining_.add(std::move(c), link_.timeout(), core().now()) && plan_.on_drain()
+    auto const purpose = c.purpose;
+    if (draining_.add(std::move(c), link_.timeout(), core().now()) && plan_.on_drain(purpose)
         && !link_.away())
         write_drain();
 }

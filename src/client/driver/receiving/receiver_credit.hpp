@@ -13,7 +13,13 @@ namespace sluice::client::detail {
 
 /// Every change of a receiver's credit passes through this class. The amount comes from credit_plan
 /// for manual credit and a fixed prefetch, whose window the engine renews, and otherwise from
-/// adaptive_credit. Strand only, unless stated otherwise.
+/// adaptive_credit.
+///
+/// Promise: a drain that succeeds has the peer's answer for all of its credit. It ends within a
+/// bounded time, also beside a producer. A poll or batch leaves no message that has arrived; see
+/// receiver_core::poll().
+///
+/// Strand only, unless stated otherwise.
 class receiver_credit final : private flow_request {
 public:
     /// The fewest outcomes in one write that take new credit with them.
@@ -25,7 +31,7 @@ public:
 
     /// @param what flags and a value, as flow_request encodes them
     void request(std::uint64_t what);
-    void start_drain(reply_ptr<> r);
+    void start_drain(drain_purpose purpose, reply_ptr<> r);
     /// While the result exists, requests go through the mailbox and cannot overtake a command.
     std::shared_ptr<void> keep_in_order();
     /// The link's credit at the end of the latest turn.
@@ -82,6 +88,7 @@ public:
 private:
     struct drain_call : call<> {
         std::shared_ptr<void> in_order{};
+        drain_purpose purpose = drain_purpose::withdraw;
         std::uint32_t credit = 0;  ///< when its timer started
     };
     static constexpr milliseconds drain_silence_max{500};
