@@ -206,10 +206,12 @@ void receiver_credit::on_drain_silence()
 }
 
 /// As for a send, the default timeout counts time without progress. The credit limits the total.
+/// A drain that is repeated while messages come has no such end: a producer keeps it going.
 void receiver_credit::give_up_drain(drain_call c, std::error_code why)
 {
     if (why == error::timed_out && options_.timeout.count() == 0
         && link_.session()->has_default_timeout() && engine() && !link_.away()
+        && !engine()->options().repeats_drain
         && std::exchange(c.credit, engine()->credit()) > engine()->credit()) {
         draining_.add(std::move(c), link_.timeout(), core().now());
         return;
