@@ -1,7 +1,7 @@
 // A port's links: opened, read, opened again after a loss.
 #include "channel/port.hpp"
 
-#include "client/driver/connection_core.hpp"
+#include "client/driver/receiver_core.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/messaging.hpp>
@@ -314,7 +314,7 @@ void port::on_delivery(std::uint64_t attempt, client::error_code code, client::d
         }
         for (std::size_t i = 0; d && i < replies_at_once; ++i) {
             core_.on_message(d.body());
-            d = r.try_receive();
+            d = client::detail::receiver_core::of(r).try_receive();
         }
         if (core_.ended()) {  // the node broke the protocol
             ++attempt_;

@@ -35,6 +35,8 @@ turn_loop::turn_guard::~turn_guard()
 
 bool turn_loop::in_turn() const noexcept { return turning == this; }
 
+bool turn_loop::in_any_turn() noexcept { return turning != nullptr; }
+
 bool turn_loop::fail_current_turn() noexcept { return turning && turning->report_out_of_memory(); }
 
 std::unique_lock<std::mutex> turn_loop::lock_for_io_thread()
@@ -45,9 +47,9 @@ std::unique_lock<std::mutex> turn_loop::lock_for_io_thread()
 
 std::unique_lock<std::mutex> turn_loop::try_lock_if_idle() noexcept
 {
-    if (!settings_.shared || turning || scheduled_.load(std::memory_order_seq_cst))
+    if (!settings_.shared || io_->direct() || turning || scheduled_.load(std::memory_order_seq_cst))
         return {};
-    return std::unique_lock{turn_mutex_, std::try_to_lock};
+    return try_lock();
 }
 
 [[gnu::noinline]] void turn_loop::post_turn() noexcept

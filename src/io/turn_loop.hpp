@@ -37,6 +37,7 @@ public:
             post_turn();
     }
     bool in_turn() const noexcept;
+    static bool in_any_turn() noexcept;
     /// An allocation has failed in code that cannot throw. Ends the connection whose turn it is on
     /// this thread. @returns false if there is none
     static bool fail_current_turn() noexcept;
@@ -118,6 +119,8 @@ protected:
     }
     /// From any thread: the lock for a turn_guard, if no turn is scheduled or running.
     std::unique_lock<std::mutex> try_lock_if_idle() noexcept;
+    /// From any thread that is in no turn: the same, even if a turn is scheduled.
+    std::unique_lock<std::mutex> try_lock() noexcept { return {turn_mutex_, std::try_to_lock}; }
     /// Whether a deadline was armed that the timer does not cover yet.
     bool needs_timer() const noexcept { return deadlines_.next() < next_turn_; }
     /// The last step of a turn on another thread.

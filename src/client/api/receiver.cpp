@@ -33,7 +33,7 @@ delivery receiver::try_receive() const
 {
     if (!core_->awaits_demand() || core_->core().io().direct()
         || io::io_thread::any_direct_runs_here()) [[likely]]
-        return core_->try_receive();
+        return core_->poll();
     try {
         return receive(milliseconds{0});
     } catch (boost::system::system_error const&) {

@@ -38,7 +38,7 @@ void keep_capacity(std::vector<T>& done, std::vector<T>& next) noexcept
 
 command_loop::command_loop(std::shared_ptr<container_core> container,
                            std::shared_ptr<io_thread> const& io, completion_queue const* listener)
-    : turn_loop{io, {.shared = !io->direct()}},
+    : turn_loop{io, {.shared = true}},
       container_{std::move(container)},
       completions_{container_->make_completions(listener)}
 {
@@ -165,6 +165,11 @@ void command_loop::hand_over_batch() noexcept
     if (!finished || needs_timer())
         wake();
     hand_over_work();
+}
+
+bool command_loop::runs_handlers_elsewhere() const noexcept
+{
+    return runs_handlers_ && runs_handlers_of != this;
 }
 
 bool command_loop::report_out_of_memory() noexcept

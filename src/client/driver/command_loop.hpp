@@ -65,6 +65,27 @@ public:
         is_guest_ = false;
         return done;
     }
+    /// Runs `step` as a guest that runs no command and does no I/O, and leaves the rest to a turn.
+    /// So it works in every mode and on every transport. @pre this thread is in no turn
+    /// @returns false if another thread is busy with the connection
+    template <class Step>
+    bool try_between_turns(Step step) noexcept
+    {
+        auto lock = try_lock();
+        if (!lock || has_put_back_event() || runs_handlers_elsewhere())
+            return false;
+        platform::uncancellable const scope;
+        turn_guard const guard{*this, std::move(lock)};
+        is_guest_ = true;
+        try {
+            step();
+        } catch (std::exception const&) {
+            report_out_of_memory();
+        }
+        is_guest_ = false;
+        wake();
+        return true;
+    }
     /// This thread is about to block on a call, and can read the response itself.
     void expect_reply() const noexcept { expect_reply_from(container_->input()); }
     lone_sends& lone() noexcept { return lone_; }
@@ -104,6 +125,9 @@ public:
     // ---- strand
 
     bool is_guest() const noexcept { return is_guest_; }
+    /// Handles the engine's events now. Not for use while one is being handled.
+    /// @returns false if there was none, or a guest has to stop
+    bool handle_events() { return poll_events() && !has_put_back_event(); }
     /// Calls link_core::on_events_done() once the events at hand are handled.
     void schedule_flush(std::shared_ptr<link_core> l)
     {
@@ -161,9 +185,10 @@ protected:
         begin_turn([&] {
             step();
             write_before_handlers();
+            runs_handlers_ = true;
         });
         run_completions_here();
-        enter([] {});
+        enter([this] { runs_handlers_ = false; });
     }
     /// Refuses the commands that wait and all later ones.
     void close_mailbox() noexcept;
@@ -185,6 +210,7 @@ private:
     void run_here_or_wake(bool with_sends) noexcept;
     bool run_guest_commands(bool with_sends) noexcept;
     void end_guest_turn();
+    bool runs_handlers_elsewhere() const noexcept;
     bool report_out_of_memory() noexcept final;
     void begin_loan();
     void await_review();
@@ -213,6 +239,7 @@ private:
     [[maybe_unused]] cache_gap after_constants_;
     std::size_t sends_in_turn_ = 0;
     bool is_guest_ = false;
+    bool runs_handlers_ = false;  // direct mode: between a read and its turn
     std::optional<boost::asio::steady_timer> loan_timer_;  // I/O thread
     std::vector<std::shared_ptr<completion_queue>> dirty_;
     std::vector<std::shared_ptr<link_core>> flushing_;

@@ -12,6 +12,8 @@
 
 #include <boost/asio/post.hpp>
 
+#include <thread>
+
 namespace sluice::client::detail {
 
 receiver_core::receiver_core(std::shared_ptr<session_core> session,
@@ -411,7 +413,9 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
     return made;
 }
 
-SLUICE_FLATTEN void receiver_core::fill_inbox(bool beyond_limits)
+/// Fills the inbox to its limits, or beyond them until it has `wanted` deliveries.
+/// @returns whether it has that many
+[[gnu::noinline]] SLUICE_FLATTEN bool receiver_core::move_to_inbox(std::size_t wanted)
 {
     auto const link = self();
     auto const before = inbox_.filled();
@@ -420,7 +424,7 @@ SLUICE_FLATTEN void receiver_core::fill_inbox(bool beyond_limits)
     while (!backlog_.empty()) {
         auto& next = *backlog_.front();
         auto const held = before.bytes + added.bytes;
-        if (!beyond_limits
+        if (before.count + added.count >= wanted
             && (before.count + added.count >= options_.inbox_max
                 || (held > 0 && held + next.body().size() > options_.inbox_bytes_max)))
             break;
@@ -431,9 +435,13 @@ SLUICE_FLATTEN void receiver_core::fill_inbox(bool beyond_limits)
             moved.push(std::move(d));
         }
     }
+    // Taking a body lets the engine admit waiting frames, and their events are still to come.
+    auto const has_backlog = !backlog_.empty()
+                             || (engine() && !streamed() && engine()->unread_bytes() > 0
+                                 && core().engine().has_events());
     auto const more_waits = !backlog_.empty() || credit_.is_backlogged();
     auto const unread =
-        inbox_.add(moved, added, more_waits,
+        inbox_.add(moved, added, has_backlog, more_waits,
                    adaptive() && adaptive()->is_on() ? adaptive()->update_after() : 0);
     if (!ended())
         credit_.on_taken(unread);
@@ -441,7 +449,20 @@ SLUICE_FLATTEN void receiver_core::fill_inbox(bool beyond_limits)
         core().schedule_flush(link);
     if (added.bytes >= connection_loan::large_message && core().in_turn() && inbox_.has_handler())
         core().lend_if_large(added.bytes);
+    return unread >= wanted;
+}
+
+void receiver_core::fill_inbox(bool beyond_limits)
+{
+    auto const awaited = receiving_.empty() ? 0 : receiving_.front().count_max;
+    move_to_inbox(beyond_limits ? SIZE_MAX : awaited);
     serve();
+}
+
+/// Also reaches the messages whose frames wait in the session. It reads nothing from the socket.
+void receiver_core::fetch_arrived(std::size_t wanted)
+{
+    while (engine() && !ended() && !move_to_inbox(wanted) && core().handle_events()) {}
 }
 
 // ---- from the inbox to the application
@@ -485,6 +506,30 @@ client::delivery receiver_core::try_receive(bool fills_batch)
     return hand_out(std::move(taken));
 }
 
+/// A turn never blocks, except in a callback of the application. That may want a lock of the
+/// caller, so the wait for it is limited.
+client::delivery receiver_core::poll()
+{
+    constexpr std::chrono::microseconds pause{50};
+    constexpr int pauses_max = 20'000;
+    inbox::refusal why{};
+    auto taken = inbox_.take(why);
+    for (int pauses = 0;
+         why == inbox::refusal::backlog && pauses < pauses_max && !io::turn_loop::in_any_turn();
+         ++pauses) {
+        auto const fetch = [this] {
+            core().schedule_flush(shared_from_this());  // for a call or handler that has come since
+            fetch_arrived(1);
+        };
+        if (!core().try_between_turns(fetch))
+            std::this_thread::sleep_for(pause);
+        taken = inbox_.take(why);
+    }
+    if (!taken.delivery)
+        on_miss();
+    return hand_out(std::move(taken));
+}
+
 void receiver_core::fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why)
 {
     complete(std::move(r), code_of(why, error::link_not_attached), why, client::delivery{});
@@ -497,7 +542,7 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
     auto const opens_window =
         demand() && demand()->opens_window(adaptive()->shared_status(), batch);
     if (!opens_window || inbox_.has_handler())
-        if (auto d = hand_out(inbox_.take(why)))
+        if (auto d = hand_out(inbox_.take(why, batch)))
             return complete(std::move(r), {}, nullptr, std::move(d));
     if (why == inbox::refusal::closed)
         return fail_receive(std::move(r), failure());
@@ -507,19 +552,23 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
             make_failure(error::invalid_state,
                          refers_to() + " has a handler (on_message), which gets every delivery"));
     auto const blocks = r->blocks();
-    receive_call waiting{core().make_call(std::move(r)), timeout, batch};
+    receive_call waiting{core().make_call(std::move(r)), timeout, batch, batch};
     auto const begin_here = [&] {
         begin_receive(std::move(waiting));
         return true;
     };
     if (blocks)
         core().expect_reply();
-    if (core().try_here(begin_here))
+    if ((batch == 1 || why != inbox::refusal::backlog) && core().try_here(begin_here))
         return;
     auto const link = self();
     core().submit(
         std::move(waiting),
-        [link](connection_core&, receive_call c) { link->begin_receive(std::move(c)); },
+        [link](connection_core&, receive_call c) {
+            if (link->inbox_.has_backlog())
+                link->fetch_arrived(c.count_max);
+            link->begin_receive(std::move(c));
+        },
         [link](receive_call c) {
             if (auto last = link->try_receive())  // It came with the end.
                 return link->complete(std::move(c.reply), {}, nullptr, std::move(last));
@@ -841,6 +890,7 @@ void receiver_core::suspend_deliveries()
     });
     for (; !untaken.empty(); ++returned) unsettled_.forget(untaken.pop());
     credit_.on_returned(returned);
+    inbox_.forget_backlog();
     unsettled_.on_lost();
     link_state_.set({});
 }

@@ -28,6 +28,10 @@ public:
     void start_open(std::shared_ptr<receiver_core> user, reply_ptr<client::receiver> r);
     /// @param batch how many messages the caller will take if they are there
     void start_receive(milliseconds timeout, reply_ptr<client::delivery> r, std::size_t batch = 1);
+    /// The next delivery that has arrived, also if the inbox had no room for it. The caller must
+    /// hold no lock that the strand takes.
+    client::delivery poll();
+    /// Looks only into the inbox.
     /// @param fills_batch the caller has a message already, and does not wait for another
     client::delivery try_receive(bool fills_batch = false);
     void set_handler(std::function<void(client::delivery)> handler);
@@ -117,6 +121,7 @@ private:
     struct receive_call : call<client::delivery> {
         milliseconds timeout{0};
         std::size_t batch = 1;  // see demand_policy::wait::gathers
+        std::size_t count_max = 1;
     };
 
     std::shared_ptr<receiver_core> self()
@@ -154,6 +159,8 @@ private:
     void on_withdrawn(engine::incoming_delivery& d);
     void discard_withdrawn();
     delivery_ref admit(std::shared_ptr<receiver_core> const& link, engine::incoming_delivery& d);
+    bool move_to_inbox(std::size_t wanted);
+    void fetch_arrived(std::size_t wanted);
     void fill_inbox(bool beyond_limits = false);
     client::delivery hand_out(inbox::taken taken);
     void request_refill();

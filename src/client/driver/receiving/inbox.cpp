@@ -19,13 +19,20 @@ inbox::taken inbox::pop() noexcept
     return out;
 }
 
-inbox::taken inbox::take(refusal& why)
+inbox::taken inbox::take(refusal& why, std::size_t batch)
 {
     std::lock_guard const lock{mutex_};
     why = handler_                         ? refusal::has_handler
           : closed_ && deliveries_.empty() ? refusal::closed
                                            : refusal::none;
-    return handler_ || deliveries_.empty() || calls_wait_ ? taken{} : pop();
+    if (handler_ || calls_wait_)
+        return {};
+    if (has_backlog_ && level_.count < batch && !closed_) [[unlikely]] {
+        why = refusal::backlog;
+        calls_wait_ = batch > 1;
+        return {};
+    }
+    return deliveries_.empty() ? taken{} : pop();
 }
 
 bool inbox::swap_handler(handler& next)
@@ -84,18 +91,25 @@ inbox::level inbox::filled() const
     return level_;
 }
 
-std::size_t inbox::add(handover_list<delivery_ref>& deliveries, level added, bool more_waits,
-                       std::size_t notify_after)
+std::size_t inbox::add(handover_list<delivery_ref>& deliveries, level added, bool has_backlog,
+                       bool more_waits, std::size_t notify_after)
 {
     std::lock_guard const lock{mutex_};
     deliveries_.splice(deliveries);
     level_.count += added.count;
     level_.bytes += added.bytes;
+    has_backlog_ = has_backlog;
     more_waits_ = more_waits || notify_after > 0;
     refill_at_ = more_waits ? half_full_ : 0;
     if (notify_after > 0)
         refill_at_ = std::max(refill_at_, level_.count - std::min(level_.count, notify_after));
     return level_.count;
+}
+
+void inbox::forget_backlog()
+{
+    std::lock_guard const lock{mutex_};
+    has_backlog_ = false;
 }
 
 void inbox::set_calls_wait(bool waiting)

@@ -25,13 +25,20 @@ public:
         bool needs_refill = false;              ///< the strand has more, and there is room now
         std::optional<delivery_number> next{};  ///< for a handler: the oldest that is left
     };
-    enum class refusal : std::uint8_t { none, has_handler, closed };
+    enum class refusal : std::uint8_t {
+        none,
+        has_handler,
+        closed,
+        backlog,  ///< it has too few, and the strand has more
+    };
 
     explicit inbox(std::size_t count_max) noexcept : half_full_{count_max / 2} {}
 
     // ---- any thread
 
-    taken take(refusal& why);
+    /// @param batch how many the caller wants. After refusal::backlog, a caller that wants several
+    ///     must wait on the strand, and counts as waiting from here on.
+    taken take(refusal& why, std::size_t batch = 1);
     /// Exchanges `next` with the current handler. @returns true if the caller must start
     /// dispatching
     bool swap_handler(handler& next);
@@ -49,11 +56,15 @@ public:
 
     // ---- strand
 
+    /// @param has_backlog more have arrived
     /// @param more_waits the strand wants to know when there is room
     /// @param notify_after unless 0, it also wants to know when so many are taken, or all
     /// @returns how many it holds now
-    std::size_t add(handover_list<delivery_ref>& deliveries, level added, bool more_waits,
-                    std::size_t notify_after);
+    std::size_t add(handover_list<delivery_ref>& deliveries, level added, bool has_backlog,
+                    bool more_waits, std::size_t notify_after);
+    bool has_backlog() const noexcept { return has_backlog_; }
+    /// The link is lost.
+    void forget_backlog();
     void set_calls_wait(bool waiting);
     taken take_for_call();
     /// @returns the number of deliveries if the caller must start dispatching, else 0
@@ -92,6 +103,7 @@ private:
     std::size_t refill_at_ = 0;
     handler handler_;
     std::atomic<std::size_t>* total_ = nullptr;
+    bool has_backlog_ = false;  // only the strand writes it
     bool more_waits_ = false;
     bool calls_wait_ = false;
     bool dispatching_ = false;
