@@ -1,5 +1,6 @@
 // What the end of a receiver means for its transactions, for every input.
 #include "client/state/transacted_end.hpp"
+#include "client/state/unconfirmed_accepts.hpp"
 
 #include <gtest/gtest.h>
 
@@ -37,10 +38,39 @@ TEST(TransactedEnd, AnOutcomeMissesTheCommitIfThePeerWillNotCountIt)
 TEST(TransactedEnd, DoomsATransactionOnlyIfItLosesAnOutcome)
 {
     auto const forgetful = peer_with(&peer_profile::drops_transactional_outcomes_on_detach);
-    EXPECT_FALSE(end_dooms_transactions({}, false));
-    EXPECT_TRUE(end_dooms_transactions({}, true));
-    EXPECT_TRUE(end_dooms_transactions(forgetful, false));
-    EXPECT_TRUE(end_dooms_transactions(forgetful, true));
+    EXPECT_FALSE(end_dooms_transactions({}));
+    EXPECT_TRUE(end_dooms_transactions(forgetful));
+
+    // The bits of each position: would repeat, mode second, ended by the peer, confirmed.
+    auto const losses = [](peer_profile const& peer) {
+        std::string marks;
+        for (unsigned i = 0; i < 16; ++i)
+            marks += may_lose(peer, {(i & 8U) != 0, (i & 4U) != 0, (i & 2U) != 0, (i & 1U) != 0})
+                         ? 'x'
+                         : '-';
+        return marks;
+    };
+    EXPECT_EQ(losses({}), "----------x---x-");
+    EXPECT_EQ(losses(peer_with(&peer_profile::undoes_unsettled_accepts)), "----------x-xxxx");
+}
+
+TEST(TransactedEnd, OnlyTheOutcomeOfALaterSendConfirmsAnAccept)
+{
+    int const first = 1;
+    int const second = 2;
+    unconfirmed_accepts accepts;
+    auto const earlier = accepts.mark_for_send();
+    accepts.on_accept(&first);
+    auto const between = accepts.mark_for_send();
+    accepts.on_accept(&second);
+    accepts.on_outcome(earlier);
+    EXPECT_TRUE(accepts.contains(&first));
+    accepts.on_outcome(between);
+    EXPECT_FALSE(accepts.contains(&first));
+    EXPECT_TRUE(accepts.contains(&second));
+    accepts.on_accept(&first);
+    accepts.on_outcome(between);
+    EXPECT_TRUE(accepts.contains(&first));
 }
 
 TEST(TransactedEnd, WritesNoDeferredOutcomeThatCouldRemoveItsMessage)

@@ -321,7 +321,10 @@ void link_core::handle(engine::event const& e)
         if (closes())  // See delays_session_end().
             session_->resume_close();
         return;
-    case engine::event_kind::link_detached: return on_detach(e.code);
+    case engine::event_kind::link_detached:
+        if (end_)
+            on_event(e);
+        return on_detach(e.code);
     default: return on_event(e);
     }
 }

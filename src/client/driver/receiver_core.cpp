@@ -304,6 +304,7 @@ void receiver_core::on_event(engine::event const& e)
             unsettled_.on_settled_by_peer(d, e.incoming->remote_state());
         return;
     case kind::delivery_withdrawn: return on_withdrawn(*e.incoming);
+    case kind::link_detached: return unsettled_.transacted().on_detached(e.code);
     case kind::link_state:
         ending_.on(stop_event::echo);
         if (watcher_ && engine()->credit() == 0) {

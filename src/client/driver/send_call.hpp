@@ -16,7 +16,8 @@ struct send_extras {
     bytes state{};
     std::shared_ptr<transaction_posts> posts{};  ///< the transaction that it is part of
     std::unique_ptr<control_call> control{};
-    std::uint64_t follows_hold = 0;  ///< see connection_order::hold()
+    std::uint64_t follows_hold = 0;     ///< see connection_order::hold()
+    std::uint64_t follows_accepts = 0;  ///< see unconfirmed_accepts
     cancellation cancel{};
     milliseconds timeout{0};                          ///< 0: the link's
     clock_time deadline = clock_time::max();          ///< of the whole call

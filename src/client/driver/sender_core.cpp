@@ -421,6 +421,11 @@ void sender_core::admit(send& s)
             s.call.settled = false;
         if (core().profile().ties_session_to_coordinator)
             join_transaction(s.call);
+        // It can overtake the queued dispositions of another session.
+        if (extras->posts
+            && (!extras->posts->settles_outside(&*session())
+                || core().engine().answers_waiting() == 0))
+            extras->follows_accepts = extras->posts->accepts().mark_for_send();
         if (extras->stream)
             extras->stream->on_queued(s.id);
         timeouts_.limit(s, extras->deadline);
@@ -746,6 +751,8 @@ void sender_core::on_outcome(engine::event const& e, send& s)
     auto const kind = e.outgoing->outcome();
     if (s.call.hides_outcome)
         finish(s, nullptr, outcome{outcome_kind::none});
+    if (s.call.posts() && e.kind == engine::event_kind::outcome)
+        s.call.posts()->accepts().on_outcome(s.call.extras->follows_accepts);
     // An unknown state may not be an outcome; its settlement will tell.
     auto const provisional = kind == outcome_kind::received || kind == outcome_kind::unknown;
     if (!e.final && (e.kind == engine::event_kind::sent || provisional))

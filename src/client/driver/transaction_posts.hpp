@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/state/discharge_state.hpp"
+#include "client/state/unconfirmed_accepts.hpp"
 
 #include <sluice/client/error.hpp>
 #include <sluice/client/outcome.hpp>
@@ -68,6 +69,8 @@ public:
         return spans_sessions_ || (session_ && session_ != session);
     }
     bool has_settlements() const noexcept { return session_ != nullptr; }
+    /// Strand only.
+    unconfirmed_accepts& accepts() noexcept { return accepts_; }
 
     discharge_state state() const noexcept { return state_.load(); }
     ending result() const noexcept { return state().result(); }
@@ -113,6 +116,7 @@ private:
     std::vector<std::function<void()>> when_over_;
     std::vector<std::function<void()>> when_requested_;
     std::vector<void const*> sending_sessions_;
+    unconfirmed_accepts accepts_;
     void const* session_ = nullptr;
     bool spans_sessions_ = false;
     std::atomic<discharge_state> state_{discharge_state{}};  // changed under the lock

@@ -93,6 +93,7 @@ struct peer_profile {
     // ---- transactions
 
     bool drops_transactional_outcomes_on_detach = false;
+    bool undoes_unsettled_accepts = false;
     bool withholds_rolled_back = false;
     bool transacts_only_accepted = false;
     bool rolls_back_only_accepted = false;

@@ -637,6 +637,15 @@ inline constexpr row table[] = {
         .test = "AnyBrokerEnding.ATransactionIsWholeAlthoughItsReceiverGoesFirst",
     },
     {
+        SLUICE_SWITCH(undoes_unsettled_accepts),
+        .peers = broker_j,
+        .behaviour = "In settle mode `second`, a commit leaves out the accepts of a link that has "
+                     "ended since.",
+        .remedy = "Rolls such a transaction back.",
+        .broker = "broker-j",
+        .test = "AnyBrokerCommits.AreWholeIfAReceiverInModeSecondEndsFirst",
+    },
+    {
         SLUICE_SWITCH(withholds_rolled_back),
         .peers = classic,
         .behaviour = "After a rollback on another session, it redelivers only with the link's next "

@@ -15,8 +15,8 @@ enum class end_progress : std::uint8_t {
     over,       ///< or the delivery is stale
 };
 
-// These functions keep one promise: a commit is not written if the client knows that a message
-// which it accepts would come again.
+// These functions keep one promise: a commit is not written if the client has reason to doubt
+// that the peer will apply each of its accepts.
 
 /// Whether an outcome that is given now would be missing from the commit.
 /// @param would_repeat it is an accept, and the peer redelivers the message after the link's end
@@ -28,11 +28,26 @@ constexpr bool misses_commit(peer_profile const& peer, end_progress end, bool wo
     return end == end_progress::over || (is_forgotten && would_repeat);
 }
 
-/// Whether the link's end takes earlier outcomes out of their transactions.
-/// @param loses_unwritten the peer has ended the session while dispositions were queued
-constexpr bool end_dooms_transactions(peer_profile const& peer, bool loses_unwritten) noexcept
+/// Of a link that ends, and a transaction in which it has written an accept.
+struct written_accept {
+    bool would_repeat = false;  ///< the peer redelivers the messages that it still has
+    bool settles_second = false;
+    bool is_ended_by_peer = false;
+    bool is_confirmed = false;  ///< see unconfirmed_accepts
+};
+
+/// Whether the peer may commit without that accept.
+constexpr bool may_lose(peer_profile const& peer, written_accept accept) noexcept
 {
-    return peer.drops_transactional_outcomes_on_detach || loses_unwritten;
+    return accept.would_repeat
+           && ((accept.is_ended_by_peer && !accept.is_confirmed)
+               || (accept.settles_second && peer.undoes_unsettled_accepts));
+}
+
+/// Whether the link's end takes all its outcomes out of their transactions.
+constexpr bool end_dooms_transactions(peer_profile const& peer) noexcept
+{
+    return peer.drops_transactional_outcomes_on_detach;
 }
 
 /// Whether a deferred outcome is written outside its transaction when the link ends. Otherwise it

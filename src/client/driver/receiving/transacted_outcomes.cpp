@@ -29,6 +29,14 @@ bool is_transactional_accept(delivery_core const& d)
     return outcome_in_transaction(d) == outcome_kind::accepted;
 }
 
+/// Whether the peer delivers the link's unsettled messages again after its end.
+bool redelivers(receiver_core& link, bool is_ended_by_peer)
+{
+    auto const unsubscribes = !is_ended_by_peer && !link.session()->closing() && !link.abandoned();
+    return !(link.engine() && link.engine()->error().condition == condition::resource_deleted)
+           && redelivers_after_end(link.end().asked().source, link.remote().source, unsubscribes);
+}
+
 end_progress end_progress_of(delivery_core const& d)
 {
     if (!d.incoming || d.incoming->link().over())
@@ -45,9 +53,7 @@ void transacted_outcomes::on_settled(delivery_core const& d)
 {
     auto const end = end_progress_of(d);
     auto const would_repeat =
-        end != end_progress::none && is_transactional_accept(d)
-        && redelivers_after_end(link_.end().asked().source, link_.remote().source,
-                                !link_.session()->closing() && !link_.abandoned());
+        end != end_progress::none && is_transactional_accept(d) && redelivers(link_, false);
     if (!misses_commit(link_.core().profile(), end, would_repeat))
         return join(d.transaction);
     d.transaction->doom(
@@ -67,15 +73,19 @@ void transacted_outcomes::join(std::shared_ptr<transaction_posts> const& transac
     });
     transaction->when_over([this, weak = link_.weak_from_this(), over = transaction.get()] {
         if (auto const link = weak.lock())
-            link->core().post([this, link, over](connection_core&) {
-                std::erase_if(transactions_, [&](auto const& t) {
-                    return t.get() == over && t->state().is_over();
-                });
-                after_discharge();
-                if (link->abandoned())
-                    link->on_events_done();
-            });
+            link->core().post([this, link, over](connection_core&) { on_over(over); });
     });
+}
+
+/// @param which may be freed already, and its address used again
+void transacted_outcomes::on_over(transaction_posts const* which)
+{
+    auto const is_that = [&](auto const& t) { return t.get() == which && t->state().is_over(); };
+    std::erase_if(transactions_, is_that);
+    std::erase_if(accepted_in_, is_that);
+    after_discharge();
+    if (link_.abandoned())
+        link_.on_events_done();
 }
 
 void transacted_outcomes::write_or_defer(delivery_ref const& d)
@@ -101,6 +111,8 @@ void transacted_outcomes::write_as(delivery_ref const& d, outcome_action action)
     switch (action) {
     case outcome_action::defer: return deferred_.push_back(d);
     case outcome_action::in_transaction:
+        if (is_transactional_accept(*d))
+            note_accept(d->transaction);
         return link_.unsettled().write_outcome(d, d->encoded_outcome());
     case outcome_action::accept_in_transaction:
         return write(transactional_state{.txn_id = transactional_state_of(*d).txn_id,
@@ -109,6 +121,15 @@ void transacted_outcomes::write_as(delivery_ref const& d, outcome_action action)
         return link_.unsettled().write_outcome(d, transactional_state_of(*d).outcome);
     case outcome_action::return_as_failed: return write(modified{.delivery_failed = true});
     }
+}
+
+void transacted_outcomes::note_accept(std::shared_ptr<transaction_posts> const& in)
+{
+    in->accepts().on_accept(&link_);
+    if (std::ranges::count(accepted_in_, in) == 0)
+        accepted_in_.push_back(in);
+    if (link_.closing() || link_.ended())
+        review_accepts(false);
 }
 
 void transacted_outcomes::resume_deferred(delivery_ref const& d, outcome_action action)
@@ -182,17 +203,39 @@ void transacted_outcomes::on_link_ending()
 {
     after_discharge();
     for (auto const& d : std::exchange(deferred_, {})) give_up_deferred(d);
-    auto const loses_unwritten = link_.engine() && link_.engine()->session().ended_by_peer()
-                                 && link_.core().engine().answers_waiting() > 0;
-    for (auto const& t : std::exchange(transactions_, {})) {
-        if (!end_dooms_transactions(link_.core().profile(), loses_unwritten))
-            continue;
-        t->doom(make_failure(error::stale_delivery,
-                             link_.refers_to()
-                                 + " ended before the commit, and the peer forgets its "
-                                   "settlements; commit before closing the receiver"));
-        link_.session()->transactions().withdraw_commit(*t);  // The detach would overtake it.
+    for (auto const& t : std::exchange(transactions_, {}))
+        if (end_dooms_transactions(link_.core().profile()))
+            doom(*t, " ended before the commit, and the peer forgets its settlements; commit "
+                     "before closing the receiver");
+    review_accepts(link_.engine() && link_.engine()->session().ended_by_peer());
+}
+
+/// A detach without an error can be the answer to ours.
+void transacted_outcomes::on_detached(std::error_code code)
+{
+    review_accepts(code == error::link_detached_by_peer
+                   && !(link_.closing() && link_.engine()->error().empty()));
+}
+
+void transacted_outcomes::review_accepts(bool is_ended_by_peer)
+{
+    if (accepted_in_.empty() || !link_.engine())
+        return;
+    written_accept accept{.would_repeat = redelivers(link_, is_ended_by_peer),
+                          .settles_second =
+                              link_.engine()->rcv_settle_mode() == receiver_settle_mode::second,
+                          .is_ended_by_peer = is_ended_by_peer};
+    for (auto const& t : accepted_in_) {
+        accept.is_confirmed = !t->accepts().contains(&link_);
+        if (may_lose(link_.core().profile(), accept))
+            doom(*t, " ended before the commit, and the peer might commit without its accepts");
     }
+}
+
+void transacted_outcomes::doom(transaction_posts& transaction, char const* why)
+{
+    transaction.doom(make_failure(error::stale_delivery, link_.refers_to() + why));
+    link_.session()->transactions().withdraw_commit(transaction);  // A detach would overtake it.
 }
 
 }  // namespace sluice::client::detail

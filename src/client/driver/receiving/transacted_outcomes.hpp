@@ -24,6 +24,8 @@ public:
     void after_discharge();
     /// Gives up the deferred outcomes, and dooms the transactions that would commit only in part.
     void on_link_ending();
+    /// The peer's detach has been read. The link may end later, when its reason is known.
+    void on_detached(std::error_code code);
     /// An outcome that was deferred after the link's end would keep the link for ever.
     void on_link_gone() noexcept { deferred_.clear(); }
 
@@ -38,6 +40,10 @@ public:
 
 private:
     void join(std::shared_ptr<transaction_posts> const& transaction);
+    void on_over(transaction_posts const* which);
+    void note_accept(std::shared_ptr<transaction_posts> const& in);
+    void review_accepts(bool is_ended_by_peer);
+    void doom(transaction_posts& transaction, char const* why);
     void write_as(delivery_ref const& d, outcome_action action);
     void resume_deferred(delivery_ref const& d, outcome_action action);
     void give_up_deferred(delivery_ref const& d);
@@ -45,6 +51,7 @@ private:
 
     receiver_core& link_;
     std::vector<std::shared_ptr<transaction_posts>> transactions_;
+    std::vector<std::shared_ptr<transaction_posts>> accepted_in_;  // also after this side's detach
     std::vector<delivery_ref> deferred_;
     bool warned_of_late_accept_ = false;
 };
