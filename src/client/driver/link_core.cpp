@@ -401,9 +401,10 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
                                 .is_server = core().is_server(),
                                 .reconnects = core().recovers(),
                                 .is_dynamic = kind_.is_dynamic || (end_ && end_->owns_source()),
-                                .is_stopping = is_stopping(),
+                                .is_stopping = end_ && end_->is_stopping(),
                                 .awaits_attach = engine_link_ && !engine_link_->has_remote_attach(),
-                                .stops_by_drain = end_ && end_->drains()},
+                                .stops_by_drain = end_ && end_->drains(),
+                                .awaits_commit = end_ && end_->must_await_commit()},
                                core().profile());
     wind_down(plan, why);
     if (plan.detach == frame::non_closing && error.empty() && kind_.never_expires

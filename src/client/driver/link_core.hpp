@@ -128,8 +128,11 @@ public:
     /// @param why for the calls that fail; null: closed by this side
     /// @param error for the detach
     void end_for(end_cause cause, failure_ptr why = nullptr, amqp_error error = {});
-    /// See end_plan::awaits_stop.
-    bool is_stopping() const noexcept { return end_ && end_->is_stopping(); }
+    /// See end_plan::awaits_stop and awaits_commit.
+    bool is_stopping() const noexcept
+    {
+        return end_ && (end_->is_stopping() || end_->awaits_commit());
+    }
     /// See end_plan::detach_awaits_attach.
     bool has_late_detach() const noexcept { return late_detach_ != end_plan::frame::none; }
     /// True on a reattach, which may carry the unsettled map.

@@ -142,6 +142,10 @@ private:
     bool is_reserving() const override;
     void wind_down(end_plan const& plan, failure_ptr const& why) override;
     void withdraw_credit() override { credit_.withdraw_with_answer(ending_.drains()); }
+    bool has_accept_behind_commit() override
+    {
+        return unsettled_.transacted().has_accept_behind_commit();
+    }
     bool all_have_outcomes() override { return unsettled_.all_have_outcomes(); }
     std::span<std::shared_ptr<transaction_posts> const> transactions() override
     {

@@ -35,12 +35,21 @@ void receiver_end::after(end_plan const& plan)
         return link_.ended() ? leave() : void();
     if (plan.detach_awaits_attach)  // A successor has to wait for the answer to it.
         on_attached();
+    awaits_commit_ = plan.awaits_commit || (awaits_commit_ && !link_.ended());
     if (plan.awaits_stop)
         on(stop_event::stop);
     else if (plan.detach == frame::closing || plan.detach == frame::non_closing
              || plan.pending == end_plan::work::closing || plan.pending == end_plan::work::failed)
         on(stop_event::detach);
     place_.publish_stage();
+}
+
+void receiver_end::on_transaction_over()
+{
+    if (!std::exchange(awaits_commit_, false))
+        return;
+    link_.end_for(link_.closing() ? end_cause::close : end_cause::session_end);
+    link_.session()->resume_close();
 }
 
 [[gnu::noinline]] void receiver_end::on(stop_event event)
@@ -98,6 +107,7 @@ void receiver_end::leave()
 {
     link_.core().disarm(timer_);
     std::ignore = stop_.on(stop_event::link_gone);
+    awaits_commit_ = false;
     place_.leave();
 }
 

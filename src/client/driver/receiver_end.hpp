@@ -26,6 +26,11 @@ public:
     /// See is_plain_subscription().
     bool owns_source() const noexcept { return owns_source_; }
     bool is_stopping() const noexcept { return stop_.is_stopping(); }
+    /// See end_facts::awaits_commit.
+    bool must_await_commit() const { return receiver_.has_accept_behind_commit(); }
+    /// Whether its end has begun, and waits for that reason.
+    bool awaits_commit() const noexcept { return awaits_commit_; }
+    void on_transaction_over();
     /// Whether the stop is a drain, whose end then counts as the echo.
     bool drains() const;
     bool has_begun() const noexcept { return stop_.state() != stop_state::running; }
@@ -47,6 +52,7 @@ private:
     receiver_stop stop_;
     receiver_place place_{link_, receiver_, asked_, stop_};
     bool owns_source_ = false;
+    bool awaits_commit_ = false;
     io::clock_time end_due_ = io::clock_time::max();
     std::uint64_t received_before_ = 0;  // by the connection, when the timer was set
     io::timer timer_{[this] { on_timer(); }};

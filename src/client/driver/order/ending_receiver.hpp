@@ -15,7 +15,9 @@ public:
     virtual void withdraw_credit() = 0;
     /// Whether the application has given every delivery its outcome.
     virtual bool all_have_outcomes() = 0;
-    /// Those in which it has settled, until they are over.
+    /// See end_facts::awaits_commit.
+    virtual bool has_accept_behind_commit() = 0;
+    /// The transactions in which it has settled, until they are over.
     virtual std::span<std::shared_ptr<transaction_posts> const> transactions() = 0;
 
 protected:

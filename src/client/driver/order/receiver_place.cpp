@@ -220,7 +220,8 @@ end_obstacle receiver_place::find_obstacle()
 bool receiver_place::ends_after_discharge() const
 {
     auto const is_requested = [](auto const& t) { return t->state().is_requested(); };
-    return link_.abandoned() && std::ranges::any_of(receiver_.transactions(), is_requested);
+    return (link_.abandoned() || link_.is_stopping())
+           && std::ranges::any_of(receiver_.transactions(), is_requested);
 }
 
 /// The application is done with it. It waits for the answer to a reattach or, in mode second, for

@@ -84,6 +84,7 @@ void transacted_outcomes::on_over(transaction_posts const* which)
     std::erase_if(transactions_, is_that);
     std::erase_if(accepted_in_, is_that);
     after_discharge();
+    link_.end().on_transaction_over();
     if (link_.abandoned())
         link_.on_events_done();
 }
@@ -140,6 +141,13 @@ void transacted_outcomes::resume_deferred(delivery_ref const& d, outcome_action 
         link_.on_traffic();
     }
     write_as(d, action);
+}
+
+bool transacted_outcomes::has_accept_behind_commit() const
+{
+    return std::ranges::any_of(deferred_, [](auto const& d) {
+        return d->transaction->state().is_committing() && is_transactional_accept(*d);
+    });
 }
 
 bool transacted_outcomes::has_deferred_in(transaction_posts const& which) const noexcept
