@@ -234,7 +234,7 @@ bool receiver_place::ends_after_settlement() const
            && receiver_.transactions().empty() && receiver_.all_have_outcomes();
 }
 
-/// A reattach has its timeout. A settlement has none, and Broker-J sends none after a rollback.
+/// A reattach has its timeout. A settlement has none.
 end_obstacle receiver_place::await_settlement()
 {
     auto& on = link_.core();

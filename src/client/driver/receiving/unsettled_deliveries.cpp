@@ -468,6 +468,15 @@ void unsettled_deliveries::forget_all()
     flush_failed();
 }
 
+void unsettled_deliveries::forget_rolled_back()
+{
+    ledger_.for_each([&](delivery_ref const& d) {
+        if (ledger_.status(d->key) == delivery_status::answered && d->transaction
+            && d->transaction->result() == transaction_result::failed)
+            apply(d, delivery_event::settled);
+    });
+}
+
 /// A link that waits for the reason of its end may yet come back, so an outcome is kept for that.
 void unsettled_deliveries::suspend_if_unheard(delivery_ref const& d)
 {
