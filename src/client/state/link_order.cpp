@@ -31,6 +31,12 @@ link_order::holding const* link_order::held_on(order_key const& key, order_stage
     return found && found->id.connection == connection ? found : nullptr;
 }
 
+bool link_order::is_held(order_key const& key) const noexcept
+{
+    auto const at = held_.lower_bound({key.kind, key.text, order_stage::open, {}});
+    return at != held_.end() && at->kind == key.kind && at->text == key.text;
+}
+
 link_order::holding const* link_order::blocker(order_key const& key, order_id asker,
                                                tolerance waits) const noexcept
 {

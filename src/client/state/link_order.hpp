@@ -111,6 +111,7 @@ public:
     void wait_for_marker(order_id id, std::weak_ptr<order_member> owner);
     [[nodiscard]] woken end_marker_wait(std::uintptr_t connection);
 
+    bool is_held(order_key const& key) const noexcept;
     bool empty() const noexcept { return members_.empty() && waiting_.empty(); }
 
 private:

@@ -21,6 +21,11 @@ order_verdict container_order::ask(order_request request)
     return verdict;
 }
 
+bool container_order::is_held(order_key const& key)
+{
+    return locked([&](link_order& order) { return order.is_held(key); });
+}
+
 void container_order::add_key(order_id id, order_key key, bool keeps_messages)
 {
     locked([&](link_order& order) { order.add_key(id, std::move(key), keeps_messages); });

@@ -12,6 +12,7 @@ class container_order {
 public:
     /// Also tells a receiver that is displaced.
     order_verdict ask(order_request request);
+    bool is_held(order_key const& key);
     void add_key(order_id id, order_key key, bool keeps_messages);
     /// Called on the application's thread, so that its next call finds the end on any connection.
     void announce_end(order_id scope) noexcept;

@@ -41,6 +41,11 @@ bool receiver_place::may_attach()
 {
     auto& on = link_.core();
     auto& order = on.container().order();
+    if (link_.abandoned() && link_.comes_back()
+        && order.is_held(on.order().name_key(link_.name()))) {
+        link_.end_for(end_cause::close);  // Its attach would steal the link of its successor.
+        return false;
+    }
     auto const is_exclusive =
         is_deleted_if_stolen(asked_.source, on.profile())
         && (!link_.comes_back() || has_capability(link_.remote().source, "topic"));

@@ -26,7 +26,7 @@ public:
 
     // ---- before the attach
 
-    /// @returns false if the link has to wait. It is then told to attach, or to back off.
+    /// @returns false if the link has ended, or waits until it is told to attach or to back off
     bool may_attach();
     /// A send waits behind it, and fails at `deadline`.
     void on_send_held(clock_time deadline);
