@@ -94,6 +94,9 @@ public:
     std::atomic<bool> unseen{false};           ///< in the prefetch of a dispatcher
     std::atomic<bool> has_transaction{false};  ///< then any thread may read `transaction`
 
+    /// The outcome with which the sender has settled it, if that has made it stale.
+    std::atomic<outcome_kind> taken_back_as{outcome_kind::none};
+
     // Written by the thread that has claimed it, before it is queued.
     outcome_kind outcome = outcome_kind::none;
     bool dropped = false;           ///< its last handle was destroyed while it was unsettled

@@ -15,6 +15,18 @@
 #include <thread>
 
 namespace sluice::client::detail {
+namespace {
+
+/// The sender will deliver it again. It need not wait for our settlement to decide that.
+bool is_taken_back(engine::incoming_delivery const& d) noexcept
+{
+    if (d.state() != engine::incoming_state::settled) [[likely]]
+        return d.withdrawn();
+    auto const kind = engine::kind_of(d.remote_state());
+    return kind == outcome_kind::released || kind == outcome_kind::modified;
+}
+
+}  // namespace
 
 receiver_core::receiver_core(std::shared_ptr<session_core> session,
                              std::shared_ptr<session_core> user,
@@ -302,6 +314,8 @@ void receiver_core::on_event(engine::event const& e)
         on_traffic();
         if (auto const d = unsettled_.find(*e.incoming); d && e.final)
             unsettled_.on_settled_by_peer(d, e.incoming->remote_state());
+        else if (d && !d->answered && is_taken_back(*e.incoming))
+            on_withdrawn(*e.incoming);
         return;
     case kind::delivery_withdrawn: return on_withdrawn(*e.incoming);
     case kind::link_detached: return unsettled_.transacted().on_detached(e.code);
@@ -397,7 +411,7 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
                                   engine::incoming_delivery& d)
 {
     std::optional<std::int64_t> position;
-    if (auto const withdrawn = d.withdrawn(); withdrawn || !source_.admit(d, position)) {
+    if (auto const withdrawn = is_taken_back(d); withdrawn || !source_.admit(d, position)) {
         credit_.refund();
         std::ignore = engine()->settle(d, {withdrawn ? encoded_released : encoded_accepted});
         return nullptr;

@@ -389,6 +389,11 @@ void unsettled_deliveries::start_settle(delivery_ref d, bytes state, reply_ptr<>
         return link_.complete(std::move(r), why->code, why);
     }
     auto const refused = d->settled ? std::error_code{} : d->claim();
+    if (auto const theirs = d->taken_back_as.load(); refused && theirs != outcome_kind::none) {
+        auto const said =
+            encoded(theirs == outcome_kind::released ? delivery_state{released{}} : modified{});
+        return link_.complete({std::move(r)}, overruled({state}, {said}));
+    }
     if (d->settled || refused)
         return link_.complete(std::move(r), refused, link_.failure());
     d->outcome_state = std::move(state);
@@ -444,6 +449,8 @@ void unsettled_deliveries::on_aborted(delivery_ref const& d)
 void unsettled_deliveries::on_withdrawn(delivery_ref const& d)
 {
     auto& incoming = *d->incoming;
+    if (incoming.settled())
+        d->taken_back_as = engine::kind_of(incoming.remote_state());
     forget(d);
     tell(incoming, {encoded_released});
 }
