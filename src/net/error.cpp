@@ -27,6 +27,8 @@ void throw_error(std::error_code code, std::string const& text)
 {
     if (text.empty())
         throw boost::system::system_error{error_code{code}};
+    if (code == error::outcome_unknown)  // No advice replaces the warning in its message.
+        throw told{code, text + ": " + code.message()};
     if (text.find("; ") != text.npos)  // as in "host 'x' does not resolve; check its name"
         throw told{code, text};
     if (code.category() != make_error_code(error::link_refused).category())

@@ -819,8 +819,9 @@ void connection_core::give_up_close(call<> c, std::error_code why)
     auto const text = unsent ? "the close to " + where() + " still waited for " + awaited
                              : "the peer at " + where() + " did not answer the close in time";
     explain(text, make_error_code(error::closed_locally));
+    auto const late = make_failure(why, text + why_late(why));  // while the sends are still there
     advance_close(close_event::given_up);
-    complete(std::move(c), make_failure(why, text + why_late(why)));
+    complete(std::move(c), late);
 }
 
 /// Only the peer's close proves that it has processed our settlements and presettled messages.

@@ -175,6 +175,7 @@ public:
     /// Writes what only connection_options::unsent_max has kept from the socket. A close calls this
     /// before it fails the sends that have not started, so that the limit loses none.
     void write_held_back();
+    traffic_watch& traffic() noexcept { return traffic_; }
     long_sends& watched_sends() noexcept { return long_sends_; }
     /// A call has failed for making the peer close, end or detach.
     /// @returns false if the peer has taken no message since the last such call, so that the

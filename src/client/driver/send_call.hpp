@@ -41,6 +41,7 @@ struct send_call {
     bool only_with_credit = false;
     bool generated_tag = false;
     bool hides_outcome = false;  ///< presettled for the caller, but unsettled on the wire
+    std::uint16_t weight = 0;    ///< in the connection's traffic_watch
 
     send_extras& make_extras()
     {

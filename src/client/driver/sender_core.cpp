@@ -522,6 +522,8 @@ void sender_core::hand_over(send& s)
     if (!made) [[unlikely]]
         return fail_to_hand_over(s, made.error());
     call.delivery = *made;
+    if (call.stream() || call.payload.size() >= traffic_watch::large_frame_bytes) [[unlikely]]
+        call.weight = core().traffic().on_send(call.stream() ? SIZE_MAX : call.payload.size());
     sends_.apply(s, send_event::handed_over);
     if (has_credit || call.control())
         timeouts_.start(s);
@@ -676,8 +678,15 @@ void sender_core::fail(send& s, std::error_code code, std::string const& what)
     finish(s, make_failure(code, refers_to() + ": " + what));
 }
 
+inline void sender_core::unwatch(send_call& call) noexcept
+{
+    if (call.weight != 0) [[unlikely]]
+        core().traffic().on_send_done(std::exchange(call.weight, 0));
+}
+
 void sender_core::release(send& s)
 {
+    unwatch(s.call);
     auto const waited = s.waits_for_credit;
     sends_.apply(s, send_event::released);
     if (waited && sends_.without_credit() == 0)
@@ -704,6 +713,7 @@ void sender_core::release(send& s)
                   s.call.counted_bytes);
     return_payload(s.call);
     auto* const reply = s.call.reply.release();
+    unwatch(s.call);
     sends_.remove(s);
     reply->set({}, nullptr, outcome{kind});
     core().answer(*completions(), owned_reply{reply});
@@ -926,6 +936,7 @@ void sender_core::suspend_sends()
             finish(s, std::move(why));
         if (!sends_.find(id) || !s.call.delivery)
             return;
+        unwatch(s.call);
         auto const whole = s.call.is_written();
         if (auto const tag = s.call.delivery->tag(); whole && s.is_pending())
             s.call.make_extras().tag = bytes{tag.begin(), tag.end()};
@@ -1117,7 +1128,10 @@ void sender_core::free_sends()
     core().trials().give_back(this);
     core().disarm(turn_);
     core().disarm(unseen_due_);
-    sends_.for_each([&](send& s) { sends_.apply(s, send_event::released); });
+    sends_.for_each([&](send& s) {
+        unwatch(s.call);
+        sends_.apply(s, send_event::released);
+    });
     timeouts_.stop();
     stall_.stop();
     blocked_.stop(core().now());

@@ -129,6 +129,7 @@ private:
     /// Reports the result of a pending send. The ledger frees it unless the engine refers to it.
     void finish(send& s, failure_ptr why, outcome o = {});
     void fail(send& s, std::error_code code, std::string const& what);
+    void unwatch(send_call& call) noexcept;
     void release(send& s);
 
     failure_ptr why_not_replayable(send const& s) const;
