@@ -495,16 +495,20 @@ void link_core::settle_calls(failure_ptr const& why)
     auto const was_closed = !closing_.empty() && !abandoned();
     stays_subscribed_ = comes_back() && is_durable() && !(was_closed && close_is_confirmed_);
     if (was_closed)
-        warn_if_subscribed();
+        warn_if_subscribed(why);
     while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
 }
 
-void link_core::warn_if_subscribed()
+void link_core::warn_if_subscribed(failure_ptr const& answer)
 {
-    if (stays_subscribed_.exchange(false))
-        warn_of_grant("the broker has not confirmed the close, so the durable subscription '"
-                      + name_
-                      + "' may still collect messages; open and close it again to unsubscribe");
+    if (!stays_subscribed_.exchange(false))
+        return;
+    auto const subscription = "the durable subscription '" + name_ + "' may still collect messages";
+    if (answer && answer->code == error::link_detached_by_peer && is_refusal(answer->error))
+        return warn_of_grant("the broker has refused the close, so " + subscription + ": "
+                             + answer->error.to_string());
+    warn_of_grant("the broker has not confirmed the close, so " + subscription
+                  + "; open and close it again to unsubscribe");
 }
 
 // ---- recovery

@@ -258,7 +258,7 @@ private:
     void on_timer();
     void tell_dependent();
     void settle_calls(failure_ptr const& why);
-    void warn_if_subscribed();
+    void warn_if_subscribed(failure_ptr const& answer = nullptr);
     void tell_attached();
     void tell_detached(detach_notice what);
 

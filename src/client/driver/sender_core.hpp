@@ -43,10 +43,7 @@ public:
     send_limits& limits() noexcept { return limits_; }
     sender_options const& options() const noexcept { return options_; }
     std::shared_ptr<notice_channel<send_result>> results();
-    std::string refers_to() const override
-    {
-        return "sender to " + quoted_address(options_.target);
-    }
+    std::string refers_to() const override;
 
     // ---- strand
 
