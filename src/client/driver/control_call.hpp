@@ -13,7 +13,7 @@ public:
     virtual ~control_call() = default;
 
     /// @param send its key in the sender
-    /// @returns false if it can be written now
+    /// @returns false if it can be written now; true if it is held, or has failed
     virtual bool hold(std::uint64_t send) = 0;
     virtual bool is_held() const noexcept = 0;
     /// It has timed out, or was cancelled. @returns whether the sender should withdraw it

@@ -251,7 +251,7 @@ private:
     milliseconds use(engine::link& l, link_recovery::attach_facts facts);
     bool is_ahead_of_steps() const noexcept { return core().steps().running() && !attach_first_; }
     bool waits_for_steps() const noexcept;
-    bool waits_for_others() { return end_ && !end_->place().may_attach(); }
+    bool waits_for_others() { return end_ && !end_->place().ask_to_attach(); }
     void follow(end_plan::result what, failure_ptr const& why);
     engine::session* session_for_reattach();
     void release_engine_link(engine::link& gone);

@@ -1,4 +1,4 @@
-// Decides when a transaction's sends, outcomes and discharge may be written. [4.3, 4.4]
+// The stages of a transaction's discharge, and what each allows. [4.3, 4.4]
 #pragma once
 
 #include "client/state/peer_profile.hpp"
@@ -22,7 +22,7 @@ enum class discharge_step : std::uint8_t {
     fail,
     await_sends,
     await_turn,
-    write,  ///< the deferred outcomes, and then the discharge
+    write,  ///< the deferred outcomes, and the discharge once it cannot overtake them
 };
 
 /// What to write for a delivery that the application has settled in the transaction.
@@ -37,7 +37,7 @@ enum class outcome_action : std::uint8_t {
 /// One transaction's progress, as a value without I/O, a clock or a lock. Promises:
 ///  1. No send follows the discharge, or the loss of the transaction.
 ///  2. A commit is written only after all its sends have succeeded. No discharge is written for a
-///     lost transaction or out of turn, and nothing else holds one back.
+///     lost transaction or out of turn.
 ///  3. An outcome takes effect if the transaction commits. Otherwise its message returns.
 class alignas(4) discharge_state {
 public:

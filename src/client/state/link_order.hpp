@@ -1,4 +1,4 @@
-// Decides which receivers and connections of a container wait for others that are ending.
+// The table of a container's receivers and connections that wait for others that are ending.
 #pragma once
 
 #include <compare>

@@ -37,7 +37,7 @@ order_request receiver_place::request(bool is_exclusive)
     return out;
 }
 
-bool receiver_place::may_attach()
+bool receiver_place::ask_to_attach()
 {
     auto& on = link_.core();
     auto& order = on.container().order();

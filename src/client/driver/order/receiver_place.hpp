@@ -14,8 +14,8 @@ namespace sluice::client::detail {
 class link_core;
 
 /// One receiver in its container's link_order, which has the table of waits. It names what the
-/// receiver needs and holds, limits its wait, and keeps later sends behind its attach. Strand only,
-/// unless stated otherwise.
+/// receiver needs and holds, limits its wait, and keeps later sends behind its attach. A durable
+/// subscriber also waits for the subscription_guard. Strand only, unless stated otherwise.
 class receiver_place final : public order_member {
 public:
     receiver_place(link_core& link, ending_receiver& receiver, receiver_options const& asked,
@@ -27,7 +27,7 @@ public:
     // ---- before the attach
 
     /// @returns false if the link has ended, or waits until it is told to attach or to back off
-    bool may_attach();
+    bool ask_to_attach();
     /// A send waits behind it, and fails at `deadline`.
     void on_send_held(clock_time deadline);
     /// A commit waits for such a send.

@@ -11,9 +11,9 @@
 
 namespace sluice::client::detail {
 
-/// Every change of a receiver's credit passes through this class. The amount comes from credit_plan
-/// for manual credit and a fixed prefetch, whose window the engine renews, and otherwise from
-/// adaptive_credit.
+/// Only this class and its adaptive_credit set the engine's credit. credit_plan gives the amount
+/// for manual credit and for a fixed prefetch, whose window the engine renews. adaptive_credit
+/// computes it for the other kinds, when adapt() lets it.
 ///
 /// Promise: a drain that succeeds has the peer's answer for all of its credit. It ends within a
 /// bounded time, also beside a producer. A poll or batch leaves no message that has arrived; see
