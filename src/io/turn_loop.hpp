@@ -129,6 +129,9 @@ protected:
         if (claim_remaining_work())
             post_turn();
     }
+    /// Work has come from another thread during the turn. Its timeouts must not start before it
+    /// did.
+    void update_time() noexcept { now_ = read_clock(); }
     void cancel_timer() { timer_.cancel(); }
 
 private:

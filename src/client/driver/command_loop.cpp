@@ -280,7 +280,10 @@ SLUICE_FLATTEN bool command_loop::run_commands()
     for (int pass = 0; pass < passes_max; ++pass) {
         auto taken = mailbox_.take_all();
         flows_.apply_all();
-        any = any || !taken.empty();
+        if (!taken.empty()) {
+            any = true;
+            update_time();
+        }
         for (; !taken.empty(); taken.pop_front()) {
             try {
                 execute(taken.front());
