@@ -515,7 +515,7 @@ client::delivery receiver_core::hand_out(inbox::taken taken)
 client::delivery receiver_core::try_receive(bool fills_batch)
 {
     inbox::refusal ignored{};
-    auto taken = inbox_.take(ignored);
+    auto taken = fills_batch ? inbox_.take_more() : inbox_.take(ignored);
     if (!taken.delivery && !(fills_batch && demand()))
         on_miss();
     return hand_out(std::move(taken));
@@ -529,16 +529,19 @@ client::delivery receiver_core::poll()
     constexpr int pauses_max = 20'000;
     inbox::refusal why{};
     auto taken = inbox_.take(why);
-    for (int pauses = 0;
-         why == inbox::refusal::backlog && pauses < pauses_max && !io::turn_loop::in_any_turn();
+    auto const fetch = [this] {
+        core().schedule_flush(shared_from_this());  // for a call or handler that has come since
+        fetch_arrived(1);
+    };
+    // A call that has completed leaves the line by the end of that turn.
+    auto is_unsure = why == inbox::refusal::backlog || why == inbox::refusal::in_line;
+    for (int pauses = 0; is_unsure && pauses < pauses_max && !io::turn_loop::in_any_turn();
          ++pauses) {
-        auto const fetch = [this] {
-            core().schedule_flush(shared_from_this());  // for a call or handler that has come since
-            fetch_arrived(1);
-        };
-        if (!core().try_between_turns(fetch))
+        auto const is_busy = !core().try_between_turns(fetch);
+        if (is_busy)
             std::this_thread::sleep_for(pause);
         taken = inbox_.take(why);
+        is_unsure = why == inbox::refusal::backlog || (is_busy && why == inbox::refusal::in_line);
     }
     if (!taken.delivery)
         on_miss();
@@ -557,7 +560,7 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
     auto const opens_window =
         demand() && demand()->opens_window(adaptive()->shared_status(), batch);
     if (!opens_window || inbox_.has_handler())
-        if (auto d = hand_out(inbox_.take(why, batch)))
+        if (auto d = hand_out(inbox_.take_first(why, batch)))
             return complete(std::move(r), {}, nullptr, std::move(d));
     if (why == inbox::refusal::closed)
         return fail_receive(std::move(r), failure());
@@ -566,6 +569,9 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
             std::move(r),
             make_failure(error::invalid_state,
                          refers_to() + " has a handler (on_message), which gets every delivery"));
+    std::shared_ptr<void> in_line;
+    if (why == inbox::refusal::in_line)
+        in_line = {this, [link = self()](void*) { link->inbox_.leave_line(); }};
     auto const blocks = r->blocks();
     receive_call waiting{core().make_call(std::move(r)), timeout, batch, batch};
     auto const begin_here = [&] {
@@ -574,12 +580,12 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
     };
     if (blocks)
         core().expect_reply();
-    if ((batch == 1 || why != inbox::refusal::backlog) && core().try_here(begin_here))
+    if (!in_line && core().try_here(begin_here))
         return;
     auto const link = self();
     core().submit(
         std::move(waiting),
-        [link](connection_core&, receive_call c) {
+        [link, in_line = std::move(in_line)](connection_core&, receive_call c) {
             if (link->inbox_.has_backlog())
                 link->fetch_arrived(c.count_max);
             link->begin_receive(std::move(c));

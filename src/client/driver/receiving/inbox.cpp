@@ -19,20 +19,45 @@ inbox::taken inbox::pop() noexcept
     return out;
 }
 
-inbox::taken inbox::take(refusal& why, std::size_t batch)
+inbox::refusal inbox::why_not() const noexcept
+{
+    if (handler_)
+        return refusal::has_handler;
+    if (closed_)
+        return deliveries_.empty() ? refusal::closed : refusal::none;
+    if (in_line_ > 0)
+        return refusal::in_line;
+    return has_backlog_ && deliveries_.empty() && !calls_wait_ ? refusal::backlog : refusal::none;
+}
+
+inbox::taken inbox::take(refusal& why)
 {
     std::lock_guard const lock{mutex_};
-    why = handler_                         ? refusal::has_handler
-          : closed_ && deliveries_.empty() ? refusal::closed
-                                           : refusal::none;
-    if (handler_ || calls_wait_)
-        return {};
-    if (has_backlog_ && level_.count < batch && !closed_) [[unlikely]] {
-        why = refusal::backlog;
-        calls_wait_ = batch > 1;
-        return {};
-    }
-    return deliveries_.empty() ? taken{} : pop();
+    why = why_not();
+    return why != refusal::none || deliveries_.empty() || calls_wait_ ? taken{} : pop();
+}
+
+inbox::taken inbox::take_first(refusal& why, std::size_t count_max)
+{
+    std::lock_guard const lock{mutex_};
+    auto const needs_backlog =
+        count_max > 1 && count_max > level_.count && has_backlog_ && !handler_ && !closed_;
+    why = needs_backlog ? refusal::in_line : why_not();
+    if (why == refusal::in_line)
+        ++in_line_;
+    return why != refusal::none || deliveries_.empty() || calls_wait_ ? taken{} : pop();
+}
+
+void inbox::leave_line()
+{
+    std::lock_guard const lock{mutex_};
+    --in_line_;
+}
+
+inbox::taken inbox::take_more()
+{
+    std::lock_guard const lock{mutex_};
+    return handler_ || deliveries_.empty() || calls_wait_ ? taken{} : pop();
 }
 
 bool inbox::swap_handler(handler& next)

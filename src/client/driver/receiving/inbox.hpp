@@ -29,16 +29,22 @@ public:
         none,
         has_handler,
         closed,
-        backlog,  ///< it has too few, and the strand has more
+        backlog,  ///< it is empty, and the strand has more
+        in_line,  ///< the call must go through the mailbox: it is a batch that needs the backlog,
+                  ///< or follows one
     };
 
     explicit inbox(std::size_t count_max) noexcept : half_full_{count_max / 2} {}
 
     // ---- any thread
 
-    /// @param batch how many the caller wants. After refusal::backlog, a caller that wants several
-    ///     must wait on the strand, and counts as waiting from here on.
-    taken take(refusal& why, std::size_t batch = 1);
+    taken take(refusal& why);
+    /// For a call that would wait for one delivery, and takes up to `count_max`. After
+    /// refusal::in_line, no other call overtakes it until it calls leave_line().
+    taken take_first(refusal& why, std::size_t count_max);
+    void leave_line();
+    /// For the rest of a batch.
+    taken take_more();
     /// Exchanges `next` with the current handler. @returns true if the caller must start
     /// dispatching
     bool swap_handler(handler& next);
@@ -93,6 +99,7 @@ public:
     }
 
 private:
+    refusal why_not() const noexcept;
     taken pop() noexcept;
     void subtract(delivery_core const& d) noexcept;
 
@@ -101,6 +108,7 @@ private:
     handover_list<delivery_ref> deliveries_;
     level level_;
     std::size_t refill_at_ = 0;
+    std::size_t in_line_ = 0;
     handler handler_;
     std::atomic<std::size_t>* total_ = nullptr;
     bool has_backlog_ = false;  // only the strand writes it
