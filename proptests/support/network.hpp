@@ -36,8 +36,6 @@ public:
     client::connector connector();
     /// Tells those who wait for what is due by now.
     void advance_to(milliseconds now);
-    /// One way. Call it before the first connection.
-    void set_latency(milliseconds latency) noexcept { latency_ = latency; }
     /// Call it before the first connection.
     void set_line(simulated_line const& line) noexcept
     {

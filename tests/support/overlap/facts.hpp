@@ -34,7 +34,6 @@ inline bool has_timed_out(call const& c)
 {
     return c.timeout && c.ended.time - c.started.time >= *c.timeout - c.clock_error;
 }
-inline bool has_given_up(call const& c) { return c.cancelled || has_timed_out(c); }
 
 /// Whether the program has ended `inner`, or something that contains it, with such a call.
 inline bool any_end(endpoint_use const* inner, std::function<bool(call const&)> const& matches)
