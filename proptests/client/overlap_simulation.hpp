@@ -27,14 +27,12 @@ public:
         log_threshold_ = client::log_level::off;
         run(below(2) == 0 ? threading::direct : threading::io_thread);
     }
-    /// The broker plays a router when it answers a commit with an outcome that is not listed.
     std::string faults() const
     {
         auto all = faults_;
         std::istringstream violations{network_->violations()};
         for (std::string line; std::getline(violations, line);)
-            if (line.find("server->client") == line.npos
-                || line.find("outcome-not-listed") == line.npos)
+            if (!is_intended(line))
                 all += "protocol: " + line + '\n';
         return all;
     }
@@ -48,6 +46,14 @@ private:
     {
         using enum engine::known_peer;
         return std::array{sluice, broker_j, artemis, unknown, activemq_classic}.at(seed % 5);
+    }
+    /// The broker plays a router when it answers a commit with an outcome that is not listed.
+    bool is_intended(std::string const& violation) const
+    {
+        auto const has = [&](char const* text) { return violation.find(text) != violation.npos; };
+        return has("server->client")
+               && (has("outcome-not-listed")
+                   || (manners_.overruns_window && has("session-window")));
     }
     broker_manners draw_manners()
     {

@@ -436,6 +436,21 @@ TEST(SlowLines, ADrainLeavesNoMessageForWhichThereWasCredit)
     });
 }
 
+TEST(SlowLines, ADrainOnBrokerJIsCompleteIfTheWindowEndsInsideAMessage)
+{
+    for (std::uint32_t window = 2; window <= 7; ++window) {
+        auto const script = [&](slow_line_run& on) {
+            on.fill("in", 10, 150'000);
+            auto const session = on.begin({.incoming_window = window, .buffered_bytes_max = 1'000});
+            auto const in = on.open_receiver(session, "in", 20);
+            on.await(in.async_drain(use_future));
+            on.expect(on.broker.ready("in") == 0, "the drain brings all");
+        };
+        simulated_line const line{.is_audited = false};
+        EXPECT_EQ(slow_line_run(stock_broker(known_peer::broker_j), line, script).faults(), "");
+    }
+}
+
 TEST(SlowLines, OnlyATimeoutThatWasSetEndsADrainThatBringsMessages)
 {
     auto const faults_with = [](milliseconds timeout) {

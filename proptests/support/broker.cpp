@@ -417,6 +417,8 @@ void simulated_broker::send_ready(client& c)
             else
                 answer_drain(at);
             c.socket->write(*c.engine, now_);
+            if (manners_.overruns_window)
+                overrun_window(c, at);
         }
 }
 
@@ -453,6 +455,14 @@ bool simulated_broker::send_next(attachment& at)
     at.tags.push_back(tag);
     link.send(messages_.at(number).payload(), {.tag = id_of_key(tag)}).value();
     return true;
+}
+
+void simulated_broker::overrun_window(client& c, attachment const& at)
+{
+    auto& link = static_cast<engine::sender&>(*at.link);
+    while (link.queued() != link.unbegun() && link.session().remote_incoming_window() == 0
+           && c.socket->widen_window(*c.engine, link.session(), now_))
+        c.socket->write(*c.engine, now_);
 }
 
 void simulated_broker::answer_drain(attachment const& at)

@@ -113,6 +113,7 @@ private:
     void accept_some(attachment& at);
     void send_ready(client& c);
     bool send_next(attachment& at);
+    void overrun_window(client& c, attachment const& at);
     void answer_drain(attachment const& at);
 
     std::mt19937 random_;

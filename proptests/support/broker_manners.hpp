@@ -28,7 +28,8 @@ struct broker_manners {
     /// nothing until that is written. Otherwise it stops sending at a full socket buffer.
     bool queues_ahead = false;
     bool ends_drain_at_closed_window = false;
-    bool asks_for_window = true;  ///< with an echo, when the client's session window runs low
+    bool overruns_window = false;  ///< to finish the message that it has begun
+    bool asks_for_window = true;   ///< with an echo, when the client's session window runs low
     /// It closes the connection for a delivery of more frames. 0: no limit.
     std::size_t delivery_frames_max = 0;
     std::uint64_t max_message_size = 0;  ///< 0: no limit
@@ -68,7 +69,7 @@ inline broker_manners stock_broker(engine::known_peer kind)
         m.version = "10.1.0";
         m.frame_size = 256U << 10U;
         m.credit = 20'000;
-        m.queues_ahead = m.ends_drain_at_closed_window = true;
+        m.queues_ahead = m.ends_drain_at_closed_window = m.overruns_window = true;
         m.delivery_frames_max = 262'144;
         m.redelivers_rejected = m.locks_after_detach = true;
         m.reuses_ids = m.rolls_back_only_accepted = true;

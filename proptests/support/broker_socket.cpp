@@ -3,6 +3,7 @@
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/fields.hpp>
+#include <sluice/codec/frame.hpp>
 
 #include <boost/asio/error.hpp>
 
@@ -112,6 +113,23 @@ void broker_socket::write(engine::connection& from, engine::time_point now)
 {
     flush();
     while (has_room() && pull(from, now)) flush();
+}
+
+bool broker_socket::widen_window(engine::connection& of, engine::session const& session,
+                                 engine::time_point now) const
+{
+    if (scanned_ != 0)
+        return false;
+    auto const& theirs = session.remote_begin();
+    auto const received = static_cast<std::uint32_t>(session.counters().transfers_received);
+    bytes frame(frame_header_bytes);
+    append(frame, flow{.next_incoming_id = session.next_outgoing_id(),
+                       .incoming_window = 1,
+                       .next_outgoing_id = theirs.next_outgoing_id + received,
+                       .outgoing_window = theirs.outgoing_window});
+    write_frame_header(frame.data(), static_cast<std::uint32_t>(frame.size()), frame_type::amqp,
+                       session.remote_channel());
+    return of.receive(frame, now) == frame.size() && session.remote_incoming_window() > 0;
 }
 
 bool broker_socket::pull(engine::connection& from, engine::time_point now)

@@ -27,6 +27,11 @@ public:
         while (pull(from, now)) {}
     }
 
+    /// Lets the engine write one frame beyond the client's window, by giving it a flow that the
+    /// client has not written. @returns false while the engine has read a part of a frame
+    bool widen_window(engine::connection& of, engine::session const& session,
+                      engine::time_point now) const;
+
     bool is_flushed() const noexcept { return output_.empty(); }
     /// Whether the broker may start another message.
     bool has_room() const noexcept { return queues_ahead_ || is_flushed(); }
