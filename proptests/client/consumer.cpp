@@ -1,8 +1,8 @@
 // The promises of a consumer, for generated options, brokers, messages and faults.
 #include "client/consumer_world.hpp"
+#include "support/hard_cases.hpp"
 
 #include <gtest/gtest.h>
-#include <rapidcheck/gtest.h>
 
 #include <random>
 
@@ -92,6 +92,7 @@ std::size_t count_good(scenario const& s, observations const& seen,
 }
 bool is_undone(job_record const& r) { return !r.done; }
 bool is_pending(job_record const& r) { return !r.has_left(); }
+bool was_retried(job_record const& r) { return r.tries > 1; }
 bool was_given_back(job_record const& r) { return r.given_back > 0; }
 
 /// Runs until no good job is left, or with `attempts_max` none at all.
@@ -108,177 +109,216 @@ observations play(scenario const& s)
     RC_ASSERT(seen.running_most <= s.rules.concurrency);
     RC_ASSERT(seen.steps_in_pause == 0u);
     RC_ASSERT(seen.takes_without_backoff == 0u);
-    RC_CLASSIFY(seen.releases > 0, "released");
-    RC_CLASSIFY(s.rules.probe_interval.has_value(), "probe interval");
-    RC_CLASSIFY(seen.was_full, "full");
-    RC_CLASSIFY(std::ranges::any_of(seen.jobs, was_given_back), "returned");
     return seen;
 }
 
-RC_GTEST_PROP(ConsumerPromise, AnOutageCostsNoGoodMessage, ())
+TEST(ConsumerPromise, AnOutageCostsNoGoodMessage)
 {
-    auto s = any_setting();
-    add_jobs(s, below(4));
-    add_outages(s, 1 + below(2));
-    auto const seen = play(s);
-    RC_ASSERT(count_good(s, seen, was_given_back) == 0u);
-    RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        add_jobs(s, below(4));
+        add_outages(s, 1 + below(2));
+        auto const seen = play(s);
+        RC_ASSERT(count_good(s, seen, was_given_back) == 0u);
+        RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+        met.met("a good message is retried", count_good(s, seen, was_retried) > 0);
+    });
 }
 
 /// The limit leaves one delivery for each reconnect or restart, and one in all for counted
 /// releases.
-RC_GTEST_PROP(ConsumerPromise, WithKeepFailedNoPatternOfOutagesCostsAGoodMessage, ())
+TEST(ConsumerPromise, WithKeepFailedNoPatternOfOutagesCostsAGoodMessage)
 {
-    auto s = any_setting();
-    s.rules.keep_failed = true;
-    s.rules.handover_is_unmarked = one_in(4);
-    s.rules.ordered_groups = one_in(4);
-    s.counts_release = s.may_release && one_in(2);
-    add_jobs(s, s.rules.ordered_groups ? 0 : below(4));
-    for (auto& j : s.jobs) j.fails = one_in(10) ? any_of({1u, 4u}) : 0;
-    add_outages(s, below(4));
-    s.partial_outages = std::exchange(s.outages, {});
-    add_outages(s, below(7));
-    for (auto count = below(3); count > 0; --count) s.restarts.push_back(any_time(5 * cycle_of(s)));
-    s.delivery_limit = static_cast<std::uint32_t>(1 + s.reconnects.size() + s.restarts.size()
-                                                  + (s.counts_release ? 1 : 0));
-    auto const seen = play(s);
-    RC_ASSERT(std::ranges::none_of(seen.jobs, was_given_back));
-    RC_ASSERT(std::ranges::none_of(seen.jobs, &job_record::dead_lettered));
-    RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        s.rules.keep_failed = true;
+        s.rules.handover_is_unmarked = one_in(4);
+        s.rules.ordered_groups = one_in(4);
+        s.counts_release = s.may_release && one_in(2);
+        add_jobs(s, s.rules.ordered_groups ? 0 : below(4));
+        for (auto& j : s.jobs) j.fails = one_in(10) ? any_of({1u, 4u}) : 0;
+        add_outages(s, below(4));
+        s.partial_outages = std::exchange(s.outages, {});
+        add_outages(s, below(7));
+        for (auto count = below(3); count > 0; --count)
+            s.restarts.push_back(any_time(5 * cycle_of(s)));
+        s.delivery_limit = static_cast<std::uint32_t>(1 + s.reconnects.size() + s.restarts.size()
+                                                      + (s.counts_release ? 1 : 0));
+        auto const seen = play(s);
+        RC_ASSERT(std::ranges::none_of(seen.jobs, was_given_back));
+        RC_ASSERT(std::ranges::none_of(seen.jobs, &job_record::dead_lettered));
+        RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+        met.met("a good message is retried", count_good(s, seen, was_retried) > 0);
+        met.met("a message is released", seen.releases > 0);
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, ItTakesTwoFurtherOutagesToMakeOneMessageLookLikePoison, ())
+TEST(ConsumerPromise, ItTakesTwoFurtherOutagesToMakeOneMessageLookLikePoison)
 {
-    auto s = any_setting();
-    add_jobs(s, 0);
-    add_outages(s, 3 + below(4));
-    RC_ASSERT(count_good(s, play(s), was_given_back) <= s.consumers * ((s.outages.size() - 1) / 2));
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        add_jobs(s, 0);
+        add_outages(s, 3 + below(4));
+        auto const seen = play(s);
+        RC_ASSERT(count_good(s, seen, was_given_back)
+                  <= s.consumers * ((s.outages.size() - 1) / 2));
+        met.met("a good message is retried", count_good(s, seen, was_retried) > 0);
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, RollbacksInAnOutageStayWithinTheDeliveryLimit, ())
+TEST(ConsumerPromise, RollbacksInAnOutageStayWithinTheDeliveryLimit)
 {
-    auto s = any_setting();
-    s.rules.keep_failed = one_in(3);
-    s.rolls_back = true;
-    s.shows_count |= s.consumers > 1;
-    s.delivery_limit = 10 + static_cast<std::uint32_t>(s.reconnects.size());
-    s.delivery_limit += static_cast<std::uint32_t>(s.consumers - 1);  // for the first try of each
-    add_jobs(s, 0);
-    add_outages(s, 1);
-    RC_ASSERT(count_good(s, play(s), is_undone) == 0u);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        s.rules.keep_failed = one_in(3);
+        s.rolls_back = true;
+        s.shows_count |= s.consumers > 1;
+        s.delivery_limit = 10 + static_cast<std::uint32_t>(s.reconnects.size());
+        s.delivery_limit +=
+            static_cast<std::uint32_t>(s.consumers - 1);  // for the first try of each
+        add_jobs(s, 0);
+        add_outages(s, 1);
+        auto const seen = play(s);
+        RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+        met.met("a good message is retried", count_good(s, seen, was_retried) > 0);
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, AFailedMessageOfAStreamIsNeverPassed, ())
+TEST(ConsumerPromise, AFailedMessageOfAStreamIsNeverPassed)
 {
-    auto s = any_setting();
-    s.rules.keep_failed = one_in(3);
-    s.is_stream = true;
-    s.consumers = 1;
-    s.delivery_limit = 0;
-    add_jobs(s, below(2));
-    add_outages(s, below(4));
-    auto const seen = play(s);
-    RC_ASSERT(seen.passed_in_stream == 0u);
-    RC_ASSERT(std::ranges::none_of(seen.jobs, was_given_back));
-    for (std::size_t n = 0; n < s.jobs.size() && !s.jobs[n].is_bad; ++n)
-        RC_ASSERT(seen.jobs[n].done);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        s.rules.keep_failed = one_in(3);
+        s.is_stream = true;
+        s.consumers = 1;
+        s.delivery_limit = 0;
+        add_jobs(s, below(2));
+        add_outages(s, below(4));
+        auto const seen = play(s);
+        RC_ASSERT(seen.passed_in_stream == 0u);
+        RC_ASSERT(std::ranges::none_of(seen.jobs, was_given_back));
+        for (std::size_t n = 0; n < s.jobs.size() && !s.jobs[n].is_bad; ++n)
+            RC_ASSERT(seen.jobs[n].done);
+        met.met("a message is retried", std::ranges::any_of(seen.jobs, was_retried));
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, BadMessagesDoNotStopGoodOnes, ())
+TEST(ConsumerPromise, BadMessagesDoNotStopGoodOnes)
 {
-    auto s = any_setting();
-    add_jobs(s, s.rules.held_max - 1);
-    add_outages(s, below(2));
-    auto const seen = play(s);
-    RC_ASSERT(count_good(s, seen, is_undone) == 0u);
-    constexpr auto job_time_max = 100ms;
-    for (auto const& each : seen.jobs)
-        if (each.blocked && s.consumers == 1 && s.pauses.empty())
-            RC_ASSERT(each.blocked->to - each.blocked->from <= s.rules.retry_for + job_time_max);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        add_jobs(s, s.rules.held_max - 1);
+        add_outages(s, below(2));
+        auto const seen = play(s);
+        RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+        constexpr auto job_time_max = 100ms;
+        for (auto const& each : seen.jobs)
+            if (each.blocked && s.consumers == 1 && s.pauses.empty())
+                RC_ASSERT(each.blocked->to - each.blocked->from
+                          <= s.rules.retry_for + job_time_max);
+        met.met("a good message follows a bad one",
+                !std::ranges::is_sorted(s.jobs, {}, &job::is_bad));
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, AMessageIsRejectedAfterExactlyItsOwnAttempts, ())
+TEST(ConsumerPromise, AMessageIsRejectedAfterExactlyItsOwnAttempts)
 {
-    auto s = any_setting();
-    s.rules.keep_failed = one_in(3);
-    s.rules.attempts_max = any_of({1u, 3u, 10u, 15u});
-    s.consumers = 1;
-    s.delivery_limit = 0;
-    s.reconnects.clear();
-    s.rolls_back = s.has_ids && one_in(3);
-    add_jobs(s, 30);
-    if (one_in(2))
-        for (auto& j : s.jobs) j.content = 0;
-    auto const seen = world{s}.run(24h, [](observations const&) { return false; });
-    for (std::size_t n = 0; n < s.jobs.size(); ++n) {
-        RC_ASSERT(seen.jobs[n].rejected == s.jobs[n].is_bad);
-        RC_ASSERT(seen.jobs[n].tries == (s.jobs[n].is_bad ? s.rules.attempts_max : 1));
-    }
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        s.rules.keep_failed = one_in(3);
+        s.rules.attempts_max = any_of({1u, 3u, 10u, 15u});
+        s.consumers = 1;
+        s.delivery_limit = 0;
+        s.reconnects.clear();
+        s.rolls_back = s.has_ids && one_in(3);
+        add_jobs(s, 30);
+        if (one_in(2))
+            for (auto& j : s.jobs) j.content = 0;
+        auto const seen = world{s}.run(24h, [](observations const&) { return false; });
+        for (std::size_t n = 0; n < s.jobs.size(); ++n) {
+            RC_ASSERT(seen.jobs[n].rejected == s.jobs[n].is_bad);
+            RC_ASSERT(seen.jobs[n].tries == (s.jobs[n].is_bad ? s.rules.attempts_max : 1));
+        }
+        met.met("a message is rejected", std::ranges::any_of(seen.jobs, &job_record::rejected));
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, AGroupRunsOneAtATimeAndInOrder, ())
+TEST(ConsumerPromise, AGroupRunsOneAtATimeAndInOrder)
 {
-    auto s = any_setting();
-    s.rules.keep_failed = one_in(3);
-    s.rules.ordered_groups = true;
-    s.rules.attempts_max = any_of({0u, 0u, 3u});
-    s.consumers = 1;  // A broker gives a group to one consumer.
-    s.rolls_back = s.rules.held_max > 100 && one_in(3);
-    s.delivery_limit = 0;
-    auto const bad_max = s.rolls_back ? 0 : below(3);
-    add_jobs(s, bad_max);
-    add_outages(s, below(3));
-    auto const seen = play(s);
-    RC_ASSERT(seen.passed_in_group == 0u);
-    if (bad_max == 0 || s.rules.attempts_max != 0)
-        RC_ASSERT(count_good(s, seen, is_pending) == 0u);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        s.rules.keep_failed = one_in(3);
+        s.rules.ordered_groups = true;
+        s.rules.attempts_max = any_of({0u, 0u, 3u});
+        s.consumers = 1;  // A broker gives a group to one consumer.
+        s.rolls_back = s.rules.held_max > 100 && one_in(3);
+        s.delivery_limit = 0;
+        auto const bad_max = s.rolls_back ? 0 : below(3);
+        add_jobs(s, bad_max);
+        add_outages(s, below(3));
+        auto const seen = play(s);
+        RC_ASSERT(seen.passed_in_group == 0u);
+        if (bad_max == 0 || s.rules.attempts_max != 0)
+            RC_ASSERT(count_good(s, seen, is_pending) == 0u);
+        met.met("a message is retried", std::ranges::any_of(seen.jobs, was_retried));
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, OneWorkerKeepsTheOrderAcrossRetriesAndRollbacks, ())
+TEST(ConsumerPromise, OneWorkerKeepsTheOrderAcrossRetriesAndRollbacks)
 {
-    auto s = any_setting();
-    s.rules = {.ordered_groups = one_in(2),
-               .keep_failed = one_in(3),
-               .probe_interval = s.rules.probe_interval};
-    s.consumers = 1;
-    s.rolls_back = !one_in(4);
-    s.returns_to_tail = false;
-    s.delivery_limit = 0;
-    for (auto& pause : s.pauses) pause.to = std::min(pause.to, pause.from + 5s);
-    add_jobs(s, 0);
-    auto const every = any_of({1u, 3u, 20u});
-    for (auto& j : s.jobs) j.fails = one_in(every) ? any_of({1u, 3u}) : 0;
-    auto const seen = play(s);
-    RC_ASSERT(seen.passed == 0u);
-    RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        s.rules = {.ordered_groups = one_in(2),
+                   .keep_failed = one_in(3),
+                   .probe_interval = s.rules.probe_interval};
+        s.consumers = 1;
+        s.rolls_back = !one_in(4);
+        s.returns_to_tail = false;
+        s.delivery_limit = 0;
+        for (auto& pause : s.pauses) pause.to = std::min(pause.to, pause.from + 5s);
+        add_jobs(s, 0);
+        auto const every = any_of({1u, 3u, 20u});
+        for (auto& j : s.jobs) j.fails = one_in(every) ? any_of({1u, 3u}) : 0;
+        auto const seen = play(s);
+        RC_ASSERT(seen.passed == 0u);
+        RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+        met.met("a good message is retried", count_good(s, seen, was_retried) > 0);
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, ARollbackThatDoesNotComeBackStopsNoOtherMessage, ())
+TEST(ConsumerPromise, ARollbackThatDoesNotComeBackStopsNoOtherMessage)
 {
-    auto s = any_setting();
-    s.rules.concurrency = 1;
-    s.rolls_back = true;
-    s.reconnects.clear();
-    s.delivery_limit = 1;
-    add_jobs(s, 30);
-    RC_ASSERT(count_good(s, play(s), is_undone) == 0u);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        s.rules.concurrency = 1;
+        s.rolls_back = true;
+        s.reconnects.clear();
+        s.delivery_limit = 1;
+        add_jobs(s, 30);
+        auto const seen = play(s);
+        RC_ASSERT(count_good(s, seen, is_undone) == 0u);
+        met.met("a rollback does not come back",
+                std::ranges::any_of(seen.jobs, &job_record::dead_lettered));
+    });
 }
 
-RC_GTEST_PROP(ConsumerPromise, HeldMessagesAreBoundedInNumberAndBytes, ())
+TEST(ConsumerPromise, HeldMessagesAreBoundedInNumberAndBytes)
 {
-    auto s = any_setting();
-    s.rules.keep_failed = one_in(3);
-    s.rules.held_bytes_max = any_of({1u, 3'000u, 10'000u});
-    s.rules.ordered_groups = one_in(2);
-    add_jobs(s, below(12));
-    add_outages(s, below(3));
-    auto const seen = play(s);
-    constexpr std::size_t size_max = 1'000;
-    RC_ASSERT(seen.taken_most < s.rules.held_max + s.rules.concurrency);
-    RC_ASSERT(seen.taken_bytes_most
-              <= std::max(s.rules.held_bytes_max, size_max) + s.rules.concurrency * size_max);
-    RC_ASSERT(count_good(s, seen, was_given_back) == 0u);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        auto s = any_setting();
+        s.rules.keep_failed = one_in(3);
+        s.rules.held_bytes_max = any_of({1u, 3'000u, 10'000u});
+        s.rules.ordered_groups = one_in(2);
+        add_jobs(s, below(12));
+        add_outages(s, below(3));
+        auto const seen = play(s);
+        constexpr std::size_t size_max = 1'000;
+        RC_ASSERT(seen.taken_most < s.rules.held_max + s.rules.concurrency);
+        RC_ASSERT(seen.taken_bytes_most
+                  <= std::max(s.rules.held_bytes_max, size_max) + s.rules.concurrency * size_max);
+        RC_ASSERT(count_good(s, seen, was_given_back) == 0u);
+        met.met("a limit is reached", seen.was_full);
+    });
 }
 
 TEST(ConsumerDefaults, LetGoodMessagesPassAThousandBadOnes)

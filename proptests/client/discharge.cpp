@@ -1,11 +1,11 @@
 // One transaction's discharge_state without a connection, for generated events and kinds of peer.
 #include "client/state/discharge_state.hpp"
+#include "support/hard_cases.hpp"
 
 #include <sluice/error.hpp>
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
-#include <rapidcheck/gtest.h>
 
 #include <array>
 #include <optional>
@@ -109,11 +109,11 @@ public:
             RC_ASSERT(m.at == (has_committed_ && m.is_in_time ? place::applied : place::returned));
     }
 
-    void classify() const
+    void classify(prop::shares& met) const
     {
-        RC_CLASSIFY(has_committed_ && !messages_.empty(), "commits outcomes");
-        RC_CLASSIFY(was_overdue_, "answered after its timeout");
-        RC_CLASSIFY(is_lost_, "lost");
+        met.met("commits outcomes", has_committed_ && !messages_.empty());
+        met.met("answered after its timeout", was_overdue_);
+        met.met("lost", is_lost_);
     }
 
 private:
@@ -290,26 +290,33 @@ rc::Gen<event> any_event()
                                             {2, event::other_discharge},
                                             {2, event::other_send},
                                             {4, event::poll},
-                                            {6, event::release},
-                                            {2, event::time_out},
-                                            {3, event::confirm},
+                                            {10, event::release},
+                                            {3, event::time_out},
+                                            {4, event::confirm},
                                             {1, event::refuse},
                                             {1, event::lose}});
 }
 
-RC_GTEST_PROP(DischargeState, KeepsItsPromisesOnGeneratedEvents, ())
+TEST(DischargeState, KeepsItsPromisesOnGeneratedEvents)
 {
-    auto const events = *rc::gen::scale(0.4, rc::gen::container<std::vector<event>>(any_event()));
-    for (auto const& peer : peers) {
-        transaction_world world{peer};
-        for (auto const e : events) {
-            world.on(e);
-            auto ending_here = world;
-            ending_here.finish();
+    prop::check_with_shares(10, [](prop::shares& met) {
+        // Without some work first, the discharge would mostly end an empty transaction.
+        auto events = *rc::gen::resize(4, rc::gen::container<std::vector<event>>(rc::gen::element(
+                                              event::accept, event::reject, event::other_send)));
+        for (auto const e :
+             *rc::gen::resize(60, rc::gen::container<std::vector<event>>(any_event())))
+            events.push_back(e);
+        for (auto const& peer : peers) {
+            transaction_world world{peer};
+            for (auto const e : events) {
+                world.on(e);
+                auto ending_here = world;
+                ending_here.finish();
+            }
+            if (peer.mixes_transactions)
+                world.classify(met);
         }
-        if (peer.mixes_transactions)
-            world.classify();
-    }
+    });
 }
 
 }  // namespace

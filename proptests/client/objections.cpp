@@ -1,5 +1,6 @@
 // A reconnecting service meets a peer that closes, ends or detaches with any condition. The peer is
 // a listener that follows a script. Everything runs on one thread, in virtual time.
+#include "support/hard_cases.hpp"
 #include "support/network.hpp"
 #include "support/virtual_time.hpp"
 
@@ -307,28 +308,31 @@ RC_GTEST_PROP(Objections, APeerThatFailsForEverCausesNoFastLoop, ())
     RC_ASSERT(s.objections - early <= 8u);
 }
 
-RC_GTEST_PROP(Objections, AMessageThatMakesThePeerCloseFailsAlone, ())
+TEST(Objections, AMessageThatMakesThePeerCloseFailsAlone)
 {
-    scene s{*rc::gen::arbitrary<unsigned>(), {.max_delay = 400ms}};
-    s.with.condition = *rc::gen::element<std::string>(
-        "amqp:decode-error", "amqp:connection:framing-error", "amqp:internal-error", "x:invented");
-    s.how = s.with.condition == "x:invented" ? any_level() : level::close;
-    s.objects_to_message = [](std::string const& text) { return text.starts_with("bad"); };
-    std::array const senders{s.sender, s.open_sender("second"), s.open_sender("third")};
-    std::multiset<std::string> good, bad;
-    for (int i = 0; i < 20; ++i) {
-        auto const is_bad =
-            bad.size() < 3 && *rc::gen::weightedElement<bool>({{6, false}, {1, true}});
-        auto const text = (is_bad ? "bad " : "good ") + std::to_string(i);
-        (is_bad ? bad : good).insert(text);
-        s.send(senders.at(*rc::gen::element(0u, 1u, 2u)), text);
-        s.wait(milliseconds{*rc::gen::element(0, 0, 0, 20, 300)});
-    }
-    s.wait(60s, [&] { return s.accepted.size() + s.failed.size() == 20; });
-    RC_ASSERT(s.failed == bad);
-    RC_ASSERT(s.accepted == good);
-    RC_ASSERT(s.works());
-    RC_CLASSIFY(bad.size() > 1, "several bad messages");
+    check_with_shares(10, [](shares& met) {
+        scene s{*rc::gen::arbitrary<unsigned>(), {.max_delay = 400ms}};
+        s.with.condition =
+            *rc::gen::element<std::string>("amqp:decode-error", "amqp:connection:framing-error",
+                                           "amqp:internal-error", "x:invented");
+        s.how = s.with.condition == "x:invented" ? any_level() : level::close;
+        s.objects_to_message = [](std::string const& text) { return text.starts_with("bad"); };
+        std::array const senders{s.sender, s.open_sender("second"), s.open_sender("third")};
+        std::multiset<std::string> good, bad;
+        for (int i = 0; i < 20; ++i) {
+            auto const is_bad =
+                bad.size() < 3 && *rc::gen::weightedElement<bool>({{6, false}, {1, true}});
+            auto const text = (is_bad ? "bad " : "good ") + std::to_string(i);
+            (is_bad ? bad : good).insert(text);
+            s.send(senders.at(*rc::gen::element(0u, 1u, 2u)), text);
+            s.wait(milliseconds{*rc::gen::element(0, 0, 0, 20, 300)});
+        }
+        s.wait(60s, [&] { return s.accepted.size() + s.failed.size() == 20; });
+        RC_ASSERT(s.failed == bad);
+        RC_ASSERT(s.accepted == good);
+        RC_ASSERT(s.works());
+        met.met("several bad messages", bad.size() > 1);
+    });
 }
 
 TEST(Objections, ABadMessageIsFoundBesideASenderThatNeverPauses)

@@ -2,8 +2,8 @@
 // time. SLUICE_SEED=n replays a run, and SLUICE_TRACE=frames shows it.
 #include "simulation_base.hpp"
 #include "support/broker.hpp"
+#include "support/hard_cases.hpp"
 #include "support/restless_user.hpp"
-#include "support/shares.hpp"
 
 #include <rapidcheck/gtest.h>
 
@@ -25,7 +25,6 @@ public:
     void classify(shares& to) const
     {
         auto const some = [&](auto is) { return std::ranges::any_of(sends_, is); };
-        to.one_case();
         to.met("reset", inflicted_.contains(network_fault::reset));
         to.met("one-way silence", inflicted_.contains(network_fault::silence));
         to.met("slow reader", inflicted_.contains(network_fault::slow_reader));
@@ -116,7 +115,7 @@ private:
 
     std::vector<client::sender> senders_;  // the server's
     std::vector<client::receiver> receivers_;
-    restless_user restless_;   // beside them, on the same connection
+    restless_user restless_;          // beside them, on the same connection
     std::set<std::size_t> served_;    // by the server, and accepted
     std::set<std::size_t> received_;  // by the client
 };
@@ -133,7 +132,6 @@ public:
 
     void classify(shares& to) const
     {
-        to.one_case();
         to.met("the client resumed a send", broker_.history().resumed_by_client > 0);
         to.met("the broker resumed a delivery", broker_.history().resumed_by_broker > 0);
         to.met("a commit was rolled back", commits_rolled_back_ > 0);
@@ -287,15 +285,13 @@ void check_random_seeds(threading mode = threading::io_thread)
         EXPECT_EQ(Simulation(static_cast<unsigned>(std::stoul(seed)), mode).faults(), "");
         return;
     }
-    shares met;
-    ASSERT_TRUE(rc::check([&] {
+    check_with_shares(10, [&](shares& met) {
         auto const seed = *rc::gen::noShrink(rc::gen::resize(100, rc::gen::arbitrary<unsigned>()));
         RC_LOG() << "SLUICE_SEED=" << seed << " replays it";
         Simulation const run{seed, mode};
         RC_ASSERT(run.faults() == "");
         run.classify(met);
-    }));
-    met.expect_each(10);
+    });
 }
 
 TEST(ClientSimulation, KeepsItsPromisesWhateverTheNetworkDoes) { check_random_seeds<simulation>(); }

@@ -1,5 +1,6 @@
 // Consumers that compete for one queue, in virtual time: none keeps work that others could do.
 #include "client/state/prefetch_policy.hpp"
+#include "support/hard_cases.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
@@ -258,22 +259,24 @@ RC_GTEST_PROP(WorkSharing, SteadyJobsAreSharedWithoutARelease, ())
     RC_ASSERT(it.released == 0u);
 }
 
-RC_GTEST_PROP(WorkSharing, SlowJobsBehindQuickOnesAreShared, ())
+TEST(WorkSharing, SlowJobsBehindQuickOnesAreShared)
 {
-    auto given = some_setup(16);
-    if (given.link.drains && given.returns_to_head && maybe())
-        given.link.releases = releasing::in_order;
-    auto const slow = some_slow_job(given);
-    auto const consumers = some(2, 5);
-    auto const quick = some(10, 2'000);
-    market it{given};
-    it.produce(quick, {some(1us, 200us)});
-    it.produce(consumers * given.workers * rounds, slow);
-    auto const& first = it.join();
-    while (first.started.size() < quick && !it.is_at_rest()) it.run_for(1ms);
-    for (auto i = consumers; i > 1; --i) it.join();
-    RC_ASSERT(it.finish() <= rounds * slow.time * 5 / 4 + 2 * given.review());
-    RC_CLASSIFY(it.released > 0, "released");
+    check_with_shares(10, [](shares& met) {
+        auto given = some_setup(16);
+        if (given.link.drains && given.returns_to_head && maybe())
+            given.link.releases = releasing::in_order;
+        auto const slow = some_slow_job(given);
+        auto const consumers = some(2, 5);
+        auto const quick = some(10, 2'000);
+        market it{given};
+        it.produce(quick, {some(1us, 200us)});
+        it.produce(consumers * given.workers * rounds, slow);
+        auto const& first = it.join();
+        while (first.started.size() < quick && !it.is_at_rest()) it.run_for(1ms);
+        for (auto i = consumers; i > 1; --i) it.join();
+        RC_ASSERT(it.finish() <= rounds * slow.time * 5 / 4 + 2 * given.review());
+        met.met("released", it.released > 0);
+    });
 }
 
 RC_GTEST_PROP(WorkSharing, AConsumerThatIsStuckKeepsOneMessageForEachWorker, ())
@@ -291,54 +294,60 @@ RC_GTEST_PROP(WorkSharing, AConsumerThatIsStuckKeepsOneMessageForEachWorker, ())
     RC_ASSERT(!given.link.drains || !given.returns_to_head || std::ranges::is_sorted(only.started));
 }
 
-RC_GTEST_PROP(WorkSharing, IdleCreditIsWithdrawn, ())
+TEST(WorkSharing, IdleCreditIsWithdrawn)
 {
-    auto given = some_setup(16);
-    given.link.releases = releasing::never;
-    market it{given};
-    it.produce(some(10, 2'000), {some(1us, 200us)});
-    auto const& first = it.join();
-    it.finish();
-    RC_CLASSIFY(first.credit() > 100, "much credit");
-    it.run_for(3 * given.review());
-    RC_ASSERT(first.credit() >= 1u);
-    RC_ASSERT(first.credit() <= given.workers + 1);
-    it.run_for(given.review());
-    RC_ASSERT(it.is_at_rest());
+    check_with_shares(10, [](shares& met) {
+        auto given = some_setup(16);
+        given.link.releases = releasing::never;
+        market it{given};
+        it.produce(some(10, 2'000), {some(1us, 200us)});
+        auto const& first = it.join();
+        it.finish();
+        met.met("much credit", first.credit() > 100);
+        it.run_for(3 * given.review());
+        RC_ASSERT(first.credit() >= 1u);
+        RC_ASSERT(first.credit() <= given.workers + 1);
+        it.run_for(given.review());
+        RC_ASSERT(it.is_at_rest());
 
-    auto const slow = some_slow_job(given);
-    auto const consumers = some(2, 5);
-    for (auto i = consumers; i > 1; --i) it.join();
-    it.produce(consumers * given.workers * rounds, slow);
-    RC_ASSERT(it.finish() <= rounds * slow.time * 5 / 4);
+        auto const slow = some_slow_job(given);
+        auto const consumers = some(2, 5);
+        for (auto i = consumers; i > 1; --i) it.join();
+        it.produce(consumers * given.workers * rounds, slow);
+        RC_ASSERT(it.finish() <= rounds * slow.time * 5 / 4);
+    });
 }
 
-RC_GTEST_PROP(WorkSharing, AReleaseKeepsOrderGroupsAndPauses, ())
+TEST(WorkSharing, AReleaseKeepsOrderGroupsAndPauses)
 {
-    auto given = some_setup(4);
-    given.link.releases =
-        *rc::gen::element(releasing::never, releasing::in_order, releasing::any_order);
-    given.returns_to_head |= given.link.releases == releasing::in_order;
-    market it{given};
-    auto& only = it.join();
-    for (int phase = 0; phase < 4; ++phase) {
-        auto const keeps = *rc::gen::element(false, false, false, true);
-        auto const before = it.released;
-        only.policy.keep_messages(keeps);
-        it.produce(some(1, 500), {some(1us, 1ms)});
-        for (int i = 0; i < 20; ++i) {
-            it.produce(some(1, 10), {.time = some(1ms, 200ms), .grouped = some(1, 100) == 1});
-            it.run_for(some(1ms, 200ms));
+    check_with_shares(10, [](shares& met) {
+        auto given = some_setup(4);
+        given.link.releases = *rc::gen::element(releasing::never, releasing::in_order,
+                                                releasing::in_order, releasing::any_order);
+        given.returns_to_head |= given.link.releases == releasing::in_order;
+        given.link.drains |= given.link.releases == releasing::in_order && maybe();
+        market it{given};
+        auto& only = it.join();
+        for (int phase = 0; phase < 4; ++phase) {
+            auto const keeps = *rc::gen::element(false, false, false, true);
+            auto const before = it.released;
+            only.policy.keep_messages(keeps);
+            it.produce(some(1, 500), {some(1us, 1ms)});
+            for (int i = 0; i < 20; ++i) {
+                it.produce(some(1, 10), {.time = some(1ms, 200ms), .grouped = some(1, 100) == 1});
+                it.run_for(some(1ms, 200ms));
+            }
+            if (maybe())
+                it.finish();
+            RC_ASSERT(it.released == before || (!keeps && given.link.releases != releasing::never));
         }
-        if (maybe())
-            it.finish();
-        RC_ASSERT(it.released == before || (!keeps && given.link.releases != releasing::never));
-    }
-    it.finish();
-    RC_ASSERT(given.link.releases == releasing::any_order || std::ranges::is_sorted(only.started));
-    RC_ASSERT(std::ranges::all_of(it.jobs,
-                                  [](job const& j) { return j.releases <= (j.grouped ? 0 : 1); }));
-    RC_CLASSIFY(it.released > 0 && given.link.releases == releasing::in_order, "released in order");
+        it.finish();
+        RC_ASSERT(given.link.releases == releasing::any_order
+                  || std::ranges::is_sorted(only.started));
+        RC_ASSERT(std::ranges::all_of(
+            it.jobs, [](job const& j) { return j.releases <= (j.grouped ? 0 : 1); }));
+        met.met("released in order", it.released > 0 && given.link.releases == releasing::in_order);
+    });
 }
 
 RC_GTEST_PROP(WorkSharing, ABacklogIsEmptiedAtTheFullRate, ())

@@ -50,6 +50,7 @@ public:
         bool frames_waited = false;
         bool asked_for_window = false;
         bool drained = false;
+        bool crossed_detach = false;
         bool returned_credit = false;
     } met;
 
@@ -193,6 +194,7 @@ private:
         auto const must_wait = r.is_open() && !r.is_draining() && free_frames() > 1
                                && exceeds_limit(r, !r.is_mid_delivery(), payload);
         ++received_;
+        met.crossed_detach = met.crossed_detach || !r.is_open();
         has_reserved_ = has_reserved_ || reserved() > 0;
         r.on_read(t);
         give(t, payload);
@@ -426,8 +428,15 @@ void set_peer_window(target t)
 
 void detach_second_receiver(target t)
 {
-    if (t.link == 1 && t.n % 2 == 1)
-        t.receiver().detach();
+    if (t.link != 1 || t.n % 4 == 0)
+        return;
+    if (t.n % 4 > 1) {  // The peer's transfers cross the detach.
+        t.receiver().add_credit(4);
+        t.it.come_to_rest();
+        offer_messages(t);
+        while (t.it.peer.act_on(t.incoming())) {}
+    }
+    t.receiver().detach();
 }
 
 using enum part;
@@ -475,7 +484,7 @@ constexpr auto actions = std::to_array<action>({
     {receiving, 1, "request a link flow",
      [](target t) { t.receiver().request_flow(t.n % 2 == 1); }},
     {receiving, 1, "reserve room", [](target t) { t.receiver().reserve(t.n % 2 * (t.n % 5)); }},
-    {receiving, 1, "detach the second receiver", detach_second_receiver},
+    {receiving, 2, "detach the second receiver", detach_second_receiver},
     {receiving, 2, "time passes",
      [](target t) { t.it.now += engine::time_point{t.n % 4 == 3 ? 1'100 : t.n % 20}; }},
 });
@@ -622,6 +631,7 @@ void count_receiving(shares& met, rig const& it)
 {
     met.met("makes a frame wait", it.met.frames_waited);
     met.met("shuts its window", it.met.inbox_was_full);
+    met.met("gets a transfer that has crossed its detach", it.met.crossed_detach);
     met.met("completes a drain", it.met.drained);
 }
 
