@@ -24,13 +24,15 @@ TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
 
     overlap::excuse_counts counts;
     history_hashes hashes;
+    shares races;
     for (std::uint64_t i = 0; i < seeds.count; ++i) {
         auto const seed = static_cast<unsigned>(seeds.first + i);
         auto const failure =
-            smallest_failure(overlap::generator{seed, true}.next(), seed, counts, hashes);
+            smallest_failure(overlap::generator{seed, true}.next(), seed, counts, hashes, &races);
         ASSERT_TRUE(failure.empty()) << failure << "SLUICE_SEED=" << seed << " replays this.";
     }
     counts.print(std::cout);
+    races.expect_each(1);
 }
 
 TEST(OverlappingCalls, KeepTheirPromisesInProgramsThatOnceFailed)

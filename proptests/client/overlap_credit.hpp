@@ -129,9 +129,6 @@ private:
     {
         auto const at = r_.checkpoint;
         auto const credit = wire.credit_at(at);
-        if (std::ranges::any_of(
-                link_.calls, [](call const* c) { return c->what == operation::drain && c->code; }))
-            return;
         if (auto const window = window_at(at); window > 0) {
             t_.require(credit <= window, "prefetch", *link_.open, "keeps too much credit");
             t_.require(2 * (window - credit - possibly_held(wire, at)) <= window, "prefetch",
@@ -172,7 +169,8 @@ private:
         }
         // After a loss, unseen messages get their credit again.
         if (auto const* const order = last_order(r_.checkpoint);
-            order && order->what == operation::drain && !is_lost_before(r_, &link_, r_.checkpoint))
+            order && order->what == operation::drain && order->succeeded()
+            && !is_lost_before(r_, &link_, r_.checkpoint))
             return {order->ended, 0, 0};
         return m;
     }

@@ -36,11 +36,8 @@ inline void check_link(trial& t, link_use const& link)
                   "truth", open, "succeeds before the peer's answer");
     auto const close = std::ranges::find(link.ends, operation::close_receiver, &call::what);
     for (auto const* const wire : incarnations) {
-        // A dropped link comes back to hand over its outcomes, and can end only after the answer.
-        auto const is_coming_back = wire != incarnations.front() && wire->open_read > t.r.cleared;
-        t.require(is_coming_back
-                      || std::min(wire->left(), wire->over())
-                             < (open.code ? t.r.checkpoint : t.r.cleared),
+        t.require(std::min(wire->left(), wire->over()) < (open.code ? t.r.checkpoint : t.r.cleared)
+                      || t.excuses(charge::left_attached, {.link = &link, .incarnation = wire}),
                   "truth", open, "leaves its link attached");
         if (wire->end_written < wire->over() && open.succeeded() && link.receives)
             t.require(is_ending_before(&link, wire->end_written), "isolation", open,
@@ -96,8 +93,7 @@ inline void check_successor(trial& t, link_use const& next, wire_link const& att
             continue;
         auto const since = ending_since(t.r, previous);
         auto const incarnations = wire_links_of(t.r, previous);
-        if (since > next.open->started || is_lost_before(t.r, &previous, {})
-            || is_ended_abruptly(&previous))
+        if (since > next.open->started || incarnations.empty())
             continue;
         auto const& wire = *incarnations.back();
         auto const gone =
@@ -116,8 +112,7 @@ inline void check_later_sends(trial& t, link_use const& subscriber, wire_link co
     auto const has_predecessor = std::ranges::any_of(t.r.links, [&](link_use const& l) {
         return l.receives && l.number < subscriber.number && share_a_source(l, subscriber);
     });
-    if (!has_predecessor || attach.open_written.time <= open.started.time + t.r.lag()
-        || is_lost_before(t.r, &subscriber, attach.open_written))
+    if (!has_predecessor || attach.open_written.time <= open.started.time + t.r.lag())
         return;
     for (auto const& c : t.r.calls) {
         if (!is_send(c.what) || c.started < open.started || connection_of(c) != connection_of(open)
@@ -125,7 +120,8 @@ inline void check_later_sends(trial& t, link_use const& subscriber, wire_link co
             continue;
         auto const transfers = transfers_of(t.r, c);
         if (!transfers.empty() && transfers.front()->whole < attach.open_written
-            && !t.excuses(charge::overtaking_send, {&c, &subscriber}))
+            && !t.excuses(charge::overtaking_send,
+                          {.c = &c, .link = &subscriber, .at = attach.open_written}))
             t.fail("order", text_of(c) + " passes the subscriber of link "
                                 + std::to_string(subscriber.number));
     }

@@ -59,7 +59,9 @@ private:
                                                 || (r_.plan.reconnects && !e.wire->is_presettled
                                                     && e.wire->on->over() < until);
                       return e.ready < before && !is_withdrawn
-                             && (!e.use || e.use->got.time > until.time);
+                             && (!e.use || e.use->got.time > until.time)
+                             && !t_.excuses(charge::missed_message,
+                                            {.link = &link_, .transfer = e.wire, .at = until});
                   });
     }
     /// The last frame of an earlier tick, or the start of the call.
@@ -73,12 +75,7 @@ private:
     }
     void check_receive(call const& c)
     {
-        // A handler skips the messages of a lost link.
-        auto const may_be_skipped =
-            is_lost_before(r_, &link_, c.ended)
-            && std::ranges::count(link_.calls, operation::set_handler, &call::what) > 0;
-        if (c.code == error::invalid_state || c.cancelled || handler_at(link_, c.ended)
-            || may_be_skipped)
+        if (c.code == error::invalid_state || c.cancelled || handler_at(link_, c.ended))
             return;
         auto const until = moment{c.ended.order, c.ended.time + r_.lag()};
         if (c.how == form::polled ? c.received == 0 : c.how == form::batch && c.received == 1)
@@ -103,10 +100,9 @@ private:
                 until = std::min(until, c.started);
         auto const waiting = std::ranges::any_of(all_, [&](arrivals::entry const& e) {
             return std::max(e.ready.time, set.started.time) + 2 * r_.lag() < until.time
-                   && e.wire->on->over() > until && has_missed({e.ready.order + 1}, until);
+                   && has_missed({e.ready.order + 1}, until);
         });
-        t_.require(!waiting || is_lost_before(r_, &link_, until), "progress", set,
-                   "does not get a message that has arrived");
+        t_.require(!waiting, "progress", set, "does not get a message that has arrived");
     }
 
     void check_handed_out(std::size_t index)
@@ -130,8 +126,8 @@ private:
                 t_.fail("order", text_of(by) + " gets " + message_text(use->number) + " early");
         }
         if (by.what == operation::receive) {
-            t_.require(!t_.is_late(by, ready) || link_.plan->has_small_inbox, "progress", by,
-                       "completes late");
+            t_.require(!t_.is_late(by, ready) || t_.excuses(charge::late_receive, {&by}),
+                       "progress", by, "completes late");
         } else {
             t_.require(!is_ending_before(&link_, use->got), "truth", by, "runs after the end");
             t_.require(handler_at(link_, use->got) == &by, "truth", by, "runs after its removal");
@@ -169,10 +165,7 @@ private:
                 t_.fail("truth", it + " is " + text_of(d.answer));
             return;
         }
-        // Only a known broker is stopped first, so that nothing crosses the end.
-        auto const must_release = r_.peer.kind != engine::known_peer::unknown
-                                  || (e.ready && !is_ending_before(&link_, e.ready));
-        if (must_release && !d.on->lost() && !t_.excuses(charge::not_released, {.link = &link_}))
+        if (!d.on->lost() && !t_.excuses(charge::not_released, {.link = &link_, .at = e.ready}))
             t_.fail("truth", it + " is not released, so it counts as a failed delivery");
     }
 

@@ -459,6 +459,12 @@ task 1: own session, from a shared subscription, without an address, prefetch 3
     open the receiver
     stop the receiver
 )steps"},
+regression{"APrefetchThatIsSetDuringACancelledDrainIsGranted", R"steps(
+task 0: from a known queue
+    open the receiver
+    drain, cancelled, 1, not awaited
+    set the prefetch, 6
+)steps"},
 regression{"APresettledSendBeforeACancelledEndMayBeLost", R"steps(
 task 0: from a plain name with a link name, without an address, prefetch 3
     begin

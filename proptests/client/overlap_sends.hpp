@@ -22,15 +22,6 @@ inline void check_transfer(trial& t, call const& c, wire_delivery const& d)
         t.require(d.whole < discharge->whole, "order", c, "follows the end of its transaction");
 }
 
-/// The client ignores input once it has encoded its end, which the wire shows a little later.
-inline bool follows_end(trial const& t, call const& c, wire_delivery const& d, moment at)
-{
-    auto const left = d.on->left();
-    return at > left
-           || (left && is_closed_before(c.link, at)
-               && left.time - at.time <= t.r.lag() + t.r.stalled_between(at.time, left.time));
-}
-
 /// @param whole the attempts whose last frame was written
 inline void check_send_result(trial& t, call const& c,
                               std::vector<wire_delivery const*> const& whole)
@@ -58,13 +49,14 @@ inline void check_send_result(trial& t, call const& c,
     if (!last)
         return;
     auto const done = last->is_presettled ? last->whole : last->answered;
-    t.require(follows_end(t, c, *last, done) || !t.is_late(c, done), "progress", c,
-              "completes late");
+    auto const may_ignore = [&](moment at) {
+        return t.excuses(charge::ignored_answer, {.c = &c, .transfer = last, .at = at});
+    };
+    t.require(!t.is_late(c, done) || may_ignore(done), "progress", c, "completes late");
     if (last->answered.time < c.ended.time
         && last->answered.time < c.started.time + c.timeout.value_or(t.r.peer.timeout)
         && last->answered < c.cancelled)
-        t.require(has_outcome(c) || follows_end(t, c, *last, last->answered), "truth", c,
-                  "ignores its outcome");
+        t.require(has_outcome(c) || may_ignore(last->answered), "truth", c, "ignores its outcome");
 }
 
 inline void check_repetitions(trial& t, call const& c,

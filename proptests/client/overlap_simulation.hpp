@@ -3,6 +3,7 @@
 
 #include "overlap_credit.hpp"
 #include "overlap_endings.hpp"
+#include "overlap_races.hpp"
 #include "overlap_sends.hpp"
 #include "overlap_tap.hpp"
 #include "overlap_transactions.hpp"
@@ -37,6 +38,7 @@ public:
         return all;
     }
     std::string history() const { return overlap::history{runner_->log()}.text(); }
+    overlap::record const& log() const { return runner_->log(); }
     std::string const& product() const { return manners_.product; }
 
 private:
@@ -215,7 +217,8 @@ private:
 
 /// @returns a report on the smallest program that breaks the same promise; empty if none is broken
 inline std::string smallest_failure(overlap::program const& program, unsigned seed,
-                                    overlap::excuse_counts& counts, history_hashes& hashes)
+                                    overlap::excuse_counts& counts, history_hashes& hashes,
+                                    shares* races = nullptr)
 {
     auto const promise_of = [](std::string const& faults) {
         return faults.substr(0, faults.find(':'));
@@ -224,6 +227,8 @@ inline std::string smallest_failure(overlap::program const& program, unsigned se
         overlap_simulation const first{seed, program, counts};
         if (hashes.is_wanted())
             hashes.add(seed, first.history());
+        if (races)
+            count_races(first.log(), *races);
         return promise_of(first.faults());
     }();
     if (broken.empty())

@@ -5,11 +5,6 @@
 
 namespace sluice::test::overlap {
 
-inline bool is_cut_off(record const& r, call const& c)
-{
-    return is_lost_before(r, c.session, {}) || is_ended_abruptly(c.session);
-}
-
 inline void check_commit(trial& t, call const& c, wire_transaction const& wire)
 {
     auto const* const sent = wire.commit;
@@ -28,12 +23,8 @@ inline void check_commit(trial& t, call const& c, wire_transaction const& wire)
         t.require(!sent || answer == outcome_kind::rejected, "truth", c,
                   "reports a rollback, although the peer may have committed");
     } else if (c.code == error::transaction_in_doubt) {
-        auto const has_started = std::ranges::any_of(c.transaction->parts, [](call const* part) {
-            return part->delivery && part->outcome.kind != outcome_kind::accepted;
-        });
-        t.require(sent || is_cut_off(t.r, c)
-                      || (has_started && t.r.peer.kind == engine::known_peer::broker_j),
-                  "truth", c, "is in doubt, although it was not sent");
+        t.require(sent || t.excuses(charge::needless_doubt, {&c}), "truth", c,
+                  "is in doubt, although it was not sent");
         auto const was_answered =
             sent && answer != outcome_kind::modified && sent->answered.time < c.ended.time
             && sent->answered < c.cancelled && sent->answered < sent->on->left();
@@ -72,11 +63,11 @@ inline void check_transactions(trial& t)
     for (auto const& use : t.r.transactions) check_transaction(t, use);
     for (auto const& c : t.r.calls)
         if (c.what == operation::begin && c.code == error::outcome_unknown)
-            t.require(is_cut_off(t.r, c)
-                          || std::ranges::any_of(t.r.wire.deliveries,
-                                                 [&](wire_delivery const& d) {
-                                                     return d.on->is_control && d.begun > c.started;
-                                                 }),
+            t.require(std::ranges::any_of(t.r.wire.deliveries,
+                                          [&](wire_delivery const& d) {
+                                              return d.on->is_control && d.begun > c.started;
+                                          })
+                          || t.excuses(charge::needless_doubt, {&c}),
                       "truth", c, "is unknown, although it was not sent");
 }
 

@@ -1,5 +1,5 @@
-// Every exception to the checks of overlapping calls. Nothing else lets a call fail, or a check
-// pass without its promise.
+// The exceptions to the checks of overlapping calls. A check says when its promise applies; only a
+// row of this table lets it pass when the promise is then broken.
 #pragma once
 
 #include "facts.hpp"
@@ -23,6 +23,11 @@ enum class charge : std::uint8_t {
     overtaking_send,  ///< a send has passed the attach of an earlier subscriber
     lost_message,     ///< a message is neither accepted nor in its queue
     locks,            ///< a connection has to close before its messages return
+    ignored_answer,   ///< a send has not completed with its last frame or its outcome
+    needless_doubt,   ///< a begin or commit was not written, but reports an unknown result
+    missed_message,   ///< a handler or receive has not got a message that had arrived
+    late_receive,     ///< a receive has completed long after its message had arrived
+    left_attached,    ///< a link has outlived its handles
 };
 
 /// What a charge is about. Each kind has the members that its excuses read.
@@ -30,6 +35,9 @@ struct suspect {
     call const* c = nullptr;
     link_use const* link = nullptr;  ///< a receiver that is not the call's
     endpoint_use const* connection = nullptr;
+    wire_link const* incarnation = nullptr;
+    wire_delivery const* transfer = nullptr;
+    moment at{};
 };
 
 namespace condition_of {
@@ -357,9 +365,18 @@ inline bool reattach_timed_out_on_classic(record const& r, suspect const& s)
 
 // ---- the others
 
+/// A send that had credit may have been encoded, although the wire does not show it.
 inline bool link_lost(record const& r, suspect const& s)
 {
-    return is_lost_before(r, s.c->link, {});
+    auto const& c = *s.c;
+    auto const transfers = transfers_of(r, c);
+    return std::ranges::any_of(wire_links_of(r, *c.link), [&](wire_link const* l) {
+        auto const had_credit =
+            l->over().time >= c.started.time
+            && l->credit_between(c.started.time, std::min(l->over(), c.ended)).second > 0;
+        return l->lost()
+               && (had_credit || std::ranges::count(transfers, l, &wire_delivery::on) > 0);
+    });
 }
 inline bool delivery_lost(record const& r, suspect const& s)
 {
@@ -410,7 +427,15 @@ inline bool subscription_ends_too(record const&, suspect const& s)
            || (source == source_kind::durable
                && std::ranges::count(s.link->ends, operation::close_receiver, &call::what) > 0);
 }
-inline bool open_given_up(record const&, suspect const& s) { return bool{s.link->open->code}; }
+/// Only a known broker is stopped first, so that nothing crosses the end.
+inline bool crossed_end_on_unknown_peer(record const& r, suspect const& s)
+{
+    return r.peer.kind == known_peer::unknown && (!s.at || is_ending_before(s.link, s.at));
+}
+inline bool receiver_lost(record const& r, suspect const& s)
+{
+    return is_lost_before(r, s.link, s.at);
+}
 inline bool send_shortens_wait(record const& r, suspect const& s)
 {
     auto const& open = *s.c;
@@ -511,17 +536,52 @@ inline bool message_still_arriving(record const& r, suspect const& s)
     return s.link->plan->adapts && r.plan.has_long_messages;
 }
 
+/// The client ignores input once it has encoded its end, which the wire shows a little later.
+inline bool follows_end(record const& r, suspect const& s)
+{
+    auto const left = s.transfer->on->left();
+    return s.at > left
+           || (left && is_closed_before(s.c->link, s.at)
+               && left.time - s.at.time <= r.lag() + r.stalled_between(s.at.time, left.time));
+}
+inline bool session_cut_off(record const& r, suspect const& s)
+{
+    return is_lost_before(r, s.c->session, {}) || is_ended_abruptly(s.c->session);
+}
+inline bool outcomes_written_on_broker_j(record const& r, suspect const& s)
+{
+    return r.peer.kind == known_peer::broker_j && s.c->what == operation::commit
+           && std::ranges::any_of(s.c->transaction->parts, [](call const* part) {
+                  return part->delivery && part->outcome.kind != outcome_kind::accepted;
+              });
+}
+inline bool handler_skips_lost_link(record const&, suspect const& s)
+{
+    auto const& d = *s.transfer;
+    return d.on->lost() && d.on->over() < s.at && !(d.is_presettled && d.whole)
+           && std::ranges::any_of(s.link->calls, [&](call const* c) {
+                  return c->what == operation::set_handler && c->started < s.at;
+              });
+}
+/// A dropped link comes back to hand over its outcomes, and can end only after the answer.
+inline bool coming_back(record const& r, suspect const& s)
+{
+    return s.incarnation != wire_links_of(r, *s.link).front()
+           && s.incarnation->open_read > r.cleared;
+}
+
 }  // namespace condition_of
 
 struct excuse {
     charge against;
+    char const* charge_name;
     char const* name;
     bool (*applies)(record const&, suspect const&);
     char const* source;  ///< in docs/
 };
 
 #define SLUICE_EXCUSE(against, name, source) \
-    excuse { charge::against, #name, condition_of::name, source }
+    excuse { charge::against, #against, #name, condition_of::name, source }
 // clang-format off
 inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, cancelled,                      "reference/operations.md"),
@@ -568,15 +628,24 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(not_released, subscription_ends_too,     "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(not_released, left_on_artemis,           "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(not_released, detached_on_classic, "reference/interop.md#what-happens-to-a-returned-message"),
-    SLUICE_EXCUSE(not_released, open_given_up,             "reference/operations.md#opening"),
+    SLUICE_EXCUSE(not_released, crossed_end_on_unknown_peer, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(overtaking_open, receiver_lost,          "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(overtaking_open, ended_abruptly,         "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(overtaking_open, short_open,             "reference/bounds.md#waits"),
     SLUICE_EXCUSE(overtaking_open, send_shortens_wait,     "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(overtaking_open, commit_needs_send,      "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(overtaking_send, receiver_lost,          "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(overtaking_send, commit_passes_subscriber, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(overtaking_send, subscription_keeps_messages, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(lost_message, presettled_receiver,       "guides/recovery.md#guarantees"),
     SLUICE_EXCUSE(locks, end_given_up,                     "guides/transactions.md"),
     SLUICE_EXCUSE(locks, control_link_ended_by_peer,       "guides/transactions.md"),
+    SLUICE_EXCUSE(ignored_answer, follows_end,             "guides/shutdown.md#what-closing-guarantees"),
+    SLUICE_EXCUSE(needless_doubt, session_cut_off,         "reference/operations.md#transactions"),
+    SLUICE_EXCUSE(needless_doubt, outcomes_written_on_broker_j, "reference/operations.md#transactions"),
+    SLUICE_EXCUSE(missed_message, handler_skips_lost_link, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(late_receive, small_inbox,               "reference/options.md#receiver_options"),
+    SLUICE_EXCUSE(left_attached, coming_back,              "guides/recovery.md#guarantees"),
 };
 // clang-format on
 #undef SLUICE_EXCUSE
@@ -596,14 +665,9 @@ public:
     /// proptests/run.py shows these lines.
     void print(std::ostream& out) const
     {
-        constexpr std::array charges{"failure",         "lost outcome",  "half commit",
-                                     "lost send",       "outcome asked", "short batch",
-                                     "over prefetch",   "not released",  "overtaking open",
-                                     "overtaking send", "lost message",  "locks"};
         for (std::size_t i = 0; i < excuse_table.size(); ++i)
             out << "excused " << std::setw(7) << counts_.at(i) << "  "
-                << charges.at(static_cast<std::size_t>(excuse_table.at(i).against)) << ": "
-                << excuse_table.at(i).name << '\n';
+                << excuse_table.at(i).charge_name << ": " << excuse_table.at(i).name << '\n';
     }
 
 private:

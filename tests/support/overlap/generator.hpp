@@ -165,6 +165,73 @@ private:
         for (auto n = losses; n > 0; --n)
             insert(any_of({close_control_link, close_control_link, detach_sender, detach_receiver,
                            end_session_by_peer, close_by_peer, cut, cut, cut}));
+        if (losses == 0 && one_in(3))
+            add_race(p);
+    }
+
+    /// Random insertions hardly ever put a loss or a cancellation between just the right steps.
+    /// The race comes last in its task, so that the checks at rest see its receiver.
+    void add_race(program& p)
+    {
+        auto& t = p.tasks[below(p.tasks.size())];
+        if (one_in(2))
+            t.steps.clear();
+        auto const race = any_race(t);
+        t.steps.insert(t.steps.end(), race.begin(), race.end());
+        if (p.reconnects)
+            allow_time_to_reattach(p);
+    }
+    std::vector<step> any_race(task& t)
+    {
+        using enum operation;
+        auto const wait = [this](unsigned most) {
+            return step{.what = pause, .amount = one_in(3) ? 0 : 1 + below(most)};
+        };
+        auto const start = [](operation what) { return step{.what = what, .awaits = false}; };
+        auto const loss = [this](operation of_link) {
+            return step{any_of({of_link, of_link, end_session_by_peer, close_by_peer, cut})};
+        };
+        std::vector<step> steps{{open_receiver}, {publish}, {publish}, {publish}};
+        auto const add = [&](std::initializer_list<step> more) { steps.insert(steps.end(), more); };
+        auto const add_crossing = [&](step first, step second) {
+            if (one_in(2))
+                std::swap(first, second);
+            add({first, wait(6), second});
+        };
+        if (t.prefetch == 0)
+            add({{.what = add_credit, .amount = 1 + below(6)}});
+        switch (below(5)) {
+        case 0:
+            return {{send},      {withhold_credit}, {.what = pause, .amount = 4},
+                    start(send), wait(4),           loss(detach_sender)};
+        case 1:
+            add({wait(6),
+                 {.what = drain,
+                  .awaits = false,
+                  .gives_up = giving_up::cancels,
+                  .amount = below(3)},
+                 {.what = any_of({set_prefetch, set_prefetch, add_credit}),
+                  .amount = 1 + below(12)}});
+            break;
+        case 2:
+            add({wait(6), {.what = any_of({add_credit, pause}), .amount = 1 + below(6)}});
+            add_crossing(start(drain), loss(detach_receiver));
+            break;
+        case 3:
+            add({{receive}, {begin}, {post}});
+            add_crossing({settle_in_transaction},
+                         {any_of({detach_receiver, detach_receiver, end_session_by_peer})});
+            add({wait(15), {commit}});
+            break;
+        default:
+            t.has_small_inbox = one_in(2);
+            add({{.what = pause, .amount = 12}});
+            if (one_in(3))
+                add_crossing({set_handler}, loss(detach_receiver));
+            else
+                steps.insert(steps.end(), 3, {receive, any_of({form::polled, form::batch})});
+        }
+        return steps;
     }
 
     /// A link or session whose timeout is shorter than a round trip could never come back.
