@@ -22,6 +22,10 @@
 #include <utility>
 #include <vector>
 
+#ifdef SLUICE_COVERAGE
+extern "C" void __gcov_dump();
+#endif
+
 namespace sluice::test::schedules {
 
 struct thread_record {
@@ -306,6 +310,9 @@ pthread_key_t exit_key;
         ::_exit(EXIT_FAILURE);
     }
     instance.wait_for_other_threads();
+#ifdef SLUICE_COVERAGE
+    __gcov_dump();  // _exit() would discard the counts.
+#endif
     ::_exit(EXIT_SUCCESS);
 }
 

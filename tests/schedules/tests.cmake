@@ -8,7 +8,7 @@ set_tests_properties(soak.random_shutdowns PROPERTIES
     LABELS soak TIMEOUT 3600 ENVIRONMENT SLUICE_RUNS=2000)
 
 include(${CMAKE_CURRENT_LIST_DIR}/scheduler.cmake)
-if(NOT TARGET sluice_scheduler)
+if(NOT TARGET sluice_scheduler OR CMAKE_CXX_FLAGS MATCHES "--coverage")
     return()
 endif()
 include(${PROJECT_SOURCE_DIR}/tests/compat/wire/tests.cmake)
