@@ -127,10 +127,12 @@ void port_core::finish(operation& o, answer a)
 void port_core::fail(operation& o, std::error_code code, std::uint32_t index,
                      std::string const& text)
 {
-    // With a destroyed channel goes the memory of what it took.
-    auto const doubtful = o.was_sent && o.sends() && code == errc::channel_destroyed;
-    auto const* const doubt =
-        doubtful ? "the server may have taken the value before the channel was destroyed" : "";
+    // With a channel or a handle goes the server's memory of what it took.
+    auto const* doubt = "";
+    if (o.was_sent && o.sends() && code == errc::channel_destroyed)
+        doubt = "the server may have taken the value before the channel was destroyed";
+    else if (o.was_sent && o.sends() && code == errc::channel_stopped)
+        doubt = "the server may have taken the value before the handle was stopped";
     finish(o, {.code = code,
                .text = text_of(o, index, code, text.empty() ? doubt : text),
                .index = index});

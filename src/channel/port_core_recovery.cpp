@@ -94,11 +94,12 @@ void port_core::lose(operation& o)
     }
     if (o.kind == operation_kind::end && o.how == protocol::ending::stop)
         return finish(o, {.what = came::done});
-    auto const& h = handles_.at(key);
     if (!o.sent)
         return;
-    if (h.gone)
-        return fail(o, h.gone, 0, h.why_gone);
+    o.was_sent = true;
+    for (std::uint32_t i = 0; i < o.parts.size(); ++i)
+        if (auto const& h = handles_.at(o.parts[i].handle); h.gone)
+            return fail(o, h.gone, i, h.why_gone);
     if (o.kind == operation_kind::select) {
         for (std::uint32_t i = 0; i < o.parts.size(); ++i)
             if (o.parts[i].is_offered() && at_once(i))
@@ -114,7 +115,6 @@ void port_core::lose(operation& o)
     }
     release_window(o);
     o.values.clear();
-    o.was_sent = true;
     o.sent = false;
 }
 

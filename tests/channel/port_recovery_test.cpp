@@ -52,6 +52,21 @@ TEST_F(PortRecovery, WhatHasNoAnswerIsRepeatedInItsOrderWithItsNumbers)
     EXPECT_EQ(code(c), "ok");
 }
 
+TEST_F(PortRecovery, ASelectEndsWithAHandleWhoseStopIsUnanswered)
+{
+    std::vector<part> parts(2);
+    parts[0] = {.handle = handle("c", 7), .send = true, .octets = octets_of_text("a")};
+    parts[1].handle = handle("d", 8);
+    auto const waits = select(parts);
+    auto const stop = core.next_id();
+    core.end(stop, parts[1].handle, protocol::ending::stop, to(stop), never);
+    again();
+    answered();
+    ASSERT_EQ(code(waits), make_error_code(errc::channel_stopped).message());
+    EXPECT_EQ(got.at(waits).index, 1U);
+    EXPECT_NE(got.at(waits).text.find("may have taken the value"), std::string::npos);
+}
+
 TEST_F(PortRecovery, AChannelThatTheNodeHasNoMoreIsMadeAnew)
 {
     auto const k = handle("c", 7);
