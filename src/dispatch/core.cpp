@@ -103,6 +103,7 @@ void core::adopt(consumer_id id, consumer_id removed)
     for (auto* it = first_; it; it = it->after)
         if (it->to == removed && (detaches || it->at != item::stage::waiting)) {
             it->to = id;
+            s.last_arrival = std::max(s.last_arrival, it->arrival);
             world_.reassign(*it);
         }
     if (!detaches)

@@ -291,7 +291,8 @@ void core::release(item& it, seat* s)
                                      || transaction_.result() != error::transaction_in_doubt
                                : !world_.answered(it));
     else if (s && s->has_retired && it.at != item::stage::waiting)  // It may precede those.
-        s->order.note({world_.fingerprint(it), it.arrival, false, it.insertion});
+        s->order.note(
+            {world_.fingerprint(it), it.arrival, it.retired && s->how.local, it.insertion});
     give_back(it, s);
     finish(it);
 }

@@ -27,6 +27,7 @@ struct situation {
     bool accepts_itself = false;  ///< in the transaction, before each commit or rollback
     int batch = 1;  ///< messages in a transaction; beyond 1, with rollback_on_exception
     bool fast_network = false;
+    bool loses_accepts = false;  ///< a cut finds them unwritten, so their deliveries are stale
 };
 
 enum class fault { cut, restore, deadline, refusal, exception, rollback, register_again, count_ };
@@ -219,7 +220,7 @@ private:
         accepts_.clear();
         peer_credit_ = 0;
         for (auto* const m : held_)
-            if (m->is == validity::valid && !m->told)
+            if (m->is == validity::valid && (!m->told || is_.loses_accepts))
                 m->is = validity::away;
         if (std::exchange(discharges_, false))
             completions_.push_back(

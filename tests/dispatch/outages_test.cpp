@@ -88,6 +88,10 @@ TEST(DispatcherOutages, ResumedLinksWithLocalRedelivery)
 {
     expect_promises({.resumes_links = true, .local = true});
 }
+TEST(DispatcherOutages, KeptMessagesWaitForOneWhoseAcceptWasLost)
+{
+    expect_promises({.resumes_links = true, .local = true, .loses_accepts = true});
+}
 TEST(DispatcherOutages, ALastValueQueueWithLocalRedelivery)
 {
     expect_promises({.sends_after_drain = true, .deletes_released = true, .local = true});
