@@ -438,6 +438,8 @@ void runner::run(request_kind kind, milliseconds timeout)
     if (core_.closed())
         dismiss_all();
     auto const why = r.result;
+    if (kind == request_kind::commit && why && on_own_thread())
+        listener_rolled_back_ = true;
     core_.leave(r);
     wake();
     changed_.notify_all();
