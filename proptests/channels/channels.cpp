@@ -1,75 +1,75 @@
 // Any interleaving of sends, receives, batches, selects, tries, cancels, closes and lost ports of
 // three clients with six handles, against a model of Go's channels: the same results in the same
 // order, the same who waits, and nothing left.
+#include "../support/possible_steps.hpp"
+#include "../support/shares.hpp"
 #include "support/channel_world.hpp"
 
 #include <gtest/gtest.h>
-#include <rapidcheck.h>
-#include <rapidcheck/gtest.h>
 
 namespace sluice::test::channels_test {
 namespace {
 
-using steps = std::vector<std::pair<std::uint8_t, std::uint8_t>>;
+using prop::any_below;
+using world = channel_world;
 
-void do_step(channel_world& w, std::uint8_t what, std::uint8_t which)
-{
-    auto const handle = which % channel_world::handles_max;
-    auto const client = which % channel_world::clients_max;
-    switch (what % 32) {
-    case 0:
-    case 1:
-    case 2:
-    case 3: return w.send(handle, false);
-    case 4: return w.send(handle, true);
-    case 5:
-    case 6:
-    case 7: return w.receive(handle, false, 1);
-    case 8: return w.receive(handle, true, 1);
-    case 9: return w.receive(handle, false, 1 + which / 64);
-    case 10:
-    case 11:
-    case 12: return w.select(handle, false, which);
-    case 13: return w.select(handle, true, which);
-    case 14: return w.cancel(client, which / 3u);
-    case 15:
-    case 16:
-    case 17:
-    case 18: return w.answer(client, which / 3u, which / 8u);
-    case 19:
-        if (which % 8 == 0)
-            w.close(which / 8 % channel_world::handles_max);
-        return;
-    case 20:
-        if (which % 4 == 0)
-            w.lose(which / 4 % channel_world::clients_max);
-        return;
-    default: return w.arrive(client);
-    }
-}
+unsigned handle_of(unsigned variant) { return variant % world::handles_max; }
+unsigned client_of(unsigned variant) { return variant % world::clients_max; }
+unsigned rest_of(unsigned variant) { return variant / world::handles_max; }
 
-RC_GTEST_PROP(Channels, AnyInterleavingIsOneOfGos,
-              (steps const& first, steps const& second, steps const& third))
+constexpr prop::weighted_step<world> steps[] = {
+    {8, "send", [](world& w, unsigned v) { return w.send(handle_of(v), false); }},
+    {2, "try to send", [](world& w, unsigned v) { return w.send(handle_of(v), true); }},
+    {6, "receive", [](world& w, unsigned v) { return w.receive(handle_of(v), false, 1); }},
+    {2, "try to receive", [](world& w, unsigned v) { return w.receive(handle_of(v), true, 1); }},
+    {2, "receive a batch",
+     [](world& w, unsigned v) { return w.receive(handle_of(v), false, 2 + rest_of(v) % 3); }},
+    {3, "cancel", [](world& w, unsigned v) { return w.cancel(client_of(v), rest_of(v)); }},
+    {24, "settle",
+     [](world& w, unsigned v) { return w.answer(client_of(v), rest_of(v) / 8, rest_of(v) % 8); }},
+    {60, "a request arrives", [](world& w, unsigned v) { return w.arrive(client_of(v)); }},
+    {6, "select", [](world& w, unsigned v) { return w.select(handle_of(v), false, rest_of(v)); }},
+    {2, "select with otherwise",
+     [](world& w, unsigned v) { return w.select(handle_of(v), true, rest_of(v)); }},
+    {1, "close",
+     [](world& w, unsigned v) {
+         if (rest_of(v) % 4 != 0)
+             return false;
+         w.close(handle_of(v));
+         return true;
+     }},
+    {1, "a connection is lost",
+     [](world& w, unsigned v) {
+         w.lose(client_of(v));
+         return true;
+     }},
+};
+
+TEST(Channels, AnyInterleavingIsOneOfGos)
 {
-    std::uint32_t const capacities[] = {0, 1, 3};
-    channel_world w{capacities[*rc::gen::inRange(0, 3)], capacities[*rc::gen::inRange(0, 2)],
-                    *rc::gen::arbitrary<std::uint64_t>()};
-    for (auto const* const part : {&first, &second, &third})
-        for (auto const& [what, which] : *part) {
-            do_step(w, what, which);
-            RC_ASSERT(w.fault == "");
-        }
-    for (int i = 0; i < 200; ++i) w.arrive(static_cast<unsigned>(i) % channel_world::clients_max);
-    RC_ASSERT(w.fault == "");
-    RC_ASSERT(w.left() == "");
-    RC_ASSERT(w.fault == "");
-    RC_CLASSIFY(w.delivered() > 0, "delivered");
-    RC_CLASSIFY(w.rendezvous > 0, "rendezvous");
-    RC_CLASSIFY(w.selects_met > 0, "two selects met");
-    RC_CLASSIFY(w.crossed_cancels > 0, "a cancel crossed the answer");
-    RC_CLASSIFY(w.lost_pickups > 0, "a receiver lost before its pickup");
-    RC_CLASSIFY(w.parked_closes > 0, "closed with waiting sends");
-    RC_CLASSIFY(w.returned > 0, "went back");
+    prop::shares usual;
+    prop::shares hard;
+    EXPECT_TRUE(rc::check([&] {
+        std::uint32_t const capacities[] = {0, 1, 3};
+        world w{capacities[any_below(3)], capacities[any_below(2)], any_below(1U << 31)};
+        prop::take_possible_steps(w, steps, 300, [&] { return !w.fault.empty(); });
+        usual.one_case();
+        usual.met("five values were delivered", w.delivered() >= 5);
+        usual.met("a value was requeued", w.returned > 0);
+        hard.one_case();
+        hard.met("a rendezvous", w.rendezvous > 0);
+        hard.met("two selects met", w.selects_met > 0);
+        hard.met("a cancel crossed the reply", w.crossed_cancels > 0);
+        hard.met("a pickup failed", w.lost_pickups > 0);
+        hard.met("a close met waiting sends", w.parked_closes > 0);
+
+        for (unsigned i = 0; i < 200; ++i) w.arrive(client_of(i));
+        RC_ASSERT(w.fault == "");
+        RC_ASSERT(w.left() == "");
+        RC_ASSERT(w.fault == "");
+    }));
+    usual.expect_each(80);
+    hard.expect_each(20);
 }
 
 }  // namespace

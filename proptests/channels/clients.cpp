@@ -50,11 +50,11 @@ void channel_clients::ask(std::size_t i, protocol::request r)
     c.on_the_way.push_back({.what = std::move(r), .call = i});
 }
 
-void channel_clients::select(std::vector<channel_call::one_case> cases, bool tries)
+bool channel_clients::select(std::vector<channel_call::one_case> cases, bool tries)
 {
     auto const client = cases.front().handle % clients_max;
     if (!has_room(client))
-        return;
+        return false;
     auto const i = record({.client = client, .cases = cases, .otherwise = tries});
     protocol::select s{.id = i + first_id, .otherwise = tries};
     for (std::size_t k = 0; k != cases.size(); ++k) {
@@ -68,26 +68,28 @@ void channel_clients::select(std::vector<channel_call::one_case> cases, bool tri
         }
     }
     ask(i, s);
+    return true;
 }
 
-void channel_clients::cancel(unsigned client, unsigned which)
+bool channel_clients::cancel(unsigned client, unsigned which)
 {
     auto& c = clients_[client];
     if (c.open.empty())
-        return;
+        return false;
     auto it = c.open.begin();
     std::advance(it, which % c.open.size());
     if (call(it->first).what != kind::select || std::exchange(call(it->first).cancelled, true))
-        return;
+        return false;
     c.on_the_way.push_back(
         {.what = protocol::cancel{it->first + first_id}, .call = it->first, .is_cancel = true});
+    return true;
 }
 
-void channel_clients::answer(unsigned client, unsigned which, unsigned how)
+bool channel_clients::answer(unsigned client, unsigned which, unsigned how)
 {
     auto& c = clients_[client];
     if (c.values.empty() || !has_room(client))
-        return;
+        return false;
     auto const at = c.values.begin() + static_cast<std::ptrdiff_t>(which % c.values.size());
     auto const v = *at;
     channel_call made{.what = kind::settle,
@@ -104,19 +106,21 @@ void channel_clients::answer(unsigned client, unsigned which, unsigned how)
         protocol::request r = protocol::pickup{{{v.token, v.token}}};
         if (how == 1)
             r = protocol::ack{{{v.token, v.token}}};
-        return c.on_the_way.push_back({.what = std::move(r), .call = i});
+        c.on_the_way.push_back({.what = std::move(r), .call = i});
+        return true;
     }
     made.came = outcome::none;
     made.verdict = static_cast<protocol::verdict>(how % 4);
     auto const i = record(made);
     ask(i, protocol::settle{i + first_id, v.token, made.verdict, {}});
+    return true;
 }
 
-void channel_clients::end(unsigned handle, protocol::ending how)
+bool channel_clients::end(unsigned handle, protocol::ending how)
 {
     auto const client = handle % clients_max;
     if (!has_room(client) || ((stopped_ >> handle) & 1) != 0)
-        return;
+        return false;
     auto const what = how == protocol::ending::close     ? kind::close
                       : how == protocol::ending::destroy ? kind::destroy
                                                          : kind::stop;
@@ -124,24 +128,26 @@ void channel_clients::end(unsigned handle, protocol::ending how)
         stopped_ |= 1u << handle;
     auto const i = record({.what = what, .client = client, .handle = handle});
     ask(i, protocol::end{i + first_id, how, id_of(handle), channel_rig::id_of(handle)});
+    return true;
 }
 
-void channel_clients::size(unsigned handle)
+bool channel_clients::size(unsigned handle)
 {
     auto const client = handle % clients_max;
     if (!has_room(client))
-        return;
+        return false;
     auto const i = record({.what = kind::size, .client = client, .handle = handle});
     ask(i, protocol::stat{i + first_id, id_of(handle)});
+    return true;
 }
 
 // ---- what happens
 
-void channel_clients::arrive(unsigned client)
+bool channel_clients::arrive(unsigned client)
 {
     auto& c = clients_[client];
     if (c.on_the_way.empty())
-        return;
+        return false;
     auto const r = std::move(c.on_the_way.front());
     c.on_the_way.pop_front();
     tick();
@@ -151,6 +157,7 @@ void channel_clients::arrive(unsigned client)
         history.times[r.call].hint = clock_;
         history.times[r.call].answered = tick();
     }
+    return true;
 }
 
 void channel_clients::client::send(protocol::reply const& r)
@@ -179,11 +186,11 @@ void channel_clients::client::send(protocol::reply const& r)
     inbox.emplace_back(r, std::move(text));
 }
 
-void channel_clients::hear(unsigned client)
+bool channel_clients::hear(unsigned client)
 {
     auto& c = clients_[client];
     if (c.inbox.empty())
-        return;
+        return false;
     auto const [r, text] = std::move(c.inbox.front());
     c.inbox.pop_front();
     if (auto const* const d = std::get_if<protocol::delivered>(&r)) {
@@ -197,6 +204,7 @@ void channel_clients::hear(unsigned client)
         for (auto const& [first, last] : std::get<protocol::accepted>(r).ranges)
             for (auto id = first; id <= last; ++id) on(c, protocol::done{.id = id});
     }
+    return true;
 }
 
 void channel_clients::on(client& c, protocol::done const& r)
@@ -238,10 +246,10 @@ void channel_clients::on(client& c, protocol::delivered const& r, std::string co
     came(i, outcome::values, r.index);
 }
 
-void channel_clients::pass(unsigned milliseconds)
+bool channel_clients::pass(unsigned milliseconds)
 {
     if (history.calls.size() >= calls_max)
-        return;
+        return false;
     now_ += clock_time{milliseconds};
     auto const at = static_cast<std::uint64_t>(now_.count());
     // What is late goes back at one channel, and what follows from it is done, and then at another.
@@ -252,6 +260,7 @@ void channel_clients::pass(unsigned milliseconds)
     hub_.flush();
     came(first, outcome::done);
     came(second, outcome::done);
+    return true;
 }
 
 // ---- losses
@@ -327,10 +336,10 @@ void channel_clients::leave_behind(client& c)
         }
 }
 
-void channel_clients::lose(unsigned client)
+bool channel_clients::lose(unsigned client)
 {
     if (history.calls.size() >= calls_max)
-        return;
+        return false;
     auto& c = clients_[client];
     leave_behind(c);
     c.values.clear();
@@ -347,6 +356,7 @@ void channel_clients::lose(unsigned client)
             c.on_the_way.push_back(
                 {.what = protocol::cancel{again + first_id}, .call = again, .is_cancel = true});
     }
+    return true;
 }
 
 void channel_clients::rest()

@@ -19,30 +19,30 @@ public:
 
     channel_clients(std::array<protocol::channel_options, 2> const& options, std::uint64_t seed);
 
-    // ---- what is asked for; beyond some 60 calls nothing is any more
+    // ---- what is asked for; false if it is impossible now, as it is after about 60 calls
 
-    void send(unsigned handle, bool tries) { select({{handle, true, 1}}, tries); }
-    void receive(unsigned handle, bool tries, std::uint32_t max)
+    bool send(unsigned handle, bool tries) { return select({{handle, true, 1}}, tries); }
+    bool receive(unsigned handle, bool tries, std::uint32_t max)
     {
-        select({{handle, false, max}}, tries);
+        return select({{handle, false, max}}, tries);
     }
     /// Of one client.
-    void select(std::vector<channel_call::one_case> cases, bool tries);
-    void cancel(unsigned client, unsigned which);
+    bool select(std::vector<channel_call::one_case> cases, bool tries);
+    bool cancel(unsigned client, unsigned which);
     /// One of the values that it has; `how` 0: picked up, 1: acknowledged, else a verdict.
-    void answer(unsigned client, unsigned which, unsigned how);
-    void end(unsigned handle, protocol::ending how);
-    void size(unsigned handle);
+    bool answer(unsigned client, unsigned which, unsigned how);
+    bool end(unsigned handle, protocol::ending how);
+    bool size(unsigned handle);
 
     // ---- what happens
 
     /// The oldest request of a client arrives.
-    void arrive(unsigned client);
+    bool arrive(unsigned client);
     /// A client hears the oldest answer.
-    void hear(unsigned client);
-    void pass(unsigned milliseconds);
+    bool hear(unsigned client);
+    bool pass(unsigned milliseconds);
     /// A connection is lost and comes back; what has no answer is asked again.
-    void lose(unsigned client);
+    bool lose(unsigned client);
     /// Until everything has arrived and was heard.
     void rest();
     std::string text() const { return describe(history); }

@@ -1,116 +1,123 @@
 // Six handles of three clients, whose requests and answers take their time: what they recorded has
 // to be what channels of one process could have done, a whole step at a time. The search that says
 // so has tests of its own here, for it must be able to say no.
+#include "../support/possible_steps.hpp"
+#include "../support/shares.hpp"
 #include "clients.hpp"
 
 #include <gtest/gtest.h>
-#include <rapidcheck.h>
-#include <rapidcheck/gtest.h>
 
 namespace sluice::test::channels_history_test {
 namespace {
 
-using steps = std::vector<std::pair<std::uint8_t, std::uint8_t>>;
 using kind = channel_call::kind;
 using outcome = channel_call::outcome;
+using prop::any_below;
+using world = channel_clients;
 
-void select_two(channel_clients& w, unsigned handle, bool tries, unsigned shape)
+unsigned handle_of(unsigned variant) { return variant % world::handles_max; }
+unsigned client_of(unsigned variant) { return variant % world::clients_max; }
+unsigned rest_of(unsigned variant) { return variant / world::handles_max; }
+
+bool select_two(channel_clients& w, unsigned handle, bool tries, unsigned shape)
 {
     auto const other = (handle + channel_clients::clients_max) % channel_clients::handles_max;
     std::vector<channel_call::one_case> cases{{handle, (shape & 1) != 0, 1},
                                               {other, (shape & 2) != 0, 1}};
     if ((shape & 4) != 0)
         cases.push_back({handle, (shape & 8) != 0, 1});
-    w.select(std::move(cases), tries);
+    return w.select(std::move(cases), tries);
 }
 
-void do_step(channel_clients& w, std::uint8_t what, std::uint8_t which)
-{
-    auto const handle = which % channel_clients::handles_max;
-    auto const client = which % channel_clients::clients_max;
-    auto const more = which / channel_clients::handles_max;
-    switch (what % 40) {
-    case 0:
-    case 1:
-    case 2:
-    case 3: return w.send(handle, false);
-    case 4: return w.send(handle, true);
-    case 5:
-    case 6:
-    case 7: return w.receive(handle, false, 1);
-    case 8: return w.receive(handle, true, 1);
-    case 9: return w.receive(handle, false, 1 + more % 4u);
-    case 10:
-    case 11:
-    case 12: return select_two(w, handle, false, more);
-    case 13: return select_two(w, handle, true, more);
-    case 14: return w.cancel(client, more);
-    case 15:
-    case 16:
-    case 17:
-    case 18:
-    case 19: return w.answer(client, more / 8u, more % 8u);
-    case 20: return more % 8 == 0 ? w.end(handle, protocol::ending::close) : w.arrive(client);
-    case 21: return more % 16 == 0 ? w.end(handle, protocol::ending::destroy) : w.hear(client);
-    case 22: return more % 4 == 0 ? w.end(handle, protocol::ending::stop) : w.arrive(client);
-    case 23: return more % 4 == 0 ? w.lose(client) : w.hear(client);
-    case 24: return w.size(handle);
-    case 25: return w.pass(20u + more);
-    default: return what % 2 == 0 ? w.arrive(client) : w.hear(client);
-    }
-}
+constexpr prop::weighted_step<world> steps[] = {
+    {8, "send", [](world& w, unsigned v) { return w.send(handle_of(v), false); }},
+    {2, "try to send", [](world& w, unsigned v) { return w.send(handle_of(v), true); }},
+    {6, "receive", [](world& w, unsigned v) { return w.receive(handle_of(v), false, 1); }},
+    {2, "try to receive", [](world& w, unsigned v) { return w.receive(handle_of(v), true, 1); }},
+    {2, "receive a batch",
+     [](world& w, unsigned v) { return w.receive(handle_of(v), false, 2 + rest_of(v) % 3); }},
+    {3, "cancel", [](world& w, unsigned v) { return w.cancel(client_of(v), rest_of(v)); }},
+    {24, "settle",
+     [](world& w, unsigned v) { return w.answer(client_of(v), rest_of(v) / 8, rest_of(v) % 8); }},
+    {60, "a request arrives", [](world& w, unsigned v) { return w.arrive(client_of(v)); }},
+    {60, "a reply arrives", [](world& w, unsigned v) { return w.hear(client_of(v)); }},
+    {6, "select",
+     [](world& w, unsigned v) { return select_two(w, handle_of(v), false, rest_of(v)); }},
+    {2, "select with otherwise",
+     [](world& w, unsigned v) { return select_two(w, handle_of(v), true, rest_of(v)); }},
+    {1, "close",
+     [](world& w, unsigned v) {
+         return rest_of(v) % 3 == 0 && w.end(handle_of(v), protocol::ending::close);
+     }},
+    {1, "destroy",
+     [](world& w, unsigned v) {
+         return rest_of(v) % 4 == 0 && w.end(handle_of(v), protocol::ending::destroy);
+     }},
+    {1, "stop",
+     [](world& w, unsigned v) {
+         return rest_of(v) % 2 == 0 && w.end(handle_of(v), protocol::ending::stop);
+     }},
+    {1, "a connection is lost", [](world& w, unsigned v) { return w.lose(client_of(v)); }},
+    {2, "size", [](world& w, unsigned v) { return w.size(handle_of(v)); }},
+    {3, "time passes", [](world& w, unsigned v) { return w.pass(20 + v % 60); }},
+};
 
 protocol::channel_options any_options()
 {
     protocol::channel_options o;
-    o.capacity = *rc::gen::inRange(0u, 4u);
-    if (o.capacity != 0 && *rc::gen::inRange(0, 3) == 0)
+    o.capacity = any_below(3) == 0 ? 0 : 1 + any_below(3);
+    if (o.capacity != 0 && any_below(3) == 0)
         o.delivery = protocol::guarantee::at_most_once;
-    o.visibility_timeout_ms = *rc::gen::element(0u, 50u, 100u);
-    o.tries_max = *rc::gen::element(0u, 1u, 2u);
+    o.visibility_timeout_ms = 50 * any_below(3);
+    o.tries_max = any_below(3);
     return o;
 }
 
-bool any_call(channel_history const& h, auto is) { return std::ranges::any_of(h.calls, is); }
-
-void classify(channel_history const& h)
+void count_cases(channel_history const& h, prop::shares& usual, prop::shares& hard)
 {
-    using call = channel_call;
     auto const came = [&](outcome o) {
-        return any_call(h, [o](call const& c) { return c.came == o; });
+        return std::ranges::count(h.calls, o, &channel_call::came);
     };
-    RC_CLASSIFY(came(outcome::destroyed), "destroyed");
-    RC_CLASSIFY(came(outcome::stopped), "stopped");
-    RC_CLASSIFY(came(outcome::expired), "expired");
-    RC_CLASSIFY(any_call(h, [](call const& c) { return c.what == kind::lose; }), "lost");
-    RC_CLASSIFY(any_call(h,
-                         [&h](call const& c) {
-                             return c.cases.size() > 1
-                                    && std::ranges::any_of(c.values, [&h](call::value const& v) {
-                                           return h.calls[v.sent_by].cases.size() > 1;
-                                       });
-                         }),
-                "two selects met");
+    auto selects_met = false;
+    auto is_retried = false;
+    for (auto const& c : h.calls)
+        for (auto const& v : c.values) {
+            selects_met |= c.cases.size() > 1 && h.calls[v.sent_by].cases.size() > 1;
+            is_retried |= v.tries > 0;
+        }
+    usual.one_case();
+    usual.met("five receives had values", came(outcome::values) >= 5);
+    hard.one_case();
+    hard.met("a channel was destroyed", came(outcome::destroyed) > 0);
+    hard.met("a handle was stopped", came(outcome::stopped) > 0);
+    hard.met("a value expired", came(outcome::expired) > 0);
+    hard.met("a value came again after a failed try", is_retried);
+    hard.met("a call was repeated", std::ranges::any_of(h.calls, &channel_call::repeated));
+    hard.met("two selects met", selects_met);
 }
 
-RC_GTEST_PROP(ChannelsHistory, OfAnyInterleavingIsLinearizable,
-              (steps const& first, steps const& second, steps const& third))
+TEST(ChannelsHistory, OfAnyInterleavingIsLinearizable)
 {
-    channel_clients w{{any_options(), any_options()}, *rc::gen::arbitrary<std::uint64_t>()};
-    for (auto const* const part : {&first, &second, &third})
-        for (auto const& [what, which] : *part) do_step(w, what, which);
-    if (*rc::gen::arbitrary<bool>())  // The end is where most calls wait for a close.
-        w.end(*rc::gen::inRange(0u, channel_clients::handles_max), protocol::ending::close);
-    w.rest();
-    RC_ASSERT(w.fault == "");
-    auto found = linearizable(channel_model{w.history}, w.history.times);
-    if (found.verdict == linear::undecided)  // a few have very many orders to try
-        found = linearizable(channel_model{w.history}, w.history.times, 4'000'000);
-    if (found.verdict != linear::yes)
-        RC_LOG() << w.text() << "explained, at best: " << found.furthest << ", after "
-                 << found.states << " states\n";
-    RC_ASSERT(found.verdict == linear::yes);
-    classify(w.history);
+    prop::shares usual;
+    prop::shares hard;
+    EXPECT_TRUE(rc::check([&] {
+        world w{{any_options(), any_options()}, any_below(1U << 31)};
+        prop::take_possible_steps(w, steps, 180, [&] { return !w.fault.empty(); });
+        count_cases(w.history, usual, hard);
+        if (any_below(2) == 0)  // The end is where most calls wait for a close.
+            w.end(any_below(world::handles_max), protocol::ending::close);
+        w.rest();
+        RC_ASSERT(w.fault == "");
+        auto found = linearizable(channel_model{w.history}, w.history.times);
+        if (found.verdict == linear::undecided)  // a few have very many orders to try
+            found = linearizable(channel_model{w.history}, w.history.times, 4'000'000);
+        if (found.verdict != linear::yes)
+            RC_LOG() << w.text() << "explained, at best: " << found.furthest << ", after "
+                     << found.states << " states\n";
+        RC_ASSERT(found.verdict == linear::yes);
+    }));
+    usual.expect_each(70);
+    hard.expect_each(10);
 }
 
 // ---- the search

@@ -1,5 +1,6 @@
 // Histories of three clients of a real Redis server, checked against the model of the node's tests.
 // Polling is off, so a missed notification shows as a call that waits although it could complete.
+#include "../support/shares.hpp"
 #include "model.hpp"
 #include "support/redis_server.hpp"
 
@@ -79,7 +80,9 @@ public:
             if (bit(4))
                 c.cases.push_back({handle, bit(5), 1});
         } else if (what < 18) {
-            return settle(bits);
+            if (!settle(bits))
+                step(what % 2 == 0 ? 0 : 4, handle, bits);  // a send or a receive
+            return;
         } else if (what == 18 || bit(0)) {
             return handles_[handle].core()->state(record({.what = kind::size, .handle = handle}));
         } else {
@@ -113,6 +116,17 @@ public:
         return false;
     }
 
+    void count_cases(prop::shares& met)
+    {
+        std::lock_guard const lock{mutex_};
+        auto const& calls = history_.calls;
+        met.one_case();
+        met.met("three receives had values",
+                std::ranges::count(calls, outcome::values, &channel_call::came) >= 3);
+        met.met("two values were settled",
+                std::ranges::count(calls, kind::settle, &channel_call::what) >= 2);
+    }
+
 private:
     struct held {
         inner::lease value;
@@ -144,11 +158,11 @@ private:
                                     c.otherwise ? std::optional<std::size_t>{0} : std::nullopt,
                                     c.cancelled ? 1ms : channels::no_timeout, std::move(reply));
     }
-    void settle(unsigned bits)
+    bool settle(unsigned bits)
     {
         std::unique_lock lock{mutex_};
         if (held_.empty())
-            return;
+            return false;
         std::swap(held_[bits / 4 % held_.size()], held_.back());
         auto one = std::move(held_.back());
         held_.pop_back();
@@ -159,6 +173,7 @@ private:
                                           .of = one.call,
                                           .position = one.position,
                                           .verdict = verdict}));
+        return true;
     }
     void finish(std::size_t i, client::error_code code, inner::raw_answer& raw)
     {
@@ -201,6 +216,7 @@ TEST(ChannelsRedis, RecordedHistoriesAreLinearizable)
     std::vector<redis::connection> clients(channel_history::clients);
     for (auto& c : clients) c = redis::connect(container, server.url(), {.poll_interval = 1h});
     auto round = 0;
+    prop::shares met;
     EXPECT_TRUE(rc::check([&] {
         auto const r = std::make_shared<recorder>(clients, std::to_string(++round));
         for (int burst = 0; burst < 5; ++burst) {  // with pickups, at most the checker's 64 calls
@@ -211,12 +227,14 @@ TEST(ChannelsRedis, RecordedHistoriesAreLinearizable)
             }
             RC_ASSERT(r->becomes_linearizable());
         }
+        r->count_cases(met);
         r->end(1, kind::stop, channel_protocol::ending::stop);
         RC_ASSERT(r->becomes_linearizable());
         for (auto const handle : {0U, channel_history::clients})
             r->end(handle, kind::destroy, channel_protocol::ending::destroy);
         RC_ASSERT(r->becomes_linearizable());
     }));
+    met.expect_each(30);
 }
 
 // Only the first waiter is woken. If its select takes another case, it has to wake the next one.

@@ -1,132 +1,131 @@
 // Any sequence of a dispatcher's operations, by any number of consumers and callers: every message
 // is delivered, given back or still held, exactly once, in order, and the credit is right.
+#include "../support/possible_steps.hpp"
+#include "../support/shares.hpp"
 #include "dispatch/model.hpp"
 
 #include <gtest/gtest.h>
-#include <rapidcheck.h>
-#include <rapidcheck/gtest.h>
 
 namespace sluice::test::dispatcher_test {
 namespace {
 
-using steps = std::vector<std::pair<std::uint8_t, std::uint8_t>>;
+using prop::any_below;
 
-/// One step, chosen by two numbers. What happens all the time is chosen more often.
-void do_step(dispatch_model& m, std::uint8_t what, std::uint8_t which)
+struct world : dispatch_model {
+    using dispatch_model::dispatch_model;
+    bool consumers_change = true;
+
+    bool is(lifecycle state) { return core().state() == state; }
+};
+
+dispatch_model::consumer consumer_of(unsigned variant)
 {
-    switch (what % 44) {
-    case 0:
-    case 1:
-    case 2:
-    case 3:
-    case 4: m.peer_sends(which); return;
-    case 5:
-    case 6:
-    case 7:
-    case 8: m.peer_reads(); return;
-    case 9:
-    case 10:
-    case 11:
-    case 12:
-    case 13: m.we_read(); return;
-    case 14:
-    case 15:
-    case 16:
-    case 17: m.turn(); return;
-    case 18:
-    case 19:
-    case 20: m.returns(which % 16 == 0); return;
-    case 21:
-    case 22: m.take(which); return;
-    case 23: m.ask(request_kind::rollback); return;
-    case 24: m.ask_inline(which % 3 == 0 ? request_kind::commit : request_kind::rollback); return;
-    case 25: m.ask(request_kind::commit); return;
-    case 26: m.ask(request_kind::barrier); return;
-    case 27:
-    case 28:
-    case 29: m.leave(); return;
-    case 30:
-        if (which % 4 == 0)
-            m.late(which);
-        return;
-    case 31: m.change(lifecycle_event::stop); return;
-    case 32:
-    case 33: m.change(lifecycle_event::start); return;
-    case 34:
-        if (m.consumers() < 4)
-            m.add({.prefetch = 1u + which % 5,
-                   .listens = (which & 8) != 0,
-                   .browser = which % 7 == 0,
-                   .modified_offered = (which & 16) != 0,
-                   .settled = which % 11 == 0,
-                   .waits = which % 5 == 0});
-        return;
-    case 35:
-        if (which % 3 == 0)
-            m.remove(which);
-        return;
-    case 36:
-        if (which % 8 == 0)
-            m.clear();
-        else
-            m.ready(which);
-        return;
-    case 37:
-        if (which % 2)
-            m.acknowledge();
-        else
-            m.user_answers();
-        return;
-    case 38: m.refuse_next_commit(); return;
-    case 40:
-    case 41:
-    case 42:
-    case 43: m.handles(which); return;
-    default:
-        if (which % 32 == 0)
-            m.ask(request_kind::close);
-        else if (which % 32 == 1)
-            m.ask_inline(request_kind::close);
-        else if (which % 64 == 2)
-            m.lose_session();
-        return;
-    }
+    return {.prefetch = 1 + variant % 5,
+            .listens = variant % 3 != 0,
+            .browser = variant % 7 == 1,
+            .modified_offered = variant % 2 == 0,
+            .settled = variant % 11 == 1,
+            .waits = variant % 13 == 1};
 }
 
-void run(dispatch_setting setting, std::vector<dispatch_model::consumer> const& first,
-         steps const& what)
+// Steps that are always possible have small weights, because they would crowd out the deliveries.
+constexpr prop::weighted_step<world> steps[] = {
+    {60, "the peer sends", [](world& w, unsigned v) { return w.peer_sends(v); }},
+    {60, "the peer reads", [](world& w, unsigned) { return w.peer_reads(); }},
+    {60, "the client reads", [](world& w, unsigned) { return w.we_read(); }},
+    {90, "a message is dispatched", [](world& w, unsigned v) { return w.handles(v); }},
+    {60, "the thread takes a turn", [](world& w, unsigned) { return w.turn(); }},
+    {50, "the listener returns", [](world& w, unsigned) { return w.returns(); }},
+    {15, "the listener throws", [](world& w, unsigned) { return w.returns(true); }},
+    {60, "receive", [](world& w, unsigned v) { return w.take(v); }},
+    {60, "a call returns", [](world& w, unsigned) { return w.leave(); }},
+    {30, "a second passes", [](world& w, unsigned) { return w.wait_for_drains(); }},
+    {1, "rollback", [](world& w, unsigned) { return w.ask(request_kind::rollback); }},
+    {2, "commit", [](world& w, unsigned) { return w.ask(request_kind::commit); }},
+    {1, "barrier", [](world& w, unsigned) { return w.ask(request_kind::barrier); }},
+    {4, "the listener rolls back",
+     [](world& w, unsigned) { return w.ask_inline(request_kind::rollback); }},
+    {10, "the listener commits",
+     [](world& w, unsigned) { return w.ask_inline(request_kind::commit); }},
+    {1, "a deadline passes", [](world& w, unsigned v) { return v % 5 < 2 && w.late(v); }},
+    {1, "stop",
+     [](world& w, unsigned) {
+         return w.is(lifecycle::running) && w.change(lifecycle_event::stop);
+     }},
+    {15, "start",
+     [](world& w, unsigned) {
+         return w.is(lifecycle::stopped) && w.change(lifecycle_event::start);
+     }},
+    {20, "register",
+     [](world& w, unsigned v) {
+         return w.consumers_change && w.consumers() < (v % 17 == 0 ? 4U : 1U)
+                && w.add(consumer_of(v));
+     }},
+    {1, "unregister",
+     [](world& w, unsigned v) { return w.consumers_change && v % 5 < 2 && w.remove(v); }},
+    {1, "unregister all",
+     [](world& w, unsigned v) { return w.consumers_change && v % 8 == 0 && w.clear(); }},
+    {2, "a link is ready", [](world& w, unsigned v) { return w.ready(v); }},
+    {5, "acknowledge", [](world& w, unsigned) { return w.core().held() > 0 && w.acknowledge(); }},
+    {5, "the program accepts", [](world& w, unsigned) { return w.user_answers(); }},
+    {1, "the peer will refuse a commit", [](world& w, unsigned) { return w.refuse_next_commit(); }},
+    {1, "close", [](world& w, unsigned v) { return v % 24 == 0 && w.ask(request_kind::close); }},
+    {1, "the listener closes",
+     [](world& w, unsigned v) { return v % 4 == 0 && w.ask_inline(request_kind::close); }},
+    {1, "the session ends", [](world& w, unsigned v) { return v % 48 == 0 && w.lose_session(); }},
+};
+
+dispatch_setting any_setting()
 {
-    dispatch_model m{setting};
-    for (auto const& c : first) m.add(c);
-    m.change(lifecycle_event::start);
-    for (auto const& [op, which] : what) {
-        do_step(m, op, which);
-        if (!m.fault().empty())
-            break;
-    }
-    m.run_dry();
-    RC_ASSERT(m.fault() == std::string{});
+    auto const mode = any_below(5);
+    return {.automatic = mode == 0,
+            .transacted = mode >= 2,
+            .messages = 30,
+            .delivered_max = any_below(3) == 0 ? 1 + any_below(6) : 100,
+            .reconnects = any_below(2) == 0,
+            .rollback_on_exception = any_below(3) == 0,
+            .drain_timeout = std::chrono::seconds{1 + any_below(3)},
+            .ignores_drain = any_below(4) == 0};
 }
 
-steps any_steps() { return *rc::gen::resize(150, rc::gen::arbitrary<steps>()); }
-
-RC_GTEST_PROP(DispatcherModel, EveryMessageIsDeliveredOrGivenBackOnceAndInOrder, ())
+/// Only the generated steps count towards the shares, not the deliveries after them.
+void check(unsigned consumers)
 {
-    auto const mode = *rc::gen::inRange(0, 3);
-    run({.automatic = mode == 0, .transacted = mode == 2, .messages = 15},
-        {{.prefetch = 3}, {.prefetch = 4, .listens = false}}, any_steps());
+    prop::shares usual;
+    prop::shares hard;
+    EXPECT_TRUE(rc::check([&] {
+        world w{any_setting()};
+        w.consumers_change = consumers > 1;
+        for (unsigned i = 0; i < consumers; ++i)
+            w.add({.prefetch = 1 + any_below(6),
+                   .listens = any_below(4) != 0,
+                   .modified_offered = any_below(4) != 0});
+        w.change(lifecycle_event::start);
+        prop::take_possible_steps(w, steps, 400,
+                                  [&] { return !w.fault().empty() || w.core().closed(); });
+        auto const met = w.counts();
+        auto const has_ended = w.core().closed();
+        w.run_dry();
+        RC_ASSERT(w.fault() == std::string{});
+
+        usual.one_case();
+        usual.met("five deliveries finished", met.finished >= 5);
+        usual.met("a message was delivered again", met.redeliveries > 0);
+        hard.one_case();
+        hard.met("a commit followed a failure in its batch", met.commits_after_failure > 0);
+        hard.met("a commit of messages was refused", met.refused_commits > 0);
+        hard.met("an exception caused a rollback", met.rollbacks_by_exception > 0);
+        hard.met("a running request missed its deadline", met.late_requests > 0);
+        hard.met("a drain timed out", met.echoes > 0);
+        hard.met("delivered_max was reached", met.full_transactions > 0);
+        hard.met("the dispatcher ended", has_ended);
+    }));
+    usual.expect_each(65);
+    hard.expect_each(8);
 }
 
-RC_GTEST_PROP(DispatcherModel, OneConsumerGetsItsQueueInOrderAfterEachRollback, ())
-{
-    auto const listens = *rc::gen::arbitrary<bool>();
-    auto what = any_steps();
-    for (auto& [op, which] : what)
-        if (op % 44 == 34 || op % 44 == 35)  // no other consumer
-            op = 23;
-    run({.transacted = true, .messages = 20, .delivered_max = 8},
-        {{.prefetch = 6, .listens = listens}}, what);
-}
+TEST(DispatcherModel, EveryMessageIsDeliveredOrGivenBackOnceAndInOrder) { check(2); }
+TEST(DispatcherModel, OneConsumerGetsItsQueueInOrderAfterEachRollback) { check(1); }
 
 }  // namespace
 }  // namespace sluice::test::dispatcher_test

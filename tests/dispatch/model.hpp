@@ -11,6 +11,7 @@
 #include <functional>
 #include <list>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -30,6 +31,22 @@ struct dispatch_setting {
     bool transacted = false;
     std::uint32_t messages = 12;
     std::size_t delivered_max = 100;
+    bool reconnects = false;
+    bool rollback_on_exception = false;
+    std::chrono::seconds drain_timeout{10};
+    bool ignores_drain = false;  // the peer
+};
+
+/// How often a run has met each hard case.
+struct dispatch_counts {
+    unsigned finished = 0;
+    unsigned redeliveries = 0;
+    unsigned commits_after_failure = 0;
+    unsigned refused_commits = 0;
+    unsigned rollbacks_by_exception = 0;
+    unsigned late_requests = 0;
+    unsigned echoes = 0;
+    unsigned full_transactions = 0;
 };
 
 class dispatch_model : private dispatch::detail::links {
@@ -48,15 +65,20 @@ public:
           core_{*this,
                 {.automatic = s.automatic,
                  .transacted = s.transacted,
-                 .delivered_max = s.delivered_max}}
+                 .delivered_max = s.delivered_max,
+                 .reconnects = s.reconnects,
+                 .rollback_on_exception = s.rollback_on_exception,
+                 .drain_timeout = s.drain_timeout}}
     {
         for (std::uint32_t n = 1; n <= s.messages; ++n) queue_.insert(n);
+        due_ = queue_;
     }
 
     /// What was wrong first; empty if nothing was.
     std::string const& fault() const noexcept { return fault_; }
     dispatch::detail::core& core() noexcept { return core_; }
     std::size_t consumers() const noexcept { return registered_.size(); }
+    dispatch_counts const& counts() const noexcept { return counts_; }
 
     // ---- steps. Each says whether it was possible.
 
@@ -168,9 +190,14 @@ public:
         return checked();
     }
 
-    /// The thread of control, when no listener has it.
+    /// The thread of control. A listener has it only for its own request.
     bool turn()
     {
+        for (auto& c : calls_)
+            if (c.by_listener && c.r.at == request::phase::queued && core_.at() == service::idle) {
+                core_.serve_now(c.r);
+                return checked();
+            }
         if (core_.in_hand() || core_.closed())
             return false;
         if (core_.serve())
@@ -178,16 +205,24 @@ public:
         auto* const it = core_.next();
         if (!it)
             return false;
-        delivered(static_cast<message&>(*it));
+        hand_ = static_cast<message*>(it);
+        delivered(*hand_);
         return checked();
     }
     bool returns(bool threw = false)
     {
         if (!core_.in_hand() || inline_running())
             return false;
-        if (threw)
+        if (threw && !setting_.rollback_on_exception)
             in_order_ = false;
+        auto const rolls_back =
+            threw && setting_.rollback_on_exception && !hand_->over && core_.at() == service::idle;
+        hand_->threw = threw;
+        ++counts_.finished;
+        counts_.rollbacks_by_exception += rolls_back;
         core_.returned(threw);
+        if (rolls_back && core_.at() == service::idle)
+            expect(core_.delivered() == 0, "an exception causes no rollback");
         return checked();
     }
     bool take(std::size_t which)
@@ -200,6 +235,7 @@ public:
             return false;
         delivered(static_cast<message&>(*it));
         core_.take(id);
+        ++counts_.finished;
         return checked();
     }
     bool acknowledge()
@@ -215,7 +251,7 @@ public:
         if (setting_.automatic || setting_.transacted)
             return false;
         for (auto* const m : live_)
-            if (m->at == dispatch::detail::item::stage::delivered && !m->told) {
+            if (m->at == dispatch::detail::item::stage::delivered && !m->told && !m->settled) {
                 m->told = true;
                 settle(*m, answer::accept);
                 return checked();
@@ -251,7 +287,12 @@ public:
         std::advance(at, static_cast<std::ptrdiff_t>(which % calls_.size()));
         if (at->r.at == request::phase::done)
             return false;
+        auto const runs = at->r.at == request::phase::running;
+        counts_.late_requests += runs;
         core_.late(at->r);
+        expect(ended_ == (runs && (!setting_.reconnects || at->r.kind == request_kind::close)),
+               "a missed deadline has the wrong effect on the session");
+        expect(runs || at->r.result == error::timed_out, "a withdrawn call does not time out");
         expect(at->r.at == request::phase::done, "a call past its deadline still waits");
         return checked();
     }
@@ -266,7 +307,22 @@ public:
         calls_.erase(at);
         return checked();
     }
-    void refuse_next_commit() noexcept { refuse_ = true; }
+    bool refuse_next_commit() noexcept
+    {
+        return setting_.transacted && !std::exchange(refuse_, true);
+    }
+    /// A second passes while the peer ignores a drain.
+    bool wait_for_drains()
+    {
+        auto const drains = [](auto const& l) { return l.second.drain_due.has_value(); };
+        if (core_.closed() || std::ranges::none_of(links_, drains))
+            return false;
+        now_ += std::chrono::seconds{1};
+        core_.tick();
+        for (auto const& [id, l] : links_)
+            expect(!l.drain_due || now_ < *l.drain_due, "a drain outlasts drain_timeout");
+        return checked();
+    }
     bool lose_session()
     {
         if (core_.closed())
@@ -281,7 +337,7 @@ public:
     {
         for (int i = 0; i < 10'000; ++i)
             if (!peer_reads() && !we_read() && !any_handles() && !leave() && !returns()
-                && !(work_is_asked_for() && turn()))
+                && !(work_is_asked_for() && turn()) && !wait_for_drains())
                 break;
         expect(core_.at() == service::idle || core_.at() == service::ended,
                "a request has not come to its end");
@@ -296,8 +352,8 @@ public:
         change(lifecycle_event::start);
         for (std::size_t i = 0; i < registered_.size(); ++i) ready(i);
         for (int i = 0; i < 10'000; ++i) {
-            auto moved =
-                peer_reads() || we_read() || any_handles() || leave() || returns() || turn();
+            auto moved = peer_reads() || we_read() || any_handles() || leave() || returns()
+                         || turn() || wait_for_drains();
             for (std::size_t c = 0; c < links_.size(); ++c) moved = peer_sends(c) || moved;
             for (std::size_t c = 0; c < consumers(); ++c) moved = take(c) || moved;
             if (!moved)
@@ -321,6 +377,8 @@ private:
         std::uint64_t place = 0;  // in the order of dispatch
         bool copy = false;
         bool told = false;
+        bool seen = false;
+        bool threw = false;
     };
     struct parcel {
         std::uint32_t n = 0;
@@ -335,6 +393,7 @@ private:
         std::deque<parcel> inbox{};
         std::uint32_t browsed = 0;       // the last message copied
         std::uint64_t last_arrival = 0;  // delivered to its consumer
+        std::optional<dispatch::detail::time_point> drain_due{};
     };
     struct call {
         explicit call(request_kind k) : r{k} {}
@@ -355,14 +414,21 @@ private:
     }
     void set_credit(consumer_id of, std::uint32_t credit) override
     {
+        if (auto const due = std::exchange(links_[of].drain_due, {}))
+            expect(now_ >= *due, "a drain is given up before drain_timeout");
         limit(of, links_[of].received + credit);
     }
     void add_credit(consumer_id of, std::uint32_t more) override
     {
+        expect(!is_full(), "credit is issued beyond delivered_max");
         limit(of, links_[of].limit + more);
     }
     void drain(consumer_id of, std::uint64_t round) override
     {
+        if (setting_.ignores_drain) {
+            links_[of].drain_due = now_ + setting_.drain_timeout;
+            return;
+        }
         to_peer_.push_back([this, of, round] {
             auto& l = links_[of];
             l.sent = l.limit_at_peer;
@@ -373,8 +439,20 @@ private:
             });
         });
     }
+    void ask_for_echo(consumer_id of) override
+    {
+        expect(setting_.ignores_drain, "an echo follows a drain");
+        ++counts_.echoes;
+        set_credit(of, 0);
+        to_peer_.push_back([this, of] {
+            to_us_.push_back([this, of] {
+                while (!links_[of].inbox.empty()) arrives(of);
+                links_[of].limit = links_[of].received;
+                core_.echoed(of);
+            });
+        });
+    }
     // outage_model.hpp has the peers that need these.
-    void ask_for_echo(consumer_id) override { expect(false, "an echo follows a drain"); }
     bool returns_by_detach(consumer_id) const override { return false; }
     bool open_stand_in(consumer_id) override { return false; }
     void reattach(consumer_id) override { expect(false, "a link detaches without a stand-in"); }
@@ -390,12 +468,13 @@ private:
     {
         return static_cast<message const&>(it).n;
     }
-    dispatch::detail::time_point now() const override { return {}; }
+    dispatch::detail::time_point now() const override { return now_; }
 
     bool retire(dispatch::detail::item& it) override
     {
         auto& m = static_cast<message&>(it);
         expect(!std::exchange(m.told, true), "a message is answered twice");
+        expect(m.seen && !m.threw, "a commit accepts a message that has failed or is unseen");
         if (!m.copy)
             to_peer_.push_back([this, n = m.n] { provisional_.push_back(n); });
         return true;
@@ -406,10 +485,14 @@ private:
         auto const fail = how != ending::commit;
         expect(setting_.transacted, "a discharge without a transaction");
         auto const refused = !fail && std::exchange(refuse_, false);
+        if (!fail)
+            check_commit();
         to_peer_.push_back([this, fail, refused] {
+            counts_.refused_commits += refused && !provisional_.empty();
             for (auto const n : std::exchange(provisional_, {}))
                 if (fail || refused) {
                     queue_.insert(n);
+                    due_.insert(n);
                     --lent_;
                 } else {
                     accept(n);
@@ -422,6 +505,15 @@ private:
         if (how != ending::close)
             declare();
     }
+    void check_commit()
+    {
+        for (auto const* const m : live_) {
+            if (!m->seen || m->told || m->settled)
+                continue;
+            expect(m->threw, "a commit leaves out a delivered message");
+            ++counts_.commits_after_failure;
+        }
+    }
     void declare() override
     {
         to_peer_.push_back([this] { to_us_.push_back([this] { core_.declared({}); }); });
@@ -433,6 +525,14 @@ private:
             return;
         expect(!m.told, "a message is answered twice");
         m.told = true;
+        if (a == answer::accept)
+            expect(m.seen && !m.threw, "a message is accepted that has failed or is unseen");
+        else
+            due_.insert(m.n);
+        if (!m.copy && a != answer::accept)
+            expect(
+                a == (m.seen && links_[m.to].how.modified_offered ? answer::fail : answer::release),
+                "a message is returned with the wrong outcome");
         if (in_rollback() && a != answer::accept) {
             expect(m.arrival > last_released_, "a rollback releases out of order");
             last_released_ = m.arrival;
@@ -504,16 +604,22 @@ private:
         expect(std::none_of(calls_.begin(), calls_.end(),
                             [](call const& c) { return c.r.kind != request_kind::barrier; }),
                "a message is delivered while a call waits");
+        expect(core_.state() == lifecycle::running, "a stopped dispatcher delivers");
+        m.seen = true;
+        counts_.redeliveries += !m.copy && !seen_.insert(m.n).second;
         auto& l = links_[m.to];
         expect(m.arrival > l.last_arrival, "a consumer's messages are out of order");
         l.last_arrival = m.arrival;
         // Of one queue with one consumer that never lost its place.
-        if (links_.size() == 1 && in_order_ && !l.how.browser) {
-            expect(m.n > last_number_, "redelivery is out of order");
-            last_number_ = m.n;
-        }
+        if (links_.size() == 1 && in_order_ && !l.how.browser)
+            expect(!due_.empty() && m.n == *due_.begin(), "redelivery is out of order");
+        due_.erase(m.n);
     }
 
+    bool is_full() const noexcept
+    {
+        return setting_.transacted && core_.delivered() >= setting_.delivered_max;
+    }
     bool in_rollback() const noexcept
     {
         return core_.at() == service::draining || core_.at() == service::discharging
@@ -536,15 +642,12 @@ private:
         for (auto& c : calls_) {
             if (c.r.at != request::phase::done)
                 continue;
-            if (c.r.kind == request_kind::rollback && !c.r.result)
-                last_number_ = 0;
-            if (c.r.kind == request_kind::commit && c.r.result)
-                last_number_ = 0;
             if (c.r.kind == request_kind::barrier && !c.r.result)
                 for (auto* const m : live_)
                     expect(!m->awaited || m->place > c.after,
                            "a barrier is through before a message that was there");
         }
+        counts_.full_transactions += is_full();
         if (!in_rollback())
             last_released_ = 0;
         for (auto const id : registered_) {
@@ -603,7 +706,11 @@ private:
     std::uint64_t arrived_ = 0;
     std::uint64_t dispatched_ = 0;
     std::uint64_t last_released_ = 0;
-    std::uint32_t last_number_ = 0;
+    std::set<std::uint32_t> due_;  // not delivered yet, or returned since
+    std::set<std::uint32_t> seen_;
+    message* hand_ = nullptr;
+    dispatch::detail::time_point now_{};
+    dispatch_counts counts_;
     bool in_order_ = true;
     bool refuse_ = false;
     bool declared_ = true;

@@ -51,14 +51,14 @@ public:
         }
     }
 
-    // ---- what a client does
+    // ---- what a client does; false if it is impossible now
 
-    void send(unsigned handle, bool tries) { ask(handle, tries, {send_of(handle)}); }
-    void receive(unsigned handle, bool tries, std::uint32_t max)
+    bool send(unsigned handle, bool tries) { return ask(handle, tries, {send_of(handle)}); }
+    bool receive(unsigned handle, bool tries, std::uint32_t max)
     {
-        ask(handle, tries, {recv_of(handle, max)});
+        return ask(handle, tries, {recv_of(handle, max)});
     }
-    void select(unsigned handle, bool tries, unsigned shape)
+    bool select(unsigned handle, bool tries, unsigned shape)
     {
         auto const other = (handle + clients_max) % handles_max;  // the same client's other one
         std::vector<protocol::select_case> cases;
@@ -66,33 +66,37 @@ public:
             cases.push_back(((shape >>= 1) & 1) != 0 ? send_of(h) : recv_of(h, 1));
         if ((shape & 2) != 0)
             cases.push_back((shape & 4) != 0 ? send_of(handle) : recv_of(handle, 1));
-        ask(handle, tries, std::move(cases));
+        return ask(handle, tries, std::move(cases));
     }
-    void cancel(unsigned client, unsigned which)
+    bool cancel(unsigned client, unsigned which)
     {
         auto& c = clients_[client];
         if (c.unanswered.empty())
-            return;
+            return false;
         auto it = c.unanswered.begin();
         std::advance(it, which % c.unanswered.size());
         c.on_the_way.push_back(protocol::cancel{it->first});
+        return true;
     }
-    void answer(unsigned client, unsigned which, unsigned how)
+    bool answer(unsigned client, unsigned which, unsigned how)
     {
         auto& c = clients_[client];
         if (c.held.empty())
-            return;
+            return false;
         auto it = c.held.begin();
         std::advance(it, which % c.held.size());
         auto const t = *it;
-        if (how % 4 == 0)
-            return c.on_the_way.push_back(protocol::pickup{{{t, t}}});
+        if (how % 4 == 0) {
+            c.on_the_way.push_back(protocol::pickup{{{t, t}}});
+            return true;
+        }
         c.held.erase(it);
         if (how % 4 == 1)
             c.on_the_way.push_back(protocol::settle{
                 0, t, how % 8 == 1 ? protocol::verdict::released : protocol::verdict::failed, {}});
         else
             c.on_the_way.push_back(protocol::ack{{{t, t}}});
+        return true;
     }
     void close(unsigned handle)
     {
@@ -102,17 +106,18 @@ public:
                                              channel_rig::id_of(handle)});
     }
     /// The oldest request of a client arrives.
-    void arrive(unsigned client)
+    bool arrive(unsigned client)
     {
         auto& c = clients_[client];
         if (c.on_the_way.empty())
-            return;
+            return false;
         auto const r = std::move(c.on_the_way.front());
         c.on_the_way.pop_front();
         before(c, r);
         hub_.on_request(*c.port, r);
         hub_.flush();
         judge();
+        return true;
     }
     /// Its connection is lost, it comes back at once and repeats what has no answer.
     void lose(unsigned client)
@@ -202,17 +207,18 @@ private:
     {
         return protocol::recv_case{model_[channel_of(handle)].id, max, channel_rig::id_of(handle)};
     }
-    void ask(unsigned handle, bool tries, std::vector<protocol::select_case> cases)
+    bool ask(unsigned handle, bool tries, std::vector<protocol::select_case> cases)
     {
         auto& c = clients_[handle % clients_max];
         if (c.unanswered.size() >= 8)
-            return;
+            return false;
         protocol::select const s{++c.last_id, tries, std::move(cases)};
         for (auto const& each : s.cases)
             if (auto const* const sent = std::get_if<protocol::send_case>(&each))
                 values_.at(channel_text(sent->octets)).asked = {c.number, s.id};
         c.unanswered.emplace(s.id, s);
         c.on_the_way.push_back(s);
+        return true;
     }
     void connect(unsigned client)
     {
