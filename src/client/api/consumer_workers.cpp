@@ -219,8 +219,10 @@ consumer_policy::step consumer_workers::admit(delivery d, clock_time now)
     auto& taken = messages_[step.message];
     taken.handle = std::move(d);
     taken.is_outside_window = false;
-    if (step.what != consumer_policy::action::run)
+    if (step.what != consumer_policy::action::run) {
         taken.label = message_label(taken.handle);
+        delivery_core::of(taken.handle).set_unseen(true);
+    }
     if (step.what == consumer_policy::action::wait)
         let_others_pass(step.message);
     return step;
@@ -327,6 +329,8 @@ void consumer_workers::rest(guard& lock, lease const& alive, bool wants_message,
 void consumer_workers::await_message(guard& lock, lease const& alive)
 {
     auto received = [this, alive](std::error_code code, failure_ptr const&, delivery d) {
+        if (d)  // It still counts as prefetched, so a close releases it.
+            delivery_core::of(d).set_unseen(true);
         guard inner{mutex_};
         receiving_ = false;
         source_ended_ = static_cast<bool>(code);
@@ -462,6 +466,7 @@ bool consumer_workers::needs_handler(guard& lock, slot message)
         policy_.on_lost(message, read_clock());
         return false;
     }
+    delivery_core::of(d).set_unseen(false);
     if (!skips_expired_ || !has_expired(d))
         return true;
     skip_expired(lock, message);
