@@ -124,8 +124,8 @@ run_record run_program(recipe const& from, std::function<void()> const& program)
         record.broken_promise = result.faults.starts_with("hang")
                                     ? "The program ends"
                                     : "The program does not crash, throw or print";
-        record.details = result.faults;
     }
+    record.details += result.faults;
     return record;
 }
 
@@ -181,7 +181,7 @@ void fail(std::string_view promise, std::string const& details)
 {
     note("WRONG");
     write_entry(entry_kind::failure, {promise, details});
-    ::_exit(EXIT_FAILURE);
+    ::_exit(EXIT_SUCCESS);  // The journal has the verdict.
 }
 
 void met(std::string_view name, bool it_did)

@@ -22,6 +22,6 @@ gtest_discover_tests(sluice_forms
     TEST_PREFIX property.
     DISCOVERY_MODE PRE_TEST
     DISCOVERY_TIMEOUT 60
-    PROPERTIES LABELS property TIMEOUT 600)
+    PROPERTIES LABELS property TIMEOUT 600 ENVIRONMENT SLUICE_EXACT_SHARES=1)
 add_test(NAME soak.forms COMMAND sluice_forms)
 set_tests_properties(soak.forms PROPERTIES LABELS soak TIMEOUT 7200 ENVIRONMENT SLUICE_RUNS=2000)
