@@ -351,7 +351,11 @@ std::size_t tls_core::encrypt(asio::const_buffer from, error_code& ec)
     while (all < from.size() && !ec) {
         ERR_clear_error();
         std::size_t n = 0;
-        auto const returned = SSL_write_ex(ssl_.get(), data + all, from.size() - all, &n);
+        // SSL_write(3) asks for a retry with the same length, but the caller may have more by now.
+        auto const rest = from.size() - all;
+        auto const size = retry_size_ != 0 ? std::min(retry_size_, rest) : rest;
+        auto const returned = SSL_write_ex(ssl_.get(), data + all, size, &n);
+        retry_size_ = returned == 1 ? 0 : size;
         if (returned == 1) {
             all += n;
             continue;

@@ -72,6 +72,7 @@ private:
     std::string first_octets_;
     tls_records records_;
     std::size_t gathered_ = 0;     // plain bytes that are encrypted, but not reported as written
+    std::size_t retry_size_ = 0;   // of the write that OpenSSL could not finish; 0: none
     std::array<slot, 2> slots_;    // who waits for this stream, by readiness
     std::array<bool, 2> waits_{};  // the stream underneath is waited for
     error_code io_;                // what it failed with, for good

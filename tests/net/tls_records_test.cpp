@@ -101,6 +101,21 @@ TEST(TlsRecords, ShortOnesThatOverfillABatchArriveInOrder)
     EXPECT_TRUE(got == text);
 }
 
+TEST(TlsRecords, AWriteThatIsRetriedWithMoreBytesArrivesWhole)
+{
+    for (auto const size : {3'000U, 50'000U}) {
+        shaken<tls_rig> r;
+        r.to_server->room = 700;
+        auto const text = pattern(size);
+        error_code ec;
+        ASSERT_EQ(r.c().write_some(asio::buffer(text, 2'000), ec), 0u);
+        ASSERT_EQ(ec, asio::error::would_block);
+        std::string got;
+        ASSERT_FALSE(write_all(r, r.c(), text, [&] { got += r.server_reader.all(); }));
+        EXPECT_TRUE(got + r.server_reader.all() == text);
+    }
+}
+
 /// The client has gathered records of which the pipe has taken a part.
 struct blocked_rig : shaken<tls_rig> {
     blocked_rig()
