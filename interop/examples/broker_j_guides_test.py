@@ -31,16 +31,11 @@ def broker(*arguments: str) -> str:
     return output_of(str(ROOT / 'interop/brokers/broker-j/broker-j'), *arguments, '--dir', os.environ['BROKER_DIR'])
 
 
-def manage_queue(method: str, name: str, body: str = '') -> bytes:
+def manage_queue(method: str, name: str, body: str = '') -> None:
     headers = {'Content-Type': 'application/json', 'Authorization': f'Basic {base64.b64encode(b"guest:guest").decode()}'}
     url = f'http://127.0.0.1:{os.environ["BROKER_HTTP_PORT"]}/api/latest/queue/default/default/{name}'
     request = urllib.request.Request(url, body.encode(), headers, method=method)
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE) as answer:
-        return bytes(answer.read())
-
-
-def queue_statistics(name: str) -> dict[str, int]:
-    return dict(json.loads(manage_queue('GET', name))['statistics'])
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE).close()
 
 
 def numbers_in(text: str) -> set[int]:
@@ -89,9 +84,9 @@ class Guides(unittest.TestCase):
         producer, consumer = self.start_both()
         broker('kill')
         broker('restart', '--port', os.environ['BROKER_PORT'])
-        self.wait_until(lambda: all(queue_statistics('orders')[key] for key in ('producerCount', 'consumerCount')))
-        before = len(self.handled())
-        self.wait_until(lambda: len(self.handled()) > before + 100)
+        # An order behind this message shows that both have reconnected.
+        output_of(SLUICE, 'send', f'{URL}/orders', '--body', 'tea', '--property', 'region=restarted')
+        self.wait_until(lambda: len(numbers_in(self.output.read_text().partition('restarted')[2])) > 100)
         self.stop(consumer, 0)
         self.stop(producer, 0)
         arrived = self.arrived()
