@@ -916,6 +916,27 @@ class BrokerJ(Shell):
         self.assertEqual(self.values(), [str(n) for n in range(21, 51)])
         self.assertEqual(self.sh("sluice recv $Q.full --drain").split(), [b"%d" % n for n in range(1, 21)])
 
+    def steady_peak_mib(self, process: subprocess.Popen) -> int:
+        """The peak memory of a stalled command, once it has not grown for two seconds."""
+        peaks: list[int] = []
+        while len(peaks) < 10 or peaks[-10] != peaks[-1]:
+            time.sleep(0.2)
+            peaks.append(int(Path(f"/proc/{process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) // 1024)
+        return peaks[-1]
+
+    def test_a_drain_whose_output_stalls_buffers_only_a_window(self) -> None:
+        self.declare()
+        self.declare(".empty")
+        idle = self.steady_peak_mib(self.start("exec sluice recv $Q.empty"))
+        for options in "--count 100", "--prefetch 500", "--format raw":
+            with self.subTest(options):
+                self.sh("seq -f %01000000.0f 100 | sluice send $Q -")
+                reader = self.start(f"exec sluice recv $Q?max_frame_size=4096 --drain {options}")  # a window of 8 MiB
+                first = reader.stdout.read(1)
+                peak = self.steady_peak_mib(reader)
+                self.assertEqual(len((first + self.finish(reader)).replace(b"\n", b"")), 100_000_000)
+                self.assertLess(peak - idle, 60)
+
     def test_an_exchange_that_discards_gets_a_warning_before_the_first_message(self):
         self.declare()
         mover = self.start("exec timeout 60 sluice move $Q $H/amq.direct/ordres --follow")

@@ -88,6 +88,7 @@ client::receiver_options source_selection::apply(client::receiver_options o,
                                                  client::connection const& on,
                                                  std::string const& address) const
 {
+    o.drain_within_window = true;
     if (browse)
         o.source.distribution_mode = "copy";
     auto const reads_stream = offset || sql;

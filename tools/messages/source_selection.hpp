@@ -34,7 +34,8 @@ struct source_selection {
     std::uint32_t frame_size(std::uint32_t usual) const;
     /// A warning if matching messages may remain in a source that looks empty; otherwise empty.
     std::string paging_warning(client::remote_open const& broker) const;
-    /// `o` with the filters and the distribution mode for this broker.
+    /// `o` with the filters and the distribution mode for this broker. The session window bounds
+    /// each drain, so the caller repeats it until it brings nothing.
     /// @throws std::invalid_argument if the broker would not apply a filter
     client::receiver_options apply(client::receiver_options o, client::connection const& on,
                                    std::string const& address) const;

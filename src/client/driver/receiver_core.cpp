@@ -144,7 +144,7 @@ engine::link_options receiver_core::to_engine()
     o.streamed = options_.streamed;
     o.streams_in_parts = options_.streamed;
     o.stream_buffer_max = options_.stream_buffer_max;
-    set_receiver_switches(o, peer);
+    set_receiver_switches(o, options_, peer);
     o.reports_sender_state = true;
     o.reports_echoes = true;
     if (tells_unsettled())

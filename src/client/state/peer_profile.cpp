@@ -131,10 +131,11 @@ void set_session_switches(engine::session_options& o, peer_profile const& peer)
     o.line_window_bytes = peer.queues_ahead_of_answers ? bytes_in_flight : 0;
 }
 
-void set_receiver_switches(engine::link_options& o, peer_profile const& peer)
+void set_receiver_switches(engine::link_options& o, receiver_options const& asked,
+                           peer_profile const& peer)
 {
     o.repeats_drain = peer.answers_drain_early;
-    o.drain_needs_window = peer.ends_drain_at_closed_window;
+    o.drain_needs_window = peer.ends_drain_at_closed_window && !asked.drain_within_window;
 }
 
 void set_sender_switches(engine::link_options& o, peer_profile const& peer, bool can_reattach)

@@ -9,6 +9,10 @@
 #include <string>
 #include <string_view>
 
+namespace sluice::client {
+struct receiver_options;
+}
+
 namespace sluice::client::detail {
 
 /// The default describes a peer that follows the standard. Members are named for a behaviour. The
@@ -123,7 +127,8 @@ peer_profile profile_of_azure(remote_open const& peer) noexcept;
 
 /// Narrows the window as this peer allows and needs, unless the application has set it.
 void set_session_switches(engine::session_options& o, peer_profile const& peer);
-void set_receiver_switches(engine::link_options& o, peer_profile const& peer);
+void set_receiver_switches(engine::link_options& o, receiver_options const& asked,
+                           peer_profile const& peer);
 /// Sets the options that a sender needs for this peer. `can_reattach`: it survives a detach.
 void set_sender_switches(engine::link_options& o, peer_profile const& peer, bool can_reattach);
 
