@@ -36,6 +36,9 @@ if(TARGET sluice_command)
     endforeach()
 endif()
 sluice_add_interop_test(model.overlap_workarounds BROKER artemis COMMAND model --gtest_filter=ArtemisOverlap.*)
+sluice_add_interop_test(model.busy_drain BROKER artemis TIMEOUT 300 COMMAND model --gtest_filter=ArtemisDrain.*)
+sluice_add_interop_test(model.commits.broker-j BROKER broker-j TIMEOUT 300 COMMAND model --gtest_filter=BrokerJCommits.*)
+sluice_add_interop_test(model.commits.activemq BROKER activemq TIMEOUT 300 COMMAND model --gtest_filter=ClassicCommits.*)
 
 # RabbitMQ 3 fails the random calls, because it can crash when a receiver ends; see docs/reference/interop.md.
 sluice_add_interop_test(soak.model.rabbitmq SOAK BROKER rabbitmq OWN TIMEOUT 900

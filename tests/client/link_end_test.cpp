@@ -100,12 +100,20 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
                        && !link.reason_is_late;
     if (works && (cause == close || cause == session_end) && releases == link.is_server)
         return 3;
+    auto const is_orderly = cause == close || cause == session_end;
+    if (plan.awaits_commit) {  // The other promises apply when the link meets its cause again.
+        auto const keeps_accept =
+            plan.detach == end_plan::frame::none && plan.pending == end_plan::work::continues
+            && plan.link != end_plan::result::fails && plan.link != end_plan::result::ends;
+        return is_orderly && link.awaits_commit && keeps_accept ? 0 : 8;
+    }
+    if (works && is_orderly && link.awaits_commit)
+        return 8;
     if (works && cause == session_end && peer.drops_frames_at_end
         && plan.link != end_plan::result::awaits_peer)
         return 5;
     if (plan.detach == end_plan::frame::non_closing && !link.is_durable)
         return 6;
-    auto const is_orderly = cause == close || cause == session_end;
     auto const must_stop = works && is_orderly && link.is_receiver && !link.is_server
                            && peer.fails_crossing_messages
                            && !(closes && (link.is_durable || link.is_dynamic));
@@ -119,20 +127,21 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
 TEST(LinkEnd, KeepsItsPromisesForAllFacts)
 {
     for (unsigned cause = 0; cause < causes; ++cause)
-        for (unsigned bits = 0; bits < phases << 14; ++bits) {
+        for (unsigned bits = 0; bits < phases << 15; ++bits) {
             auto const bit = [&](unsigned n) { return (bits >> n & 1) != 0; };
-            end_facts const link{static_cast<phase>(bits >> 14),
-                                 bit(0),
-                                 bit(1),
-                                 bit(2),
-                                 bit(3),
-                                 bit(4),
-                                 bit(5),
-                                 bit(6),
-                                 bit(7),
-                                 bit(8),
-                                 bit(11),
-                                 bit(12)};
+            end_facts link{static_cast<phase>(bits >> 15),
+                           bit(0),
+                           bit(1),
+                           bit(2),
+                           bit(3),
+                           bit(4),
+                           bit(5),
+                           bit(6),
+                           bit(7),
+                           bit(8),
+                           bit(11),
+                           bit(12)};
+            link.awaits_commit = bit(14);
             peer_profile peer{.fails_prefetch_without_detach = bit(9)};
             peer.drops_frames_at_end = bit(10);
             peer.fails_crossing_messages = bit(13);

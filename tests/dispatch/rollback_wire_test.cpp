@@ -1,5 +1,5 @@
 // A rollback as the peer sees it, frame by frame.
-#include "support/client_rig.hpp"
+#include "support/recovery_rig.hpp"
 
 #include <sluice/dispatch/dispatcher.hpp>
 
@@ -341,6 +341,28 @@ TEST(RollbackOnTheWire, CloseGivesEverythingBackAndTakesTheCreditAway)
     EXPECT_EQ(get(in_background([&] { d.rollback(); })).code, error::closed_locally);
     EXPECT_EQ(get(in_background([&] { d.start(); })).code, error::closed_locally);
     EXPECT_TRUE(get(in_background([&] { d.close(); })).value);
+    rig.peer.shut();
+}
+
+TEST(RollbackOnTheWire, ItsDrainGrantsNoCreditAfterAReconnect)
+{
+    recovery_rig rig;
+    dispatch::dispatcher d{rig.session, {.mode = dispatch::acknowledge::by_user}};
+    auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    d.start();
+    while (rig.peer.skip_to<flow>()->link_credit != 10u) {}
+    rig.peer.deliver(0, data_message("0"));
+    EXPECT_TRUE(consumer.receive(milliseconds{20'000}));
+    auto rolled_back = in_background([&] { d.rollback(); });
+    next_drain(rig.peer);
+    rig.peer.reset();
+    rig.come_back();
+    rig.attach_forgetful();
+    auto granted = rig.peer.skip_to<flow>();
+    while (granted->link_credit.value_or(0) == 0) granted = rig.peer.skip_to<flow>();
+    EXPECT_FALSE(granted->drain);
+    EXPECT_EQ(granted->link_credit, 10u);  // the prefetch, after the rollback
+    EXPECT_TRUE(get(rolled_back).value);
     rig.peer.shut();
 }
 

@@ -1,0 +1,111 @@
+// Errors and warnings name the true cause, and give no advice that cannot help.
+#include "support/client_rig.hpp"
+#include "support/recorded_log.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+namespace sluice::test::true_causes_test {
+namespace {
+
+using namespace std::chrono_literals;
+using testing::HasSubstr;
+using testing::Not;
+
+error_view const denied{.condition = "amqp:unauthorized-access"};
+
+/// The error of a send that the peer ignores, after twenty sends of 6 kB.
+std::string timeout_after_large_sends(bool are_answered)
+{
+    client_rig rig;
+    auto const to = rig.sender(100);
+    for (std::uint32_t id = 0; id < 20; ++id) {
+        auto sent = to.async_send(std::string(6'000, 'x'), asio::use_future);
+        rig.peer.skip_to<transfer>();
+        if (are_answered) {
+            rig.peer.settle(id, id);
+            get(sent).or_throw();
+        }
+    }
+    auto const late = get(in_background([&] { to.send("small", {.timeout = 2s}).or_throw(); }));
+    EXPECT_EQ(late.code, error::outcome_unknown);
+    return late.what;
+}
+
+TEST(TrueCauses, ATimeoutDoesNotBlameLargeSendsThatHaveTheirOutcomes)
+{
+    auto const text = timeout_after_large_sends(true);
+    EXPECT_THAT(text, HasSubstr("may or may not have arrived"));
+    EXPECT_THAT(text, Not(HasSubstr("large messages")));
+}
+
+TEST(TrueCauses, ATimeoutBehindLargeSendsStillSaysThatTheMessageMayHaveArrived)
+{
+    auto const text = timeout_after_large_sends(false);
+    EXPECT_THAT(text, HasSubstr("may or may not have arrived"));
+    EXPECT_THAT(text, HasSubstr("large messages are being written"));
+}
+
+TEST(TrueCauses, ARefusedControlLinkNamesTheTransaction)
+{
+    client_rig rig;
+    auto beginning = in_background([&] { return rig.session.begin_transaction(); });
+    auto const theirs = rig.peer.skip_to<attach>();
+    rig.peer.send(attach{.name = theirs->name, .role = role::receiver});
+    rig.peer.send(detach{.closed = true, .error = denied});
+    auto const text = get(beginning).what;
+    EXPECT_THAT(text, HasSubstr("transaction coordinator"));
+    EXPECT_THAT(text, HasSubstr("amqp:unauthorized-access"));
+    EXPECT_THAT(text, Not(HasSubstr("no address")));
+}
+
+/// A durable subscriber whose close the peer has read.
+struct ClosingSubscriber : testing::Test {
+    ClosingSubscriber()
+    {
+        client::receiver_options options;
+        options.name = "audit";
+        options.source.durable = terminus_durability::unsettled_state;
+        options.source.expiry_policy = "never";
+        auto opening = in_background([&] {
+            connection = container.connect(peer.url());
+            return connection.open_receiver(client::topic_address("news"), options);
+        });
+        peer.open_connection();
+        peer.begin_session();
+        peer.attach_link();
+        from = get(opening).value.value();
+        closing = in_background([this] { from.close(); });
+        peer.skip_to<detach>();
+    }
+    void TearDown() override { peer.shut(); }
+
+    recorded_log log;
+    scripted_peer peer;
+    client::container container{client::container_options{.id = "app", .log = log.sink()}};
+    client::connection connection;
+    client::receiver from;
+    std::future<ended<bool>> closing;
+};
+
+TEST_F(ClosingSubscriber, IsToldThatTheBrokerHasRefused)
+{
+    peer.send(detach{.closed = true, .error = denied});
+    EXPECT_FALSE(get(closing).code);
+    ASSERT_TRUE(from.error());
+    EXPECT_EQ(from.error()->error.condition, "amqp:unauthorized-access");
+    auto const warning = log.wait_for("'audit' may still collect messages");
+    EXPECT_THAT(warning, HasSubstr("refused"));
+    EXPECT_THAT(warning, HasSubstr("amqp:unauthorized-access"));
+    EXPECT_THAT(warning, Not(HasSubstr("close it again")));
+}
+
+TEST_F(ClosingSubscriber, IsAdvisedToCloseAgainIfTheAnswerIsLost)
+{
+    peer.shut();
+    EXPECT_FALSE(get(closing).code);
+    EXPECT_THAT(log.wait_for("'audit' may still collect messages"), HasSubstr("close it again"));
+}
+
+}  // namespace
+}  // namespace sluice::test::true_causes_test
