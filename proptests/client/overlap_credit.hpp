@@ -108,19 +108,51 @@ private:
     }
     void check_drain(call const& c)
     {
-        auto const* const wire = steady_link(r_, link_, c.started, c.ended);
-        if (!wire || is_ending_before(&link_, c.ended) || link_.plan->adapts)
+        if (is_ending_before(&link_, c.ended) || link_.plan->adapts)
             return;
         auto next_grant = moment{};
         for (auto const* const other : link_.calls)
             if (is_order(other) && other->what != operation::drain && other->started > c.started)
                 next_grant = std::min(next_grant, other->started);
-        t_.require(wire->credit_between(c.started.time, c.ended).first == 0, "truth", c,
+        auto owed = 0;
+        for (auto const* const wire : wire_links_of(r_, link_)) {
+            if (wire->open_read > c.ended)
+                continue;
+            // What was restored before the call is the credit that it drains.
+            owed = wire->open_read < c.started
+                       ? 0
+                       : owed - wire->credit_between(c.started.time, c.ended).second;
+            if (wire->over() > c.ended)
+                check_drain_on(*wire, c, next_grant);
+            else if (wire->over() < next_grant)
+                owed = std::max(owed, credit_lost_with(*wire, c));
+        }
+        t_.require(owed <= 0, "truth", c, "succeeds without the credit that was left at a loss");
+    }
+    /// The least credit for which `drain` still needs the peer's answer.
+    int credit_lost_with(wire_link const& lost, call const& drain) const
+    {
+        auto const left = lost.credit_at(lost.over());
+        auto added = 0;
+        for (auto const* const c : link_.calls)
+            if (c->what == operation::add_credit && c->started < drain.started
+                && c->started > lost.over())
+                added += static_cast<int>(c->amount);
+        // An order that is not written yet can lower the credit, or change its kind.
+        if (has(operation::set_prefetch, drain.started) || has(operation::drain, drain.started))
+            return link_.plan->receives_presettled ? 0 : std::min(left, 1);
+        return added > 0 ? added : left;
+    }
+    void check_drain_on(wire_link const& wire, call const& c, moment next_grant)
+    {
+        t_.require(wire.credit_at(c.ended) == 0 || next_grant < c.ended, "truth", c,
+                   "succeeds before the peer's answer");
+        t_.require(wire.credit_between(c.started.time, c.ended).first == 0, "truth", c,
                    "succeeds while the peer has credit");
-        for (auto const* const d : wire->deliveries)
+        for (auto const* const d : wire.deliveries)
             t_.require(std::min(d->whole, d->aborted) < c.ended || d->begun > next_grant, "truth",
                        c, "succeeds before " + message_text(d->number));
-        for (auto const at : wire->withdrawals)
+        for (auto const at : wire.withdrawals)
             t_.require(at < c.started || at > c.ended || has(operation::set_prefetch, at), "truth",
                        c, "takes credit back");
     }

@@ -485,6 +485,15 @@ task 1: from a shared subscription, without an address, prefetch 2
     begin
     send in the transaction
 )steps"},
+regression{"ADrainContinuesAfterAReconnect", R"steps(
+reconnects
+task 0: from a known queue, prefetch 0
+    open the receiver
+    add credit, 6
+    drain, not awaited
+    pause, 1
+    (the line is cut)
+)steps"},
 };
 // clang-format on
 
