@@ -2,6 +2,7 @@
 //  - No call ends by its timer because of other messages.
 //  - Messages of one frame never wait for the session window.
 //  - A drain that succeeds has left no message for which there was credit.
+//  - A drain ends within its timeout, also beside a producer.
 //  - A stream stays within the broker's limit on frames, however it is written.
 //  - On a slower line, a call that times out names the large messages and the remedy.
 // SLUICE_SEED=n replays a case.
@@ -433,6 +434,36 @@ TEST(SlowLines, ADrainLeavesNoMessageForWhichThereWasCredit)
             drain_backlog(on, d, !manners.ends_drain_at_closed_window);
         };
         return slow_line_run{manners, d.line(1'000'000, 100'000'000, 1), script}.faults();
+    });
+}
+
+/// It may time out, but what it has brought can be read.
+void drain_beside_producer(slow_line_run& on, dice& d)
+{
+    auto const in = on.open_receiver(on.begin(), "in", 0);
+    milliseconds const interval{static_cast<int>(d.between("a message every ms", 20, 80))};
+    in.add_credit(static_cast<std::uint32_t>(d.between("credit", 100, 100'000)));
+    auto const drain = in.async_drain(use_future);
+    auto const has_ended = [&] { return drain.wait_for(0s) == std::future_status::ready; };
+    std::size_t produced = 0;
+    for (auto const due = on.now() + 31s; !has_ended() && on.now() < due; on.wait(interval)) {
+        on.fill("in", 1, 10);
+        ++produced;
+    }
+    on.expect(has_ended(), "the drain ends within 30 s");
+    on.wait(1s);
+    for (auto left = produced - on.broker.ready("in"); left > 0; --left)
+        on.await(in.async_receive(use_future)).accept();
+}
+
+TEST(SlowLines, ADrainEndsBesideAProducer)
+{
+    using enum known_peer;
+    for_each_case(30, [](dice& d) {
+        auto const manners =
+            d.broker({artemis, artemis, artemis, broker_j, activemq_classic, rabbitmq4, sluice});
+        auto const script = [&](slow_line_run& on) { drain_beside_producer(on, d); };
+        return slow_line_run{manners, d.line(1'000'000, 100'000'000, 20), script}.faults();
     });
 }
 
