@@ -79,12 +79,10 @@ private:
             return;
         auto const until = moment{c.ended.order, c.ended.time + r_.lag()};
         if (c.how == form::polled ? c.received == 0 : c.how == form::batch && c.received == 1)
-            t_.require(!has_missed(before_end_of(c), until)
-                           || t_.excuses(charge::short_batch, {&c}),
-                       "truth", c, "leaves a message that has arrived");
+            t_.require(!has_missed(before_end_of(c), until), "truth", c,
+                       "leaves a message that has arrived");
         else if (c.code)
-            t_.require(!has_missed(c.code == error::timed_out ? before_end_of(c) : c.ended, until)
-                           || (!t_.is_late(c, c.started) && t_.excuses(charge::short_batch, {&c})),
+            t_.require(!has_missed(c.code == error::timed_out ? before_end_of(c) : c.ended, until),
                        "truth", c, "fails, although a message has arrived");
         for (auto const* const end : link_.ends)
             if (end->what == operation::stop_receiver)
@@ -126,8 +124,7 @@ private:
                 t_.fail("order", text_of(by) + " gets " + message_text(use->number) + " early");
         }
         if (by.what == operation::receive) {
-            t_.require(!t_.is_late(by, ready) || t_.excuses(charge::late_receive, {&by}),
-                       "progress", by, "completes late");
+            t_.require(!t_.is_late(by, ready), "progress", by, "completes late");
         } else {
             t_.require(!is_ending_before(&link_, use->got), "truth", by, "runs after the end");
             t_.require(handler_at(link_, use->got) == &by, "truth", by, "runs after its removal");

@@ -3,6 +3,7 @@
 //  - Messages of one frame never wait for the session window.
 //  - A drain that succeeds has left no message for which there was credit.
 //  - A drain ends within its timeout, also beside a producer.
+//  - A poll or batch leaves no message that has arrived.
 //  - A stream stays within the broker's limit on frames, however it is written.
 //  - On a slower line, a call that times out names the large messages and the remedy.
 // SLUICE_SEED=n replays a case.
@@ -496,6 +497,39 @@ TEST(SlowLines, OnlyATimeoutThatWasSetEndsADrainThatBringsMessages)
     };
     EXPECT_EQ(faults_with({}), "");
     EXPECT_THAT(faults_with(30s), testing::HasSubstr("no answer to the drain"));
+}
+
+// ---- polls and batches
+
+/// The messages fit into the session's buffer, but mostly not into the inbox.
+void take_what_has_arrived(slow_line_run& on, dice& d)
+{
+    auto const count = d.between("messages", 2, 2'000);
+    on.fill("in", count, d.between("bytes in all", 500'000, size_max) / count);
+    auto const in = on.open_receiver(on.begin(), "in", static_cast<std::uint32_t>(count));
+    on.wait_until([&] { return on.broker.ready("in") == 0; });
+    on.wait(2s);
+    auto wanted = count;
+    std::vector<client::delivery> taken;
+    if (d.one_in(2, "polls")) {
+        while (auto delivery = in.try_receive()) taken.push_back(std::move(delivery));
+    } else {
+        wanted = d.between("a batch of", count / 2, 2 * count);
+        taken = on.await(in.async_receive_batch(wanted, 1s, use_future));
+    }
+    on.expect(taken.size() == std::min(count, wanted),
+              "it takes all that has arrived, but it took " + std::to_string(taken.size()));
+    on.expect(!client::accept_all(taken), "each can be accepted");
+}
+
+TEST(SlowLines, APollOrBatchLeavesNoMessageThatHasArrived)
+{
+    using enum known_peer;
+    for_each_case(40, [](dice& d) {
+        auto const manners = d.broker({broker_j, artemis, rabbitmq4, sluice});
+        auto const script = [&](slow_line_run& on) { take_what_has_arrived(on, d); };
+        return slow_line_run{manners, d.line(10'000'000, 100'000'000, 1), script}.faults();
+    });
 }
 
 // ---- streams

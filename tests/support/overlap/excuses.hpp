@@ -16,7 +16,6 @@ enum class charge : std::uint8_t {
     half_commit,      ///< a commit has succeeded without one of its accepts
     lost_send,        ///< a send was written, as the client reports, but has not arrived
     outcome_asked,    ///< a presettled send has gone out unsettled
-    short_batch,      ///< a batch or poll has left a message that had arrived
     over_prefetch,    ///< a receiver has granted one message too many
     not_released,     ///< an unseen message was left to its receiver's end
     overtaking_open,  ///< a receiver has attached before its predecessor had ended
@@ -26,7 +25,6 @@ enum class charge : std::uint8_t {
     ignored_answer,   ///< a send has not completed with its last frame or its outcome
     needless_doubt,   ///< a begin or commit was not written, but reports an unknown result
     missed_message,   ///< a handler or receive has not got a message that had arrived
-    late_receive,     ///< a receive has completed long after its message had arrived
     left_attached,    ///< a link has outlived its handles
 };
 
@@ -416,10 +414,6 @@ inline bool needs_outcome_on_broker_j(record const& r, suspect const& s)
     return r.peer.kind == known_peer::broker_j
            && (s.c->transaction || s.c->link->plan->sends_durable);
 }
-inline bool small_inbox(record const&, suspect const& s)
-{
-    return s.c->link->plan->has_small_inbox;
-}
 inline bool subscription_ends_too(record const&, suspect const& s)
 {
     auto const source = s.link->plan->source;
@@ -622,7 +616,6 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(lost_send, link_lost,                    "guides/recovery.md#guarantees"),
     SLUICE_EXCUSE(lost_send, ended_abruptly,               "guides/shutdown.md#what-closing-guarantees"),
     SLUICE_EXCUSE(outcome_asked, needs_outcome_on_broker_j, "internals/workarounds.md"),
-    SLUICE_EXCUSE(short_batch, small_inbox,                "reference/options.md#receiver_options"),
     SLUICE_EXCUSE(over_prefetch, message_still_arriving, "guides/tuning.md#adaptive-prefetch"),
     SLUICE_EXCUSE(not_released, ended_abruptly,            "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(not_released, subscription_ends_too,     "guides/shutdown.md#prefetched-messages"),
@@ -644,7 +637,6 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(needless_doubt, session_cut_off,         "reference/operations.md#transactions"),
     SLUICE_EXCUSE(needless_doubt, outcomes_written_on_broker_j, "reference/operations.md#transactions"),
     SLUICE_EXCUSE(missed_message, handler_skips_lost_link, "guides/shutdown.md#prefetched-messages"),
-    SLUICE_EXCUSE(late_receive, small_inbox,               "reference/options.md#receiver_options"),
     SLUICE_EXCUSE(left_attached, coming_back,              "guides/recovery.md#guarantees"),
 };
 // clang-format on
