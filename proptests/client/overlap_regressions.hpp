@@ -494,6 +494,17 @@ task 0: from a known queue, prefetch 0
     pause, 1
     (the line is cut)
 )steps"},
+regression{"ACommitFailsIfTheDetachHasCrossedItsAccept", R"steps(
+task 0: from a known queue
+    open the receiver
+    receive
+    begin
+    send in the transaction
+    (the peer detaches the receiver)
+    settle in the transaction
+    pause, 15
+    commit
+)steps"},
 };
 // clang-format on
 

@@ -500,14 +500,22 @@ inline bool detached_on_classic(record const& r, suspect const& s)
            && wire_links_of(r, *s.link).back()->end_written;
 }
 
-/// The peer's detach or end can cross the accept, and nothing confirms an accept.
-inline bool receiver_ended_by_peer(record const& r, suspect const& s)
+/// The peer's detach or end has crossed both the accept and the commit. The wire shows a commit a
+/// little after the client has encoded it.
+inline bool detach_crossed_commit(record const& r, suspect const& s)
 {
     auto const arrival = r.wire.received.find(s.c->delivery->tag);
     if (arrival == r.wire.received.end())
         return false;
     auto const& d = *arrival->second;
-    return d.answered_in && d.on->lost() && d.on->lost()->parent;
+    auto const read = d.on->over();
+    if (!d.answered_in || !d.on->lost() || !d.on->lost()->parent
+        || read < s.c->transaction->end->started)
+        return false;
+    auto const* const commit = d.answered_in->commit;
+    return !commit
+           || commit->begun.time - read.time
+                  <= r.lag() + r.stalled_between(read.time, commit->begun.time);
 }
 
 inline bool late_accept_on_classic(record const& r, suspect const& s)
@@ -611,7 +619,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(lost_outcome, settled_after_close,       "guides/shutdown.md#stopping-a-service"),
     SLUICE_EXCUSE(lost_outcome, left_on_artemis,           "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(lost_outcome, deferred_outcome_returns,  "guides/transactions.md"),
-    SLUICE_EXCUSE(half_commit, receiver_ended_by_peer, "guides/recovery.md#what-is-not-restored"),
+    SLUICE_EXCUSE(half_commit, detach_crossed_commit,      "guides/recovery.md#what-is-not-restored"),
     SLUICE_EXCUSE(half_commit, late_accept_on_classic, "guides/activemq-classic.md#transactions-of-several-sessions"),
     SLUICE_EXCUSE(lost_send, link_lost,                    "guides/recovery.md#guarantees"),
     SLUICE_EXCUSE(lost_send, ended_abruptly,               "guides/shutdown.md#what-closing-guarantees"),
