@@ -505,6 +505,18 @@ task 0: from a known queue
     pause, 15
     commit
 )steps"},
+regression{"ACommitOutlivesAReceiverWhoseAcceptHasArrived", R"steps(
+task 0: from a known queue
+    open the receiver
+    receive
+    begin
+    settle in the transaction
+    pause, 1
+    send in the transaction
+    (the peer detaches the receiver)
+    pause, 15
+    commit
+)steps"},
 };
 // clang-format on
 

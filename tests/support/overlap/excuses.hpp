@@ -232,11 +232,24 @@ inline bool rejected_on_broker_j(record const& r, suspect const& s)
                           || part.outcome.kind == outcome_kind::rejected);
            });
 }
+/// Before its link was lost, the peer has answered a send of the transaction that followed it.
+inline bool is_known_to_be_enlisted(record const& r, call const& settlement)
+{
+    auto const arrival = r.wire.received.find(settlement.delivery->tag);
+    if (arrival == r.wire.received.end() || r.peer.kind == known_peer::activemq_classic
+        || (r.peer.kind == known_peer::broker_j && settlement.link->plan->settles_second))
+        return false;
+    auto const& d = *arrival->second;
+    return d.answered_in && std::ranges::any_of(r.wire.deliveries, [&](wire_delivery const& send) {
+               return send.posted_in == d.answered_in && send.begun > d.answered
+                      && send.answered < d.on->over();
+           });
+}
 inline bool settled_after_end(record const& r, suspect const& s)
 {
     return any_part(*s.c, [&](call const& part) {
         return part.delivery
-               && (is_lost_before(r, part.link, s.c->ended)
+               && ((is_lost_before(r, part.link, s.c->ended) && !is_known_to_be_enlisted(r, part))
                    || any_end(part.link, [&](call const& end) {
                           auto const is_first =
                               end.started < part.started && !is_drop(end)
