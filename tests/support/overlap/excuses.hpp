@@ -536,8 +536,7 @@ inline bool late_accept_on_classic(record const& r, suspect const& s)
     auto const& c = *s.c;
     auto const& commit = *c.transaction->end;
     return r.peer.kind == known_peer::activemq_classic
-           && (is_closed_before(c.link, commit.ended) || is_lost_before(r, c.link, {})
-               || is_ended_abruptly(c.link) || commit.code)
+           && (is_lost_before(r, c.link, {}) || is_ended_abruptly(c.link) || commit.code)
            && any_call(r, [&](call const& post) {
                   return post.what == operation::post && post.session == c.session
                          && post.transaction->begin->session != commit.session

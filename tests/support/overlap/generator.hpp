@@ -167,6 +167,8 @@ private:
                            end_session_by_peer, close_by_peer, cut, cut, cut}));
         if (losses == 0 && one_in(3))
             add_race(p);
+        else if (losses == 0 && one_in(12))
+            share_a_session(p);
     }
 
     /// Random insertions hardly ever put a loss or a cancellation between just the right steps.
@@ -180,6 +182,26 @@ private:
         t.steps.insert(t.steps.end(), race.begin(), race.end());
         if (p.reconnects)
             allow_time_to_reattach(p);
+    }
+    /// Transactions of two sessions send on the session of a receiver, which ends during a commit.
+    void share_a_session(program& p)
+    {
+        using enum operation;
+        p.tasks = {{.source = source_kind::queue}, {.place = placement::own_control}};
+        p.tasks[0].steps = {{open_receiver},
+                            {receive},
+                            {begin},
+                            {post},
+                            {.what = pause, .amount = below(12)},
+                            {settle_in_transaction},
+                            {.what = commit, .awaits = false},
+                            {.what = pause, .amount = below(4)},
+                            {any_of({close_receiver, stop_receiver, drop_receiver})}};
+        p.tasks[1].steps = {{.what = pause, .amount = below(16)},
+                            {begin},
+                            {post},
+                            {.what = pause, .amount = 30},
+                            {any_of({commit, rollback})}};
     }
     std::vector<step> any_race(task& t)
     {

@@ -99,7 +99,7 @@ struct step {
 
 enum class source_kind : std::uint8_t { plain_name, named_link, queue, plain, shared, durable };
 enum class route : std::uint8_t { to_source, to_output, anonymous };
-enum class placement : std::uint8_t { shared, own, split };
+enum class placement : std::uint8_t { shared, own, split, own_control };
 
 struct task {
     static constexpr std::uint32_t small_limit = 2;

@@ -136,8 +136,9 @@ private:
             auto& common = shared.at(t.connection);
             if (!common && t.place != placement::own)
                 common = &add_session(t.connection);
-            auto* const links = t.place == placement::shared ? common : &add_session(t.connection);
-            used.emplace_back(links, t.place == placement::own ? links : common);
+            auto* const own = t.place == placement::shared ? common : &add_session(t.connection);
+            used.emplace_back(t.place == placement::own_control ? common : own,
+                              t.place == placement::split ? common : own);
         }
         for (unsigned i = 0; i < used.size(); ++i)
             tasks_.emplace_back(on_, i, *used[i].first, *used[i].second);

@@ -84,7 +84,8 @@ inline constexpr std::array source_names{
     "from a known queue",         "from a plain subscription",
     "from a shared subscription", "from a durable subscription"};
 inline constexpr std::array route_names{"to its source", "", "without an address"};
-inline constexpr std::array placement_names{"", "own session", "own session for links"};
+inline constexpr std::array placement_names{"", "own session", "own session for links",
+                                            "own session for transactions"};
 
 // Each of these passes the members to `clause`, which prints or parses them.
 
