@@ -77,6 +77,8 @@ private:
     {
         return static_cast<int>(std::ranges::count_if(all_, [&](arrivals::entry const& e) {
             auto freed = std::min(e.wire->answered, e.wire->aborted);
+            if (link_.plan->settles_second && e.wire->answered_in)  // It is unsettled until then.
+                freed = e.wire->settled;
             if (e.use && (e.wire->is_presettled || link_.plan->adapts))
                 freed = std::min(freed, e.use->read ? e.use->read->ended : e.use->got);
             return (e.wire->on == &on || e.wire->is_presettled) && e.wire->begun < at

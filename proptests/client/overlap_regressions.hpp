@@ -517,6 +517,16 @@ task 0: from a known queue
     pause, 15
     commit
 )steps"},
+regression{"AnAcceptInModeSecondOutlivesItsReceiver", R"steps(
+task 0: from a known queue, settles second
+    open the receiver
+    receive
+    begin
+    settle in the transaction
+    send in the transaction
+    close the receiver
+    commit
+)steps"},
 };
 // clang-format on
 

@@ -136,6 +136,21 @@ void simulated_broker::handle_events(client& c)
         if (!has_too_many || e.kind != engine::event_kind::delivery)
             on_event(c, e);
     for (auto const& at : c.links) apply_early_outcome(c, at);
+    if (manners_.settles_at_discharge)
+        for (auto const& at : c.links) settle_discharged(c, at);
+}
+
+void simulated_broker::settle_discharged(client& c, attachment const& at)
+{
+    if (at.link->role() != role::sender
+        || at.link->rcv_settle_mode() != receiver_settle_mode::second)
+        return;
+    auto& link = static_cast<engine::sender&>(*at.link);
+    link.for_each_delivery([&](engine::outgoing_delivery& d) {
+        if (auto const part = transactional_part(d.remote_state());
+            part && !c.transactions.is_open(key_of(part->txn_id)))
+            std::ignore = link.settle(d);
+    });
 }
 
 /// A broker applies an outcome at once, but the engine reports it only after the last frame.
@@ -175,8 +190,8 @@ void simulated_broker::on_event(client& c, engine::event const& e)
         break;
     case kind::outcome:
         apply_outcome(c, *e.link, queue_of(c, *e.link), key_of(e.outgoing->tag()),
-                      e.outgoing->remote_state());
-        if (!e.final
+                      e.outgoing->remote_state(), e.final);
+        if (!e.final && !manners_.settles_at_discharge
             && e.outgoing->outcome() == engine::outcome_kind::transactional)  // mode second
             std::ignore = e.outgoing->link().settle(*e.outgoing);
         break;
@@ -216,6 +231,8 @@ void simulated_broker::on_detach(client& c, engine::link const& link, bool locks
     auto const gone = std::move(*at);
     c.links.erase(at);
     c.transactions.on_detach(link);
+    if (manners_.undoes_unsettled && !locks)
+        c.transactions.undo_unsettled(link);
     if (manners_.resumes_links)
         return;
     auto& from = queues_[gone.queue_name];
@@ -477,7 +494,7 @@ void simulated_broker::answer_drain(attachment const& at)
 
 /// Without an outcome, the message goes back.
 void simulated_broker::apply_outcome(client& c, engine::link const& on, queue& from,
-                                     std::string const& tag, raw_value state) const
+                                     std::string const& tag, raw_value state, bool is_settled) const
 {
     auto const entry = from.unsettled_out.extract(tag);
     if (!entry)
@@ -485,7 +502,7 @@ void simulated_broker::apply_outcome(client& c, engine::link const& on, queue& f
     taken_message const taken{&from, entry.mapped()};
     if (auto const retiring = transactional_part(state))
         c.transactions.settle(key_of(retiring->txn_id), on, taken,
-                              engine::kind_of(retiring->outcome));
+                              engine::kind_of(retiring->outcome), is_settled);
     else
         taken.settle(engine::kind_of(state), manners_.redelivers_rejected);
 }

@@ -107,7 +107,8 @@ private:
     void attach_sender(client& c, engine::sender& link);
     void on_delivery(client& c, engine::incoming_delivery& d);
     void apply_outcome(client& c, engine::link const& on, queue& from, std::string const& tag,
-                       raw_value state) const;
+                       raw_value state, bool is_settled = true) const;
+    static void settle_discharged(client& c, attachment const& at);
     void apply_early_outcome(client& c, attachment const& at);
     bool finishes_message(attachment& at);
     void accept_some(attachment& at);

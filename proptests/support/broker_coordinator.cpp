@@ -75,7 +75,7 @@ bool broker_coordinator::post(std::string const& id, engine::link const& on, bro
 }
 
 void broker_coordinator::settle(std::string const& id, engine::link const& on,
-                                taken_message message, engine::outcome_kind how)
+                                taken_message message, engine::outcome_kind how, bool is_settled)
 {
     auto const open = transactions_.find(id);
     if (open == transactions_.end() || open->second.is_expired)
@@ -84,7 +84,18 @@ void broker_coordinator::settle(std::string const& id, engine::link const& on,
         return locked_.push_back(message);
     tie(on, open->second);
     (manners_.ties_sessions ? sessions_[&on.session()].accepted : open->second.settled)
-        .push_back({&on, message, how});
+        .push_back({&on, message, how, is_settled});
+}
+
+void broker_coordinator::undo_unsettled(engine::link const& on)
+{
+    for (auto& [id, open] : transactions_)
+        std::erase_if(open.settled, [&](settlement const& s) {
+            auto const returns = s.on == &on && !s.is_settled;
+            if (returns)
+                s.message.give_back();
+            return returns;
+        });
 }
 
 void broker_coordinator::apply(settlement const& s, bool commits) const

@@ -33,7 +33,10 @@ public:
     /// @returns false if the transaction is unknown
     bool post(std::string const& id, engine::link const& on, broker_queue& to, std::size_t number);
     void settle(std::string const& id, engine::link const& on, taken_message message,
-                engine::outcome_kind how);
+                engine::outcome_kind how, bool is_settled);
+    bool is_open(std::string const& id) const { return transactions_.contains(id); }
+    /// For broker_manners::undoes_unsettled.
+    void undo_unsettled(engine::link const& on);
     void on_detach(engine::link const& link);
     void on_disconnect();
 
@@ -54,6 +57,7 @@ private:
         engine::link const* on;
         taken_message message;
         engine::outcome_kind how;
+        bool is_settled;
     };
     struct transaction {
         engine::link const* controller = nullptr;

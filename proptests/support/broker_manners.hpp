@@ -48,6 +48,9 @@ struct broker_manners {
     bool rolls_back_with_link = true;
     bool rolls_back_only_accepted = false;  ///< other messages stay locked
     bool transacts_only_accepted = false;   ///< other messages stay locked, even after a commit
+    bool settles_at_discharge = false;      ///< a transactional outcome in settle mode `second`
+    /// An end of the link that returns its messages also undoes those unsettled outcomes.
+    bool undoes_unsettled = false;
     /// A session's first transactional work ties it to that control link, whose next discharge
     /// applies to all the session's accepts. A receiver's detach undoes its accepts.
     bool ties_sessions = false;
@@ -63,7 +66,10 @@ inline broker_manners stock_broker(engine::known_peer kind)
                      .time_per_message = std::chrono::microseconds{20},
                      .asks_for_window = false};
     switch (kind) {
-    case engine::known_peer::sluice: m.product = "sluice"; break;
+    case engine::known_peer::sluice:
+        m.product = "sluice";
+        m.settles_at_discharge = true;
+        break;
     case engine::known_peer::broker_j:
         m.product = "Apache Qpid Broker-J Core";
         m.version = "10.1.0";
@@ -73,6 +79,7 @@ inline broker_manners stock_broker(engine::known_peer kind)
         m.delivery_frames_max = 262'144;
         m.redelivers_rejected = m.locks_after_detach = true;
         m.reuses_ids = m.rolls_back_only_accepted = true;
+        m.settles_at_discharge = m.undoes_unsettled = true;
         break;
     case engine::known_peer::artemis:
         m.product = "apache-activemq-artemis";
