@@ -258,11 +258,13 @@ inline bool settled_after_end(record const& r, suspect const& s)
                       }));
     });
 }
-inline bool receiver_ended_on_classic(record const& r, suspect const& s)
+inline bool end_undoes_accept(record const& r, suspect const& s)
 {
-    return r.peer.kind == known_peer::activemq_classic && any_part(*s.c, [&](call const& part) {
-               return part.delivery && is_closed_before(part.link, s.c->ended);
-           });
+    return any_part(*s.c, [&](call const& part) {
+        return part.delivery && is_closed_before(part.link, s.c->ended)
+               && (r.peer.kind == known_peer::activemq_classic
+                   || (r.peer.kind == known_peer::broker_j && part.link->plan->settles_second));
+    });
 }
 inline bool subscription_ended_on_broker_j(record const& r, suspect const& s)
 {
@@ -606,7 +608,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, stale,                          "reference/errors.md#receiving-and-transactions"),
     SLUICE_EXCUSE(failure, lost,                           "reference/errors.md#connections-sessions-and-links"),
     SLUICE_EXCUSE(failure, session_end_refuses_open, "guides/recovery.md#refusals"),
-    SLUICE_EXCUSE(failure, reattach_timed_out_on_classic, "internals/workarounds.md"),
+    SLUICE_EXCUSE(failure, reattach_timed_out_on_classic, "guides/activemq-classic.md#aborted-messages"),
     SLUICE_EXCUSE(failure, no_credit,                      "guides/flow.md#backpressure"),
     SLUICE_EXCUSE(failure, queue_full,                     "guides/flow.md#backpressure"),
     SLUICE_EXCUSE(failure, refused_by_real_peer,           "reference/errors.md#sending"),
@@ -623,7 +625,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, dropped_stream_failed,          "guides/transactions.md"),
     SLUICE_EXCUSE(failure, settled_after_end,              "guides/transactions.md"),
     SLUICE_EXCUSE(failure, rejected_on_broker_j,           "guides/transactions.md"),
-    SLUICE_EXCUSE(failure, receiver_ended_on_classic,      "guides/transactions.md"),
+    SLUICE_EXCUSE(failure, end_undoes_accept,              "guides/transactions.md"),
     SLUICE_EXCUSE(failure, subscription_ended_on_broker_j, "guides/transactions.md"),
     SLUICE_EXCUSE(failure, shared_subscription_ending,     "guides/artemis.md, guides/broker-j.md"),
     SLUICE_EXCUSE(lost_outcome, delivery_lost,             "guides/recovery.md#guarantees"),
@@ -631,7 +633,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(lost_outcome, settled_after_close,       "guides/shutdown.md#stopping-a-service"),
     SLUICE_EXCUSE(lost_outcome, left_on_artemis,           "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(lost_outcome, deferred_outcome_returns,  "guides/transactions.md"),
-    SLUICE_EXCUSE(half_commit, detach_crossed_commit,      "guides/recovery.md#what-is-not-restored"),
+    SLUICE_EXCUSE(half_commit, detach_crossed_commit,      "guides/transactions.md#whole-commits"),
     SLUICE_EXCUSE(half_commit, late_accept_on_classic, "guides/activemq-classic.md#transactions-of-several-sessions"),
     SLUICE_EXCUSE(lost_send, link_lost,                    "guides/recovery.md#guarantees"),
     SLUICE_EXCUSE(lost_send, ended_abruptly,               "guides/shutdown.md#what-closing-guarantees"),
