@@ -1,0 +1,267 @@
+// What guides/dispatcher.md says about each message after each call of a program.
+#pragma once
+
+#include "forms/world.hpp"
+
+#include <sluice/dispatch/options.hpp>
+
+#include <algorithm>
+#include <deque>
+
+namespace sluice::prop::forms::dispatchers {
+
+enum class stage {
+    due,        ///< in its queue, or prefetched
+    delivered,  ///< and not acknowledged
+    failed,     ///< goes back after the next commit
+    enlisted,   ///< the program has settled it in the transaction
+    gone,
+};
+
+/// One queue and its consumer.
+struct source {
+    std::string queue;
+    dispatch::consumer_options options{};
+    bool listens = true;
+    bool presettled = false;
+    bool is_registered = true;
+    bool has_returned = false;  ///< messages that local redelivery could not keep
+    std::size_t waiting = 0;    ///< at the last rest
+    milliseconds pause{};
+    microseconds paused_until{};
+    bool may_pause_less = false;  ///< it was unregistered during a call that has failed
+
+    bool is_local() const { return options.redeliver == dispatch::redelivery::local; }
+    bool may_hold_back() const { return is_local() && has_returned; }
+};
+
+struct entry {
+    source* from = nullptr;
+    stage at = stage::due;
+    unsigned failures = 0;
+    bool has_exact_count = true;
+    bool is_overtaken = false;
+    bool is_seen = false;
+    std::size_t behind = 0;  ///< prefetched messages that come before it
+};
+
+/// The running call of a listener.
+struct listener_call {
+    source* of = nullptr;
+    entry* message = nullptr;  ///< null once it is settled, returned or lost
+    bool is_settled = false;
+    bool is_unfinished = false;  ///< no request has covered its message
+    bool has_posted = false;
+    bool has_rolled_back = false;
+};
+
+struct ledger {
+    dispatch::dispatcher_options options;
+    std::deque<source> sources{};
+    std::deque<entry> messages{};  ///< by id
+    listener_call call{};
+    std::vector<unsigned> posted{};
+    std::vector<unsigned> published{};
+    std::size_t deliveries = 0;  ///< in this transaction
+    bool others_have_posted = false;
+    bool is_lost = false;  ///< the transaction, with work in it
+    bool is_refused = false;
+    bool has_doubled_sends = false;
+    /// The guide does not say whether a settled or stale message counts as work of a transaction.
+    bool has_remains = false;
+
+    bool transacted() const { return options.mode == dispatch::acknowledge::transacted; }
+    std::size_t count(stage at, source const* of = nullptr) const
+    {
+        std::size_t found = 0;
+        for (auto const& m : messages) found += m.at == at && (!of || m.from == of);
+        return found;
+    }
+    std::size_t unacknowledged(source const* of = nullptr) const
+    {
+        return count(stage::delivered, of) + count(stage::failed, of);
+    }
+    std::size_t kept(source const& s) const
+    {
+        std::size_t found = 0;
+        for (auto const& m : messages)
+            found += m.from == &s && s.is_local() && m.is_seen && m.at == stage::due;
+        return found;
+    }
+    bool has_work() const
+    {
+        return unacknowledged() > 0 || call.is_unfinished || call.has_posted || others_have_posted;
+    }
+    bool may_be_full() const { return transacted() && deliveries >= options.delivered_max; }
+
+    void on_delivery(source& to, message const& content)
+    {
+        auto const id = id_of(content);
+        auto const failures = content.header.delivery_count.value_or(0);
+        note(to.queue, " delivers ", id, " with delivery-count ", failures);
+        auto& m = messages.at(id);
+        require(m.from == &to && to.is_registered, "A message goes to its registered consumer");
+        require(m.at == stage::due, "Only a returned message comes again");
+        require(
+            m.has_exact_count ? failures == m.failures : failures >= m.failures,
+            "A seen message returns as a failure, and an unseen or kept one counts no delivery");
+        require(m.behind == 0, "The prefetch overtakes a message whose listener has thrown");
+        for (unsigned i = 0; i < messages.size(); ++i) {
+            auto& other = messages[i];
+            if (other.from != &to)
+                continue;
+            require(i >= id || other.at != stage::due || other.is_overtaken || m.is_overtaken,
+                    "Messages come in order, also after a rollback", i, " is due");
+            other.behind -= other.behind > 0;
+        }
+        m.failures = failures;
+        m.is_seen = true;
+        m.has_exact_count = m.has_exact_count || !to.is_local();
+        auto const is_accepted = !to.listens && options.mode == dispatch::acknowledge::automatic;
+        m.at = to.presettled || is_accepted ? stage::gone : stage::delivered;
+        ++deliveries;
+        if (to.listens)
+            call = {.of = &to,
+                    .message = to.presettled ? nullptr : &m,
+                    .is_settled = to.presettled,
+                    .is_unfinished = true};
+    }
+
+    void on_settled(bool in_transaction)
+    {
+        std::exchange(call.message, nullptr)->at = in_transaction ? stage::enlisted : stage::gone;
+        call.is_settled = true;
+        call.has_posted |= in_transaction;
+    }
+
+    void on_listener_end(bool threw)
+    {
+        auto& s = *call.of;
+        auto const pauses =
+            s.is_registered && (call.has_rolled_back || (threw && !call.is_settled));
+        s.pause = pauses ? std::min(std::max(2 * s.pause, 10ms), options.failure_backoff_max) : 0ms;
+        s.paused_until = now() + s.pause;
+        s.may_pause_less &= pauses;
+        met("three failures in a row", s.pause > 20ms);
+        if (threw)
+            on_exception();
+        else if (call.message && options.mode == dispatch::acknowledge::automatic)
+            call.message->at = stage::gone;
+        has_remains |= call.is_unfinished && !call.message;
+        others_have_posted |= call.has_posted;
+        call = {};
+    }
+
+    /// Also acknowledge().
+    void on_commit()
+    {
+        met("a commit follows a failure in its batch", count(stage::failed) > 0);
+        for (auto& m : messages) {
+            if (m.at == stage::failed)
+                return_alone(m);
+            else if (m.at != stage::due)
+                m.at = stage::gone;
+        }
+        published.insert(published.end(), posted.begin(), posted.end());
+        call.is_settled |= call.message != nullptr;
+        begin_transaction();
+    }
+
+    void on_rollback()
+    {
+        met("a rollback of several messages", unacknowledged() > 1);
+        for (auto& m : messages) {
+            if (m.at == stage::enlisted) {
+                m.at = stage::due;
+                m.has_exact_count = false;
+                m.from->has_returned = true;
+            } else if (m.at == stage::delivered || m.at == stage::failed) {
+                return_seen(m);
+            }
+            m.behind = 0;
+            m.is_overtaken &= m.from->may_hold_back();
+        }
+        begin_transaction();
+    }
+
+    /// The broker decides whether an accept that it rolls back counts as a delivery.
+    void on_failed_commit()
+    {
+        for (auto& m : messages)
+            if (m.at == stage::delivered)
+                m.at = stage::enlisted;
+        on_rollback();
+    }
+
+    void on_unregistered(source& s)
+    {
+        s.is_registered = false;
+        s.has_returned = true;
+        s.pause = {};
+        s.paused_until = {};
+        s.may_pause_less = call.of == &s;
+        for (auto& m : messages)
+            if (m.from == &s) {
+                m.has_exact_count &= !s.is_local();
+                m.is_overtaken |= s.is_local() && m.at == stage::enlisted;
+                m.behind = 0;
+            }
+    }
+
+    void on_cut(bool keeps_links)
+    {
+        is_lost |= transacted() && has_work();
+        met("a cut with unacknowledged messages", unacknowledged() > 0);
+        if (keeps_links)
+            return;
+        has_remains |= unacknowledged() > 0;
+        call.message = nullptr;
+        for (auto& m : messages)
+            if (m.at != stage::gone)
+                m = {.from = m.from, .failures = m.failures, .has_exact_count = false};
+    }
+
+private:
+    /// The table of "Failing listeners".
+    void on_exception()
+    {
+        if (options.rollback_on_exception)
+            return has_work() ? on_rollback() : void();
+        if (!call.message)
+            return;
+        auto const is_only_message = unacknowledged() == 1;
+        auto const is_only_work = is_only_message && !others_have_posted;
+        if (is_lost && is_only_work)
+            return on_rollback();
+        if (transacted() && !(call.has_posted ? is_only_work : is_only_message)) {
+            call.message->at = stage::failed;
+            has_doubled_sends |= call.has_posted && !is_lost;
+            return;
+        }
+        return_alone(*call.message);
+        met("the sends of a failed call are discarded", call.has_posted);
+        if (call.has_posted)
+            begin_transaction();
+    }
+    static void return_seen(entry& m)
+    {
+        m.at = stage::due;
+        m.failures += m.from->options.modified_offered && !m.from->is_local();
+    }
+    static void return_alone(entry& m)
+    {
+        return_seen(m);
+        m.is_overtaken = true;
+        m.behind = m.from->waiting;
+    }
+    void begin_transaction()
+    {
+        posted.clear();
+        deliveries = 0;
+        call.message = nullptr;
+        call.is_unfinished = call.has_posted = false;
+        others_have_posted = is_lost = is_refused = has_remains = false;
+    }
+};
+
+}  // namespace sluice::prop::forms::dispatchers
