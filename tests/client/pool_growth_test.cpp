@@ -31,7 +31,7 @@ constexpr pool_sample computing{.awake = 2, .took_task = true};
 
 TEST(PoolGrowth, AddsAThreadInEachIntervalWhileACpuIsSpare)
 {
-    EXPECT_EQ(added_for({{.awake = 0, .took_task = false}}), 99);
+    EXPECT_EQ(added_for({{.awake = 0, .took_task = false}}), 100);
     EXPECT_EQ(added_for({{.awake = 1, .took_task = true}}), 99);
 }
 
@@ -50,7 +50,7 @@ TEST(PoolGrowth, AddsOneForEachStall) { EXPECT_EQ(added_for({{.awake = 2}}), 10)
 TEST(PoolGrowth, TakesThreadsOfUnknownStateForAsleepWhileNoneTakesATask)
 {
     EXPECT_EQ(added_for({{.unknown = 2, .took_task = true}}), 0);
-    EXPECT_EQ(added_for({{.unknown = 2, .took_task = false}}), 99);
+    EXPECT_EQ(added_for({{.unknown = 2, .took_task = false}}), 100);
 }
 
 unsigned more_than_cpus() { return std::thread::hardware_concurrency() + 8; }

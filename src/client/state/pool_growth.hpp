@@ -25,15 +25,15 @@ public:
 
     explicit pool_growth(unsigned cpus) noexcept : cpus_{cpus} {}
 
-    /// Takes the sample of each interval. One with a spare CPU is not enough, because a thread that
-    /// computes also sleeps for a moment at a lock.
+    /// Takes the sample of each interval. While tasks are taken, a spare CPU has to be seen twice,
+    /// because a thread that computes also sleeps for a moment at a lock.
     bool needs_thread(pool_sample const& seen) noexcept
     {
         auto const awake = seen.awake + (seen.took_task ? seen.unknown : 0);
-        auto const had_spare_cpu = has_spare_cpu_;
+        auto const is_confirmed = has_spare_cpu_ || !seen.took_task;
         has_spare_cpu_ = awake < cpus_;
         stalled_ = seen.took_task ? std::chrono::milliseconds{0} : stalled_ + interval;
-        if (!(had_spare_cpu && has_spare_cpu_) && stalled_ < stall_max)
+        if (!(has_spare_cpu_ && is_confirmed) && stalled_ < stall_max)
             return false;
         stalled_ = {};
         return true;
