@@ -127,11 +127,11 @@ TEST(Requester, NamesTheCapabilityIfItsReplyAddressMayBeATopic)
 }
 
 struct ResponderReplies : testing::Test, artemis_rig {
-    void open(std::uint32_t credit)
+    void open(std::uint32_t credit, client::responder_options const& options = {})
     {
         auto opening = in_background([&] {
-            return client::responder::open(session, "q",
-                                           [](message const&) { return message{"reply"}; });
+            return client::responder::open(
+                session, "q", [](message const&) { return message{"reply"}; }, options);
         });
         peer.grant(credit, 0, 2048, 0, peer.attach_link()->handle);
         incoming = peer.attach_link()->handle;
@@ -190,6 +190,28 @@ TEST_F(ResponderReplies, MoveToANewLinkAfterAFullQueueAndAreSentOnce)
     EXPECT_EQ(peer.skip_to<detach>()->handle, old);
     EXPECT_TRUE(eventually([&] { return connection.counters().received.accepted == 3; }));
     EXPECT_EQ(serving.undelivered(), 1u);
+}
+
+TEST_F(ResponderReplies, DoNotReuseTheNameOfALinkThatStillAwaitsAnOutcome)
+{
+    client::responder_options options;
+    options.sender.name = "fixed";
+    open(2, options);
+    for (auto i = 0; i < 2; ++i) deliver(request);
+    for (auto i = 0; i < 2; ++i) peer.skip_to<transfer>();
+    peer.settle(1, 1,
+                encoded(delivery_state{
+                    rejected{.error = error_view{.condition = "amqp:resource-limit-exceeded"}}}));
+    ASSERT_TRUE(eventually([&] { return serving.undelivered() == 1; }));
+    deliver(request);
+    for (auto i = 0; i < 2; ++i)  // the replacement, and the reply's own link
+        peer.send(detach{.handle = peer.attach_link()->handle,
+                         .closed = true,
+                         .error = error_view{.condition = "amqp:not-found"}});
+    ASSERT_TRUE(eventually([&] { return serving.undelivered() == 2; }));
+    deliver(request);
+    EXPECT_NE(peer.attach_link()->name, "fixed");
+    EXPECT_EQ(serving.error(), nullptr);
 }
 
 }  // namespace

@@ -48,7 +48,8 @@ sender reply_route::usable_link()
     std::lock_guard const lock{mutex_};
     if (reopen_ && (needs_new_link_ || was_detached(to_))) {
         auto options = *reopen_;
-        if (std::exchange(needs_new_link_, false))  // The old link still has the name.
+        // A retired link keeps its name until its last reply has an outcome.
+        if (std::exchange(needs_new_link_, false) || to_.name() != options.name)
             options.name.clear();
         to_ = open_link(std::move(options));
     }
