@@ -17,10 +17,10 @@ responder_status::responder_status(link_core& requests)
 failure_ptr responder_status::fail(failure_ptr why)
 {
     auto const link = requests_.lock();
-    auto const of_link = link ? link->failure() : nullptr;
+    auto of_link = link ? link->failure() : nullptr;
     std::lock_guard const lock{mutex_};
     if (!cause_)
-        cause_ = of_link ? of_link : std::move(why);
+        cause_ = std::move(of_link ? of_link : why);
     return cause_;
 }
 
