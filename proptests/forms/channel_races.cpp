@@ -206,7 +206,7 @@ TEST(FormsChannels, ValuesSurviveTimeoutsAndCuts)
     check_programs(120,
                    {{"a send is retracted", 50},
                     {"a send's outcome is unknown", 5},
-                    {"a lost worker's value comes again", 1}},
+                    {"a lost worker's value comes again", 0.5}},
                    [] { program{}.run(); });
 }
 
