@@ -288,7 +288,7 @@ void surplus()
         return planned_try{"returns", j.id >= 40 && j.id < 48 ? 2'000ms : 0ms};
     });
     consumer.pause();
-    s.store(60);
+    s.store(90);
     consumer.resume();
     require(eventually([&] { return s.queue.jobs[40].tries > 0; }), "Every message is handled");
     if (event == "pauses") {
@@ -302,6 +302,11 @@ void surplus()
         require(info.length - info.ready == consumer.promises.running(),
                 "A stop returns the other messages while handlers finish");
         return;
+    } else if (s.may_release()) {
+        sleep(3'500ms);
+        auto const info = *s.in.broker().read("q");
+        require(info.length - info.ready <= 5 * s.options.concurrency + 2,
+                "A consumer that slows down releases its surplus", info.length - info.ready);
     }
     s.finish();
     require(s.may_release() || consumer.handle.counters().released == 0,

@@ -28,7 +28,7 @@ void close_beside_a_slow_handler()
     application app{in, {.pool = true, .sound_line = true}};
     auto const idle = app.connection.begin().open_receiver("idle");
     auto const from = app.connection.open_receiver("q");
-    from.on_message([&, idle](client::delivery const&) {
+    from.on_message([&, idle](client::delivery const& d) {
         is_running = true;
         if (activity == "works")
             sleep(5s);
@@ -37,6 +37,7 @@ void close_beside_a_slow_handler()
         else
             while (code_of([&] { idle.receive(activity.ends_with("calls") ? 200ms : 60'000ms); })
                    == error::timed_out) {}
+        require(activity != "works" || !d.try_accept(), "A running handler can settle");
         is_running = false;
     });
     store(in, "q", 1);

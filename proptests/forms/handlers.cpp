@@ -34,6 +34,7 @@ struct link_state {
     client::receiver handle{};
     unsigned stored = 0;
     unsigned seen = 0;
+    unsigned results = 0;
     unsigned handler = 0;  // counts the calls of on_message()
     bool has_handler = false;
     std::optional<stopwatch> closed{};
@@ -49,15 +50,22 @@ public:
         if (floods_)  // Only quick handlers keep a loan.
             test::schedules::run_at_full_speed();
         open();
+        std::jthread bystander;  // While it waits, it can read the socket for the handlers.
+        if (chance("another thread blocks in receive", 25))
+            bystander = std::jthread{
+                [idle = app_.connection.open_receiver("idle")](std::stop_token const& stop) {
+                    code_of([&] { idle.receive(stop); });
+                }};
         std::jthread producer{[this] { produce(); }};
         app_.disturb();
         producer.join();
-        if (chance("it ends early", 40))
+        if (chance("it ends early", floods_ ? 10 : 40))
             sleep(pick("it ends after", {0ms, 2ms, 30ms}));
         else
             require(eventually([this] { return is_done(); }, 60s), "Every message is handled");
         end();
         for (auto const& link : links_) check_queue(link);
+        check_results();
         require(eventually([this] { return caught_ == thrown_; }),
                 "on_exception gets what a handler throws");
         require(eventually([this] { return captured_.use_count() == 1; }),
@@ -108,13 +116,17 @@ private:
     }
     void produce()
     {
-        store(links_.front(), floods_ ? number("backlog", 150, 450) : number("backlog", 0, 6));
+        store(links_.front(), floods_ ? number("backlog", 250, 600) : number("backlog", 0, 6));
         for (unsigned burst = 0; burst < number("bursts", 1, 6); ++burst) {
             auto const name = text("burst ", burst);
             restore_handlers();
             sleep(pick(name + " comes after", {0ms, 0ms, 1ms, 3ms, 150ms}));
             store(links_[number(name + " queue", 0, 11) % links_.size()],
                   number(name + " messages", 1, 5));
+        }
+        if (floods_) {  // The end of a loan must return the socket to the I/O thread.
+            sleep(2s);
+            store(links_.back(), 1);
         }
     }
 
@@ -222,6 +234,18 @@ private:
         }
     }
 
+    static std::string next_result(link_state& link)
+    {
+        return text(link.queue, " ", 1'000 + link.results++);
+    }
+    void forward(link_state& link)
+    {
+        ++sends_pending_;
+        out_.async_send(next_result(link),
+                        [this](client::error_code, client::outcome const&) { --sends_pending_; });
+        ++forwarded_;
+    }
+
     void act(link_state& link, std::string_view action, unsigned id)
     {
         met("a handler blocks after many quick ones",
@@ -229,19 +253,18 @@ private:
         if (action == "sleeps") {
             sleep(200ms);
         } else if (action == "sends" || action == "awaits a future") {
+            forward(link);
             stopwatch const sending;
             auto const code = code_of([&] {
-                action == "sends" ? out_.send("") : out_.async_send("", asio::use_future).get();
+                action == "sends" ? out_.send(next_result(link))
+                                  : out_.async_send(next_result(link), asio::use_future).get();
             });
             require((!code || world_.cuts() > 0 || (is_ending_ && sending.elapsed() > 400ms))
                         && world_.calm(sending) <= world_.patience(),
                     "A handler can wait for a send", code);
             forwarded_ += !code;
         } else if (action.starts_with("forwards")) {
-            ++sends_pending_;
-            out_.async_send(
-                "", [this](client::error_code, client::outcome const&) { --sends_pending_; });
-            ++forwarded_;
+            forward(link);
         } else if (action == "replaces itself") {
             set_handler(link);
             require(!link.handle.try_receive(), "While a handler is set, it gets every delivery");
@@ -315,6 +338,17 @@ private:
                 ending.idle());
     }
 
+    void check_results()
+    {
+        auto const results = world_.broker().peek("out").value();
+        std::map<std::string, std::string> latest;  // by queue
+        for (auto const& m : results) {
+            auto const body = m.body_text().value();
+            require(std::exchange(latest[body.substr(0, 2)], body) < body || world_.cuts() > 0,
+                    "The sends of a handler keep their order", body);
+        }
+    }
+
     void check_queue(link_state const& link)
     {
         auto const left = left_in(world_, link.queue);
@@ -332,11 +366,11 @@ private:
 
     static constexpr milliseconds backoff_max = 20ms;
     bool const floods_ = chance("a flood", 20);
-    bool const blocks_ = chance("handlers may block", 70);
+    bool const blocks_ = floods_ || chance("handlers may block", 70);
     std::string_view const end_ =
         pick("it ends by", {"stop", "close", "last handle", "session", "connection", "container"});
     world world_;
-    application app_{world_, {.pool = blocks_}, container_options()};
+    application app_{world_, {.pool = blocks_, .sound_line = floods_}, container_options()};
     std::deque<session_state> sessions_;
     std::deque<link_state> links_;
     client::sender out_;
@@ -352,7 +386,7 @@ private:
 
 TEST(FormsHandlers, RunInOrderAndHoldUpOnlyTheirSession)
 {
-    check_programs(200,
+    check_programs(180,
                    {{"handlers of two sessions overlap", 10},
                     {"a message comes back", 15},
                     {"a handler blocks after many quick ones", 2},
