@@ -13,7 +13,7 @@ public:
     void run()
     {
         std::jthread reader;
-        if (chance("a thread blocks in receive", 50))
+        if (!blocks_ && chance("a thread blocks in receive", 50))
             reader = std::jthread{[this] {
                 code_of([this] {
                     while (true) hold(from_.receive());
@@ -52,7 +52,13 @@ public:
 private:
     void hold(client::delivery const& d)
     {
-        held_.push_back(d);
+        if (blocks_) {  // Several messages at once put the connection on loan.
+            d.accept();
+            await_broker(world_, "The outcomes of a handler that blocks are written",
+                         [this] { return world_.broker().stats().accepted > received_; });
+        } else {
+            held_.push_back(d);
+        }
         ++received_;
     }
 
@@ -121,8 +127,9 @@ private:
                      [&] { return is_complete && world_.broker().read("out")->length == sent_; });
     }
 
+    bool const blocks_ = chance("the handler accepts and blocks", 25);
     world world_;
-    application app_{world_, {.sound_line = true}};
+    application app_{world_, {.pool = blocks_, .sound_line = true}};
     client::session session_ = app_.connection.begin(
         {.buffered_bytes_max = pick("buffered_bytes_max", {8U << 20, 1U, 50U})});
     client::receiver from_ = open_receiver();
@@ -138,7 +145,7 @@ TEST(FormsLoneCalls, TakeEffectWithoutAnotherCall)
 {
     check_programs(
         150,
-        {{"one of several deliveries is settled", 30}, {"a send exceeds the socket's buffer", 8}},
+        {{"one of several deliveries is settled", 25}, {"a send exceeds the socket's buffer", 8}},
         [] { quiet_connection{}.run(); });
 }
 

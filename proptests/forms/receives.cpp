@@ -17,6 +17,8 @@ public:
     void run()
     {
         auto threads = start_threads(thread_count_, [this](unsigned t) {
+            if (thread_count_ == 1 && chance("a backlog gathers first", 50))
+                sleep(1s);
             for (unsigned i = 0; i < number(text("thread ", t, " calls"), 1, 8); ++i)
                 call(text("call ", t, ".", i));
         });
