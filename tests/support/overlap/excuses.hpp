@@ -258,6 +258,16 @@ inline bool settled_after_end(record const& r, suspect const& s)
                       }));
     });
 }
+inline bool stop_awaits_commit(record const& r, suspect const& s)
+{
+    auto const& c = *s.c;
+    return r.peer.kind == known_peer::broker_j && c.what == operation::stop_receiver
+           && c.code == error::timed_out && c.link->plan->settles_second
+           && any_call(r, [&](call const& part) {
+                  return part.what == operation::settle_in_transaction && part.link == c.link
+                         && (!part.transaction->end || c.ended < part.transaction->end->ended);
+              });
+}
 inline bool end_undoes_accept(record const& r, suspect const& s)
 {
     return any_part(*s.c, [&](call const& part) {
@@ -625,6 +635,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, dropped_stream_failed,          "guides/transactions.md"),
     SLUICE_EXCUSE(failure, settled_after_end,              "guides/transactions.md"),
     SLUICE_EXCUSE(failure, rejected_on_broker_j,           "guides/transactions.md"),
+    SLUICE_EXCUSE(failure, stop_awaits_commit,             "guides/broker-j.md"),
     SLUICE_EXCUSE(failure, end_undoes_accept,              "guides/transactions.md"),
     SLUICE_EXCUSE(failure, subscription_ended_on_broker_j, "guides/transactions.md"),
     SLUICE_EXCUSE(failure, shared_subscription_ending,     "guides/artemis.md, guides/broker-j.md"),

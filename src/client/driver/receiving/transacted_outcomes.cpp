@@ -83,6 +83,8 @@ void transacted_outcomes::on_over(transaction_posts const* which)
     auto const is_that = [&](auto const& t) { return t.get() == which && t->state().is_over(); };
     std::erase_if(transactions_, is_that);
     std::erase_if(accepted_in_, is_that);
+    if (link_.end().asked().rcv_settle_mode == receiver_settle_mode::second)
+        link_.unsettled().forget_rolled_back();
     after_discharge();
     link_.end().on_transaction_over();
     if (link_.abandoned())

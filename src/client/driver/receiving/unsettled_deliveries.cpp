@@ -357,11 +357,9 @@ void unsettled_deliveries::write_awaiting_outcome()
 void unsettled_deliveries::write_outcome(delivery_ref const& d, raw_value state)
 {
     auto* const incoming = d->incoming;
-    // In mode second the sender settles first. A transaction's outcome is never resumed, so it need
-    // not
-    // wait for that: Broker-J settles it only with a commit.
-    auto const stays = engine::receiver::outlasts_settle(*incoming, state)
-                       && ((link_.core().recovers() && !d->is_transactional()) || d->awaited);
+    auto const stays =  // In mode second the sender settles first.
+        engine::receiver::outlasts_settle(*incoming, state)
+        && (link_.core().recovers() || d->awaited);
     apply(d, stays ? delivery_event::answered : delivery_event::settled);
     tell(*incoming, state);
 }
@@ -475,6 +473,15 @@ void unsettled_deliveries::forget_all()
     ledger_.for_each([&](delivery_ref const& d) { forget(d); });
     transacted_.on_link_gone();
     flush_failed();
+}
+
+void unsettled_deliveries::forget_rolled_back()
+{
+    ledger_.for_each([&](delivery_ref const& d) {
+        if (ledger_.status(d->key) == delivery_status::answered && d->transaction
+            && d->transaction->result() == transaction_result::failed)
+            apply(d, delivery_event::settled);
+    });
 }
 
 /// A link that waits for the reason of its end may yet come back, so an outcome is kept for that.
