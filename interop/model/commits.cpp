@@ -108,6 +108,41 @@ TEST(BrokerJCommits, RollBackAfterTheEndOfTheReceiversSessionOnlyInModeSecond)
     }
 }
 
+TEST(BrokerJCommits, RollBackAfterTheEndOfADurableSubscribersSessionInModeSecond)
+{
+    mover m;
+    auto const topic = "amq.topic/" + unique_name();
+    auto const subscribe = [&](client::session const& on) {
+        return on.open_receiver(
+            client::topic_address(topic),
+            client::subscribe({.name = m.from.name() + "-durable", .durable = true},
+                              settling(receiver_settle_mode::second)));
+    };
+    auto const subscriber = subscribe(m.session);
+    m.direct.open_sender(client::topic_address(topic)).send("news").or_throw();
+    m.to = m.connection.open_sender(m.out);
+    m.tx.accept(subscriber.receive(20s));
+    m.send();
+    m.session.end();
+    subscribe(m.connection.begin()).close();
+    EXPECT_FALSE(m.commit());
+}
+
+TEST(BrokerJCommits, SucceedWhileAReceiverInModeSecondIsStopping)
+{
+    mover m{receiver_settle_mode::second};
+    m.send();
+    m.line.set_stalled(true);  // The stop's echo comes after the commit is written.
+    auto stopped = m.from.async_stop(20s, use_future);
+    m.tx.accept(m.job);
+    auto committed = m.tx.async_commit(use_future);
+    EXPECT_EQ(real_rabbitmq::accept_text(m.direct.open_receiver(m.out)), "result");
+    m.line.set_stalled(false);
+    committed.get();
+    stopped.get();
+    EXPECT_EQ(m.count(m.in), 0);
+}
+
 TEST(BrokerJCommits, SucceedIfAReceiverInModeSecondIsOnlyDropped)
 {
     mover m{receiver_settle_mode::second};

@@ -492,7 +492,7 @@ void link_core::settle_calls(failure_ptr const& why)
 {
     if (auto c = attaching_.pop())
         complete(std::move(c->reply), code_of(why, error::link_not_attached), why);
-    auto const was_closed = !closing_.empty() && !abandoned();
+    auto const was_closed = unsubscribes();
     stays_subscribed_ = comes_back() && is_durable() && !(was_closed && close_is_confirmed_);
     if (was_closed)
         warn_if_subscribed(why);

@@ -133,6 +133,8 @@ public:
     {
         return end_ && (end_->is_stopping() || end_->awaits_commit());
     }
+    /// Whether a close() is pending, which also deletes a durable subscription.
+    bool unsubscribes() const noexcept { return !closing_.empty() && !abandoned(); }
     /// See end_plan::detach_awaits_attach.
     bool has_late_detach() const noexcept { return late_detach_ != end_plan::frame::none; }
     /// True on a reattach, which may carry the unsettled map.

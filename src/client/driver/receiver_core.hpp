@@ -146,6 +146,7 @@ private:
     {
         return unsettled_.transacted().has_accept_behind_commit();
     }
+    void on_stopped() override { unsettled_.transacted().on_stopped(); }
     bool all_have_outcomes() override { return unsettled_.all_have_outcomes(); }
     std::span<std::shared_ptr<transaction_posts> const> transactions() override
     {

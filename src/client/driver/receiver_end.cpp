@@ -75,6 +75,8 @@ void receiver_end::on_transaction_over()
                                     link_.refers_to()
                                         + ": the peer has not confirmed the stop, so it may count "
                                           "messages that are on their way as failed");
+    if (action.finishes || event == stop_event::detach)
+        receiver_.on_stopped();
     if (action.finishes && link_.closing())
         link_.end_for(end_cause::close);
     if (action.finishes)

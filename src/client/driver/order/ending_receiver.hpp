@@ -13,6 +13,8 @@ class ending_receiver {
 public:
     /// Begins a stop.
     virtual void withdraw_credit() = 0;
+    /// Its detach, or the end of its session, is the next frame.
+    virtual void on_stopped() = 0;
     /// Whether the application has given every delivery its outcome.
     virtual bool all_have_outcomes() = 0;
     /// See end_facts::awaits_commit.

@@ -32,7 +32,8 @@ bool is_transactional_accept(delivery_core const& d)
 /// Whether the peer delivers the link's unsettled messages again after its end.
 bool redelivers(receiver_core& link, bool is_ended_by_peer)
 {
-    auto const unsubscribes = !is_ended_by_peer && !link.session()->closing() && !link.abandoned();
+    auto const unsubscribes =
+        !is_ended_by_peer && !link.session()->closing() && link.unsubscribes();
     return !(link.engine() && link.engine()->error().condition == condition::resource_deleted)
            && redelivers_after_end(link.end().asked().source, link.remote().source, unsubscribes);
 }
@@ -131,8 +132,7 @@ void transacted_outcomes::note_accept(std::shared_ptr<transaction_posts> const& 
     in->accepts().on_accept(&link_);
     if (std::ranges::count(accepted_in_, in) == 0)
         accepted_in_.push_back(in);
-    if (link_.closing() || link_.ended())
-        review_accepts(false);
+    review_accepts(false);
 }
 
 void transacted_outcomes::resume_deferred(delivery_ref const& d, outcome_action action)
@@ -227,9 +227,11 @@ void transacted_outcomes::on_detached(std::error_code code)
                    && !(link_.closing() && link_.engine()->error().empty()));
 }
 
+/// A commit can still precede the detach while the receiver stops.
 void transacted_outcomes::review_accepts(bool is_ended_by_peer)
 {
-    if (accepted_in_.empty() || !link_.engine())
+    if (accepted_in_.empty() || !link_.engine()
+        || !(link_.engine()->over() || link_.end().has_stopped()))
         return;
     written_accept accept{.would_repeat = redelivers(link_, is_ended_by_peer),
                           .settles_second =

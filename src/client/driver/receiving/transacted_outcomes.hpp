@@ -24,6 +24,7 @@ public:
     void after_discharge();
     /// Gives up the deferred outcomes, and dooms the transactions that would commit only in part.
     void on_link_ending();
+    void on_stopped() { review_accepts(false); }
     /// The peer's detach has been read. The link may end later, when its reason is known.
     void on_detached(std::error_code code);
     /// An outcome that was deferred after the link's end would keep the link for ever.
