@@ -64,17 +64,20 @@ struct RequestService : testing::Test, node_rig {
         fill("q", 1);
         EXPECT_TRUE(eventually([&] { return handled == 1; }));
     }
-    /// One request stalls the handler. Of the two behind it, one expires.
+    /// One request stalls the handler. Of the two behind it, the second expires outside the inbox.
     int handled_after_a_stall(bool skip_expired)
     {
-        auto const serving = stalled({.skip_expired = skip_expired});
+        client::responder_options options{.skip_expired = skip_expired};
+        options.receiver.inbox_max = 1;
+        auto const serving = stalled(options);
         stall();
         message m{"x"};
-        for (auto const ttl : {1'000U, 600'000U}) {
+        for (auto const ttl : {600'000U, 1'000U}) {
             m.header.ttl = ttl;
             EXPECT_FALSE(broker.put("q", m));
         }
-        EXPECT_TRUE(eventually([&] { return connection.counters().received.messages == 3; }));
+        EXPECT_TRUE(eventually([&] { return connection.counters().received.messages == 2; }));
+        connection.begin().end();  // The third has arrived too.
         std::this_thread::sleep_for(1'050ms);
         resume.set_value();
         EXPECT_TRUE(eventually([&] { return length("q") == 0; }));

@@ -12,7 +12,6 @@ delivery_core::delivery_core(std::shared_ptr<receiver_core> const& of, engine::i
       body{link->streamed() ? bytes{} : d.link().take_body(d)},
       id{d.id()},
       message_format{d.message_format()},
-      arrived{link->core().now()},
       settled{d.settled()},
       incoming{&d}
 {

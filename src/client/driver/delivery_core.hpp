@@ -85,7 +85,7 @@ public:
     engine::delivery_tag tag;
     delivery_number const id;
     std::uint32_t const message_format;
-    clock_time const arrived;  ///< in the inbox
+    clock_time arrived{};  ///< in the session's buffer; set before it enters the inbox
 
     std::atomic<bool> settled;  ///< by the sender, in advance or by an abort
     std::atomic<bool> answered{false};

@@ -307,8 +307,8 @@ void receiver_core::on_event(engine::event const& e)
     case kind::delivery_part:
         if (auto const d = unsettled_.find(*e.incoming))
             unsettled_.on_part(d);
-        else if (std::ranges::count(backlog_, e.incoming) == 0)  // It is left to the detach.
-            engine()->consume(*e.incoming, SIZE_MAX);
+        else if (std::ranges::count(backlog_, e.incoming, &arrival::delivery) == 0)
+            engine()->consume(*e.incoming, SIZE_MAX);  // It is left to the detach.
         return;
     case kind::delivery_settled:
         on_traffic();
@@ -349,7 +349,7 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
         return turn_away(d);
     if (backlog_.empty())
         core().schedule_flush(shared_from_this());
-    backlog_.push_back(&d);
+    backlog_.push_back({&d, core().now()});
 }
 
 /// @param unreported the engine never reported the delivery, and has dropped it
@@ -363,7 +363,7 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
         unsettled_.on_aborted(known);
     else
         credit_.refund();
-    std::erase(backlog_, &d);
+    std::erase_if(backlog_, [&](arrival const& a) { return a.delivery == &d; });
     std::ignore = engine()->settle(d, {});
 }
 
@@ -437,14 +437,15 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
     inbox::level added;
     handover_list<delivery_ref> moved;
     while (!backlog_.empty()) {
-        auto& next = *backlog_.front();
+        auto const [next, arrived] = backlog_.front();
         auto const held = before.bytes + added.bytes;
         if (before.count + added.count >= wanted
             && (before.count + added.count >= options_.inbox_max
-                || (held > 0 && held + next.body().size() > options_.inbox_bytes_max)))
+                || (held > 0 && held + next->body().size() > options_.inbox_bytes_max)))
             break;
         backlog_.pop_front();
-        if (auto d = admit(link, next)) {
+        if (auto d = admit(link, *next)) {
+            d->arrived = arrived;
             ++added.count;
             added.bytes += d->body.size();
             moved.push(std::move(d));
@@ -900,8 +901,9 @@ void receiver_core::close_if_done()
 /// The peer sends the untaken deliveries again, unless it sent them settled.
 void receiver_core::suspend_deliveries()
 {
-    auto returned =
-        std::erase_if(backlog_, [](auto const* d) { return !d->complete() || !d->settled(); });
+    auto returned = std::erase_if(backlog_, [](arrival const& a) {
+        return !a.delivery->complete() || !a.delivery->settled();
+    });
     credit_.on_lost();
     fill_inbox(true);
     auto untaken = inbox_.extract_if([](delivery_core& d) {
@@ -1000,7 +1002,7 @@ void receiver_core::release_and_drop_unseen()
     if (engine() && !ended()) {
         if (!away())  // See on_attached().
             credit_.withdraw();
-        for (auto* const d : std::exchange(backlog_, {})) turn_away(*d);
+        for (auto const& a : std::exchange(backlog_, {})) turn_away(*a.delivery);
     }
     for (auto const& d : unsettled_.claim_unseen()) unsettled_.give_back(d, way_at_end());
     for (; !untaken.empty(); ++dropped_unseen_) unsettled_.give_back(untaken.pop(), way_at_end());

@@ -118,6 +118,10 @@ public:
     void on_events_done() override;
 
 private:
+    struct arrival {
+        engine::incoming_delivery* delivery;
+        clock_time at;
+    };
     struct receive_call : call<client::delivery> {
         milliseconds timeout{0};
         std::size_t batch = 1;  // see demand_policy::wait::gathers
@@ -210,7 +214,7 @@ private:
 
     // strand
     [[maybe_unused]] cache_gap after_inbox_;
-    std::deque<engine::incoming_delivery*> backlog_;  // what the inbox has no room for
+    std::deque<arrival> backlog_;  // what the inbox has no room for
     source_tracker source_{*this, options_};
     unsettled_deliveries unsettled_{*this, options_.failure_backoff_max};
     streamed_reads reads_{*this};
