@@ -17,8 +17,6 @@ public:
     void run()
     {
         auto threads = start_threads(thread_count_, [this](unsigned t) {
-            if (thread_count_ == 1 && chance("a backlog gathers first", 50))
-                sleep(1s);
             for (unsigned i = 0; i < number(text("thread ", t, " calls"), 1, 8); ++i)
                 call(text("call ", t, ".", i));
         });
@@ -41,8 +39,10 @@ private:
     client::receiver_options drawn_options() const
     {
         client::receiver_options o;
-        o.adaptive_prefetch = chance("adaptive_prefetch", 20);
-        o.credit_window = pick("credit_window", {100U, 100U, 100U, 1U, 2U, 5U});
+        if (!is_slow_) {
+            o.adaptive_prefetch = chance("adaptive_prefetch", 20);
+            o.credit_window = pick("credit_window", {100U, 100U, 100U, 1U, 2U, 5U});
+        }
         if (!app_.line_fails() && !o.adaptive_prefetch && chance("manual credit", 15))
             o.credit_window = 0;
         if (has_small_inbox_) {
@@ -119,7 +119,7 @@ private:
 
     void call(std::string const& name)
     {
-        sleep(pick(name + " comes after", {0ms, 0ms, 0ms, 1ms, 100ms}));
+        sleep(is_slow_ ? 150ms : pick(name + " comes after", {0ms, 0ms, 0ms, 1ms, 100ms}));
         auto const form = pick(name, {"receive", "receive", "receive_batch", "poll", "future"});
         std::size_t const count_max =
             form == "receive_batch" || form == "poll" ? number(name + " count", 1, 6) : 1;
@@ -242,9 +242,10 @@ private:
         }
     }
 
+    bool const is_slow_ = chance("one slow thread lets backlogs gather", 25);
     world world_;
-    application app_{world_, {}};
-    unsigned const thread_count_ = pick("receiving threads", {1U, 1U, 2U, 3U});
+    application app_{world_, {.sound_line = is_slow_}};
+    unsigned const thread_count_ = is_slow_ ? 1U : pick("receiving threads", {1U, 2U, 3U});
     bool const has_small_inbox_ = chance("a small inbox", 35);
     bool const has_small_session_ = chance("a small session buffer", 15);
     client::session session_ =
@@ -270,7 +271,7 @@ TEST(FormsReceives, GetEachMessageOnceInOrderAndOnTime)
                     {"a stop request ends a wait", 10},
                     {"several calls wait", 25},
                     {"a call finds a backlog", 2},
-                    {"a message comes after a cut", 10},
+                    {"a message comes after a cut", 7},
                     {"the end meets a waiting call", 5}},
                    [] { readers{}.run(); });
 }
