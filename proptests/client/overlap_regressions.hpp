@@ -517,7 +517,17 @@ task 0: from a known queue
     pause, 15
     commit
 )steps"},
-regression{"AnAcceptInModeSecondOutlivesItsReceiver", R"steps(
+regression{"AStopInModeSecondPrecedesTheCommit", R"steps(
+reconnects
+task 0: from a known queue, settles second
+    open the receiver
+    receive
+    begin
+    settle in the transaction
+    stop the receiver
+    commit
+)steps"},
+regression{"ACommitIsWholeAfterItsReceiverInModeSecondHasClosed", R"steps(
 task 0: from a known queue, settles second
     open the receiver
     receive

@@ -25,6 +25,7 @@ enum class charge : std::uint8_t {
     ignored_answer,   ///< a send has not completed with its last frame or its outcome
     needless_doubt,   ///< a begin or commit was not written, but reports an unknown result
     missed_message,   ///< a handler or receive has not got a message that had arrived
+    long_wait,        ///< a call has ended by a timer
     left_attached,    ///< a link has outlived its handles
 };
 
@@ -670,6 +671,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(needless_doubt, session_cut_off,         "reference/operations.md#transactions"),
     SLUICE_EXCUSE(needless_doubt, outcomes_written_on_broker_j, "reference/operations.md#transactions"),
     SLUICE_EXCUSE(missed_message, handler_skips_lost_link, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(long_wait, stop_awaits_commit,           "guides/broker-j.md"),
     SLUICE_EXCUSE(left_attached, coming_back,              "guides/recovery.md#guarantees"),
 };
 // clang-format on

@@ -139,8 +139,9 @@ inline void check_result(trial& t, call const& c)
 inline void check_duration(trial& t, call const& c)
 {
     auto const took = c.ended.time - c.started.time;
-    t.require(took - t.r.stalled_between(c.started.time, c.ended.time) <= t.r.peer.slow, "progress",
-              c, "waits for a timer");
+    t.require(took - t.r.stalled_between(c.started.time, c.ended.time) <= t.r.peer.slow
+                  || t.excuses(charge::long_wait, {&c}),
+              "progress", c, "waits for a timer");
     if (c.gives_up != giving_up::cancels_if_harmless)
         t.require(!t.is_late(c, c.cancelled), "progress", c, "outlasts its cancellation");
     // A send's link has a timeout from getting credit, and a begin may need two.

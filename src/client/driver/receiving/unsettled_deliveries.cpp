@@ -3,6 +3,7 @@
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_posts.hpp"
+#include "client/state/transacted_end.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/writer.hpp>
@@ -359,7 +360,9 @@ void unsettled_deliveries::write_outcome(delivery_ref const& d, raw_value state)
     auto* const incoming = d->incoming;
     auto const stays =  // In mode second the sender settles first.
         engine::receiver::outlasts_settle(*incoming, state)
-        && (link_.core().recovers() || d->awaited);
+        && (d->awaited
+            || (link_.core().recovers()
+                && (!d->transaction || awaits_transactional_settlement(link_.core().profile()))));
     apply(d, stays ? delivery_event::answered : delivery_event::settled);
     tell(*incoming, state);
 }
