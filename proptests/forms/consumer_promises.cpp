@@ -61,9 +61,7 @@ void consumer_promises::check_retry(job const& j, failed_job const& past,
     auto const is_local = d.id() == past.delivery;
     auto const is_counted = d.message().header.prior_deliveries() > past.prior_deliveries;
     if (!past.was_returned) {
-        require(is_local
-                    || past.first_start.head_start() + past.first_start.elapsed()
-                           >= options_.retry_for - 1ms,
+        require(is_local || past.first_start.elapsed() >= options_.retry_for - 1ms,
                 "A message is retried locally", j.id);
         require(!is_counted || !options_.keep_failed,
                 "With keep_failed, a failure does not count as a delivery", j.id);

@@ -226,8 +226,7 @@ private:
         } else if (world_.cuts() == 0) {
             met("a message comes back");
             require(!back.empty(), "A message is handled once", id);
-            require(!back.mapped().was_first
-                        || back.mapped().since.head_start() + back.mapped().since.elapsed() >= 9ms,
+            require(!back.mapped().was_first || back.mapped().since.elapsed() >= 9ms,
                     "A message returns after a backoff");
             require(d.message().header.prior_deliveries() == (back.mapped().has_failed ? 1U : 0U),
                     "An exception counts as a failed delivery, and a drop does not");

@@ -211,12 +211,7 @@ bool eventually(std::function<bool()> const& condition, milliseconds idle_max)
     return true;
 }
 
-stopwatch::stopwatch()
-    : began_{now()},
-      idle_before_{idle_so_far()},
-      head_start_{std::chrono::ceil<microseconds>(schedules::busy_time())}
-{
-}
+stopwatch::stopwatch() : began_{now()}, idle_before_{idle_so_far()} {}
 microseconds stopwatch::elapsed() const { return now() - began_; }
 microseconds stopwatch::idle() const { return idle_so_far() - idle_before_; }
 

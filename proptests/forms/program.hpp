@@ -115,14 +115,10 @@ public:
     microseconds elapsed() const;
     /// The part of elapsed() in which every thread waited for a timer or slept of its own accord.
     microseconds idle() const;
-    /// How long threads had been busy at its start. A timeout counts from the start of the
-    /// connection's turn, which can be that much earlier than the call.
-    microseconds head_start() const { return head_start_; }
 
 private:
     microseconds began_;
     microseconds idle_before_;
-    microseconds head_start_;
 };
 
 /// The idle time to allow for a hand-off. Timers are rounded up to milliseconds, and the client

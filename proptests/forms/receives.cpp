@@ -112,8 +112,7 @@ private:
         if (thread_count_ > 1 || options_.adaptive_prefetch || app_.line_fails()
             || world_.calm(last_change_) <= world_.patience())
             return 0;
-        auto const holds_all =
-            options_.credit_window == 100 && !has_small_inbox_ && !has_small_session_;
+        auto const holds_all = options_.credit_window == 100;
         return holds_all ? available() : std::min<std::size_t>(available(), 1);
     }
 

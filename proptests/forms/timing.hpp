@@ -49,8 +49,8 @@ inline void await_broker(world const& in, char const* promise,
 inline void check_timeout(stopwatch const& call, milliseconds timeout, bool timed_out)
 {
     met("a call times out", timed_out);
-    require(!timed_out || call.head_start() + call.elapsed() >= timeout - 1ms,
-            "A timeout is not early", call.elapsed(), " of ", timeout);
+    require(!timed_out || call.elapsed() >= timeout - 1ms, "A timeout is not early", call.elapsed(),
+            " of ", timeout);
     require(call.idle() <= timeout + slack, "A timeout is not late", call.idle(), " of ", timeout);
 }
 

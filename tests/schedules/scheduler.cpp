@@ -76,7 +76,6 @@ public:
     std::uint64_t draw() noexcept { return random_(); }
     nanoseconds now() const noexcept { return now_; }
     nanoseconds idle_time() const noexcept { return idle_time_; }
-    nanoseconds busy_time() const noexcept { return now_ - busy_since_; }
     void run_at_full_speed() noexcept
     {
         step_time_ = 10ns;
@@ -238,7 +237,6 @@ private:
             report_hang("only timers have run for ten minutes");
         if (stalled_threads_ == 0) {
             idle_time_ += earliest - now_;
-            busy_since_ = earliest;
         }
         now_ = earliest;
         return *best_runnable();
@@ -274,7 +272,6 @@ private:
     nanoseconds now_ = start_time;
     nanoseconds step_time_{};
     nanoseconds idle_time_{};
-    nanoseconds busy_since_ = start_time;
     unsigned stalled_threads_ = 0;
     std::uint64_t change_gap_mean_ = 0;
     std::uint64_t next_change_ = 0;
@@ -371,7 +368,6 @@ schedule_result run_without_preemption(std::function<std::string()> const& progr
 void describe_thread(std::string activity) { self->activity = std::move(activity); }
 std::size_t thread_number() noexcept { return self->number; }
 nanoseconds idle_time() noexcept { return active->idle_time(); }
-nanoseconds busy_time() noexcept { return active->busy_time(); }
 
 bool is_scheduled() noexcept { return self != nullptr; }
 nanoseconds virtual_now() noexcept { return active->now(); }

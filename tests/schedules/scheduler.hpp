@@ -39,8 +39,6 @@ void describe_thread(std::string activity);
 std::size_t thread_number() noexcept;
 /// The virtual time so far in which no thread could run, and the scheduler had stalled none.
 std::chrono::nanoseconds idle_time() noexcept;
-/// The virtual time since idle_time() last advanced.
-std::chrono::nanoseconds busy_time() noexcept;
 /// For the rest of the calling program, steps take almost no time, and no thread stalls.
 void run_at_full_speed() noexcept;
 /// For the rest of the calling program, epoll_ctl fails for EPOLLEXCLUSIVE.
