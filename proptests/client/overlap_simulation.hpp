@@ -226,7 +226,7 @@ inline std::string smallest_failure(overlap::program const& program, unsigned se
     auto const broken = [&] {
         overlap_simulation const first{seed, program, counts};
         if (hashes.is_wanted())
-            hashes.add(seed, first.history());
+            hashes.add(seed, std::hash<std::string>{}(first.history()));
         if (races)
             count_races(first.log(), *races);
         return promise_of(first.faults());

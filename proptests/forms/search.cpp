@@ -1,6 +1,7 @@
 // Runs the programs of one test, and shrinks and reports the first that fails.
 #include "forms/program.hpp"
 #include "forms/record.hpp"
+#include "support/history_hashes.hpp"
 #include "support/seed_range.hpp"
 #include "support/shares.hpp"
 
@@ -8,7 +9,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <fstream>
 
 namespace sluice::prop::forms {
 namespace {
@@ -77,17 +77,13 @@ run_record shrink(recipe from, run_record failed, std::function<void()> const& p
 void check_programs(std::uint64_t count, std::vector<hard_case> const& hard_cases,
                     std::function<void()> const& program)
 {
-    std::ofstream hashes;
-    if (auto const folder = environment_variable("SLUICE_HISTORIES"); !folder.empty()) {
-        hashes.open(text(folder, "/", running_test(), ".txt"));
-        ASSERT_TRUE(hashes.is_open()) << "cannot write to the folder " << folder;
-    }
+    history_hashes hashes;
     auto const shrinks = environment_variable("RC_PARAMS").find("noshrink=1") == std::string::npos;
     auto const seeds = test::seeds_from_environment(count);
     std::vector<shares> counted(hard_cases.size());
     for (auto seed = seeds.first; seed - seeds.first < seeds.count; ++seed) {
         auto const record = run_program({seed}, program);
-        hashes << seed << ' ' << record.history_hash << '\n';
+        hashes.add(seed, record.history_hash);
         if (!record.broken_promise.empty())
             FAIL() << failure_report(seed, shrinks ? shrink({seed}, record, program) : record);
         for (std::size_t i = 0; i < counted.size(); ++i) {

@@ -30,10 +30,7 @@ public:
     }
 
     bool is_wanted() const { return file_.is_open(); }
-    void add(std::uint64_t seed, std::string const& history)
-    {
-        file_ << seed << ' ' << std::hash<std::string>{}(history) << std::endl;
-    }
+    void add(std::uint64_t seed, std::uint64_t hash) { file_ << seed << ' ' << hash << std::endl; }
 
 private:
     std::ofstream file_;
