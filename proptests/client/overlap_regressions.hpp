@@ -517,6 +517,13 @@ task 0: from a known queue
     pause, 15
     commit
 )steps"},
+regression{"APollFollowsABatchThatNeedsTheBacklog", R"steps(
+task 0: from a known queue, prefetch 3, small inbox
+    open the receiver
+    pause, 7
+    receive, a batch, not awaited
+    receive, polled
+)steps"},
 regression{"AStopInModeSecondPrecedesTheCommit", R"steps(
 reconnects
 task 0: from a known queue, settles second

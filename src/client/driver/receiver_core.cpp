@@ -481,6 +481,15 @@ void receiver_core::fetch_arrived(std::size_t wanted)
     while (engine() && !ended() && !move_to_inbox(wanted) && core().handle_events()) {}
 }
 
+/// Any thread. @returns false if a turn is running
+bool receiver_core::try_fetch_here(std::size_t wanted)
+{
+    return !io::turn_loop::in_any_turn() && core().try_between_turns([&] {
+        core().schedule_flush(shared_from_this());  // for a call or handler that waits
+        fetch_arrived(wanted);
+    });
+}
+
 // ---- from the inbox to the application
 
 /// A presettled delivery frees its credit now, or once it has been read if it is streamed.
@@ -530,19 +539,18 @@ client::delivery receiver_core::poll()
     constexpr int pauses_max = 20'000;
     inbox::refusal why{};
     auto taken = inbox_.take(why);
-    auto const fetch = [this] {
-        core().schedule_flush(shared_from_this());  // for a call or handler that has come since
-        fetch_arrived(1);
-    };
-    // A call that has completed leaves the line by the end of that turn.
     auto is_unsure = why == inbox::refusal::backlog || why == inbox::refusal::in_line;
     for (int pauses = 0; is_unsure && pauses < pauses_max && !io::turn_loop::in_any_turn();
          ++pauses) {
-        auto const is_busy = !core().try_between_turns(fetch);
-        if (is_busy)
+        auto const is_busy = !try_fetch_here(1);
+        // In direct mode, this may be the only thread that could serve the calls in line.
+        auto const awaits_turn =
+            is_busy || (why == inbox::refusal::in_line && !core().io().direct());
+        if (awaits_turn)
             std::this_thread::sleep_for(pause);
         taken = inbox_.take(why);
-        is_unsure = why == inbox::refusal::backlog || (is_busy && why == inbox::refusal::in_line);
+        is_unsure =
+            why == inbox::refusal::backlog || (awaits_turn && why == inbox::refusal::in_line);
     }
     if (!taken.delivery)
         on_miss();
@@ -558,6 +566,8 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
                                   std::size_t batch)
 {
     inbox::refusal why{};
+    if (batch > 1 && inbox_.lacks(batch)) [[unlikely]]
+        try_fetch_here(batch);
     auto const opens_window =
         demand() && demand()->opens_window(adaptive()->shared_status(), batch);
     if (!opens_window || inbox_.has_handler())
@@ -587,7 +597,7 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
     core().submit(
         std::move(waiting),
         [link, in_line = std::move(in_line)](connection_core&, receive_call c) {
-            if (link->inbox_.has_backlog())
+            if (link->inbox_.lacks(c.count_max))
                 link->fetch_arrived(c.count_max);
             link->begin_receive(std::move(c));
         },

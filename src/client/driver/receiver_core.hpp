@@ -170,6 +170,7 @@ private:
     delivery_ref admit(std::shared_ptr<receiver_core> const& link, engine::incoming_delivery& d);
     bool move_to_inbox(std::size_t wanted);
     void fetch_arrived(std::size_t wanted);
+    bool try_fetch_here(std::size_t wanted);
     void fill_inbox(bool beyond_limits = false);
     client::delivery hand_out(inbox::taken taken);
     void request_refill();

@@ -19,6 +19,17 @@ inbox::taken inbox::pop() noexcept
     return out;
 }
 
+bool inbox::needs_backlog(std::size_t wanted) const noexcept
+{
+    return has_backlog_ && level_.count < wanted && !handler_ && !closed_;
+}
+
+bool inbox::lacks(std::size_t wanted) const
+{
+    std::lock_guard const lock{mutex_};
+    return needs_backlog(wanted);
+}
+
 inbox::refusal inbox::why_not() const noexcept
 {
     if (handler_)
@@ -27,7 +38,7 @@ inbox::refusal inbox::why_not() const noexcept
         return deliveries_.empty() ? refusal::closed : refusal::none;
     if (in_line_ > 0)
         return refusal::in_line;
-    return has_backlog_ && deliveries_.empty() && !calls_wait_ ? refusal::backlog : refusal::none;
+    return needs_backlog(1) && !calls_wait_ ? refusal::backlog : refusal::none;
 }
 
 inbox::taken inbox::take(refusal& why)
@@ -40,9 +51,7 @@ inbox::taken inbox::take(refusal& why)
 inbox::taken inbox::take_first(refusal& why, std::size_t count_max)
 {
     std::lock_guard const lock{mutex_};
-    auto const needs_backlog =
-        count_max > 1 && count_max > level_.count && has_backlog_ && !handler_ && !closed_;
-    why = needs_backlog ? refusal::in_line : why_not();
+    why = count_max > 1 && needs_backlog(count_max) ? refusal::in_line : why_not();
     if (why == refusal::in_line)
         ++in_line_;
     return why != refusal::none || deliveries_.empty() || calls_wait_ ? taken{} : pop();

@@ -59,6 +59,8 @@ public:
     /// Removes all deliveries, and moves the handler to `dropped`.
     handover_list<delivery_ref> clear(handler& dropped);
     level filled() const;
+    /// Whether it has fewer than `wanted` for a call, and the strand has more.
+    bool lacks(std::size_t wanted) const;
 
     // ---- strand
 
@@ -68,7 +70,6 @@ public:
     /// @returns how many it holds now
     std::size_t add(handover_list<delivery_ref>& deliveries, level added, bool has_backlog,
                     bool more_waits, std::size_t notify_after);
-    bool has_backlog() const noexcept { return has_backlog_; }
     /// The link is lost.
     void forget_backlog();
     void set_calls_wait(bool waiting);
@@ -99,6 +100,7 @@ public:
     }
 
 private:
+    bool needs_backlog(std::size_t wanted) const noexcept;
     refusal why_not() const noexcept;
     taken pop() noexcept;
     void subtract(delivery_core const& d) noexcept;
@@ -111,7 +113,7 @@ private:
     std::size_t in_line_ = 0;
     handler handler_;
     std::atomic<std::size_t>* total_ = nullptr;
-    bool has_backlog_ = false;  // only the strand writes it
+    bool has_backlog_ = false;
     bool more_waits_ = false;
     bool calls_wait_ = false;
     bool dispatching_ = false;
