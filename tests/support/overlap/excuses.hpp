@@ -25,6 +25,7 @@ enum class charge : std::uint8_t {
     ignored_answer,   ///< a send has not completed with its last frame or its outcome
     needless_doubt,   ///< a begin or commit was not written, but reports an unknown result
     missed_message,   ///< a handler or receive has not got a message that had arrived
+    missing_credit,   ///< a receiver has less manual credit than it was given
     long_wait,        ///< a call has ended by a timer
     left_attached,    ///< a link has outlived its handles
 };
@@ -257,6 +258,15 @@ inline bool settled_after_end(record const& r, suspect const& s)
                               && (end.what != operation::stop_receiver || end.code);
                           return is_first || (end.code && end.started < s.c->ended);
                       }));
+    });
+}
+/// The drain has asked for credit that was taken back, and its answer comes after the next grant.
+inline bool late_drain_answer(record const&, suspect const& s)
+{
+    auto may_have_withdrawn = false;
+    return std::ranges::any_of(s.link->calls, [&](call const* c) {
+        may_have_withdrawn |= c->what == operation::set_prefetch;
+        return may_have_withdrawn && c->what == operation::drain && c->code;
     });
 }
 inline bool stop_awaits_commit(record const& r, suspect const& s)
@@ -671,6 +681,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(needless_doubt, session_cut_off,         "reference/operations.md#transactions"),
     SLUICE_EXCUSE(needless_doubt, outcomes_written_on_broker_j, "reference/operations.md#transactions"),
     SLUICE_EXCUSE(missed_message, handler_skips_lost_link, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(missing_credit, late_drain_answer,       "reference/operations.md#receiving-and-waiting"),
     SLUICE_EXCUSE(long_wait, stop_awaits_commit,           "guides/broker-j.md"),
     SLUICE_EXCUSE(left_attached, coming_back,              "guides/recovery.md#guarantees"),
 };
