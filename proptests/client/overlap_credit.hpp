@@ -140,8 +140,12 @@ private:
             if (c->what == operation::add_credit && c->started < drain.started
                 && c->started > lost.over())
                 added += static_cast<int>(c->amount);
+        // A drain also writes credit that a smaller prefetch has taken back, which no loss
+        // restores.
+        if (has(operation::set_prefetch, drain.started))
+            return 0;
         // An order that is not written yet can lower the credit, or change its kind.
-        if (has(operation::set_prefetch, drain.started) || has(operation::drain, drain.started))
+        if (has(operation::drain, drain.started))
             return link_.plan->receives_presettled ? 0 : std::min(left, 1);
         return added > 0 ? added : left;
     }
