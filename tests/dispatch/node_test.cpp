@@ -141,8 +141,10 @@ TEST(Dispatcher, AReceiveQueueHoldsNoMoreThanItsPrefetch)
     auto const c = d.register_consumer(r.receiver("q"), {.prefetch = 8});
     d.start();
     EXPECT_EQ(take(c, 50), from_to(1, 50));
-    EXPECT_LE(c.waiting() + c.credit(), 8u);
-    EXPECT_GT(c.waiting() + c.credit(), 4u);
+    // An arrival moves one from credit() to waiting(), so their sum is exact only at rest.
+    while (c.credit() > 0) std::this_thread::yield();
+    EXPECT_LE(c.waiting(), 8u);
+    EXPECT_GT(c.waiting(), 4u);
     EXPECT_EQ(take(c, 50), from_to(51, 100));
     EXPECT_FALSE(c.receive_now());
     EXPECT_EQ(code_of([&] { c.receive(milliseconds{1}); }), error::timed_out);
