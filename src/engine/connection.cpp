@@ -226,7 +226,7 @@ void connection::free(link& l)
         free_gone();
 }
 
-void connection::free_gone()
+[[gnu::noinline]] void connection::free_gone()
 {
     while (gone_links_) {
         auto& l = *std::exchange(gone_links_, gone_links_->next_gone_);
@@ -298,7 +298,7 @@ std::error_code connection::sasl_outcome(sasl_code code, bytes_view additional)
     return *bodies_;
 }
 
-void connection::recycle(bytes spent) noexcept
+[[gnu::noinline]] void connection::recycle(bytes spent) noexcept
 {
     if (bodies_ && !reported_)  // otherwise no large body is expected
         bodies_->recycle(std::move(spent));
@@ -342,7 +342,7 @@ void connection::recycle_final() noexcept
 }
 
 /// What it refers to is still of use; else the last reference to its delivery goes with it.
-bool connection::is_of_use(event const& e) noexcept
+[[gnu::noinline]] bool connection::is_of_use(event const& e) noexcept
 {
     if (e.kind < event_kind::session_requested)
         return true;
@@ -358,7 +358,7 @@ bool connection::is_of_use(event const& e) noexcept
 }
 
 /// Its owner is done with it, and what there is to tell of it would refer to memory of others.
-void connection::purge(incoming_delivery const& d) noexcept
+[[gnu::noinline]] void connection::purge(incoming_delivery const& d) noexcept
 {
     for (std::size_t i = 0; i < events_.size(); ++i)
         if (events_[i].incoming == &d && events_[i].session && !events_[i].final)

@@ -34,7 +34,21 @@ void control_writer::push_attach(link& l)
     session_.wake();
 }
 
+/// Most dispositions accept the delivery after the previous one.
 void control_writer::push_disposition(role of, delivery_number id, bool settled, raw_value state)
+{
+    if (!control_.empty() && is_accepted(state)) {
+        auto& last = control_.back();
+        if (last.is_accepted && last.of == of && last.settled == settled && last.last + 1 == id) {
+            last.last = id;
+            return;
+        }
+    }
+    queue_disposition(of, id, settled, state);
+}
+
+[[gnu::noinline]] void control_writer::queue_disposition(role of, delivery_number id, bool settled,
+                                                         raw_value state)
 {
     constexpr std::size_t least = 64;  // of a disposition without its state
     // A sender only repeats what its peer said: what that cannot take itself is left out. [2.7.1]

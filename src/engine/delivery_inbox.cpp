@@ -50,7 +50,7 @@ std::optional<transfer_id> delivery_inbox::next_incoming_id() const noexcept
     return next_incoming_id_;
 }
 
-std::uint32_t delivery_inbox::free_frames() const noexcept
+[[gnu::noinline]] std::uint32_t delivery_inbox::free_frames() const noexcept
 {
     return capacity_
            - static_cast<std::uint32_t>(std::min<std::size_t>(waiting_.size(), capacity_));
@@ -202,7 +202,7 @@ void delivery_inbox::request_window_if_due()
     narrow_->on_streamed(size, now);
 }
 
-[[gnu::noinline]] void delivery_inbox::request_narrow_window_if_due()
+[[gnu::noinline]] [[gnu::noinline]] void delivery_inbox::request_narrow_window_if_due()
 {
     auto const now = session_.connection_.last_received_;
     narrow_->on_frame(counted_, now);

@@ -158,7 +158,7 @@ void delivery_inbox::admit_waiting(std::size_t at)
         session_.settle_incoming({.role = role::sender, .first = f.id, .settled = true});
 }
 
-void delivery_inbox::on_room_while_waiting(receiver& link)
+[[gnu::noinline]] void delivery_inbox::on_room_while_waiting(receiver& link)
 {
     if (moving_)
         return;

@@ -1,4 +1,6 @@
 // The receiving end of a link.
+#include "codec/flatten.hpp"
+
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/receiver.hpp>
 
@@ -364,7 +366,7 @@ bool receiver::fits(raw_value state) const noexcept
     return state.encoded.size() + 64 <= session_->connection_.outgoing_frame_max_;
 }
 
-std::error_code receiver::update(incoming_delivery& d, raw_value state)
+[[gnu::noinline]] std::error_code receiver::update(incoming_delivery& d, raw_value state)
 {
     if (d.remotely_settled_ || d.state_ == incoming_state::settled
         || d.state_ == incoming_state::aborted)
@@ -386,7 +388,7 @@ bool receiver::outlasts_settle(incoming_delivery const& d, raw_value state) noex
            && says_outcome(state);
 }
 
-std::error_code receiver::settle(incoming_delivery& d, raw_value state)
+SLUICE_FLATTEN std::error_code receiver::settle(incoming_delivery& d, raw_value state)
 {
     if (d.remotely_settled_
         && d.state_ == incoming_state::complete) {  // the sender settled it: nothing to say

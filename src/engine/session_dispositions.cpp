@@ -50,7 +50,8 @@ void session::settle_answered(outgoing_delivery& d)
     d.remotely_settled_ = true;
 }
 
-void session::apply_outcome(outgoing_delivery& d, disposition const& what)
+[[gnu::always_inline]] inline void session::apply_outcome(outgoing_delivery& d,
+                                                          disposition const& what)
 {
     if (what.state.empty() && !what.settled)
         return;  // says nothing

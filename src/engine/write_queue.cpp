@@ -282,7 +282,7 @@ void write_queue::push_disposition(role of, delivery_number id, bool settled, ra
 }
 std::size_t write_queue::answers_waiting() const noexcept { return session_->control_.size(); }
 
-void write_queue::request_flow(link* l, bool echo)
+[[gnu::noinline]] void write_queue::request_flow(link* l, bool echo)
 {
     auto const before_attach =
         l && (l->state() == link_state::detached || l->state() == link_state::attach_received);

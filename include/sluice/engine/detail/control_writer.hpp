@@ -53,6 +53,7 @@ private:
         bytes state{};  // of outcomes other than accepted
     };
 
+    void queue_disposition(role of, delivery_number id, bool settled, raw_value state);
     bool end_is_due() const noexcept;
     bool front_is_due() const noexcept;
     link* finished_detach() const noexcept;

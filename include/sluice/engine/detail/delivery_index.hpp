@@ -120,7 +120,7 @@ private:
             std::swap(entries_[at], entries_[at - 1]);
     }
 
-    void remove_within(delivery_number id) noexcept
+    [[gnu::noinline]] void remove_within(delivery_number id) noexcept
     {
         auto const at = lower_bound(id);
         if (at >= entries_.size() || entries_[at].id != id || !entries_[at].item)

@@ -16,28 +16,28 @@ public:
     std::size_t size() const noexcept { return size_; }
 
     T& front() noexcept { return items_[head_]; }
-    T& back() noexcept { return items_[(head_ + size_ - 1) & mask()]; }
-    T& operator[](std::size_t i) noexcept { return items_[(head_ + i) & mask()]; }
-    T const& operator[](std::size_t i) const noexcept { return items_[(head_ + i) & mask()]; }
+    T& back() noexcept { return items_[(head_ + size_ - 1) & mask_]; }
+    T& operator[](std::size_t i) noexcept { return items_[(head_ + i) & mask_]; }
+    T const& operator[](std::size_t i) const noexcept { return items_[(head_ + i) & mask_]; }
 
     /// Room for one more at the end; what is in there is left over from earlier use.
     T& next_slot()
     {
         if (size_ == capacity_) [[unlikely]]
             grow();
-        return items_[(head_ + size_++) & mask()];
+        return items_[(head_ + size_++) & mask_];
     }
     void push_back(T item)
     {
         if (size_ == capacity_) [[unlikely]]
             grow();
-        items_[(head_ + size_) & mask()] = std::move(item);
+        items_[(head_ + size_) & mask_] = std::move(item);
         ++size_;
     }
     void pop_front() noexcept
     {
         assert(size_ > 0);
-        head_ = (head_ + 1) & mask();
+        head_ = (head_ + 1) & mask_;
         --size_;
     }
     void pop_back() noexcept
@@ -52,19 +52,20 @@ public:
     }
 
 private:
-    std::size_t mask() const noexcept { return capacity_ - 1; }
-    void grow()
+    [[gnu::noinline]] void grow()
     {
         auto const wider = capacity_ == 0 ? std::size_t{4} : capacity_ * 2;
         auto items = std::make_unique<T[]>(wider);
         for (std::size_t i = 0; i < size_; ++i) items[i] = std::move((*this)[i]);
         items_ = std::move(items);
         capacity_ = wider;
+        mask_ = wider - 1;
         head_ = 0;
     }
 
     std::unique_ptr<T[]> items_;
     std::size_t capacity_ = 0;  // a power of two, or 0
+    std::size_t mask_ = 0;
     std::size_t head_ = 0;
     std::size_t size_ = 0;
 };
