@@ -221,7 +221,7 @@ private:
     static detail::prepared_message encode(message const& m);
     static detail::prepared_message encode(std::string_view text);
     template <class Token>
-    auto initiate_send(detail::prepared_message m, send_options&& options, bool only_with_credit,
+    auto initiate_send(detail::prepared_message&& m, send_options&& options, bool only_with_credit,
                        Token&& token) const
     {
         using plain = std::decay_t<Token>;
@@ -241,8 +241,8 @@ private:
     outcome send_and_wait(detail::prepared_message m, send_options const& options,
                           bool only_with_credit) const;
     void start_wait_for_room(milliseconds timeout, detail::reply_ptr<> r) const;
-    void start_send(detail::prepared_message m, send_options const& options, bool only_with_credit,
-                    detail::reply_ptr<outcome> r) const;
+    void start_send(detail::prepared_message&& m, send_options const& options,
+                    bool only_with_credit, detail::reply_ptr<outcome> r) const;
     void start_close(amqp_error why, detail::reply_ptr<> r) const;
 
     std::shared_ptr<detail::sender_core> core_;

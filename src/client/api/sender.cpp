@@ -198,11 +198,11 @@ executor const& sender::get_executor() const noexcept
     return core_->completions()->get_executor();
 }
 
-SLUICE_FLATTEN void sender::start_send(detail::prepared_message m, send_options const& options,
+SLUICE_FLATTEN void sender::start_send(detail::prepared_message&& m, send_options const& options,
                                        bool only_with_credit, detail::reply_ptr<outcome> r) const
 {
     auto const usual =
-        !m.refusal && !detail::may_have_fault(options) && !changes_messages(core_->options());
+        !m.refusal && !detail::needs_extras(options) && !changes_messages(core_->options());
     if (usual || check_and_adapt(*core_, m, options, r))
         core_->start_send(std::move(m.octets), options, only_with_credit, std::move(r));
 }

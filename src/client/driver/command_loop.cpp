@@ -3,19 +3,28 @@
 
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
+#include "client/state/caller_loop.hpp"
 #include "codec/flatten.hpp"
+#include "net/shared_input.hpp"
 
 namespace sluice::client::detail {
 namespace {
 
-constexpr milliseconds loan_period{1};
 constexpr int passes_max = 64;  // over the mailbox, before the results are written
 
 /// Direct mode: the connection on whose strand this thread runs handlers, between a read and a
 /// turn.
 constinit thread_local command_loop const* runs_handlers_of = nullptr;
-/// This thread is writing the commands of many quick handlers.
+/// This thread is writing the commands of many quick handlers or calls.
 constinit thread_local bool writes_large_batch = false;
+
+struct calling_thread {
+    caller_loop loop;
+    command_loop const* has_received_from = nullptr;  ///< since its last outcome
+    unsigned outcomes_per_write = 0;
+    bool is_pushing = false;
+};
+constinit thread_local calling_thread this_caller{};
 
 void refuse_command(command c) noexcept
 {
@@ -63,6 +72,8 @@ void command_loop::push_send(sender_core& link, send_call&& call) noexcept
     auto const size = call.payload.size();
     if (!mailbox_.push(std::in_place_type<send_command>, link, std::move(call)))
         link.refuse(std::move(call));  // NOLINT(bugprone-use-after-move): a refusal leaves it
+    else if (!can_wait && size >= connection_loan::large_message && this_caller.is_pushing)
+        continue_pushes(size);
     else if (!can_wait || !can_wait_for_batch(size))
         wake();
 }
@@ -70,6 +81,7 @@ void command_loop::push_send(sender_core& link, send_call&& call) noexcept
 bool command_loop::push_outcome(delivery_ref d, bool alone) noexcept
 {
     auto const size = d->body.size();
+    auto const& given = *d;                 // The caller has another reference.
     if (d->link->abandoned()) [[unlikely]]  // It may be the last, and an open may follow at once.
         d->link->end().place().announce_end();
     if (!mailbox_.push(std::in_place_type<delivery_ref>, std::move(d)))
@@ -80,7 +92,7 @@ bool command_loop::push_outcome(delivery_ref d, bool alone) noexcept
         if (size < connection_loan::large_message || !can_wait_for_batch(size))
             run_here_or_wake(false);
     } else if (!can_wait_for_batch(size) && !(in_turn() && is_guest_)) {
-        wake();
+        continue_outcomes(given);
     }
     return true;
 }
@@ -110,14 +122,14 @@ void command_loop::hand_over_batch() noexcept
         wake();
 }
 
-[[gnu::noinline]] void command_loop::write_batch(unsigned weight) noexcept
+[[gnu::noinline]] void command_loop::write_slice(unsigned weight, bool with_sends) noexcept
 {
     loan_.on_written(weight);
     if (!mailbox_.has_commands())
         return;
     writes_large_batch = weight >= receiver_credit::early_credit_min;
     if (runs_handlers_of != this)
-        run_here_or_wake(true);
+        run_here_or_wake(with_sends);
     else if (writes_large_batch)  // A small rest is left to the turn that follows.
         enter([] {});
     writes_large_batch = false;
@@ -130,7 +142,7 @@ void command_loop::hand_over_batch() noexcept
 }
 
 /// Runs what a guest may from the front of the mailbox. @returns true if nothing else waits
-[[gnu::noinline]] bool command_loop::run_guest_commands(bool with_sends) noexcept
+[[gnu::noinline]] SLUICE_FLATTEN bool command_loop::run_guest_commands(bool with_sends) noexcept
 {
     if (!has_queued_work())
         return true;
@@ -172,7 +184,7 @@ bool command_loop::runs_handlers_elsewhere() const noexcept
     return runs_handlers_ && runs_handlers_of != this;
 }
 
-bool command_loop::report_out_of_memory() noexcept
+[[gnu::noinline]] bool command_loop::report_out_of_memory() noexcept
 {
     post([this](connection_core&) { on_exception(std::bad_alloc{}); });
     return true;
@@ -190,7 +202,7 @@ void command_loop::answer(completion_queue& queue, owned_reply r)
     else if (queue.defer(std::move(r)))
         flush_after_turn(queue);
     else
-        lend_to_handlers();
+        lend();
 }
 
 void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool& followed)
@@ -207,6 +219,79 @@ void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool&
                                     [&] { dirty_.push_back(queue.shared_from_this()); });
 }
 
+// ---- a blocking caller as the holder of a loan
+
+command_loop::blocking_push::blocking_push() noexcept { this_caller.is_pushing = true; }
+command_loop::blocking_push::~blocking_push() { this_caller.is_pushing = false; }
+
+/// The peer refills one half of the prefetch while the caller works on the other.
+void command_loop::note_blocking_receive(std::uint32_t prefetch) const noexcept
+{
+    this_caller.has_received_from = prefetch > 0 ? this : nullptr;
+    this_caller.outcomes_per_write = std::min<unsigned>(prefetch / 2, command_batch::slice);
+}
+
+/// @returns whether this thread holds the loan, so that its command needs no wake-up
+bool command_loop::add_to_loop(unsigned weight) noexcept
+{
+    if (io().direct())
+        return false;
+    auto const clock = [] { return std::chrono::steady_clock::now(); };
+    if (this_caller.loop.add(loan_, weight, clock) && !loan_.is_on())
+        post([](connection_core& on) { on.lend(); });
+    return this_caller.loop.holds(loan_);
+}
+
+/// Each outcome weighs 1, so that a loop which waits for a round trip in each step is never fast.
+/// A commit's caller does not read its response, so a transaction's outcomes get no loan.
+[[gnu::noinline]] void command_loop::continue_outcomes(delivery_core const& given) noexcept
+{
+    if (std::exchange(this_caller.has_received_from, nullptr) != this || given.has_transaction
+        || !add_to_loop(1))
+        return wake();
+    auto const waiting = this_caller.loop.defer(1);
+    if (waiting >= this_caller.outcomes_per_write || waiting >= given.link->unsettled().count())
+        write_deferred(false);
+}
+
+/// Payloads are written while they are in this CPU's cache. The caller seldom blocks, so it looks
+/// for outcomes after each write. TLS takes less in one write, and would leave the rest each time.
+[[gnu::noinline]] void command_loop::continue_pushes(std::size_t size) noexcept
+{
+    auto const weight = connection_loan::weight_of(size);
+    if (!is_plain_tcp_ || !add_to_loop(weight))
+        return wake();
+    if (this_caller.loop.defer(weight) < command_batch::slice / 2)
+        return;
+    write_deferred(true);
+    auto const& input = container_->input();
+    net::shared_input::leader leader{input && input->is_lent() ? input.get() : nullptr};
+    if (leader.leads())
+        leader.read(milliseconds{0});
+}
+
+void command_loop::await_pushes() noexcept
+{
+    if (!this_caller.loop.holds(loan_))
+        return hand_over_batch();
+    write_deferred(true);
+    expect_reply();
+}
+
+void command_loop::write_deferred(bool with_sends) noexcept
+{
+    note_reading_caller();
+    write_slice(this_caller.loop.take_deferred(), with_sends);
+}
+
+/// I/O thread. A caller cannot say when it has left, so the reviews say it.
+void command_loop::set_caller_attends(bool attends) noexcept
+{
+    auto const has_attended = std::exchange(caller_attends_, attends);
+    if (container_->input() && (attends || has_attended))
+        container_->input()->set_attended(attends);
+}
+
 // ---- strand
 
 [[gnu::noinline]] void command_loop::begin_loan()
@@ -221,19 +306,20 @@ try {
 
 void command_loop::await_review()
 try {
-    loan_timer_.emplace(io().executor(), loan_period);
+    loan_timer_.emplace(io().executor(), connection_loan::period);
     loan_timer_->async_wait([this, self = keep_alive()](error_code) { review_loan(); });
 } catch (std::bad_alloc const&) {
     end_loan();
 }
 
-/// It takes no turn while the loan lasts, because that would shut the handlers' thread out.
+/// It takes no turn while the loan lasts, because that would shut its holders out.
 void command_loop::review_loan()
 {
     using extent = connection_loan::extent;
     auto const next = loan_.review();
     if (next == extent::none)
         return end_loan();
+    set_caller_attends(loan_.take_reading_caller());
     lend_input(next == extent::output_and_input);
     await_review();
 }
@@ -242,6 +328,7 @@ void command_loop::end_loan()
 {
     loan_.end();
     --container_->loans();
+    set_caller_attends(false);
     lend_input(false);
     hand_over_batch();
 }

@@ -33,7 +33,7 @@ public:
 
     /// Queues `c`, or refuses it here if the connection has ended. @returns whether it was queued
     bool push(command c) noexcept;
-    /// These two can wait for the end of a command_batch.
+    /// These two can wait for the end of a command_batch, or for more commands of a caller_loop.
     void push_send(sender_core& link, send_call&& call) noexcept;
     /// @param alone no other outcome is likely to follow, so this thread tries to write it
     bool push_outcome(delivery_ref d, bool alone = false) noexcept;
@@ -88,6 +88,21 @@ public:
     }
     /// This thread is about to block on a call, and can read the response itself.
     void expect_reply() const noexcept { expect_reply_from(container_->input()); }
+    /// This thread makes a blocking receive, so its next outcome is part of its caller_loop.
+    /// @param prefetch the receiver's fixed window, or 0
+    void note_blocking_receive(std::uint32_t prefetch) const noexcept;
+    /// While it exists, this thread's large sends are part of its caller_loop.
+    struct blocking_push {
+        blocking_push() noexcept;
+        blocking_push(blocking_push const&) = delete;
+        blocking_push& operator=(blocking_push const&) = delete;
+        ~blocking_push();
+    };
+    /// This thread is about to block until its pushes have outcomes.
+    void await_pushes() noexcept;
+    /// This thread will read the socket when it runs out of work, so a loan can include the input.
+    void note_reading_caller() noexcept { loan_.on_reading_caller(); }
+    bool is_on_loan() const noexcept { return loan_.is_on(); }
     lone_sends& lone() noexcept { return lone_; }
     /// Calls `run(connection_core&, State)` in a turn, or `refuse(State)` anywhere after the end.
     template <class State, class Run, class Refuse>
@@ -134,8 +149,8 @@ public:
         if (flushing_.empty() || flushing_.back() != l)
             flushing_.push_back(std::move(l));
     }
-    /// Several handlers start in this turn; see connection_loan.
-    void lend_to_handlers()
+    /// Several handlers start in this turn, or a caller is fast; see connection_loan.
+    void lend()
     {
         if (!loan_.is_on() && !io().direct()) [[unlikely]]
             begin_loan();
@@ -145,7 +160,14 @@ public:
     {
         if (size >= connection_loan::large_message && loan_.on_large_message(size, now()))
             [[unlikely]]
-            lend_to_handlers();
+            lend();
+    }
+    /// The reads of a streamed body begin and keep a loan as the outcomes of messages do.
+    void count_streamed_read(std::size_t size)
+    {
+        if (loan_.on_large_message(size, now()))
+            lend();
+        loan_.on_written(connection_loan::weight_of(size));
     }
     /// While writing: applies the flows that no earlier command is ahead of.
     void apply_flows()
@@ -173,6 +195,7 @@ protected:
     /// On the I/O thread, outside a turn. See net::shareable_stream::lend_input().
     virtual void lend_input(bool lends) = 0;
 
+    void set_plain_tcp(bool is) noexcept { is_plain_tcp_ = is; }
     void note_read() noexcept { loan_.on_read(); }
     bool needs_flush() const noexcept { return !flushing_.empty() || !dirty_.empty(); }
     /// As enter(), for a step that reads from the socket. In direct mode the handlers of what it
@@ -204,9 +227,15 @@ private:
 
     std::shared_ptr<target> keep_for_batch() noexcept final;
     void hand_over_batch() noexcept final;
-    void write_batch(unsigned weight) noexcept final;
+    void write_batch(unsigned weight) noexcept final { write_slice(weight, true); }
 
     bool can_wait_for_batch(std::size_t size) noexcept;
+    bool add_to_loop(unsigned weight) noexcept;
+    void continue_outcomes(delivery_core const& given) noexcept;
+    void continue_pushes(std::size_t size) noexcept;
+    void write_deferred(bool with_sends) noexcept;
+    void write_slice(unsigned weight, bool with_sends) noexcept;
+    void set_caller_attends(bool attends) noexcept;
     void run_here_or_wake(bool with_sends) noexcept;
     bool run_guest_commands(bool with_sends) noexcept;
     void end_guest_turn();
@@ -229,6 +258,7 @@ private:
     flow_stack flows_;
     connection_loan loan_;
     lone_sends lone_;
+    std::atomic<bool> is_plain_tcp_{false};
 
     // constant
     [[maybe_unused]] cache_gap after_mailbox_;
@@ -239,7 +269,8 @@ private:
     [[maybe_unused]] cache_gap after_constants_;
     std::size_t sends_in_turn_ = 0;
     bool is_guest_ = false;
-    bool runs_handlers_ = false;  // direct mode: between a read and its turn
+    bool runs_handlers_ = false;   // direct mode: between a read and its turn
+    bool caller_attends_ = false;  // I/O thread
     std::optional<boost::asio::steady_timer> loan_timer_;  // I/O thread
     std::vector<std::shared_ptr<completion_queue>> dirty_;
     std::vector<std::shared_ptr<link_core>> flushing_;

@@ -135,7 +135,7 @@ private:
 
 inline void prefetch_target(delivery_ref const& d) noexcept
 {
-    prefetch(d.get(), sizeof(delivery_core));
+    prefetch<sizeof(delivery_core)>(d.get());
 }
 
 }  // namespace sluice::client::detail

@@ -348,7 +348,7 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     if (abandoned() || ended() || (ending_.is_stopping() && !d.settled()))
         return turn_away(d);
     if (backlog_.empty())
-        core().schedule_flush(shared_from_this());
+        flush_after_events();
     backlog_.push_back({&d, core().now()});
 }
 
@@ -390,6 +390,11 @@ void receiver_core::on_withdrawn(engine::incoming_delivery& d)
             + " of them in use and now stale; check its consumer timeout");
 }
 
+[[gnu::noinline]] void receiver_core::flush_after_events()
+{
+    core().schedule_flush(shared_from_this());
+}
+
 void receiver_core::on_events_done()
 {
     mark_active();
@@ -420,9 +425,6 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
     if (position)
         made->position = *position;
     unsettled_.add(made);
-    tally_.add(tally::got_messages, 1, tally::got_octets, made->body.size());
-    if (made->settled)
-        tally_.add(tally::got_presettled);
     if (auto* const observer = core().observed())
         observer->tell(observed_delivery{facts(), made->body.size()});
     return made;
@@ -435,6 +437,7 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
     auto const link = self();
     auto const before = inbox_.filled();
     inbox::level added;
+    std::size_t presettled = 0;
     handover_list<delivery_ref> moved;
     while (!backlog_.empty()) {
         auto const [next, arrived] = backlog_.front();
@@ -447,10 +450,14 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
         if (auto d = admit(link, *next)) {
             d->arrived = arrived;
             ++added.count;
+            presettled += d->settled ? 1 : 0;
             added.bytes += d->body.size();
             moved.push(std::move(d));
         }
     }
+    tally_.add(tally::got_messages, added.count);
+    tally_.add(tally::got_octets, added.bytes);
+    tally_.add(tally::got_presettled, presettled);
     // Taking a body lets the engine admit waiting frames, and their events are still to come.
     auto const has_backlog = !backlog_.empty()
                              || (engine() && !streamed() && engine()->unread_bytes() > 0
@@ -566,6 +573,9 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
                                   std::size_t batch)
 {
     inbox::refusal why{};
+    auto const blocks = r->blocks();
+    if (blocks)
+        core().note_blocking_receive(adaptive() ? 0 : credit_.engine_window());
     if (batch > 1 && inbox_.lacks(batch)) [[unlikely]]
         try_fetch_here(batch);
     auto const opens_window =
@@ -583,7 +593,6 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
     std::shared_ptr<void> in_line;
     if (why == inbox::refusal::in_line)
         in_line = {this, [link = self()](void*) { link->inbox_.leave_line(); }};
-    auto const blocks = r->blocks();
     receive_call waiting{core().make_call(std::move(r)), timeout, batch, batch};
     auto const begin_here = [&] {
         begin_receive(std::move(waiting));
@@ -683,7 +692,7 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
     }
     auto const ready = inbox_.claim_dispatch();
     if (ready > 1 && core().in_turn())
-        core().lend_to_handlers();
+        core().lend();
     if (ready > 0)
         core().answer_in_group(*completions(), handler_entry_.for_queue(self()),
                                handler_entry_.followed);

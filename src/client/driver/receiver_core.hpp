@@ -103,13 +103,13 @@ public:
     void on_traffic()
     {
         if (adaptive() && adaptive()->on_change()) [[unlikely]]
-            core().schedule_flush(shared_from_this());
+            flush_after_events();
     }
     /// This turn writes an outcome from a batch of quick handlers.
     void count_batched_outcome()
     {
         if (credit_.count_batched_outcome()) [[unlikely]]
-            core().schedule_flush(shared_from_this());
+            flush_after_events();
     }
     unsigned short_slice() const noexcept;
     void tell_watcher(link_news what);
@@ -161,6 +161,7 @@ private:
     void adapt_credit();
     void release_surplus();
     void on_miss();
+    void flush_after_events();
 
     void on_rare_event(engine::event const& e);
     void on_delivery(engine::incoming_delivery& d);

@@ -30,6 +30,12 @@ struct send_extras {
     static void operator delete(void* p, std::size_t size) noexcept { recycle_free(p, size); }
 };
 
+inline bool needs_extras(send_options const& o) noexcept
+{
+    return o.message_format != 0 || !o.tag.empty() || !o.state.empty() || o.posts
+           || o.timeout.count() != 0 || o.total_timeout.count() != 0;
+}
+
 struct send_call {
     reply_ptr<outcome> reply{};
     bytes payload{};

@@ -75,12 +75,6 @@ failure_ptr end_post(send_call const& call, std::error_code code, failure_ptr co
     payload.insert(payload.begin(), empty_header_section.begin(), empty_header_section.end());
 }
 
-bool needs_extras(send_options const& o) noexcept
-{
-    return o.message_format != 0 || !o.tag.empty() || !o.state.empty() || o.posts
-           || o.timeout.count() != 0 || o.total_timeout.count() != 0;
-}
-
 [[gnu::noinline]] void add_extras(send_call& call, send_options const& o)
 {
     auto& extras = call.make_extras();
@@ -224,7 +218,8 @@ void sender_core::refuse_as_full(send_call& call, send_limits::excess what)
                                                               tally::what kind,
                                                               std::uint64_t size) noexcept
 {
-    tally_.add(kind, 1, tally::sent_octets, size);
+    tally_.add(kind);
+    tally_.add(tally::sent_octets, size);
     limits_.on_outcome(call.counted_bytes);
 }
 
@@ -532,7 +527,7 @@ void sender_core::hand_over(send& s)
     call.delivery = *made;
     if (call.stream() || call.payload.size() >= traffic_watch::large_frame_bytes) [[unlikely]]
         call.weight = core().traffic().on_send(call.stream() ? SIZE_MAX : call.payload.size());
-    sends_.apply(s, send_event::handed_over);
+    send_ledger<send_call>::on_handed_over(s);
     if (has_credit || call.control())
         timeouts_.start(s);
     if (!has_credit) {
@@ -710,7 +705,7 @@ void sender_core::release(send& s)
 {
     constexpr key look_ahead = 4;
     if (auto const* const soon = sends_.peek(s.id + look_ahead))
-        prefetch(soon->call.reply.get(), reply_base::handed_size);
+        prefetch<reply_base::handed_size>(soon->call.reply.get());
     auto const kind = e.outgoing->outcome();
     auto const accepted = kind == outcome_kind::accepted;
     if (!e.final || (!accepted && kind != outcome_kind::none) || s.state != send_state::queued

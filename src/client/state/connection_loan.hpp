@@ -1,4 +1,4 @@
-// Decides which part of a connection's I/O is left to the thread that runs its handlers.
+// Decides which part of a connection's I/O is left to its busy handlers and callers.
 #pragma once
 
 #include "client/state/io_names.hpp"
@@ -11,21 +11,22 @@
 
 namespace sluice::client::detail {
 
-/// A loan begins when a turn starts several handlers, or when large messages follow each other
-/// closely. The I/O thread reviews it after each millisecond. Waking that thread for each command
-/// or read would cost more than the handlers do.
+/// A loan begins when a turn starts several handlers, when large messages or the reads of a stream
+/// follow each other closely, or when a caller_loop is fast. The I/O thread reviews it after each
+/// period. Waking that thread for each command or read would cost more than the holders' own work.
 ///
-/// Promise: the first period without a write by the handlers' thread ends the loan, and the first
-/// without input returns the input. So a handler that blocks delays nothing beyond two periods.
+/// Promise: the first period without a write by a holder ends the loan, and the first without input
+/// returns the input. So a holder that blocks or ends delays nothing beyond two periods.
 /// Thread-safe, so that a review does not have to wait for a turn.
 class connection_loan {
 public:
     enum class extent : std::uint8_t {
         none,
-        output,            ///< the commands of handlers do not wake the I/O thread
+        output,            ///< the commands of holders do not wake the I/O thread
         output_and_input,  ///< neither does the socket
     };
-    /// The weight that the handlers' thread has to write in a period to keep the loan.
+    static constexpr clock_time period{1};
+    /// The weight that the holders have to write in a period to keep the loan.
     static constexpr unsigned commands_min = 128;
     /// Messages of this size often come one to a turn.
     static constexpr std::size_t large_message = 32'768;
@@ -36,10 +37,12 @@ public:
     static unsigned weight_of(std::size_t size) noexcept
     {
         constexpr std::size_t bytes_per_command = 3'072;
+        if (size < bytes_per_command) [[likely]]
+            return 1;
         return static_cast<unsigned>(
             std::min<std::size_t>(1 + size / bytes_per_command, commands_min));
     }
-    /// In a turn: a handler starts for a large message.
+    /// In a turn: a handler starts for a large message, or a stream is read.
     /// @returns true if those before it in this millisecond would have kept a loan
     bool on_large_message(std::size_t size, clock_time now) noexcept
     {
@@ -55,15 +58,24 @@ public:
     void begin() noexcept
     {
         written_ = 0;
+        has_reading_caller_ = false;
         is_on_ = true;
     }
     /// The caller then has to look for commands.
     void end() noexcept { is_on_ = false; }
     void on_written(unsigned weight) noexcept { written_ += weight; }
     void on_read() noexcept { was_read_.store(true, std::memory_order_relaxed); }
+    void on_reading_caller() noexcept
+    {
+        has_reading_caller_.store(true, std::memory_order_relaxed);
+    }
+    /// Whether a blocking caller was among the holders since the last call.
+    bool take_reading_caller() noexcept { return has_reading_caller_.exchange(false); }
+    std::uint64_t reviews() const noexcept { return reviews_.load(std::memory_order_relaxed); }
     /// @returns the loan for the next period
     extent review() noexcept
     {
+        ++reviews_;
         auto const was_read = was_read_.exchange(false);
         if (written_.exchange(0) >= commands_min)
             return was_read ? extent::output_and_input : extent::output;
@@ -72,7 +84,9 @@ public:
 
 private:
     std::atomic<std::uint64_t> written_{0};
+    std::atomic<std::uint64_t> reviews_{0};
     std::atomic<bool> was_read_{false};
+    std::atomic<bool> has_reading_caller_{false};
     std::atomic<bool> is_on_{false};
     clock_time large_at_{};
     std::uint64_t large_weight_ = 0;  // in that millisecond

@@ -112,6 +112,14 @@ public:
         return false;
     }
 
+    /// As the event `handed_over`, which never ends a send or its wait for credit.
+    static void on_handed_over(entry& send) noexcept
+    {
+        if (send.state == send_state::held) [[likely]]
+            send.state = send_state::queued;
+        else
+            send.state = after(send.state, send_event::handed_over);
+    }
     /// The usual end: `completed` and `released` at once.
     /// @pre it does not wait for credit, and the destructor of its call does not use this ledger
     void remove(entry& send) noexcept { entries_.erase(send.id); }
@@ -128,7 +136,8 @@ public:
     void grant_credit(std::size_t left, F f)
     {
         while (without_credit_ > left) {
-            auto& send = *entries_.find(entries_.first_from(credit_from_));
+            auto* const next = entries_.find(credit_from_);
+            auto& send = next ? *next : *entries_.find(entries_.first_from(credit_from_));
             credit_from_ = send.id + 1;
             if (std::exchange(send.waits_for_credit, false)) {
                 --without_credit_;

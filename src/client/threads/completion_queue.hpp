@@ -23,7 +23,7 @@ using owned_reply = std::unique_ptr<reply_base, reply_deleter>;
 
 inline void prefetch_target(owned_reply const& r) noexcept
 {
-    prefetch(r.get(), reply_base::handed_size);
+    prefetch<reply_base::handed_size>(r.get());
 }
 
 /// One wake-up of the executor runs all that has gathered. Thread-safe, except defer() and flush().

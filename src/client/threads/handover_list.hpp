@@ -30,7 +30,7 @@ public:
 
     /// The arguments are untouched if this throws.
     template <class... Arguments>
-    void emplace(Arguments&&... arguments)
+    [[gnu::always_inline]] void emplace(Arguments&&... arguments)
     {
         if (!first_ || last_->end == capacity) [[unlikely]]
             add_block();
@@ -100,7 +100,7 @@ private:
     [[gnu::noinline]] void prefetch_start() const noexcept
     {
         if (first_->next)
-            prefetch(first_->next, sizeof(block));
+            prefetch<sizeof(block)>(first_->next);
         for (unsigned i = 0; i < std::min(ahead, first_->end); ++i)
             prefetch_target(first_->slots[i].value);
     }

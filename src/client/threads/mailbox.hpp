@@ -16,7 +16,7 @@ public:
     /// Any thread. Destructors push too, so running out of memory here ends the process, as it does
     /// in the wake-up that follows. @returns false, with `parts` untouched, if it is closed
     template <class... Parts>
-    bool push(Parts&&... parts) noexcept
+    [[gnu::always_inline]] bool push(Parts&&... parts) noexcept
     {
         std::lock_guard const lock{mutex_};
         if (is_closed())

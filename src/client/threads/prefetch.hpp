@@ -25,9 +25,26 @@ inline void prefetch(void const* from, std::size_t size) noexcept
     }
 }
 
+/// The same for a constant size, with one instruction for each cache line.
+template <std::size_t Size, std::size_t Offset = 0>
+[[gnu::always_inline]] inline void prefetch(void const* from) noexcept
+{
+#if defined(__GNUC__) && defined(__x86_64__)
+    asm volatile("prefetchw %c1(%0)" : : "r"(from), "n"(Offset));
+    if constexpr (Offset + cache_line < Size)
+        prefetch<Size, Offset + cache_line>(from);
+#else
+    prefetch(from, Size);
+#endif
+}
+
 /// Of a long message the beginning: from there on the processor sees what comes.
 inline void prefetch(std::span<std::byte const> message) noexcept
 {
+    if (message.empty())
+        return;
+    if (message.size() <= 2 * cache_line)
+        return prefetch<2 * cache_line>(message.data());
     prefetch(message.data(), std::min(message.size(), 20 * cache_line));
 }
 

@@ -139,8 +139,10 @@ struct cache_owner {
     if (mine.needs_refill()) {
         // New ones go below those that are prefetched already.
         auto* const first = mine.blocks.data();
-        auto const added = the_depot().take(index, {first + mine.size, batch});
-        std::rotate(first, first + mine.size, first + mine.size + added);
+        std::array<void*, blocks_ahead> next{};
+        std::copy_n(first, mine.size, next.data());
+        auto const added = the_depot().take(index, {first, batch});
+        std::copy_n(next.data(), mine.size, first + added);
         mine.size += added;
     }
     return mine.size == 0 ? new_block(index) : mine.take(size);

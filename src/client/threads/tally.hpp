@@ -51,17 +51,13 @@ public:
 
     explicit tally(tally* above = nullptr) noexcept : above_{above} {}
 
-    /// On the strand: a plain addition, since nobody else writes.
+    /// On the strand: a plain addition, since nobody else writes. @pre this is a link's
     void add(what w, std::uint64_t n = 1) noexcept
     {
-        for (auto* t = this; t; t = t->above_) t->add_here(w, n);
-    }
-    void add(what first, std::uint64_t n, what second, std::uint64_t m) noexcept
-    {
-        for (auto* t = this; t; t = t->above_) {
-            t->add_here(first, n);
-            t->add_here(second, m);
-        }
+        auto* const session = above_;
+        add_here(w, n);
+        session->add_here(w, n);
+        session->above_->add_here(w, n);
     }
     /// From any thread. @pre no add() of the same
     void add_anywhere(what w) noexcept

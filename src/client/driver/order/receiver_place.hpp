@@ -26,7 +26,8 @@ public:
 
     // ---- before the attach
 
-    /// @returns false if the link has ended, or waits until it is told to attach or to back off
+    /// @returns false if the link has ended, or must wait for a later call that attaches or backs
+    /// off
     bool ask_to_attach();
     /// A send waits behind it, and fails at `deadline`.
     void on_send_held(clock_time deadline);

@@ -14,14 +14,17 @@ std::error_code end_if(bool at_end) noexcept
                   : std::error_code{};
 }
 
-/// Takes what is unread now, and not the frames that this makes room for. @returns its size
-std::size_t read_parts(engine::incoming_delivery& from, std::span<std::byte> into)
+/// Calls `take(bytes_view)` for what is unread now, and not for the frames that this makes room
+/// for.
+/// @returns its size
+template <class Take>
+std::size_t read_parts(engine::incoming_delivery& from, std::size_t size_max, Take take)
 {
-    auto const wanted = std::min(into.size(), from.link().unread_bytes());
+    auto const wanted = std::min(size_max, from.link().unread_bytes());
     std::size_t done = 0;
     do {  // Even an empty read asks for the next event.
         auto const part = from.body().first(std::min(from.body().size(), wanted - done));
-        std::copy_n(part.data(), part.size(), into.data() + done);
+        take(part);
         from.link().consume(from, part.size());
         done += part.size();
     } while (done < wanted && !from.body().empty());
@@ -44,6 +47,8 @@ void streamed_reads::complete(read_call c, std::error_code code, failure_ptr why
 
 void streamed_reads::start(delivery_ref d, std::span<std::byte> into, reply_ptr<std::size_t> r)
 {
+    if (auto const size = d->answered ? 0 : ahead_.read(d->key, into))
+        return link_.complete(std::move(r), {}, nullptr, size);
     read_call read{link_.core().make_call(std::move(r)), std::move(d), into};
     auto const begin_here = [&] {
         if (!read.delivery->incoming)
@@ -51,8 +56,10 @@ void streamed_reads::start(delivery_ref d, std::span<std::byte> into, reply_ptr<
         begin(std::move(read));
         return true;
     };
-    if (read.reply->blocks())
+    if (read.reply->blocks()) {
         link_.core().expect_reply();
+        link_.core().note_reading_caller();
+    }
     if (link_.core().try_here(begin_here))
         return;
     link_.core().submit(
@@ -78,10 +85,13 @@ void streamed_reads::begin(read_call c)
 
 void streamed_reads::serve(delivery_ref const& d)
 {
+    if (link_.streamed() && (!d->incoming || d->remainder))
+        ahead_.take(d->key);
     if (waiting_.empty())
         return;
     auto* const incoming = d->incoming;
-    auto const empty = !incoming || incoming->body().empty();
+    auto const is_ahead = ahead_.has(d->key);
+    auto const empty = !incoming || (!is_ahead && incoming->body().empty());
     auto const nothing = !incoming || (empty && !incoming->complete());
     if (nothing && incoming && !d->remainder && !link_.ended())
         return;
@@ -96,13 +106,45 @@ void streamed_reads::serve(delivery_ref const& d)
             d->answered && !d->stale ? error::already_settled : error::stale_delivery;
         return complete(std::move(*c), code_of(why, otherwise), why);
     }
-    auto const n = read_parts(*incoming, c->into);
-    link_.counted().add(tally::got_octets, n);
+    if (is_ahead) {
+        auto const size = ahead_.read(d->key, c->into);
+        return complete(std::move(*c), {}, nullptr, size);
+    }
+    auto const n = read_from_engine(*d, c->into);
     if (d->settled && incoming->complete() && incoming->body().empty()) {
         d->remainder = std::make_unique<stream_remainder>();
+        d->remainder->unread = ahead_.take(d->key);
         link_.unsettled().settle(d);  // No outcome will free its credit.
     }
     complete(std::move(*c), end_if(empty), nullptr, n);
+}
+
+/// While the I/O thread reads the socket, a fast reader seldom finds the turn free. With one part
+/// for each hand-off it would fall ever further behind, so it gets its next parts too.
+std::size_t streamed_reads::read_from_engine(delivery_core const& d, std::span<std::byte> into)
+{
+    constexpr std::size_t reads_ahead = 16;
+    auto& from = *d.incoming;
+    auto const size = read_parts(from, into.size(), [to = into.data()](bytes_view part) mutable {
+        to = std::copy_n(part.data(), part.size(), to);
+    });
+    auto taken = size;
+    if (link_.core().is_on_loan() && !link_.core().is_guest() && !from.body().empty())
+        ahead_.fill(d.key, [&](bytes& ahead) {
+            auto const wanted =
+                std::min(reads_ahead * size, from.link().options().stream_buffer_max);
+            try {
+                ahead.reserve(wanted);
+            } catch (std::bad_alloc const&) {
+                return;  // The bytes stay with the engine.
+            }
+            taken += read_parts(from, wanted, [&](bytes_view part) {
+                ahead.insert(ahead.end(), part.begin(), part.end());
+            });
+        });
+    link_.counted().add(tally::got_octets, taken);
+    link_.core().count_streamed_read(taken);
+    return size;
 }
 
 void streamed_reads::keep_remainder(delivery_core& d)
@@ -111,8 +153,13 @@ void streamed_reads::keep_remainder(delivery_core& d)
     if (!link_.streamed() || !d.incoming || !d.incoming->complete() || d.remainder)
         return;
     d.remainder = std::make_unique<stream_remainder>();
-    d.remainder->unread = d.incoming->link().take_body(*d.incoming);
-    link_.counted().add(tally::got_octets, d.remainder->unread.size());
+    d.remainder->error = make_error_code(error::out_of_resources);  // until it is whole
+    auto& unread = d.remainder->unread;
+    unread = d.incoming->link().take_body(*d.incoming);
+    link_.counted().add(tally::got_octets, unread.size());
+    auto const before = ahead_.take(d.key);
+    unread.insert(unread.begin(), before.begin(), before.end());
+    d.remainder->error = {};
 }
 
 void streamed_reads::read_remainder(read_call c)

@@ -3,6 +3,7 @@
 
 #include "client/driver/call.hpp"
 #include "client/driver/delivery_core.hpp"
+#include "client/driver/receiving/read_ahead.hpp"
 
 namespace sluice::client::detail {
 
@@ -28,11 +29,13 @@ private:
     };
 
     void begin(read_call c);
+    std::size_t read_from_engine(delivery_core const& d, std::span<std::byte> into);
     void complete(read_call c, std::error_code code, failure_ptr why, std::size_t size = 0);
     void read_remainder(read_call c);
 
     receiver_core& link_;
     call_list<read_call> waiting_;
+    read_ahead ahead_;
 };
 
 }  // namespace sluice::client::detail

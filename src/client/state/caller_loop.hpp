@@ -1,0 +1,58 @@
+// Decides whether a thread that makes blocking calls holds a connection's loan.
+#pragma once
+
+#include "client/state/connection_loan.hpp"
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+namespace sluice::client::detail {
+
+/// One thread's loop of receives and outcomes, or of large pushes, on one connection.
+///
+/// Promise: the thread holds a loan only after its own commands have reached the weight that keeps
+/// one within a period, and only until the second review after that. So the commands of any other
+/// caller wake the I/O thread, also while the connection is on loan.
+class caller_loop {
+public:
+    using time_point = std::chrono::steady_clock::time_point;
+
+    /// Adds a command. @param now is called only once for each connection_loan::commands_min
+    /// @returns true if the loop has just shown that it is fast
+    template <class Now>
+    bool add(connection_loan const& loan, unsigned weight, Now now) noexcept
+    {
+        if (&loan != loan_) [[unlikely]] {
+            *this = {};
+            loan_ = &loan;
+        }
+        untimed_ += weight;
+        if (untimed_ < connection_loan::commands_min) [[likely]]
+            return false;
+        untimed_ = 0;
+        auto const before = std::exchange(timed_at_, now());
+        if (!before || *timed_at_ - *before > connection_loan::period)
+            return false;
+        holds_until_ = loan.reviews() + 2;
+        return true;
+    }
+    bool holds(connection_loan const& loan) const noexcept
+    {
+        return &loan == loan_ && loan.reviews() < holds_until_ && loan.is_on();
+    }
+
+    /// @returns the weight that waits now
+    unsigned defer(unsigned weight) noexcept { return deferred_ += weight; }
+    unsigned take_deferred() noexcept { return std::exchange(deferred_, 0); }
+
+private:
+    connection_loan const* loan_ = nullptr;  // only compared
+    std::optional<time_point> timed_at_;
+    std::uint64_t holds_until_ = 0;
+    unsigned untimed_ = 0;
+    unsigned deferred_ = 0;
+};
+
+}  // namespace sluice::client::detail
