@@ -24,6 +24,7 @@ from .peers import (
     PROTON_40,
     PROTON_40_EAGER,
     PROTON_CPP,
+    RECEIVE_LOOP,
     VIEW,
     Peer,
 )
@@ -51,6 +52,8 @@ class Case:
     """Runs are sized for this time, if it is longer than the usual one."""
     rounds_max: int = 100
     tls: bool = False
+    cpp_choices: tuple[Choice, ...] = ()
+    """With these, Proton C++ is a second opponent."""
 
     def settings(self, peer: Peer) -> dict[str, int]:
         return DEFAULTS | self.options | dict(peer.tuning)
@@ -79,7 +82,7 @@ def large(name: str, options: dict[str, int], batches: tuple[int, ...], *ours: P
     return Case(name, options | {"buffer": MIB}, (*ours, PROTON_40), choices, count_min=count_min, tls=tls)
 
 
-DEFAULT_OPTIONS = small("64 B, default options", {"credit": 100}, CLIENT, ENGINE.tuned(batch=50))
+DEFAULT_OPTIONS = small("64 B, default options", {"credit": 100}, CLIENT, RECEIVE_LOOP, ENGINE.tuned(batch=50))
 MEDIUM = small("1 KiB", {"size": KIB, "credit": 100, "buffer": 256 * KIB}, CLIENT)
 LARGE = large("64 KiB, 16 pending", {"size": 64 * KIB, "credit": 32}, (1, 2, 4, 8), CLIENT.tuned(in_flight=16))
 STREAMED = Case(
@@ -89,6 +92,13 @@ STREAMED = Case(
     (UNSENT, COPYING),
     ("streamed_mib",),
     count_min=500,
+)
+STREAM_READER = replace(
+    STREAMED,
+    name="A stream's reader behind the engine",
+    peers=tuple(replace(peer, sender=ENGINE.tuned(buffer=512 * KIB)) for peer in STREAMED.peers),
+    choices=(setting("buffer", 64 * KIB, 256 * KIB), COPYING),
+    count_min=100,
 )
 MANY_CONNECTIONS = Case(
     "64 B, 256 connections",
@@ -111,11 +121,20 @@ RATES = (
     # The first 200 sends are made before the clock starts, so they must be a small part of a run.
     replace(large("1 MiB", {"size": MIB, "credit": 100}, (1, 2), CLIENT, PIPELINE), count_min=1000),
     STREAMED,
+    STREAM_READER,
     MANY_CONNECTIONS,
 )
 
-PROPERTIES = Case("64 B with ten properties", {"message": True, "properties": True}, (CLIENT, PROTON_CPP))
-API = (PROPERTIES,)
+OBJECTS = {"message": True, "credit": 100}
+CPP_SMALL = (setting("credit", 100, 300, 1000, 4000),)
+CPP_LARGE = setting("credit", 4, 10, 32, 100), setting("buffer", 256 * KIB, MIB)
+PROPERTIES = Case("64 B with ten properties", OBJECTS | {"properties": True}, (CLIENT, PROTON_CPP), CPP_SMALL)
+API = (
+    replace(small("64 B objects", OBJECTS, CLIENT), cpp_choices=CPP_SMALL),
+    replace(small("1 KiB objects", OBJECTS | MEDIUM.options, CLIENT), cpp_choices=CPP_SMALL),
+    replace(large("64 KiB objects", OBJECTS | {"size": 64 * KIB}, (1, 2, 4, 8), CLIENT), cpp_choices=CPP_LARGE),
+    PROPERTIES,
+)
 
 ROUND_TRIP = Case("One at a time", {"serial": True}, (CLIENT, PROTON_40), (LOOPS,), PERCENTILES, count_min=1000)
 BLOCKING_ROUND_TRIP = Case(

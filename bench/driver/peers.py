@@ -23,11 +23,15 @@ class Peer:
     tuning: tuple[tuple[str, int], ...] = ()
     listens: str = "receive"
     """The role that listens. The other one connects."""
+    sender: "Peer | None" = None
+    """Plays the sending role in its place."""
 
     def tuned(self, **options: int) -> "Peer":
         return replace(self, tuning=tuple((dict(self.tuning) | options).items()))
 
     def command(self, context: Context, role: str, options: Options) -> Command:
+        if role == "send" and self.sender:
+            return self.sender.command(context, role, options)
         words = [str(context.program(self.program)), "--peer", self.kind, "--role", role]
         for name, value in {**options, **dict(self.tuning)}.items():
             if value is False:
@@ -46,6 +50,7 @@ class Peer:
 ENGINE = Peer("Sluice engine, poll loop", "socket_bench", "engine")
 CLIENT = Peer("Sluice client, callbacks", "socket_bench", "sluice")
 BLOCKING = Peer("Sluice client, blocking loop", "socket_bench", "blocking")
+RECEIVE_LOOP = replace(BLOCKING, name="Sluice client, `receive()` loop", sender=CLIENT)
 COROUTINE = Peer("Sluice client, co_await loop", "socket_bench", "coroutine")
 DIRECT = Peer("Sluice client, direct mode", "socket_bench", "sluice").tuned(direct=True)
 VIEW = Peer("Sluice client, `delivery.view()`", "socket_bench", "sluice").tuned(view=True)

@@ -65,28 +65,29 @@ def tuned_opponent(context: Context, case: Case, options: Options, count_min: in
     return tune(context, case.name, opponent, case.choices, lambda peer: run(peer, pilot.count), case.keys[0])
 
 
-def contenders(context: Context, case: Case, opponent: Peer) -> Iterator[Peer]:
+def contenders(context: Context, case: Case, opponents: Sequence[Peer]) -> Iterator[Peer]:
     """In the order of a round. The control comes last, so that it shows the most drift."""
     for peer in case.peers[:-1]:
         if context.earlier and peer.kind != ENGINE.kind:
             program = str(context.earlier.build / "bench" / peer.program)
             yield replace(peer, name=earlier_name(peer.name, context.earlier.version), program=program)
         yield peer
-    yield opponent
+    yield from opponents
     yield replace(case.peers[0], name=CONTROL)
 
 
 def measure_case(context: Context, case: Case, options: Options) -> Rounds:
     count = max(min(case.count_min, 5000) // 4, COUNT_MIN) if context.smoke else case.count_min
-    opponent = tuned_opponent(context, case, options, 5 * count if context.smoke else count)
-    copying = {NO_REP_MOVSB: dict(opponent.tuning).get(NO_REP_MOVSB, False)}  # the same for all
+    with_cpp = [replace(case, peers=(PROTON_CPP,), choices=case.cpp_choices)] if case.cpp_choices else []
+    opponents = [tuned_opponent(context, each, options, 5 * count if context.smoke else count) for each in (case, *with_cpp)]
+    copying = {NO_REP_MOVSB: dict(opponents[0].tuning).get(NO_REP_MOVSB, False)}  # the same for all
     timing = case.timing(context)
     runs = {
         peer.name: Timed(timing, partial(transfer, timing, peer, {**case.settings(peer), **options, **copying}), count)
-        for peer in contenders(context, case, opponent)
+        for peer in contenders(context, case, opponents)
     }
     rounds = interleave(timing, case.name, runs)
-    for peer in *case.peers[:-1], opponent:
+    for peer in *case.peers[:-1], *opponents:
         settings = effective_settings(context, case, peer)
         for sample in rounds[peer.name]:
             sample.update(settings)
@@ -108,7 +109,9 @@ def compared(results: Results) -> list[Comparison]:
     lines: list[Comparison] = []
     for name, rounds in results.items():
         case = known.get(name, cases.DEFAULT_OPTIONS)
-        lines += comparisons.comparisons(name, rounds, case.keys, case.peers[-1].name.split()[0].removesuffix("-C"))
+        best = case.peers[-1].name.split()[0].removesuffix("-C")
+        for against in ("Proton-C", "Proton C++") if case.cpp_choices else (best,):
+            lines += comparisons.comparisons(name, rounds, case.keys, against)
     return lines
 
 

@@ -14,6 +14,7 @@
 #include <future>
 #include <memory>
 #include <mutex>
+#include <tuple>
 
 namespace sluice::bench {
 
@@ -149,7 +150,7 @@ private:
                 if (!ec)
                     return self->read();
                 if (ec == boost::asio::error::eof)
-                    self->body_.accept();
+                    std::ignore = self->body_.try_accept();  // The sender may have left.
                 self->next();
             });
     }
