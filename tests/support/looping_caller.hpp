@@ -156,7 +156,7 @@ private:
                     std::chrono::microseconds{l.kind == form::receives ? 200 : 400});
             if (l.kind == form::receives) {
                 auto const d = l.from.receive();
-                require(d.message().text() == std::to_string(i), "a message is out of order");
+                require(d.message().body_text() == std::to_string(i), "a message is out of order");
                 d.accept();
             } else if (l.kind == form::pushes) {
                 large.properties.subject = std::to_string(i);
