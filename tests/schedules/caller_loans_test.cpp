@@ -25,12 +25,13 @@ void run_seeds(looping_caller::form loop)
     for (auto seed = seeds.first; seed - seeds.first < seeds.count; ++seed) {
         auto const result = run_schedule(~seed, [&]() -> std::string {
             run_at_full_speed();
+            keep_exact_deadlines();
             return looping_caller{seed, loop, {idle_time, 2ms + polls}}.run() > polls ? "hard" : "";
         });
         if (result.faults == "hard")
             ++hard;
         else
-            ASSERT_EQ(result.faults, "") << "SLUICE_SEED=" << seed << " replays this";
+            EXPECT_EQ(result.faults, "") << "SLUICE_SEED=" << seed << " replays this";
     }
     std::cout << hard << " of " << seeds.count << " waited for a review\n";
     EXPECT_GE(hard, seeds.count / 60);
@@ -45,6 +46,7 @@ TEST(ScheduledCallerLoans, EndAfterALoopOfReads) { run_seeds(looping_caller::for
 std::string make_slow_calls()
 {
     constexpr unsigned count = 300;
+    keep_exact_deadlines();
     node::node broker;
     std::ignore = broker.listen("127.0.0.1", 0);
     client::container container;

@@ -81,6 +81,7 @@ public:
         step_time_ = 10ns;
         stalls_ = false;
     }
+    void keep_exact_deadlines() noexcept { rounds_deadlines_ = false; }
 
     thread_record& add()
     {
@@ -121,10 +122,10 @@ public:
         count_step();
         if (until && *until <= now_)
             return false;
-        // Rounding makes threads wake at the same time, so that they race.
         if (until)
-            until = std::chrono::ceil<std::chrono::milliseconds>(
-                std::min(*until, start_time + 2 * duration_max));
+            until = std::min(*until, start_time + 2 * duration_max);
+        if (until && rounds_deadlines_)  // Threads then wake at the same time, so that they race.
+            until = std::chrono::ceil<std::chrono::milliseconds>(*until);
         self->waits_for = kind;
         self->key = key;
         self->until = until;
@@ -277,6 +278,7 @@ private:
     std::uint64_t next_change_ = 0;
     std::int64_t lowest_priority_ = 0;
     bool stalls_ = false;
+    bool rounds_deadlines_ = true;
 };
 
 scheduler* active = nullptr;
@@ -383,6 +385,7 @@ int wake(wait_kind kind, std::uintptr_t key, int count_max)
     return active->wake(kind, key, count_max);
 }
 void run_at_full_speed() noexcept { active->run_at_full_speed(); }
+void keep_exact_deadlines() noexcept { active->keep_exact_deadlines(); }
 void wake_pollers()
 {
     auto const error = errno;

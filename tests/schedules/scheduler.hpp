@@ -41,6 +41,8 @@ std::size_t thread_number() noexcept;
 std::chrono::nanoseconds idle_time() noexcept;
 /// For the rest of the calling program, steps take almost no time, and no thread stalls.
 void run_at_full_speed() noexcept;
+/// For the rest of the calling program, waits are not rounded up to whole milliseconds.
+void keep_exact_deadlines() noexcept;
 /// For the rest of the calling program, epoll_ctl fails for EPOLLEXCLUSIVE.
 void refuse_exclusive_wake_ups() noexcept;
 

@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <functional>
 #include <future>
+#include <optional>
 #include <random>
 #include <stdexcept>
 #include <string>
@@ -61,11 +62,15 @@ public:
             answers.send("done", work.posting()).or_throw();
             work.commit();
         } else if (next == 3) {
+            for (auto const& l : lanes_) l.pipeline->flush().or_throw();
             connection_.close();
         }
         for (auto const& l : lanes_) await([&] { return has_moved(l); }, "a command is stranded");
         auto const waited = time_.now() - stopped_at;
-        require(waited <= time_.patience, "the step after the loop took too long");
+        if (waited > time_.patience)
+            throw std::runtime_error{"step " + std::to_string(next) + " after the loop took "
+                                     + std::to_string(waited.count() / 1'000) + " microseconds"
+                                     + (uses_tls_ ? " with TLS" : "")};
         for (auto& l : lanes_) finish(l, next == 3);
         connection_.close();
         return waited;
@@ -81,6 +86,7 @@ private:
         unsigned steps = 0;
         client::receiver from{};
         client::sender to{};
+        std::optional<client::send_pipeline> pipeline{};
         client::delivery streamed{};
         bytes body{};
         bytes read{};
@@ -126,6 +132,7 @@ private:
                .queue = "lane" + std::to_string(lanes_.size()),
                .steps = static_cast<unsigned>(steps)};
         l.to = session_.open_sender(l.queue);
+        l.pipeline.emplace(l.to, client::pipeline_options{.messages_max = 8});
         client::receiver_options o;
         o.credit_window = std::array{10U, 100U, 1'000U}[random_() % 3];
         o.streamed = kind == form::reads;
@@ -146,7 +153,6 @@ private:
     /// Its short pauses let the loan pass several reviews in virtual time.
     static void loop(lane& l)
     {
-        client::send_pipeline const pipeline{l.to, {.messages_max = 8}};
         message large{bytes(part)};
         if (l.kind == form::reads)
             l.streamed = l.from.receive();
@@ -160,7 +166,7 @@ private:
                 d.accept();
             } else if (l.kind == form::pushes) {
                 large.properties.subject = std::to_string(i);
-                pipeline.push(large);
+                l.pipeline->push(large);
             } else {
                 read_part(l);
             }
