@@ -164,9 +164,9 @@ private:
     }
     bool is_body(pn_link_t* l) const
     {
-        return work_.body
-               && std::string_view{pn_terminus_get_address(pn_link_remote_target(l))}
-                      == socket_work::body_address;
+        auto const* const to =
+            work_.body ? pn_terminus_get_address(pn_link_remote_target(l)) : nullptr;
+        return to && std::string_view{to} == socket_work::body_address;
     }
 
     /// What has come of it, which is dropped.
