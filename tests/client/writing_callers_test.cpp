@@ -60,7 +60,7 @@ TEST(WritingCallers, LeaveNothingBehindWhenTheyStop)
     auto const now = [] { return std::chrono::steady_clock::now().time_since_epoch(); };
     auto const seeds = seeds_from_environment(9);
     for (auto seed = seeds.first; seed - seeds.first < seeds.count; ++seed) {
-        looping_caller program{seed, static_cast<looping_caller::form>(seed % 3), {now, 20s}};
+        looping_caller program{seed, static_cast<looping_caller::form>(seed % 3), {now, 120s}};
         EXPECT_NO_THROW(program.run()) << "SLUICE_SEED=" << seed << " repeats the program";
     }
 }

@@ -20,7 +20,7 @@ using namespace std::chrono_literals;
 void run_seeds(looping_caller::form loop)
 {
     constexpr auto polls = 300us;
-    auto const seeds = seeds_from_environment(60);
+    auto const seeds = seeds_from_environment(100);
     std::uint64_t hard = 0;
     for (auto seed = seeds.first; seed - seeds.first < seeds.count; ++seed) {
         auto const result = run_schedule(~seed, [&]() -> std::string {
@@ -34,7 +34,7 @@ void run_seeds(looping_caller::form loop)
             EXPECT_EQ(result.faults, "") << "SLUICE_SEED=" << seed << " replays this";
     }
     std::cout << hard << " of " << seeds.count << " waited for a review\n";
-    EXPECT_GE(hard, seeds.count / 60);
+    EXPECT_GE(hard, seeds.count / 100);
 }
 
 TEST(ScheduledCallerLoans, EndAfterALoopOfReceives) { run_seeds(looping_caller::form::receives); }

@@ -53,7 +53,7 @@ public:
         for (auto& thread : threads) thread.get();
 
         auto const stopped_at = time_.now();
-        auto const next = random_() % 4;  // 0: nothing
+        auto const next = std::array{0, 1, 1, 1, 2, 3}[random_() % 6];  // 0: nothing
         if (next == 1) {
             require(!broker_.put("probes", message{"probe"}), "the probe was refused");
             await([&] { return probes.counters().messages == 1; }, "input is stranded");
@@ -61,6 +61,8 @@ public:
             auto const work = session_.begin_transaction();
             answers.send("done", work.posting()).or_throw();
             work.commit();
+            require(time_.now() - stopped_at < time_.patience / 4,
+                    "a call has waited for a review");
         } else if (next == 3) {
             for (auto const& l : lanes_) l.pipeline->flush().or_throw();
             connection_.close();

@@ -244,8 +244,8 @@ struct send_pipeline::shared {
     std::shared_ptr<detail::pipeline_window> window;
 
     /// Only a caller that outruns the I/O thread gains from a loan. Any other works in parallel
-    /// with that thread, and may be waiting for each message to arrive. A commit's caller does not
-    /// read its response, so a transaction's pushes get no loan.
+    /// with that thread, and may be waiting for each message to arrive.
+    /// A transaction's pushes are never held back.
     std::optional<detail::command_loop::blocking_push> begin_push(bool blocks) const
     {
         if (!blocks || !window->was_full() || window->send().posts)

@@ -243,7 +243,7 @@ bool command_loop::add_to_loop(unsigned weight) noexcept
 }
 
 /// Each outcome weighs 1, so that a loop which waits for a round trip in each step is never fast.
-/// A commit's caller does not read its response, so a transaction's outcomes get no loan.
+/// A transaction's outcomes are never held back.
 [[gnu::noinline]] void command_loop::continue_outcomes(delivery_core const& given) noexcept
 {
     if (std::exchange(this_caller.has_received_from, nullptr) != this || given.has_transaction
@@ -272,10 +272,12 @@ bool command_loop::add_to_loop(unsigned weight) noexcept
 
 void command_loop::await_pushes() noexcept
 {
-    if (!this_caller.loop.holds(loan_))
-        return hand_over_batch();
-    write_deferred(true);
-    expect_reply();
+    if (this_caller.loop.holds(loan_))
+        write_deferred(true);
+    else
+        hand_over_batch();
+    if (loan_.has_reading_caller())
+        expect_reply();
 }
 
 void command_loop::write_deferred(bool with_sends) noexcept
@@ -284,12 +286,20 @@ void command_loop::write_deferred(bool with_sends) noexcept
     write_slice(this_caller.loop.take_deferred(), with_sends);
 }
 
-/// I/O thread. A caller cannot say when it has left, so the reviews say it.
-void command_loop::set_caller_attends(bool attends) noexcept
+[[gnu::noinline]] void command_loop::return_callers_input() noexcept
 {
-    auto const has_attended = std::exchange(caller_attends_, attends);
-    if (container_->input() && (attends || has_attended))
-        container_->input()->set_attended(attends);
+    if (this_caller.is_pushing || !loan_.forget_reading_caller())
+        return;
+    io().post([this, self = keep_alive()] {
+        set_attended(false);
+        lend_input(false);
+    });
+}
+
+void command_loop::set_attended(bool attended) const noexcept
+{
+    if (auto const& input = container_->input())
+        input->set_attended(attended);
 }
 
 // ---- strand
@@ -319,7 +329,10 @@ void command_loop::review_loan()
     auto const next = loan_.review();
     if (next == extent::none)
         return end_loan();
-    set_caller_attends(loan_.take_reading_caller());
+    if (loan_.review_reading_caller())
+        set_attended(true);
+    else if (loan_.forget_reading_caller())
+        set_attended(false);
     lend_input(next == extent::output_and_input);
     await_review();
 }
@@ -328,7 +341,8 @@ void command_loop::end_loan()
 {
     loan_.end();
     --container_->loans();
-    set_caller_attends(false);
+    if (loan_.forget_reading_caller())
+        set_attended(false);
     lend_input(false);
     hand_over_batch();
 }

@@ -102,6 +102,12 @@ public:
     void await_pushes() noexcept;
     /// This thread will read the socket when it runs out of work, so a loan can include the input.
     void note_reading_caller() noexcept { loan_.on_reading_caller(); }
+    /// A call begins whose response nobody may read, so it must not wait for a loan's review.
+    void take_input_from_callers() noexcept
+    {
+        if (loan_.has_reading_caller()) [[unlikely]]
+            return_callers_input();
+    }
     bool is_on_loan() const noexcept { return loan_.is_on(); }
     lone_sends& lone() noexcept { return lone_; }
     /// Calls `run(connection_core&, State)` in a turn, or `refuse(State)` anywhere after the end.
@@ -235,7 +241,8 @@ private:
     void continue_pushes(std::size_t size) noexcept;
     void write_deferred(bool with_sends) noexcept;
     void write_slice(unsigned weight, bool with_sends) noexcept;
-    void set_caller_attends(bool attends) noexcept;
+    void return_callers_input() noexcept;
+    void set_attended(bool attended) const noexcept;
     void run_here_or_wake(bool with_sends) noexcept;
     bool run_guest_commands(bool with_sends) noexcept;
     void end_guest_turn();
@@ -269,8 +276,7 @@ private:
     [[maybe_unused]] cache_gap after_constants_;
     std::size_t sends_in_turn_ = 0;
     bool is_guest_ = false;
-    bool runs_handlers_ = false;   // direct mode: between a read and its turn
-    bool caller_attends_ = false;  // I/O thread
+    bool runs_handlers_ = false;  // direct mode: between a read and its turn
     std::optional<boost::asio::steady_timer> loan_timer_;  // I/O thread
     std::vector<std::shared_ptr<completion_queue>> dirty_;
     std::vector<std::shared_ptr<link_core>> flushing_;

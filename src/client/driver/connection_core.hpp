@@ -87,6 +87,13 @@ public:
     template <class... R>
     call<R...> make_call(reply_ptr<R...> r)
     {
+        take_input_from_callers();
+        return make_call_of_loop(std::move(r));
+    }
+    /// For a receive or a read, which keep a caller's loan.
+    template <class... R>
+    call<R...> make_call_of_loop(reply_ptr<R...> r)
+    {
         cancellation cancel{r.get(), *this};
         return {std::move(r), std::move(cancel)};
     }
@@ -95,6 +102,7 @@ public:
     call<> make_opening_call(Handle handle, std::shared_ptr<completion_queue> queue,
                              reply_ptr<Handle> r)
     {
+        take_input_from_callers();
         cancellation cancel{r.get(), *this};
         auto complete = [self = shared_from_this(), handle = std::move(handle),
                          queue = std::move(queue),

@@ -593,7 +593,7 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
     std::shared_ptr<void> in_line;
     if (why == inbox::refusal::in_line)
         in_line = {this, [link = self()](void*) { link->inbox_.leave_line(); }};
-    receive_call waiting{core().make_call(std::move(r)), timeout, batch, batch};
+    receive_call waiting{core().make_call_of_loop(std::move(r)), timeout, batch, batch};
     auto const begin_here = [&] {
         begin_receive(std::move(waiting));
         return true;

@@ -137,6 +137,8 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
         return refuse_as_full(call, excess);
     if (blocks)
         core().expect_reply();
+    else
+        core().take_input_from_callers();
     if (!(blocks || core().lone().allowed()) || !try_send_here(call, blocks))
         core().push_send(*this, std::move(call));
 }

@@ -58,19 +58,34 @@ public:
     void begin() noexcept
     {
         written_ = 0;
-        has_reading_caller_ = false;
         is_on_ = true;
     }
     /// The caller then has to look for commands.
     void end() noexcept { is_on_ = false; }
     void on_written(unsigned weight) noexcept { written_ += weight; }
     void on_read() noexcept { was_read_.store(true, std::memory_order_relaxed); }
+    /// A blocking caller reads the socket when it runs out of work. It cannot say when it has left,
+    /// so it counts until a review finds no new report.
     void on_reading_caller() noexcept
     {
-        has_reading_caller_.store(true, std::memory_order_relaxed);
+        if (is_on())
+            caller_ = reading_caller::reported;
     }
-    /// Whether a blocking caller was among the holders since the last call.
-    bool take_reading_caller() noexcept { return has_reading_caller_.exchange(false); }
+    bool has_reading_caller() const noexcept
+    {
+        return caller_.load(std::memory_order_relaxed) != reading_caller::none;
+    }
+    /// @returns whether there was one
+    bool forget_reading_caller() noexcept
+    {
+        return caller_.exchange(reading_caller::none) != reading_caller::none;
+    }
+    /// @returns whether one has reported since the last call
+    bool review_reading_caller() noexcept
+    {
+        auto expected = reading_caller::reported;
+        return caller_.compare_exchange_strong(expected, reading_caller::reviewed);
+    }
     std::uint64_t reviews() const noexcept { return reviews_.load(std::memory_order_relaxed); }
     /// @returns the loan for the next period
     extent review() noexcept
@@ -83,10 +98,12 @@ public:
     }
 
 private:
+    enum class reading_caller : std::uint8_t { none, reported, reviewed };
+
     std::atomic<std::uint64_t> written_{0};
     std::atomic<std::uint64_t> reviews_{0};
     std::atomic<bool> was_read_{false};
-    std::atomic<bool> has_reading_caller_{false};
+    std::atomic<reading_caller> caller_{reading_caller::none};
     std::atomic<bool> is_on_{false};
     clock_time large_at_{};
     std::uint64_t large_weight_ = 0;  // in that millisecond

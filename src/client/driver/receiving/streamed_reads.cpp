@@ -49,7 +49,7 @@ void streamed_reads::start(delivery_ref d, std::span<std::byte> into, reply_ptr<
 {
     if (auto const size = d->answered ? 0 : ahead_.read(d->key, into))
         return link_.complete(std::move(r), {}, nullptr, size);
-    read_call read{link_.core().make_call(std::move(r)), std::move(d), into};
+    read_call read{link_.core().make_call_of_loop(std::move(r)), std::move(d), into};
     auto const begin_here = [&] {
         if (!read.delivery->incoming)
             return false;
