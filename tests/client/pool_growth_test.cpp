@@ -40,12 +40,13 @@ TEST(PoolGrowth, AddsNoneForHandlersThatCompute)
     EXPECT_EQ(added_for({computing}), 0);
     pool_sample const at_a_lock{.awake = 1, .took_task = true};
     EXPECT_EQ(added_for({computing, at_a_lock}), 0);
-    std::vector displaced(9, pool_sample{.awake = 2});
-    displaced.push_back(computing);
-    EXPECT_EQ(added_for(displaced), 0);
 }
 
-TEST(PoolGrowth, AddsOneForEachStall) { EXPECT_EQ(added_for({{.awake = 2}}), 10); }
+TEST(PoolGrowth, AddsOneForEachIntervalWithoutProgressAlsoIfAllCpusAreBusy)
+{
+    EXPECT_EQ(added_for({{.awake = 2}}), 100);
+    EXPECT_EQ(added_for({{.awake = 2}, computing}), 50);  // a third thread runs handlers of 10 ms
+}
 
 TEST(PoolGrowth, TakesThreadsOfUnknownStateForAsleepWhileNoneTakesATask)
 {

@@ -20,29 +20,22 @@ struct pool_sample {
 class pool_growth {
 public:
     static constexpr std::chrono::milliseconds interval{5};
-    /// Handlers that compute for long, or spin until another has run, must not stall the others.
-    static constexpr std::chrono::milliseconds stall_max{50};
 
     explicit pool_growth(unsigned cpus) noexcept : cpus_{cpus} {}
 
-    /// Takes the sample of each interval. While tasks are taken, a spare CPU has to be seen twice,
-    /// because a thread that computes also sleeps for a moment at a lock.
+    /// Takes the sample of each interval. If no task was taken, the pool grows whatever its threads
+    /// do, so that long handlers do not stall the others. Otherwise a spare CPU has to be seen
+    /// twice, because a thread that computes also sleeps for a moment at a lock.
     bool needs_thread(pool_sample const& seen) noexcept
     {
-        auto const awake = seen.awake + (seen.took_task ? seen.unknown : 0);
-        auto const is_confirmed = has_spare_cpu_ || !seen.took_task;
-        has_spare_cpu_ = awake < cpus_;
-        stalled_ = seen.took_task ? std::chrono::milliseconds{0} : stalled_ + interval;
-        if (!(has_spare_cpu_ && is_confirmed) && stalled_ < stall_max)
-            return false;
-        stalled_ = {};
-        return true;
+        auto const had_spare_cpu = has_spare_cpu_;
+        has_spare_cpu_ = seen.awake + seen.unknown < cpus_;
+        return !seen.took_task || (had_spare_cpu && has_spare_cpu_);
     }
 
 private:
     unsigned cpus_;
     bool has_spare_cpu_ = false;
-    std::chrono::milliseconds stalled_{0};
 };
 
 }  // namespace sluice::client::detail
