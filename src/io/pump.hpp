@@ -46,7 +46,6 @@ public:
     engine::connection const& engine() const noexcept { return engine_; }
     /// Null once it is closed.
     net::byte_stream* stream() const noexcept { return stream_.get(); }
-    bool is_plain_tcp() const noexcept { return plain_ != nullptr; }
     /// Whether another thread may read or write now, under the owner's lock.
     bool is_free_for_guest() const noexcept
     {

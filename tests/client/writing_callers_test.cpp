@@ -19,7 +19,7 @@ struct timed_loop {
     {
         for (unsigned i = 0; i < commands; ++i) {
             now += each;
-            loop.add(loan, 1, [this] { return now; });
+            loop.add(loan, [this] { return now; });
         }
         return loop.holds(loan);
     }

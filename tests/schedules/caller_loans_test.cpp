@@ -39,8 +39,6 @@ void run_seeds(looping_caller::form loop)
 
 TEST(ScheduledCallerLoans, EndAfterALoopOfReceives) { run_seeds(looping_caller::form::receives); }
 
-TEST(ScheduledCallerLoans, EndAfterALoopOfPushes) { run_seeds(looping_caller::form::pushes); }
-
 TEST(ScheduledCallerLoans, EndAfterALoopOfReads) { run_seeds(looping_caller::form::reads); }
 
 std::string make_slow_calls()

@@ -25,6 +25,7 @@ namespace sluice::test {
 
 class looping_caller {
 public:
+    /// Pushes get no loan. They are one kind of work for a second caller beside the holder.
     enum class form : std::uint8_t { receives, pushes, reads };
     struct timing {
         std::function<std::chrono::nanoseconds()> now;

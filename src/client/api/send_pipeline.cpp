@@ -9,11 +9,9 @@
 #include <sluice/client/send_pipeline.hpp>
 
 #include <algorithm>
-#include <atomic>
 #include <chrono>
 #include <list>
 #include <mutex>
-#include <optional>
 #include <vector>
 
 namespace sluice::client {
@@ -48,8 +46,6 @@ public:
     }
 
     send_options const& send() const noexcept { return options_.send; }
-    /// Whether a push has filled the window since the last flush.
-    bool was_full() const noexcept { return was_full_.load(std::memory_order_relaxed); }
 
     /// @returns the message's index, or nothing if too many failures wait for a flush
     std::optional<std::uint64_t> add(std::size_t size, bool& full)
@@ -90,7 +86,6 @@ public:
         auto& call = w.push ? static_cast<reply_base&>(*w.push) : *w.flush;
         std::unique_lock lock{mutex_};
         w.id = ++last_waiter_;
-        was_full_.store(w.push != nullptr, std::memory_order_relaxed);
         if (call.cancellable())
             call.connect(std::make_shared<cancel_wait>(weak_from_this(), w.id, !w.push));
         waiters_.push_back(std::move(w));
@@ -172,7 +167,6 @@ private:
 
     std::shared_ptr<session_core> const session_;
     pipeline_options const options_;
-    std::atomic<bool> was_full_{false};
     std::mutex mutex_;  // guards the members below
     pipeline_limits limits_;
     pipeline_limits::amount held_;
@@ -242,16 +236,6 @@ void flush_result::or_throw() const
 struct send_pipeline::shared {
     sender to;
     std::shared_ptr<detail::pipeline_window> window;
-
-    /// Only a caller that outruns the I/O thread gains from a loan. Any other works in parallel
-    /// with that thread, and may be waiting for each message to arrive.
-    /// A transaction's pushes are never held back.
-    std::optional<detail::command_loop::blocking_push> begin_push(bool blocks) const
-    {
-        if (!blocks || !window->was_full() || window->send().posts)
-            return std::nullopt;
-        return std::optional<detail::command_loop::blocking_push>{std::in_place};
-    }
 };
 
 send_pipeline::send_pipeline(sender to, pipeline_options options)
@@ -297,7 +281,6 @@ bool send_pipeline::queue(detail::prepared_message& m, failure_ptr& refusal) con
 bool send_pipeline::queue(detail::prepared_message m) const
 {
     failure_ptr refusal;
-    auto const pushing = shared_->begin_push(true);
     auto const has_room = queue(m, refusal);
     if (refusal)
         net::throw_error(refusal->code, refusal->text);
@@ -316,8 +299,6 @@ bool send_pipeline::is_time_slice_over() noexcept
 
 void send_pipeline::start_wait(detail::reply_ptr<> r) const
 {
-    if (r->blocks())
-        shared_->to.core_->core().await_pushes();
     shared_->window->wait({.push = std::move(r)});
 }
 
@@ -325,7 +306,6 @@ void send_pipeline::start_push(detail::prepared_message m, detail::reply_ptr<> r
 {
     failure_ptr refusal;
     auto const& posts = shared_->window->send().posts;
-    auto const pushing = shared_->begin_push(r->blocks());
     if (queue(m, refusal))
         shared_->window->complete({.push = std::move(r)});
     else if (refusal)
@@ -337,8 +317,6 @@ void send_pipeline::start_push(detail::prepared_message m, detail::reply_ptr<> r
 
 void send_pipeline::start_flush(detail::reply_ptr<flush_result> r) const
 {
-    if (r->blocks())
-        shared_->to.core_->core().await_pushes();
     shared_->window->wait({.flush = std::move(r)});
 }
 

@@ -22,7 +22,6 @@ struct calling_thread {
     caller_loop loop;
     command_loop const* has_received_from = nullptr;  ///< since its last outcome
     unsigned outcomes_per_write = 0;
-    bool is_pushing = false;
 };
 constinit thread_local calling_thread this_caller{};
 
@@ -72,8 +71,6 @@ void command_loop::push_send(sender_core& link, send_call&& call) noexcept
     auto const size = call.payload.size();
     if (!mailbox_.push(std::in_place_type<send_command>, link, std::move(call)))
         link.refuse(std::move(call));  // NOLINT(bugprone-use-after-move): a refusal leaves it
-    else if (!can_wait && size >= connection_loan::large_message && this_caller.is_pushing)
-        continue_pushes(size);
     else if (!can_wait || !can_wait_for_batch(size))
         wake();
 }
@@ -221,9 +218,6 @@ void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool&
 
 // ---- a blocking caller as the holder of a loan
 
-command_loop::blocking_push::blocking_push() noexcept { this_caller.is_pushing = true; }
-command_loop::blocking_push::~blocking_push() { this_caller.is_pushing = false; }
-
 /// The peer refills one half of the prefetch while the caller works on the other.
 void command_loop::note_blocking_receive(std::uint32_t prefetch) const noexcept
 {
@@ -231,64 +225,27 @@ void command_loop::note_blocking_receive(std::uint32_t prefetch) const noexcept
     this_caller.outcomes_per_write = std::min<unsigned>(prefetch / 2, command_batch::slice);
 }
 
-/// @returns whether this thread holds the loan, so that its command needs no wake-up
-bool command_loop::add_to_loop(unsigned weight) noexcept
-{
-    if (io().direct())
-        return false;
-    auto const clock = [] { return std::chrono::steady_clock::now(); };
-    if (this_caller.loop.add(loan_, weight, clock) && !loan_.is_on())
-        post([](connection_core& on) { on.lend(); });
-    return this_caller.loop.holds(loan_);
-}
-
-/// Each outcome weighs 1, so that a loop which waits for a round trip in each step is never fast.
-/// A transaction's outcomes are never held back.
+/// A transaction's outcomes are never held back, and neither is the last one of a link.
 [[gnu::noinline]] void command_loop::continue_outcomes(delivery_core const& given) noexcept
 {
     if (std::exchange(this_caller.has_received_from, nullptr) != this || given.has_transaction
-        || !add_to_loop(1))
+        || io().direct())
         return wake();
-    auto const waiting = this_caller.loop.defer(1);
-    if (waiting >= this_caller.outcomes_per_write || waiting >= given.link->unsettled().count())
-        write_deferred(false);
-}
-
-/// Payloads are written while they are in this CPU's cache. The caller seldom blocks, so it looks
-/// for outcomes after each write. TLS takes less in one write, and would leave the rest each time.
-[[gnu::noinline]] void command_loop::continue_pushes(std::size_t size) noexcept
-{
-    auto const weight = connection_loan::weight_of(size);
-    if (!is_plain_tcp_ || !add_to_loop(weight))
+    auto& loop = this_caller.loop;
+    if (loop.add(loan_, [] { return std::chrono::steady_clock::now(); }) && !loan_.is_on())
+        post([](connection_core& on) { on.lend(); });
+    if (!loop.holds(loan_))
         return wake();
-    if (this_caller.loop.defer(weight) < command_batch::slice / 2)
+    auto const waiting = loop.defer();
+    if (waiting < this_caller.outcomes_per_write && waiting < given.link->unsettled().count())
         return;
-    write_deferred(true);
-    auto const& input = container_->input();
-    net::shared_input::leader leader{input && input->is_lent() ? input.get() : nullptr};
-    if (leader.leads())
-        leader.read(milliseconds{0});
-}
-
-void command_loop::await_pushes() noexcept
-{
-    if (this_caller.loop.holds(loan_))
-        write_deferred(true);
-    else
-        hand_over_batch();
-    if (loan_.has_reading_caller())
-        expect_reply();
-}
-
-void command_loop::write_deferred(bool with_sends) noexcept
-{
     note_reading_caller();
-    write_slice(this_caller.loop.take_deferred(), with_sends);
+    write_slice(loop.take_deferred(), false);
 }
 
 [[gnu::noinline]] void command_loop::return_callers_input() noexcept
 {
-    if (this_caller.is_pushing || !loan_.forget_reading_caller())
+    if (!loan_.forget_reading_caller())
         return;
     io().post([this, self = keep_alive()] {
         set_attended(false);

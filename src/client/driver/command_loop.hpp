@@ -33,7 +33,7 @@ public:
 
     /// Queues `c`, or refuses it here if the connection has ended. @returns whether it was queued
     bool push(command c) noexcept;
-    /// These two can wait for the end of a command_batch, or for more commands of a caller_loop.
+    /// These two can wait for the end of a command_batch, and an outcome also for a caller_loop.
     void push_send(sender_core& link, send_call&& call) noexcept;
     /// @param alone no other outcome is likely to follow, so this thread tries to write it
     bool push_outcome(delivery_ref d, bool alone = false) noexcept;
@@ -91,15 +91,6 @@ public:
     /// This thread makes a blocking receive, so its next outcome is part of its caller_loop.
     /// @param prefetch the receiver's fixed window, or 0
     void note_blocking_receive(std::uint32_t prefetch) const noexcept;
-    /// While it exists, this thread's large sends are part of its caller_loop.
-    struct blocking_push {
-        blocking_push() noexcept;
-        blocking_push(blocking_push const&) = delete;
-        blocking_push& operator=(blocking_push const&) = delete;
-        ~blocking_push();
-    };
-    /// This thread is about to block until its pushes have outcomes.
-    void await_pushes() noexcept;
     /// This thread will read the socket when it runs out of work, so a loan can include the input.
     void note_reading_caller() noexcept { loan_.on_reading_caller(); }
     /// A call begins whose response nobody may read, so it must not wait for a loan's review.
@@ -201,7 +192,6 @@ protected:
     /// On the I/O thread, outside a turn. See net::shareable_stream::lend_input().
     virtual void lend_input(bool lends) = 0;
 
-    void set_plain_tcp(bool is) noexcept { is_plain_tcp_ = is; }
     void note_read() noexcept { loan_.on_read(); }
     bool needs_flush() const noexcept { return !flushing_.empty() || !dirty_.empty(); }
     /// As enter(), for a step that reads from the socket. In direct mode the handlers of what it
@@ -236,10 +226,7 @@ private:
     void write_batch(unsigned weight) noexcept final { write_slice(weight, true); }
 
     bool can_wait_for_batch(std::size_t size) noexcept;
-    bool add_to_loop(unsigned weight) noexcept;
     void continue_outcomes(delivery_core const& given) noexcept;
-    void continue_pushes(std::size_t size) noexcept;
-    void write_deferred(bool with_sends) noexcept;
     void write_slice(unsigned weight, bool with_sends) noexcept;
     void return_callers_input() noexcept;
     void set_attended(bool attended) const noexcept;
@@ -265,7 +252,6 @@ private:
     flow_stack flows_;
     connection_loan loan_;
     lone_sends lone_;
-    std::atomic<bool> is_plain_tcp_{false};
 
     // constant
     [[maybe_unused]] cache_gap after_mailbox_;

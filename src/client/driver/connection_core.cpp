@@ -179,7 +179,6 @@ void connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
                                  .brakes_floods = is_server()},
                   std::move(stream), std::move(options));
     pump_->share_input(weak_from_this());
-    set_plain_tcp(pump_->is_plain_tcp());
     if (audited)
         audit_ = std::make_unique<audit_watch>(options_, is_server(), where(), completions(),
                                                reports_.audit(), container().log());

@@ -10,26 +10,26 @@
 
 namespace sluice::client::detail {
 
-/// One thread's loop of receives and outcomes, or of large pushes, on one connection.
+/// One thread's loop of blocking receives and their outcomes, on one connection. The size of the
+/// messages does not count, so that a loop which waits for a round trip in each step is never fast.
 ///
-/// Promise: the thread holds a loan only after its own commands have reached the weight that keeps
-/// one within a period, and only until the second review after that. So the commands of any other
-/// caller wake the I/O thread, also while the connection is on loan.
+/// Promise: the thread holds a loan only after its own outcomes would have kept one for a period,
+/// and only until the second review after that. So the outcomes of any other caller wake the I/O
+/// thread, also while the connection is on loan.
 class caller_loop {
 public:
     using time_point = std::chrono::steady_clock::time_point;
 
-    /// Adds a command. @param now is called only once for each connection_loan::commands_min
+    /// Adds an outcome. @param now is called only once for each connection_loan::commands_min
     /// @returns true if the loop has just shown that it is fast
     template <class Now>
-    bool add(connection_loan const& loan, unsigned weight, Now now) noexcept
+    bool add(connection_loan const& loan, Now now) noexcept
     {
         if (&loan != loan_) [[unlikely]] {
             *this = {};
             loan_ = &loan;
         }
-        untimed_ += weight;
-        if (untimed_ < connection_loan::commands_min) [[likely]]
+        if (++untimed_ < connection_loan::commands_min) [[likely]]
             return false;
         untimed_ = 0;
         auto const before = std::exchange(timed_at_, now());
@@ -43,8 +43,8 @@ public:
         return &loan == loan_ && loan.reviews() < holds_until_ && loan.is_on();
     }
 
-    /// @returns the weight that waits now
-    unsigned defer(unsigned weight) noexcept { return deferred_ += weight; }
+    /// @returns how many outcomes wait now
+    unsigned defer() noexcept { return ++deferred_; }
     unsigned take_deferred() noexcept { return std::exchange(deferred_, 0); }
 
 private:
