@@ -82,6 +82,8 @@ def dead_letters_return_in_order_as_room_allows(rig: Rig, url: str, example: str
     rig.channel('send', 'jobs', url, *OPTIONS, stdin=numbers(30))  # These are not jobs.
     rig.channel('close', 'jobs', url)
     assert worker.communicate(timeout=120)[1].count(b"channel 'jobs'") == 30
+    if url.startswith('amqp'):  # The worker's close can pass the end of its handle, which the node then keeps for 60 s.
+        rig.channel('destroy', 'jobs', url, *OPTIONS)
     shared = ('--dead-letter', 'bad-jobs', '--capacity')
     assert '0 of 0' in rig.channel('requeue', '{jobs}other', url, '--codec', 'json', *shared, '4')
     assert 'another codec' in rig.channel('requeue', 'jobs', url, *shared, '4', succeeds=False)
