@@ -202,7 +202,7 @@ void delivery_inbox::request_window_if_due()
     narrow_->on_streamed(size, now);
 }
 
-[[gnu::noinline]] [[gnu::noinline]] void delivery_inbox::request_narrow_window_if_due()
+[[gnu::noinline]] void delivery_inbox::request_narrow_window_if_due()
 {
     auto const now = session_.connection_.last_received_;
     narrow_->on_frame(counted_, now);

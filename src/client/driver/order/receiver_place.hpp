@@ -1,4 +1,4 @@
-// Decides whether a receiver's open must wait, and tells others how far its end has come.
+// Decides whether a receiver's open waits for another receiver, and reports how far its end is.
 #pragma once
 
 #include "client/driver/order/ending_receiver.hpp"
@@ -26,8 +26,7 @@ public:
 
     // ---- before the attach
 
-    /// @returns false if the link has ended, or must wait for a later call that attaches or backs
-    /// off
+    /// @returns false if the link has ended or must wait; a later call attaches or backs off
     bool ask_to_attach();
     /// A send waits behind it, and fails at `deadline`.
     void on_send_held(clock_time deadline);

@@ -14,8 +14,7 @@ std::error_code end_if(bool at_end) noexcept
                   : std::error_code{};
 }
 
-/// Calls `take(bytes_view)` for what is unread now, and not for the frames that this makes room
-/// for.
+/// Calls `take(bytes_view)` for what is unread now, but not for frames that this admits.
 /// @returns its size
 template <class Take>
 std::size_t read_parts(engine::incoming_delivery& from, std::size_t size_max, Take take)
