@@ -544,6 +544,15 @@ task 0: from a known queue, settles second
     close the receiver
     commit
 )steps"},
+regression{"ACommitIsWholeAfterACancelledCloseInModeSecond", R"steps(
+task 0: from a plain name, to its source, settles second
+    open the receiver
+    receive
+    begin
+    settle in the transaction
+    close the receiver, cancelled
+    commit
+)steps"},
 };
 // clang-format on
 

@@ -230,8 +230,13 @@ void transacted_outcomes::on_detached(std::error_code code)
 /// A commit can still precede the detach while the receiver stops.
 void transacted_outcomes::review_accepts(bool is_ended_by_peer)
 {
-    if (accepted_in_.empty() || !link_.engine()
-        || !(link_.engine()->over() || link_.end().has_stopped()))
+    if (link_.engine() && (link_.engine()->over() || link_.end().has_stopped()))
+        doom_doubtful(is_ended_by_peer);
+}
+
+void transacted_outcomes::doom_doubtful(bool is_ended_by_peer)
+{
+    if (accepted_in_.empty() || !link_.engine())
         return;
     written_accept accept{.would_repeat = redelivers(link_, is_ended_by_peer),
                           .settles_second =

@@ -24,7 +24,8 @@ public:
     void after_discharge();
     /// Gives up the deferred outcomes, and dooms the transactions that would commit only in part.
     void on_link_ending();
-    void on_stopped() { review_accepts(false); }
+    /// Its detach is the next frame, also if that cuts its stop short.
+    void on_stopped() { doom_doubtful(false); }
     /// The peer's detach has been read. The link may end later, when its reason is known.
     void on_detached(std::error_code code);
     /// An outcome that was deferred after the link's end would keep the link for ever.
@@ -45,6 +46,7 @@ private:
     void on_over(transaction_posts const* which);
     void note_accept(std::shared_ptr<transaction_posts> const& in);
     void review_accepts(bool is_ended_by_peer);
+    void doom_doubtful(bool is_ended_by_peer);
     void doom(transaction_posts& transaction, char const* why);
     void write_as(delivery_ref const& d, outcome_action action);
     void resume_deferred(delivery_ref const& d, outcome_action action);
