@@ -42,6 +42,14 @@ bool consumer_promises::follows_in_group(job const& j) const
               });
 }
 
+/// After a return of its own, a consumer can take an earlier delivery for another one's return.
+std::size_t consumer_promises::failed_elsewhere_max() const
+{
+    auto const came_before = [](job const& j) { return j.tries == 0 && j.prior_deliveries > 0; };
+    return first_return_ ? static_cast<std::size_t>(std::ranges::count_if(queue_.jobs, came_before))
+                         : 0;
+}
+
 void consumer_promises::check_order(job const& j) const
 {
     require(!follows_in_group(j), "A group runs in order, one message at a time", j.id);
@@ -124,6 +132,8 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
             past.first_start = began;
         past.was_returned = result != "throws";
         past.returns += past.was_returned;
+        if (past.was_returned && !first_return_)
+            first_return_.emplace();
         past.was_ever_counted |= result == "modifies" || result == "rolls back";
         past.prior_deliveries = d.message().header.prior_deliveries();
         past.delivery = d.id();
@@ -179,6 +189,8 @@ void consumer_promises::review()
 {
     if (app_.is_lost() && !lost_)
         lost_.emplace();
+    may_have_set_aside_ |= first_return_ && first_return_->elapsed() >= options_.retry_for - 1ms
+                           && failed_elsewhere_max() > 0;
     auto is_held_up = false;
     for (auto const& [id, past] : failed_) {
         may_have_set_aside_ |= past.first.elapsed() >= options_.retry_for - 1ms;
@@ -229,9 +241,13 @@ void consumer_promises::check_status(client::consumer const& of) const
     if (may_have_set_aside_ || std::ranges::any_of(failed_, is_away)
         || std::ranges::any_of(queue_.jobs, &job::is_doomed))
         return;
-    if (failed_.empty() || failed_.begin()->second.first.elapsed() + 1s < options_.retry_for)
-        require(held == failed_.size() && status.oldest_failed.empty() == failed_.empty(), promise,
-                "retrying: ", status.retrying, ", set_aside: ", status.set_aside);
+    if (!failed_.empty() && failed_.begin()->second.first.elapsed() + 1s >= options_.retry_for)
+        return;
+    auto const failed_max = failed_.size() + failed_elsewhere_max();
+    require(held >= failed_.size() && held <= failed_max, promise, "retrying: ", status.retrying,
+            ", set_aside: ", status.set_aside);
+    require(status.oldest_failed.empty() ? held == 0 : failed_max > 0, promise,
+            "oldest_failed: ", status.oldest_failed);
 }
 
 }  // namespace sluice::prop::forms

@@ -52,6 +52,7 @@ public:
 private:
     bool is_undisturbed() const { return queue_.is_exact() && !queue_.is_shared; }
     bool follows_in_group(job const& j) const;
+    std::size_t failed_elsewhere_max() const;
     void check_order(job const& j) const;
     void check_retry(job const& j, failed_job const& past, client::delivery const& d) const;
 
@@ -70,6 +71,7 @@ private:
     stopwatch has_free_worker_;
     std::optional<stopwatch> halted_;
     std::optional<stopwatch> lost_;
+    std::optional<stopwatch> first_return_;  // or rollback
     unsigned starts_after_halt_ = 0;
     bool is_stopped_ = false;
     bool may_have_set_aside_ = false;
