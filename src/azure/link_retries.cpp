@@ -4,6 +4,7 @@
 #include "azure/values.hpp"
 #include "io/backoff.hpp"
 
+#include <sluice/client/reconnect.hpp>
 #include <sluice/net/never.hpp>
 
 #include <algorithm>

@@ -5,6 +5,7 @@
 #include "client/threads/future_pool.hpp"
 #include "client/threads/handler_wait.hpp"
 #include "io/pump.hpp"
+#include "io/turn_loop.hpp"
 #include "net/openssl_lifetime.hpp"
 #include "net/platform/platform.hpp"
 #include "net/random_hex.hpp"
