@@ -2,6 +2,12 @@
 #include "broker.hpp"
 #include "support/stalling_line.hpp"
 
+#include <sluice/client/source_filters.hpp>
+
+#include <boost/asio/bind_cancellation_slot.hpp>
+#include <boost/asio/cancellation_signal.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/asio/thread_pool.hpp>
 #include <boost/asio/use_future.hpp>
 
 #include <functional>
@@ -21,8 +27,10 @@ client::receiver_options settling(receiver_settle_mode mode)
 
 /// Has received the only message of `in`, and has begun a transaction on another session.
 struct mover {
-    explicit mover(receiver_settle_mode mode = receiver_settle_mode::first, bool reconnects = false)
-        : connection{container.connect(url_at(line.port()), reconnects
+    explicit mover(receiver_settle_mode mode = receiver_settle_mode::first, bool reconnects = false,
+                   client::container_options options = quiet())
+        : container{std::move(options)},
+          connection{container.connect(url_at(line.port()), reconnects
                                                                 ? real_rabbitmq::recovering()
                                                                 : client::connection_options{})},
           from{session.open_receiver(in, settling(mode))}
@@ -69,7 +77,7 @@ struct mover {
     client::typed_address const in = client::queue_address(unique_name());
     client::typed_address const out = client::queue_address(unique_name());
     stalling_line line{broker_port(), relay::origin::server};
-    client::container container{quiet()};
+    client::container container;
     client::connection direct =
         container.connect(url_at(broker_port()), {.container_id = unique_name()});
     client::connection connection;
@@ -143,6 +151,34 @@ TEST(BrokerJCommits, SucceedWhileAReceiverInModeSecondIsStopping)
     EXPECT_EQ(m.count(m.in), 0);
 }
 
+TEST(BrokerJCommits, RollBackIfTheStopOfAReceiverInModeSecondTimesOut)
+{
+    mover m{receiver_settle_mode::second};
+    m.tx.accept(m.job);
+    m.send();
+    m.line.set_stalled(true);  // The stop gets no echo, and detaches without it.
+    EXPECT_THROW(m.from.stop(200ms), boost::system::system_error);
+    m.line.set_stalled(false);
+    EXPECT_FALSE(m.commit());
+}
+
+TEST(BrokerJCommits, RollBackIfTheCloseOfAReceiverInModeSecondIsCancelled)
+{
+    mover m{receiver_settle_mode::second};
+    m.tx.accept(m.job);
+    m.send();
+    m.line.set_stalled(true);
+    auto const written = m.connection.counters().frames_written;
+    boost::asio::cancellation_signal cancel;
+    auto closed =
+        m.from.async_close(boost::asio::bind_cancellation_slot(cancel.slot(), use_future));
+    EXPECT_TRUE(eventually([&] { return m.connection.counters().frames_written > written; }));
+    cancel.emit(boost::asio::cancellation_type::terminal);
+    EXPECT_THROW(closed.get(), boost::system::system_error);
+    m.line.set_stalled(false);
+    EXPECT_FALSE(m.commit());
+}
+
 TEST(BrokerJCommits, SucceedIfAReceiverInModeSecondIsOnlyDropped)
 {
     mover m{receiver_settle_mode::second};
@@ -191,13 +227,41 @@ TEST(BrokerJCommits, ARollbackLetsADroppedReceiverInModeSecondEnd)
 }
 
 /// Two transactions send on the receiver's session, so the accept has to follow the commit.
+/// @returns the other transaction, which stays open
+client::transaction accept_in_shared_session(mover const& m)
+{
+    m.send();
+    auto other = m.connection.begin().begin_transaction();
+    m.to.send("other", other.posting()).or_throw();
+    m.tx.accept(m.job);
+    return other;
+}
+
+TEST(ClassicCommits, RollBackIfTheReceiverClosesBeforeTheCommitIsWritten)
+{
+    boost::asio::thread_pool io{1};
+    auto on_one_thread = quiet();
+    on_one_thread.io_executor = io.get_executor();
+    mover m{receiver_settle_mode::first, false, on_one_thread};
+    auto const other = accept_in_shared_session(m);
+    std::future<void> committed;
+    std::future<void> closed;
+    auto const start_both = [&] {  // The connection can write nothing between these calls.
+        committed = m.tx.async_commit(use_future);
+        closed = m.from.async_close(use_future);
+    };
+    boost::asio::post(io, use_future(start_both)).get();
+    EXPECT_THROW(committed.get(), boost::system::system_error);
+    closed.get();
+    m.connection.close();
+    EXPECT_EQ(m.count(m.out), 0);
+    EXPECT_EQ(m.count(m.in), 1);
+}
+
 void end_during_commit(std::function<std::future<void>(mover const&)> const& end)
 {
     mover m;
-    m.send();
-    auto const other = m.connection.begin().begin_transaction();
-    m.to.send("other", other.posting()).or_throw();
-    m.tx.accept(m.job);
+    auto const other = accept_in_shared_session(m);
     m.line.set_stalled(true);
     auto committed = m.tx.async_commit(use_future);
     EXPECT_EQ(real_rabbitmq::accept_text(m.direct.open_receiver(m.out)), "result");

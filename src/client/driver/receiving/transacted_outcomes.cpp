@@ -147,8 +147,9 @@ void transacted_outcomes::resume_deferred(delivery_ref const& d, outcome_action 
 
 bool transacted_outcomes::has_accept_behind_commit() const
 {
-    return std::ranges::any_of(deferred_, [](auto const& d) {
-        return d->transaction->state().is_committing() && is_transactional_accept(*d);
+    return std::ranges::any_of(deferred_, [&](auto const& d) {
+        return d->transaction->state().is_committing() && is_transactional_accept(*d)
+               && !link_.session()->transactions().can_withdraw_commit(*d->transaction);
     });
 }
 

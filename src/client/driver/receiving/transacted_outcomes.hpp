@@ -38,6 +38,7 @@ public:
     }
     /// How many outcomes wait for the discharge of their transaction, or for its result.
     std::size_t deferred() const noexcept { return deferred_.size(); }
+    /// Whether an accept waits for the answer to a commit that is written.
     bool has_accept_behind_commit() const;
     bool has_deferred_in(transaction_posts const& which) const noexcept;
 

@@ -97,6 +97,14 @@ void connection_transactions::withdraw_sends(transaction_posts const& of) const
             for (auto const& link : session->links().snapshot()) link->withdraw(of);
 }
 
+bool connection_transactions::can_withdraw_commit(transaction_posts const& of) const
+{
+    return std::ranges::any_of(on_.sessions(), [&](auto const& session) {
+        auto const link = controller_of(*session).current_link();
+        return link.sender && link.discharges->can_withdraw(of);
+    });
+}
+
 void connection_transactions::withdraw_commit(transaction_posts const& doomed) const
 {
     for (auto const& session : on_.sessions().snapshot())

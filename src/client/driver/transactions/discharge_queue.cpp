@@ -163,6 +163,16 @@ bool discharge_queue::has_released(transaction_posts const& of)
     return found;
 }
 
+bool discharge_queue::can_withdraw(transaction_posts const& of)
+{
+    auto found = false;
+    for_each_pending([&](entry const& discharge) {
+        auto const& call = *link_.pending(*discharge.id);
+        found |= discharge.posts.get() == &of && call.delivery && !call.is_written();
+    });
+    return found;
+}
+
 void discharge_queue::withdraw_commit(transaction_posts const& doomed)
 {
     for_each_pending([&](entry const& discharge) {

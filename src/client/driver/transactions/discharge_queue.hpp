@@ -27,6 +27,8 @@ public:
               control_message discharges);
     /// Whether the engine has the discharge of `of`.
     bool has_released(transaction_posts const& of);
+    /// Whether the engine has it, but has not written it.
+    bool can_withdraw(transaction_posts const& of);
     /// Fails the commit of `doomed` if the engine has it, but has not written it.
     void withdraw_commit(transaction_posts const& doomed);
 

@@ -69,6 +69,10 @@ private:
     {
         return all_.find_for(call);
     }
+    bool can_withdraw_commit(transaction_posts const& of) override
+    {
+        return all_.can_withdraw_commit(of);
+    }
     void withdraw_commit(transaction_posts const& doomed) override { all_.withdraw_commit(doomed); }
     void review_receivers(transaction_posts const& of) override { all_.review_receivers(of); }
 
