@@ -104,6 +104,7 @@ void core::adopt(consumer_id id, consumer_id removed)
         if (it->to == removed && (detaches || it->at != item::stage::waiting)) {
             it->to = id;
             s.last_arrival = std::max(s.last_arrival, it->arrival);
+            s.has_retired |= it->retired;
             world_.reassign(*it);
         }
     if (!detaches)
@@ -217,7 +218,7 @@ void core::advance_line(seat& s)
 /// Reserves its place for the time after a rollback, if newer messages could overtake it then.
 void core::note_return(item const& it, seat* s, bool is_awaited)
 {
-    if (s && !s->removed && !it.browsed && !it.settled && !s->stop.has_stand_in()
+    if (s && !s->removed && !it.browsed && !it.settled && !it.superseded && !s->stop.has_stand_in()
         && (s->how.sends_after_drain || (s->how.local && it.retired)))
         s->order.note({world_.fingerprint(it), it.arrival, is_awaited, it.insertion});
 }

@@ -290,7 +290,8 @@ void core::release(item& it, seat* s)
                     it.retired ? (s && s->how.local)
                                      || transaction_.result() != error::transaction_in_doubt
                                : !world_.answered(it));
-    else if (s && s->has_retired && it.at != item::stage::waiting)  // It may precede those.
+    else if (s && s->has_retired && it.at != item::stage::waiting && !it.superseded)
+        // It may precede the retired messages.
         s->order.note(
             {world_.fingerprint(it), it.arrival, it.retired && s->how.local, it.insertion});
     give_back(it, s);
@@ -378,6 +379,15 @@ void core::stand_in_opened(consumer_id id, bool opened)
     }
 }
 
+/// A peer that resumes a link keeps its unsettled deliveries.
+bool core::is_forgotten(seat const& s) const
+{
+    for (auto const* it = first_; it; it = it->after)
+        if (it->to == s.id && !world_.answered(*it) && world_.validity_of(*it) == validity::stale)
+            return true;
+    return false;
+}
+
 /// A peer that has forgotten the link delivers everything again, in its own order.
 void core::link_restored(consumer_id id)
 {
@@ -387,6 +397,10 @@ void core::link_restored(consumer_id id)
     if (s->stop.is_stopping())  // The credit was lost, so this drain proves no empty source.
         s->on_its_way = 0;
     carry_out(*s, s->stop.on_restored(world_.now() + how_.drain_timeout));
+    if (is_forgotten(*s)) {
+        s->order.forget_notes();
+        for (auto* it = first_; it; it = it->after) it->superseded |= it->to == id;
+    }
     for (auto* const it : s->order.take_all())
         world_.validity_of(*it) == validity::stale ? finish(*it) : line_up(*it, *s);
     if (s->order.held() == 0)
@@ -502,6 +516,7 @@ void core::transaction_lost()
 {
     if (!how_.transacted)
         return;
+    for (auto* it = first_; it; it = it->after) note_if_retired(*it);
     auto const has_messages =
         delivered_ > 0 || (hand_ && !hand_->over && hand_->at == item::stage::in_hand);
     // During a request, the messages belong to the transaction that the request ends.

@@ -42,6 +42,8 @@ struct SLUICE_EXPORT item {
     bool repeated = false;  // its user has seen it, and it was queued again here
     bool retired = false;   // its outcome is part of the transaction
     bool lined_up = false;  // held back by its seat's redelivery_order
+    /// The peer has forgotten its link. Only the message's next delivery gets a place in the order.
+    bool superseded = false;
     consumer_id to = 0;
     std::uint64_t number = 0;
     std::uint64_t insertion = 0;  ///< orders equal arrivals
@@ -311,6 +313,7 @@ private:
     void review_all();
     bool needs_stand_in(seat const& s) const;
     bool has_delivered(seat const& s) const;
+    bool is_forgotten(seat const& s) const;
     void give_back_waiting(seat& s);
     void line_up(item& it, seat& s);
     void advance_line(seat& s);
