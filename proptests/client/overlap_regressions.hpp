@@ -553,6 +553,27 @@ task 0: from a plain name, to its source, settles second
     close the receiver, cancelled
     commit
 )steps"},
+regression{"ACloseWithAnErrorFailsAStreamBeforeItsAbort", R"steps(
+task 0: without an address
+    begin
+    send in the transaction, streamed and aborted, 6, not awaited
+    pause, 2
+    commit, not awaited
+    close the sender, with an error
+)steps"},
+regression{"CreditIsTakenBackAfterADrainIsGivenUp", R"steps(
+task 0: own session, from a known queue, to its source, prefetch 3
+    open the receiver
+    set a handler
+    pause, 4
+    open the receiver
+    add credit, 3
+    receive
+    drain, with a short timeout, 1
+    set the prefetch
+    receive
+    add credit
+)steps"},
 };
 // clang-format on
 

@@ -129,7 +129,9 @@ struct ledger {
 
     void on_settled(bool in_transaction)
     {
-        std::exchange(call.message, nullptr)->at = in_transaction ? stage::enlisted : stage::gone;
+        auto& m = *std::exchange(call.message, nullptr);
+        m.at = in_transaction ? stage::enlisted : stage::gone;
+        m.is_overtaken |= in_transaction && m.from->is_local() && !m.from->is_registered;
         call.is_settled = true;
         call.has_posted |= in_transaction;
     }

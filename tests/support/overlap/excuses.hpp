@@ -210,12 +210,19 @@ inline bool send_after_transaction(record const&, suspect const& s)
     return (is_rolled_back(c) && end->code)
            || (c.code == error::invalid_state && end->started < c.started);
 }
+/// An abrupt close that precedes the program's abort fails the stream with the same code.
+inline bool is_aborted_by_program(call const& send)
+{
+    return is_aborted_stream(send) && send.code == error::operation_aborted
+           && !any_end(send.link, [&](call const& end) {
+                  return (end.code || end.how == form::with_error) && end.started < send.awaited;
+              });
+}
 inline bool unseen_failure(record const& r, suspect const& s)
 {
     return any_part(*s.c, [&](call const& part) {
         return is_send(part.what) && has_failed(r, part)
-               && when_failure_was_seen(part) > s.c->started
-               && !(is_aborted_stream(part) && part.code == error::operation_aborted);
+               && when_failure_was_seen(part) > s.c->started && !is_aborted_by_program(part);
     });
 }
 inline bool dropped_stream_failed(record const& r, suspect const& s)
@@ -261,12 +268,17 @@ inline bool settled_after_end(record const& r, suspect const& s)
     });
 }
 /// The drain has asked for credit that was taken back, and its answer comes after the next grant.
-inline bool late_drain_answer(record const&, suspect const& s)
+/// A smaller prefetch may have taken credit back before the answer to a failed drain arrived.
+inline bool late_drain_answer(record const& r, suspect const& s)
 {
-    auto may_have_withdrawn = false;
-    return std::ranges::any_of(s.link->calls, [&](call const* c) {
-        may_have_withdrawn |= c->what == operation::set_prefetch;
-        return may_have_withdrawn && c->what == operation::drain && c->code;
+    return std::ranges::any_of(s.link->calls, [&](call const* drain) {
+        return drain->what == operation::drain && drain->code
+               && std::ranges::any_of(s.link->calls, [&](call const* c) {
+                      return c->what == operation::set_prefetch
+                             && c->started.time - drain->ended.time
+                                    <= r.peer.slow
+                                           + r.stalled_between(drain->ended.time, c->started.time);
+                  });
     });
 }
 inline bool stop_awaits_commit(record const& r, suspect const& s)
