@@ -379,16 +379,28 @@ void core::stand_in_opened(consumer_id id, bool opened)
     }
 }
 
-/// A peer that resumes a link keeps its unsettled deliveries.
-bool core::is_forgotten(seat const& s) const
+/// An unsettled delivery shows whether the peer has resumed the link. If so, the retired messages
+/// arrive behind it. Otherwise the peer delivers everything again, in its own order.
+void core::review_order(seat& s)
 {
-    for (auto const* it = first_; it; it = it->after)
-        if (it->to == s.id && !world_.answered(*it) && world_.validity_of(*it) == validity::stale)
-            return true;
-    return false;
+    auto const* held = first_;
+    while (held && (held->to != s.id || held->settled || world_.answered(*held)))
+        held = held->after;
+    if (!held)
+        return;
+    auto const is_resumed = world_.validity_of(*held) != validity::stale;
+    if (!is_resumed)
+        s.order.forget_notes();
+    for (auto* it = first_; it; it = it->after) {
+        if (it->to != s.id)
+            continue;
+        if (is_resumed)
+            note_if_retired(*it);
+        else
+            it->superseded = true;
+    }
 }
 
-/// A peer that has forgotten the link delivers everything again, in its own order.
 void core::link_restored(consumer_id id)
 {
     auto* const s = seat_of(id);
@@ -397,10 +409,7 @@ void core::link_restored(consumer_id id)
     if (s->stop.is_stopping())  // The credit was lost, so this drain proves no empty source.
         s->on_its_way = 0;
     carry_out(*s, s->stop.on_restored(world_.now() + how_.drain_timeout));
-    if (is_forgotten(*s)) {
-        s->order.forget_notes();
-        for (auto* it = first_; it; it = it->after) it->superseded |= it->to == id;
-    }
+    review_order(*s);
     for (auto* const it : s->order.take_all())
         world_.validity_of(*it) == validity::stale ? finish(*it) : line_up(*it, *s);
     if (s->order.held() == 0)
@@ -516,7 +525,6 @@ void core::transaction_lost()
 {
     if (!how_.transacted)
         return;
-    for (auto* it = first_; it; it = it->after) note_if_retired(*it);
     auto const has_messages =
         delivered_ > 0 || (hand_ && !hand_->over && hand_->at == item::stage::in_hand);
     // During a request, the messages belong to the transaction that the request ends.

@@ -313,7 +313,7 @@ private:
     void review_all();
     bool needs_stand_in(seat const& s) const;
     bool has_delivered(seat const& s) const;
-    bool is_forgotten(seat const& s) const;
+    void review_order(seat& s);
     void give_back_waiting(seat& s);
     void line_up(item& it, seat& s);
     void advance_line(seat& s);
