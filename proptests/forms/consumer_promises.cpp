@@ -27,6 +27,7 @@ void consumer_promises::on_start(job& j, client::delivery const& d)
         check_order(j);
     if (failed_.contains(j.id) && is_undisturbed())
         check_retry(j, failed_.at(j.id), d);
+    slowed_groups_.erase(j.group);
     ++j.tries;
     ++events_;
     j.is_running = true;
@@ -100,9 +101,14 @@ void consumer_promises::check_retry(job const& j, failed_job const& past,
     }
     require(past.latest.elapsed() >= least - 1ms, "A retry waits for its backoff", "message ", j.id,
             ": ", past.latest.elapsed(), " of ", least);
+    // A returned message comes through the intake, and its backoff can begin only there.
+    if (past.was_returned && past.follows_failure)
+        return;
+    auto const after_hindrance = past.was_returned ? most : 0ms;
     if (failed_.size() == 1 && !has_failed_slowly_ && is_unhindered)
         require(world_.calm(past.latest) <= most + world_.patience()
-                    || has_free_worker_.idle() <= world_.patience() + options_.backoff_max / 10,
+                    || has_free_worker_.idle()
+                           <= after_hindrance + world_.patience() + options_.backoff_max / 10,
                 "A retry starts when its backoff is over", "message ", j.id, ": ",
                 past.latest.idle(), " of ", most);
 }
@@ -113,12 +119,15 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
     review();
     j.is_running = false;
     auto const returns = result == "releases" || result == "modifies";
+    auto const follows_failure = failures_in_a_row_ > 0 && !failed_.contains(j.id);
     auto const is_retried = returns || result == "throws" || result == "rolls back";
     if (is_retried || result.ends_with("throws")) {
         ++failed_tries_;
         failures_in_a_row_ += returns || result == "rolls back" ? 64U
                               : failed_.contains(j.id)          ? 0U
                                                                 : 1U;
+        if (failures_in_a_row_ >= 2 && options_.ordered_groups && !j.group.empty())
+            slowed_groups_.insert(j.group);
         latest_failure_ = {};
         has_failed_slowly_ |= began.elapsed() > 25ms;
     } else if (result != "rejects") {
@@ -130,6 +139,7 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
         auto& past = failed_[j.id];
         if (past.failures++ == 0)
             past.first_start = began;
+        past.follows_failure |= follows_failure;
         past.was_returned = result != "throws";
         past.returns += past.was_returned;
         if (past.was_returned && !first_return_)
@@ -138,7 +148,7 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
         past.prior_deliveries = d.message().header.prior_deliveries();
         past.delivery = d.id();
         past.latest = {};
-        has_returned_ |= returns || (past.was_returned && app_.line_stalls());
+        has_returned_ |= returns || (past.was_returned && (app_.line_stalls() || j.expires_soon()));
         may_have_set_aside_ |=
             past.was_returned
             && past.first.elapsed() + 50ms * (1 << 2 * std::min(past.returns, 6U))
@@ -191,7 +201,7 @@ void consumer_promises::review()
         lost_.emplace();
     may_have_set_aside_ |= first_return_ && first_return_->elapsed() >= options_.retry_for - 1ms
                            && failed_elsewhere_max() > 0;
-    auto is_held_up = false;
+    auto is_held_up = failed_elsewhere_max() > 0;
     for (auto const& [id, past] : failed_) {
         may_have_set_aside_ |= past.first.elapsed() >= options_.retry_for - 1ms;
         auto const is_set_aside = past.first.idle() - past.latest.idle() >= options_.retry_for;
@@ -202,7 +212,8 @@ void consumer_promises::review()
             ? options_.concurrency
             : std::min<std::size_t>(options_.concurrency, options_.receiver.credit_window);
     auto const is_new = [this](job const& j) {
-        return j.is_stored && j.tries == 0 && !j.expires_soon() && !follows_in_group(j);
+        return j.is_stored && j.tries == 0 && !j.expires_soon() && !follows_in_group(j)
+               && !slowed_groups_.contains(j.group);
     };
     auto const is_due = !halted_ && !lost_ && is_unhindered && !queue_.is_shared
                         && !queue_.has_lost_outcomes && running_ < workers && !is_held_up

@@ -4,6 +4,8 @@
 #include "forms/consumer_jobs.hpp"
 #include "forms/timing.hpp"
 
+#include <set>
+
 namespace sluice::prop::forms {
 
 class consumer_promises {
@@ -14,7 +16,8 @@ public:
         unsigned returns = 0;
         unsigned attempts = 0;
         unsigned prior_deliveries = 0;
-        bool was_returned = false;  ///< by the latest try
+        bool was_returned = false;     ///< by the latest try
+        bool follows_failure = false;  ///< of another message, which slows the intake
         bool was_ever_counted = false;
         delivery_number delivery{};
         stopwatch first_start{};
@@ -62,6 +65,8 @@ private:
     client::consumer_options const options_;
     duty working_{world_, "A free worker takes a new message at once"};
     std::map<unsigned, failed_job> failed_;
+    /// The next message of each gets its time while the intake is slow, and keeps that time.
+    std::set<std::string> slowed_groups_;
     unsigned running_ = 0;
     unsigned events_ = 0;
     unsigned failed_tries_ = 0;
