@@ -161,6 +161,10 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
         (result == "throws" ? j.is_rejected : j.is_doomed) = true;
     } else {
         (result.starts_with("rejects") ? j.is_rejected : j.has_succeeded) = true;
+        // If a cut has lost its outcome, the try counts as failed.
+        j.is_doomed |= result.ends_with("throws") && !queue_.is_exact() && options_.attempts_max > 0
+                       && std::max(d.message().header.prior_deliveries() + 1, j.tries)
+                              >= options_.attempts_max;
     }
     if (queue_.is_exact())
         failed_.erase(j.id);
