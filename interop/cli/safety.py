@@ -968,6 +968,19 @@ class BrokerJ(Shell):
             with self.subTest(command):
                 self.sh(f"sluice {command}", says="still has messages")
 
+    def test_the_warning_of_a_waiting_message_does_not_download_it(self):
+        self.declare(messageGroupType="STANDARD")
+        self.declare(".to")
+        self.sh("sluice send $Q --group-id g -s 90k")
+        self.start("exec sluice recv $Q --credit 1").stdout.read(1)
+        self.sh("sluice send $Q --group-id g -s 2M")
+        for command in "move $R $Q.to --timeout 1", "recv $R --drain":
+            with self.subTest(command):
+                relay = self.relay("R")
+                relay.rate = 100_000
+                relay.allow(1_900_000)
+                self.sh(f"sluice {command}", says="still has messages")
+
     def test_move_from_a_non_destructive_queue_succeeds(self):
         self.declare(ensureNondestructiveConsumers=True)
         self.declare(".to")
@@ -978,6 +991,7 @@ class BrokerJ(Shell):
     def test_move_tells_virtual_hosts_apart(self):
         self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
         self.sh("seq 5 | sluice send $Q -; sluice move $Q?hostname=default $Q?hostname=default", 2, "same queue")
+        self.sh("sluice move $Q $Q?hostname=127.0.0.1", 2, "same queue")
         for target in "localhost", "memory":  # The first is another name of the source.
             self.sh(f"sluice move $Q?hostname=default $Q?hostname={target}", says="moved 5 to")
         self.assertEqual(len(self.sh("sluice recv $Q?hostname=memory --drain").split()), 5)

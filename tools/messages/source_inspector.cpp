@@ -8,7 +8,6 @@
 #include "tools/messages/source_selection.hpp"
 
 #include <sluice/codec/messaging.hpp>
-#include <sluice/engine/workarounds.hpp>
 
 #include <algorithm>
 #include <limits>
@@ -53,12 +52,6 @@ std::uint8_t priority_of(bytes_view encoded_message)
 bool is_topic(std::string const& address, std::vector<std::string> const& capabilities)
 {
     return address.starts_with("topic://") || std::ranges::count(capabilities, "topic") != 0;
-}
-
-bool can_peek_at_queues(client::remote_open const& broker)
-{
-    return drains_prematurely(broker)
-           || engine::identify_peer(broker.product, broker.version) == engine::known_peer::broker_j;
 }
 
 /// Dead-lettering changes the annotations. A message of a higher priority must not pass for an
@@ -132,8 +125,7 @@ try {
     auto const goes_on = [this, until = std::chrono::steady_clock::now() + closing_patience] {
         return !source_.is_interrupted() || std::chrono::steady_clock::now() < until;
     };
-    auto const rounds = drains_prematurely(source_.connection.remote()) ? 3 : 1;
-    for (int round = 0; round < rounds && found == 0; ++round) {
+    for (int round = 0; round < 3 && found == 0; ++round) {
         found = scan_source(source_.connection, browser, 1, {}, goes_on);
         if (!goes_on())
             return {.answered = false};

@@ -16,9 +16,6 @@ namespace sluice::tools {
 
 bool is_topic(std::string const& address, std::vector<std::string> const& capabilities);
 
-/// Whether a browser is the way to see the messages that a drain has left in a queue.
-bool can_peek_at_queues(client::remote_open const& broker);
-
 /// Identifies a message in a source_listing.
 std::uint64_t listing_fingerprint(bytes_view encoded_message);
 

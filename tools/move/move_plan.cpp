@@ -204,7 +204,7 @@ void move_plan::on_report(source_report const& report, time_point now)
                    || source_.may_route_back)) {
         report_due_ = now;
         renew_quota(report, now);
-    } else if (!at_quota && report.ready > 0u && !source_.keeps_messages && !source_.may_show_moved
+    } else if (!at_quota && report.ready > 0u && !source_.keeps_messages
                && (!source_.is_filtered || report.is_estimate)) {
         doubt(move_verdict::withheld, withheld_patience, now);
     } else {

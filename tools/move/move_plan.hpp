@@ -32,8 +32,6 @@ struct source_traits {
     bool is_filtered = false;
     bool drains_early = false;  ///< it can answer a drain while it has messages
     bool cannot_drain = false;  ///< so only silence shows that it is empty
-    /// A browser may show messages that were moved, as in a non-destructive queue.
-    bool may_show_moved = false;
     bool reconnects = false;
     std::chrono::milliseconds round_trip{0};
     /// How long the broker may take to notice a dead connection and requeue its messages.

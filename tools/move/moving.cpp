@@ -12,6 +12,7 @@
 #include "tools/common/terminal.hpp"
 #include "tools/common/write_watch.hpp"
 #include "tools/json/text.hpp"
+#include "tools/messages/leftover_check.hpp"
 
 #include <sluice/net/url.hpp>
 #include <sluice/rabbitmq/address.hpp>
@@ -74,7 +75,7 @@ bool is_same_endpoint(peer_options const& a, peer_options const& b)
     auto const x = net::parse_url(a.url);
     auto const y = net::parse_url(b.url);
     return x && y && x->to_string() == y->to_string() && a.virtual_host() == b.virtual_host()
-           && x->option("hostname") == y->option("hostname");
+           && x->option("hostname").value_or(x->host) == y->option("hostname").value_or(y->host);
 }
 
 /// Empty if the summary or the pipeline's problem says enough.
@@ -225,8 +226,6 @@ private:
                              .is_filtered = !chosen.selector.empty(),
                              .drains_early = profile.answers_drain_early,
                              .cannot_drain = profile.fails_on_drain,
-                             .may_show_moved =
-                                 can_peek_at_queues(source_.broker) && !profile.answers_drain_early,
                              .reconnects = s_.source.reconnect};
         // [2.4.5] A peer announces half of its idle timeout.
         if (auto const idle = source_.broker.idle_timeout; idle > 0ms)
@@ -254,7 +253,7 @@ private:
                                  .address = source_.address,
                                  .is_browsed = s_.selection.browse,
                                  .may_be_target = may_be_one_broker() && has_one_name(),
-                                 .can_peek = empties_queue && can_peek_at_queues(source_.broker),
+                                 .can_peek = empties_queue && profile.answers_drain_early,
                                  .can_list = empties_queue && profile.completes_drains
                                              && !profile.consumes_when_browsing,
                                  .is_filtered = !s_.selection.selector.empty(),
@@ -328,6 +327,7 @@ private:
         target_.container.reset();  // completes the remaining sends
         here_.poll();
         pipeline_->release_source();
+        auto const has_more = has_left_messages();  // The close can delete an unused queue.
         auto const answers = close(receiver_);
         if (answers && plan().totals().returned + plan().totals().unknown != 0)
             note(delivery_limit_warning(source_.connection, source_.address));
@@ -337,7 +337,7 @@ private:
         if (remaining_ && *remaining_ < plan().totals().returned)
             note("warning: the source has fewer messages than were returned to it; another "
                  "consumer has them, or they reached its delivery limit");
-        if (pipeline_->has_seen_more() && plan().ran_dry() && !s_.selection.browse)
+        if (has_more)
             note("warning: the source still has messages; they may have arrived during the move, "
                  "or another consumer may own them or their group");
         if (auto const expired = pipeline_->expired())
@@ -354,6 +354,16 @@ private:
             problem_ = "source: the connection did not close cleanly";
         source_.container.reset();
         here_.poll();
+    }
+
+    bool has_left_messages() const
+    {
+        if (!plan().ran_dry() || s_.selection.browse)
+            return false;
+        return pipeline_->has_seen_more()
+               || (!source_.is_topic()
+                   && has_leftovers_on_broker_j(source_.broker, s_.source, source_.address,
+                                                s_.selection, *stop_));
     }
 
     template <class Closable>
