@@ -122,7 +122,7 @@ private:
     void widen(operation& o);
     bool take_back(operation& o);
     void release_window(operation const& o);
-    void flush_sends(handle_record& h);
+    void flush_sends(handle_record& h, operation_id close);
     bool may_go(operation const& o);
     void go(operation& o);
     void go_select(operation& o);

@@ -134,10 +134,10 @@ void port_core::release_window(operation const& o)
 }
 
 /// A close must not overtake sends that were held back only because of their size.
-void port_core::flush_sends(handle_record& h)
+void port_core::flush_sends(handle_record& h, operation_id close)
 {
     h.closing = true;
-    for (auto* o = first_of(h); o && may_go(*o); o = first_of(h)) go(*o);
+    for (auto* o = first_of(h); o && o->id < close && may_go(*o); o = first_of(h)) go(*o);
     h.closing = false;
 }
 
@@ -161,6 +161,10 @@ bool port_core::may_go(operation const& o)
 
 void port_core::pump()
 {
+    // A try or a close may pass a waiting send, but no send passes them.
+    auto const precedes_later_sends = [](operation const& o) {
+        return o.otherwise || (o.kind == operation_kind::end && o.how == protocol::ending::close);
+    };
     while (!changed_.empty()) {
         auto const it = handles_.find(changed_.back());
         changed_.pop_back();
@@ -170,8 +174,8 @@ void port_core::pump()
         std::size_t next_held = 0;
         auto const next_in_order = [&](operation& first) -> operation& {
             while (next_held < h.held.size() && h.held[next_held] < first.id)
-                if (auto* const o = waiting(h.held[next_held++]); o && o->otherwise && may_go(*o))
-                    return *o;  // A try may pass a send, but no send passes a try.
+                if (auto* const o = waiting(h.held[next_held++]); o && precedes_later_sends(*o) && may_go(*o))
+                    return *o;
             return first;
         };
         for (auto* o = first_of(h); o && may_go(*o); o = first_of(h)) go(next_in_order(*o));
@@ -201,7 +205,7 @@ void port_core::go(operation& o)
                                    .detailed = o.query.detailed && has_work_queue_,
                                    .requeue = o.query.requeue});
     if (o.how == protocol::ending::close)
-        flush_sends(h);
+        flush_sends(h, o.id);
     flush_acks();  // first: what is not acknowledged goes back with the end
     auto const keep_ms = o.how == protocol::ending::close ? h.keep_closed_ms : 0;
     send(protocol::end{

@@ -64,6 +64,21 @@ TEST_F(PortRecovery, ASendDoesNotPassAnEarlierTry)
     EXPECT_EQ(said(), "select#" + a + " send(7,1,a); try#" + b + " send(7,2,b); select#" + c + " send(7,3,c)");
 }
 
+TEST_F(PortRecovery, NoSendPassesAnEarlierClose)
+{
+    auto const k = handle("c", 7);
+    core.on_lost();
+    auto const a = send(k, "a");
+    auto const close = core.next_id();
+    core.end(close, k, protocol::ending::close, to(close), never);
+    auto const b = send(k, "b", true);
+    auto const c = send(k, "c");
+    core.on_open();
+    reopen(said(), 7);
+    EXPECT_EQ(said(), "select#" + std::to_string(a) + " send(7,1,a); close(7); try#" + std::to_string(b)
+                          + " send(7,2,b); select#" + std::to_string(c) + " send(7,3,c)");
+}
+
 TEST_F(PortRecovery, ASelectEndsWithAHandleWhoseStopIsUnanswered)
 {
     std::vector<part> parts(2);
