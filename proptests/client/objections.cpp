@@ -154,7 +154,11 @@ public:
         object_to(takers_.back());
         if (how == level::detach)
             object_to(giver_);
-        wait(50ms);
+        wait(40ms);
+        // A step brings one packet. A send that crossed the objection could be taken for its cause.
+        auto const arrived = [this] { return connection.counters().bytes_received; };
+        for (std::optional<std::uint64_t> before; std::exchange(before, arrived()) != arrived();)
+            wait(20ms);
     }
     void fall_silent()
     {
