@@ -40,9 +40,10 @@ TEST(OverlappingCalls, KeepTheirPromisesInProgramsThatOnceFailed)
     auto const seeds = test::seeds_from_environment(programs_in_ci);
     overlap::excuse_counts counts;
     history_hashes hashes;
-    for (auto const& [name, text] : overlap::regressions)
+    for (auto const& [name, text, rare_seed] : overlap::regressions)
         for (std::uint64_t i = 0; i < std::max<std::uint64_t>(seeds.count / 100, 5); ++i) {
-            auto const seed = static_cast<unsigned>(seeds.first + i);
+            auto const seed =
+                i == 0 && rare_seed != 0 ? rare_seed : static_cast<unsigned>(seeds.first + i);
             auto const failure =
                 smallest_failure(overlap::parse_program(text), seed, counts, hashes);
             ASSERT_TRUE(failure.empty()) << name << ", with the seed " << seed << ":\n" << failure;

@@ -55,9 +55,10 @@ private:
     {
         return !is_ending_before(&link_, until)
                && std::ranges::any_of(all_, [&](arrivals::entry const& e) {
-                      auto const is_withdrawn = e.wire->aborted
-                                                || (r_.plan.reconnects && !e.wire->is_presettled
-                                                    && e.wire->on->over() < until);
+                      auto const is_withdrawn =
+                          e.wire->aborted
+                          || (r_.plan.reconnects && !(e.wire->is_presettled && e.wire->whole)
+                              && e.wire->on->over() < until);
                       return e.ready < before && !is_withdrawn
                              && (!e.use || e.use->got.time > until.time)
                              && !t_.excuses(charge::missed_message,

@@ -8,6 +8,7 @@ namespace sluice::test::overlap {
 struct regression {
     char const* name;
     char const* program;
+    unsigned rare_seed = 0;  ///< selects the broker and line, if few of them show the failure
 };
 
 // clang-format off
@@ -632,6 +633,74 @@ task 1: from a plain subscription, to its source, reads streams, settles early, 
     settle, confirmed, not awaited
     drop the receiver
 )steps"},
+regression{"ARepeatedDeclareGetsNoNewTimeout", R"steps(
+hasty sessions
+task 0: own session, from a durable subscription, to its source, prefetch 3
+    open the receiver
+    (another client publishes)
+    begin
+    stop the receiver
+    begin
+    send in the transaction, oversized, not awaited
+    commit
+task 1: from a durable subscription, to its source, prefetch 0
+    (another client publishes)
+    pause, 14
+    send
+    send
+    (the line stalls), 5
+    begin
+task 2: own session, from a known queue, to its source, prefetch 3
+    pause, 12
+    open the receiver
+    receive
+    settle
+    begin, with a short timeout
+    open the receiver
+    receive
+    (the line stalls)
+task 3: from a durable subscription, without an address
+    open the sender
+    open the receiver
+    (another client publishes)
+    (another client publishes)
+    (the line stalls)
+    open the receiver, not awaited
+    (another client publishes)
+    add credit
+)steps", 4097057206},
+regression{"APartOfAPresettledMessageIsLostWithItsLink", R"steps(
+long messages, small windows, reconnects
+task 0: own session, from a shared subscription, without an address, reads streams, receives presettled
+    open the receiver
+    (another client publishes)
+    begin
+    pause, 13
+    roll back
+    open the receiver
+    begin
+    receive
+task 1: own session for links, from a shared subscription, to its source
+    open the receiver
+    (another client publishes)
+    (another client publishes)
+    begin
+    send in the transaction
+    commit
+    send
+    open the receiver, cancelled
+    (the line is cut)
+task 2: from a shared subscription, prefetch 0
+    send, not awaited
+    send
+    send
+    send, not awaited
+    send, not awaited
+    open the receiver
+    add credit
+    (another client publishes)
+    (the line stalls)
+)steps", 3252650803},
 };
 // clang-format on
 

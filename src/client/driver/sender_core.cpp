@@ -156,10 +156,11 @@ void sender_core::start_send(bytes&& payload, send_options const& options, bool 
 }
 
 void sender_core::start_command(encoded_message m, reply_ptr<outcome> r,
-                                std::unique_ptr<control_call> control)
+                                std::unique_ptr<control_call> control, milliseconds timeout)
 {
     send_call call{.reply = std::move(r), .payload = std::move(m.octets)};
     call.make_extras().control = std::move(control);
+    call.extras->timeout = timeout;
     start(std::move(call));
 }
 

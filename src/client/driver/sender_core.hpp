@@ -28,9 +28,9 @@ public:
     void start_open(std::shared_ptr<sender_core> user, reply_ptr<client::sender> r);
     void start_send(bytes&& payload, send_options const& options, bool only_with_credit,
                     reply_ptr<outcome>&& r);
-    /// Sends to a coordinator; the timeout runs even without credit.
+    /// Sends to a coordinator; the timeout (0 for the link's) runs even without credit.
     void start_command(encoded_message m, reply_ptr<outcome> r,
-                       std::unique_ptr<control_call> control);
+                       std::unique_ptr<control_call> control, milliseconds timeout);
     body_stream start_stream(send_options const& options, std::size_t buffer_max);
     /// The connection has ended before the send reached the strand.
     void refuse(send_call call) noexcept;

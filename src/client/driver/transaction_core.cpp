@@ -4,6 +4,8 @@
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/message_writer.hpp>
 
+#include <algorithm>
+
 namespace sluice::client::detail {
 namespace {
 
@@ -194,12 +196,24 @@ void transaction_core::send(control_message what)
     std::unique_lock lock{mutex_};
     auto cancelling = cancelling_;
     auto const is_given_up = what == control_message::rollback && !beginning_;
+    auto const timeout = beginning_ ? next_begin_timeout() : milliseconds{0};
     lock.unlock();
     if (is_given_up && is_open())
         posts_->request_discharge(false);
     discharges_->send(encode_control(what, id_),
                       continue_with<outcome>(std::move(done), std::move(cancelling)), *this,
-                      is_open() ? control_message::none : what);
+                      is_open() ? control_message::none : what, timeout);
+}
+
+/// The requests of one begin share the link's timeout. Call with the lock held.
+milliseconds transaction_core::next_begin_timeout()
+{
+    if (!first_declare_) {
+        first_declare_ = read_clock();
+        return milliseconds{0};
+    }
+    auto const used = std::chrono::floor<milliseconds>(read_clock() - *first_declare_);
+    return std::max(link_.core_->timeout() - used, milliseconds{1});
 }
 
 void transaction_core::report(failure_ptr const& why)

@@ -4,6 +4,8 @@
 #include "client/driver/transaction_posts.hpp"
 #include "client/driver/transactions/transaction_controller.hpp"
 
+#include <optional>
+
 namespace sluice::client::detail {
 
 encoded_message encode_control(control_message what, bytes_view id);
@@ -40,6 +42,7 @@ private:
     /// @param is_answered false if the message stays pending
     void carry_out(transaction_action const& action, failure_ptr const& cause,
                    bool is_answered = true);
+    milliseconds next_begin_timeout();
     void report(failure_ptr const& why);
     void release_session(bool& condition);
 
@@ -54,6 +57,7 @@ private:
     reply_ptr<transaction> beginning_;
     reply_ptr<> discharging_;
     std::shared_ptr<step_canceller> cancelling_;
+    std::optional<clock_time> first_declare_;
     failure_ptr failure_;
     bool is_unowned_ = true;
     bool has_timed_out_ = false;

@@ -53,10 +53,10 @@ private:
 };
 
 void discharge_queue::send(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
-                           control_message discharges)
+                           control_message discharges, milliseconds timeout)
 {
     auto control = std::make_unique<entry>(shared_from_this(), of, discharges);
-    link_.start_command(std::move(m), std::move(r), std::move(control));
+    link_.start_command(std::move(m), std::move(r), std::move(control), timeout);
 }
 
 /// `f` may end any send, and the last one may own this queue.

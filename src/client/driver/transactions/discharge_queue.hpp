@@ -23,8 +23,9 @@ public:
 
     /// @param r keeps `of` alive
     /// @param discharges none for a message that need not wait
+    /// @param timeout 0 for the link's
     void send(encoded_message m, reply_ptr<outcome> r, transaction_core& of,
-              control_message discharges);
+              control_message discharges, milliseconds timeout);
     /// Whether the engine has the discharge of `of`.
     bool has_released(transaction_posts const& of);
     /// Whether the engine has it, but has not written it.
