@@ -958,17 +958,7 @@ class BrokerJ(Shell):
         self.declare(maximumDeliveryAttempts=1, alternateBinding={"destination": self.declare(".dead")})
         self.check_move_of_dead_letters_that_fail_again("$Q.dead", options="")
 
-    def test_messages_that_wait_for_the_consumer_of_their_group_get_a_warning(self):
-        self.declare(messageGroupType="STANDARD")
-        self.declare(".to")
-        self.sh("sluice send $Q --group-id g -s 90k")
-        self.start("exec sluice recv $Q --credit 1").stdout.read(1)
-        self.sh("sluice send $Q --group-id g -c 9")
-        for command in "move $Q $Q.to", "recv $Q --drain":
-            with self.subTest(command):
-                self.sh(f"sluice {command}", says="still has messages")
-
-    def test_the_warning_of_a_waiting_message_does_not_download_it(self):
+    def test_a_message_that_waits_for_the_consumer_of_its_group_is_not_downloaded(self):
         self.declare(messageGroupType="STANDARD")
         self.declare(".to")
         self.sh("sluice send $Q --group-id g -s 90k")
@@ -979,7 +969,7 @@ class BrokerJ(Shell):
                 relay = self.relay("R")
                 relay.rate = 100_000
                 relay.allow(1_900_000)
-                self.sh(f"sluice {command}", says="still has messages")
+                self.assertEqual(self.sh(f"sluice {command}"), b"")
 
     def test_move_from_a_non_destructive_queue_succeeds(self):
         self.declare(ensureNondestructiveConsumers=True)

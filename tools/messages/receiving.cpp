@@ -12,7 +12,6 @@
 #include "tools/common/rabbitmq_text.hpp"
 #include "tools/common/terminal.hpp"
 #include "tools/json/text.hpp"
-#include "tools/messages/leftover_check.hpp"
 #include "tools/messages/queue_drain.hpp"
 #include "tools/messages/received_file.hpp"
 #include "tools/messages/source_inspector.hpp"
@@ -155,18 +154,12 @@ private:
     /// A drain does not bring the messages that wait for another consumer.
     void warn_of_withheld_messages()
     {
-        if (drain_ && drain_->check().is_empty() && !over() && !s_.selection.browse
-            && settlements_.held() == 0 && !is_topic(address_, s_.peer.capabilities) && has_withheld_messages())
-            note("warning: the queue still has messages; another consumer may own them or their "
-                 "group, or they have just arrived");
-    }
-
-    bool has_withheld_messages()
-    {
         auto const& capabilities = s_.peer.capabilities;
         auto const can_peek = drains_prematurely(broker_);
-        if (!can_peek && !rabbitmq::is_supported(broker_))
-            return has_leftovers_on_broker_j(broker_, s_.peer, address_, s_.selection, *stop_);
+        if (!drain_ || !drain_->check().is_empty() || over() || s_.selection.browse
+            || settlements_.held() != 0 || is_topic(address_, capabilities)
+            || (!can_peek && !rabbitmq::is_supported(broker_)))
+            return;
         auto open_browser = [&](source_inspector::view) {
             auto browsing = s_.selection;
             browsing.browse = true;
@@ -181,8 +174,10 @@ private:
                                     .can_peek = can_peek,
                                     .open_browser = open_browser,
                                     .is_interrupted = [this] { return stop_->requested(); }}};
-        auto const report = inspector.report(false);
-        return report.ready > 0u && report.other_consumers != 0u;
+        if (auto const report = inspector.report(false);
+            report.ready > 0u && report.other_consumers != 0u)
+            note("warning: the queue still has messages; another consumer may own them or their "
+                 "group, or they have just arrived");
     }
 
     /// Where a later run can continue a stream.

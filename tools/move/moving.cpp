@@ -12,7 +12,6 @@
 #include "tools/common/terminal.hpp"
 #include "tools/common/write_watch.hpp"
 #include "tools/json/text.hpp"
-#include "tools/messages/leftover_check.hpp"
 
 #include <sluice/net/url.hpp>
 #include <sluice/rabbitmq/address.hpp>
@@ -327,7 +326,6 @@ private:
         target_.container.reset();  // completes the remaining sends
         here_.poll();
         pipeline_->release_source();
-        auto const has_more = has_left_messages();  // The close can delete an unused queue.
         auto const answers = close(receiver_);
         if (answers && plan().totals().returned + plan().totals().unknown != 0)
             note(delivery_limit_warning(source_.connection, source_.address));
@@ -337,7 +335,7 @@ private:
         if (remaining_ && *remaining_ < plan().totals().returned)
             note("warning: the source has fewer messages than were returned to it; another "
                  "consumer has them, or they reached its delivery limit");
-        if (has_more)
+        if (pipeline_->has_seen_more() && plan().ran_dry() && !s_.selection.browse)
             note("warning: the source still has messages; they may have arrived during the move, "
                  "or another consumer may own them or their group");
         if (auto const expired = pipeline_->expired())
@@ -354,16 +352,6 @@ private:
             problem_ = "source: the connection did not close cleanly";
         source_.container.reset();
         here_.poll();
-    }
-
-    bool has_left_messages() const
-    {
-        if (!plan().ran_dry() || s_.selection.browse)
-            return false;
-        return pipeline_->has_seen_more()
-               || (!source_.is_topic()
-                   && has_leftovers_on_broker_j(source_.broker, s_.source, source_.address,
-                                                s_.selection, *stop_));
     }
 
     template <class Closable>
