@@ -701,6 +701,34 @@ task 2: from a shared subscription, prefetch 0
     (another client publishes)
     (the line stalls)
 )steps", 3252650803},
+regression{"AnEndWaitsForACommitWhoseOutcomesAreWritten", R"steps(
+reconnects
+task 0: connection 1, from a durable subscription, to its source
+    open the receiver
+    (another client publishes)
+task 1: from a durable subscription, prefetch 3
+    open the receiver
+    (another client publishes)
+    receive
+    open the receiver
+    receive
+    receive
+    (another client publishes)
+    open the receiver
+    end the session
+task 2: own session for links, from a known queue, prefetch 0
+    open the receiver
+    add credit
+    pause, 9
+    receive
+    add credit
+    begin, not awaited
+    receive
+    settle in the transaction, undeliverable
+    receive
+    send in the transaction, not awaited
+    commit
+)steps", 1001516616},
 };
 // clang-format on
 

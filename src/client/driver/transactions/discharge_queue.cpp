@@ -104,6 +104,7 @@ bool discharge_queue::hold(entry& discharge)
 
 void discharge_queue::review()
 {
+    auto const session = link_.session();
     for_each_pending([&](entry const& discharge) {
         if (!discharge.is_held())
             return;
@@ -117,6 +118,8 @@ void discharge_queue::review()
         if (try_release(posts, step))
             link_.write_held(*discharge.id);
     });
+    if (session->closing())  // See transaction_controller::delays_end().
+        session->resume_close();
 }
 
 /// Sessions take turns to write, so a discharge could overtake the transaction's dispositions on

@@ -245,10 +245,17 @@ void transaction_controller::before_end()
     on_.write_queued();
 }
 
+/// An irrevocable commit delays the end too, because a rollback would leave a message locked.
 bool transaction_controller::delays_end()
 {
     std::lock_guard const lock{mutex_};
-    return discharges_before_end_ && link_.sender && link_.sender.core_->has_unwritten();
+    auto const has_unwritten = link_.sender && link_.sender.core_->has_unwritten();
+    return (discharges_before_end_ && has_unwritten)
+           || std::ranges::any_of(posts_, [&](auto const& entry) {
+                  auto const state = entry.second->state();
+                  return state.is_irrevocable() && !state.is_lost()
+                         && (state.holds(true) || has_unwritten);
+              });
 }
 
 bool transaction_controller::conflicts_with(transaction_posts const& next)
