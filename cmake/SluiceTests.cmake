@@ -8,9 +8,9 @@ include_guard(GLOBAL)
 # Qpid Proton-C, another implementation, is a judge in tests and the yardstick in benchmarks.
 find_package(Proton)
 
-# It comes with the usual linker, and takes a fraction of its time.
+# It comes with the usual linker, and takes a fraction of its time, but twice as long with ASan.
 include(CheckLinkerFlag)
-if(NOT "${CMAKE_CXX_FLAGS} ${CMAKE_EXE_LINKER_FLAGS}" MATCHES "-fuse-ld" AND NOT CMAKE_LINKER_TYPE AND NOT WIN32)
+if(NOT "${CMAKE_CXX_FLAGS} ${CMAKE_EXE_LINKER_FLAGS}" MATCHES "-fuse-ld|-fsanitize=address" AND NOT CMAKE_LINKER_TYPE AND NOT WIN32)
     check_linker_flag(CXX -fuse-ld=gold SLUICE_HAS_GOLD)
 endif()
 
