@@ -231,6 +231,31 @@ TEST_F(DirectMode, WorksOnAContextWithSeveralThreads)
     EXPECT_EQ(in_order, count);
 }
 
+/// One turn runs the receiver's drop, the container's abort and the sends. The first drops the
+/// sender, whose drop is therefore still in the mailbox when the connection ends.
+TEST_F(DirectMode, KeepsADroppedSenderForTheSendsBehindTheConnectionsEnd)
+{
+    run_on(1);
+    std::atomic<int> failed{0};
+    node_rig rig{{.io_executor = io.get_executor()}};
+    auto to = rig.session.open_sender("q");
+    client::receiver_options holding;
+    holding.before_reattach = [to](auto&, auto const&) {};
+    auto from = rig.session.open_receiver("other", std::exchange(holding, {}));
+    from.close();
+    to.close();
+    auto ended = asio::post(
+        io, asio::use_future([&] {
+            from = {};
+            rig.container.reset();
+            for (int i = 0; i < 3; ++i)
+                to.async_send("late", [&](error_code ec, auto const&) { failed += ec ? 1 : 0; });
+            to = {};
+        }));
+    get(ended);
+    EXPECT_TRUE(eventually([&] { return failed == 3; }));
+}
+
 TEST_F(DirectMode, GoesOnAfterAnExceptionHasLeftRun)
 {
     std::atomic<int> escaped{0};

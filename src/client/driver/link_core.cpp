@@ -127,15 +127,17 @@ void link_core::abandon(std::shared_ptr<link_core> self)
 {
     if (end_)
         end_->place().announce_end();
-    auto const queued = core().submit(
+    core().submit(
         self,
         [](connection_core&, std::shared_ptr<link_core> const& link) {
             link->abandoned_ = true;
             link->end_for(end_cause::last_handle);
         },
-        [](std::shared_ptr<link_core> const& link) { link->end_orphaned(); });
-    if (!queued)
-        core().release_later(std::move(self));
+        // A refusal overtakes the commands that the turn has already taken from the mailbox.
+        [](std::shared_ptr<link_core> const& link) {
+            link->end_orphaned();
+            link->core().release_later(link);
+        });
 }
 
 void link_core::end_unattached() noexcept
