@@ -69,12 +69,25 @@ struct move_end {
     }
 };
 
-bool is_same_endpoint(peer_options const& a, peer_options const& b)
+/// @pre both ends have the same address
+void refuse_same_endpoint(move_settings const& s)
 {
-    auto const x = net::parse_url(a.url);
-    auto const y = net::parse_url(b.url);
-    return x && y && x->to_string() == y->to_string() && a.virtual_host() == b.virtual_host()
-           && x->option("hostname").value_or(x->host) == y->option("hostname").value_or(y->host);
+    auto const x = net::parse_url(s.source.url);
+    auto const y = net::parse_url(s.target.url);
+    if (!x || !y || x->to_string() != y->to_string()
+        || s.source.virtual_host() != s.target.virtual_host())
+        return;
+    auto const from = x->option("hostname").value_or(x->host);
+    auto const to = y->option("hostname").value_or(y->host);
+    if (from == to)
+        throw std::invalid_argument{"move: the source and the target are the same queue"};
+    // A name of the machine selects the default virtual host, which the other end may name.
+    auto const is_default = [&](auto const& name) {
+        return name == x->host || name == "localhost";
+    };
+    if (!s.limits.until_empty && !s.limits.count && (is_default(from) || is_default(to)))
+        throw std::invalid_argument{"move: the source and the target may be the same queue; name "
+                                    "both virtual hosts with ?hostname=, or give --count"};
 }
 
 /// Empty if the summary or the pipeline's problem says enough.
@@ -160,8 +173,8 @@ private:
         reading.frame_size = frame_size_;
         source_.open(reading);
         target_.open(s_.target);
-        if (source_.address == target_.address && is_same_endpoint(s_.source, s_.target))
-            throw std::invalid_argument{"move: the source and the target are the same queue"};
+        if (source_.address == target_.address)
+            refuse_same_endpoint(s_);
         if (s_.selection.browse && s_.source.reconnect && !rabbitmq::is_supported(source_.broker))
             throw std::invalid_argument{"move: --copy would start again after a reconnect; omit "
                                         "--reconnect, which can resume only a RabbitMQ stream"};
