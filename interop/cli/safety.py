@@ -159,7 +159,9 @@ class Shell(unittest.TestCase):
         self.sh(f"sluice send $Q -b same -c 50 -P run=r{mark} --capability queue {options}")
         self.sh("sluice recv $Q -c 50 --ack reject --capability queue")
         self.addCleanup(self.sh, f'sluice recv {dead_letters} --selector "$S" --drain --capability queue')
-        self.sh(f'sluice recv {dead_letters} --selector "$S" -c 50 --browse --capability queue')
+        # Artemis dead-letters after a write to its journal, and its browser sees no later arrival.
+        browse = f'sluice recv {dead_letters} --selector "$S" --browse --drain --capability queue'
+        self.sh(f"until [ $({browse} | wc -l) = 50 ]; do sleep 0.1; done")
         self.start("exec sluice recv $Q --ack reject --format none --capability queue")
         self.sh(f'sluice move {dead_letters} $Q --selector "$S" --reset-delivery-count', says="moved 50 to")
 
@@ -986,6 +988,15 @@ class BrokerJ(Shell):
             self.sh(f"sluice move $Q?hostname=default $Q?hostname={target}", says="moved 5 to")
         self.assertEqual(len(self.sh("sluice recv $Q?hostname=memory --drain").split()), 5)
         self.assertNotIn("warning", self.errors)
+
+    def test_an_unlimited_move_needs_the_names_of_both_virtual_hosts(self):
+        self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
+        self.sh("seq 5 | sluice send $Q -")
+        for alias in "$Q", "$Q?hostname=localhost", "$Q?hostname=127.0.0.1":
+            self.sh(f"sluice move {alias} $Q?hostname=default --follow", 2, "may be the same queue")
+            self.sh(f"sluice move $Q?hostname=default {alias} --timeout 1", 2, "may be the same queue")
+        self.sh("sluice move $Q $Q?hostname=memory --follow -c 2", says="moved 2 to")
+        self.sh("sluice move $Q?hostname=default $Q?hostname=memory --timeout 2", says="moved 3 to")
 
     def test_move_overtaken_by_a_producer_takes_its_backlog_and_ends(self):
         self.declare(type="priority")

@@ -16,7 +16,7 @@ import xml.etree.ElementTree as ET
 
 # What tells why: the project's own programs, GoogleTest, sanitizers, libFuzzer, Python.
 TELLING = re.compile(r'^WRONG |is not what was seen|ERROR: |SUMMARY: |WARNING: ThreadSanitizer|: Failure$|Falsifiable'
-                     r'|^C\+\+ exception |Error: |(?<!-)[Ee]rror: |^dev: ')
+                     r'|^C\+\+ exception |Error: |(?<!-)[Ee]rror: |^dev: |TimeoutExpired: ')
 
 
 def reason(case, most=4):
