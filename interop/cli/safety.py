@@ -992,7 +992,7 @@ class BrokerJ(Shell):
     def test_an_unlimited_move_needs_the_names_of_both_virtual_hosts(self):
         self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
         self.sh("seq 5 | sluice send $Q -")
-        for alias in "$Q", "$Q?hostname=localhost", "$Q?hostname=127.0.0.1":
+        for alias in "$Q", "$Q?hostname=", "$Q?hostname=localhost", "$Q?hostname=127.0.0.1":
             self.sh(f"sluice move {alias} $Q?hostname=default --follow", 2, "may be the same queue")
             self.sh(f"sluice move $Q?hostname=default {alias} --timeout 1", 2, "may be the same queue")
         self.sh("sluice move $Q $Q?hostname=memory --follow -c 2", says="moved 2 to")

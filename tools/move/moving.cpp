@@ -83,7 +83,8 @@ void refuse_same_endpoint(move_settings const& s)
         throw std::invalid_argument{"move: the source and the target are the same queue"};
     // A name of the machine selects the default virtual host, which the other end may name.
     auto const is_default = [&](auto const& name) {
-        return name == x->host || name == "localhost";
+        return name.empty() || name == x->host || name == "localhost" || name == "127.0.0.1"
+               || name == "::1";
     };
     if (!s.limits.until_empty && !s.limits.count && (is_default(from) || is_default(to)))
         throw std::invalid_argument{"move: the source and the target may be the same queue; name "
