@@ -117,7 +117,6 @@ private:
     {
         auto const timeout = how == "hasty stop" ? 30ms : 20'000ms;
         queue_.has_lost_outcomes |= how == "hasty stop";
-        auto const was_working = world_.cuts() == 0 && !promises.is_stopped();
         stopwatch const stopping;
         auto done = how == "connection" ? app_.connection.async_close(boost::asio::use_future)
                                         : handle.async_stop(timeout, boost::asio::use_future);
@@ -127,7 +126,7 @@ private:
         require(!code || !queue_.is_exact(), "A stop succeeds", code);
         // The wait for handlers can add to the timeout.
         require(stopping.idle() <= 2 * timeout + slack, "A timeout is not late", stopping.idle());
-        if (how != "hasty stop" || (!code && was_working))
+        if (how != "hasty stop" || !code)
             require(promises.running() == 0, "A stop waits for running handlers");
     }
 

@@ -1,13 +1,16 @@
 // Closing stops handlers from starting, and waits for those that are running.
 #include "support/latch.hpp"
 #include "support/node_rig.hpp"
+#include "support/numbered.hpp"
 
+#include <sluice/client/consumer.hpp>
 #include <sluice/client/requester.hpp>
 #include <sluice/client/responder.hpp>
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/bind_executor.hpp>
 #include <boost/asio/cancellation_signal.hpp>
+#include <boost/asio/detached.hpp>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -196,6 +199,65 @@ TEST(Shutdown, TheTimeoutEndsTheWaitWithAnErrorInTheLog)
     EXPECT_GE(clock::now() - began, 2s);
     closed.count_down();
     EXPECT_THAT(rig.log.wait_for("still running"), HasSubstr("receiver from 'q'"));
+}
+
+TEST(Shutdown, StopFailsIfAHandlerThatHasSettledOutlastsIt)
+{
+    latch settled{1};
+    latch stopped{1};
+    node_rig rig;
+    auto const from = rig.prefetched("q", 1);
+    from.on_message([&](client::delivery const& d) {
+        d.accept();
+        settled.count_down();
+        stopped.wait();
+    });
+    settled.wait();
+    EXPECT_EQ(code_of([&] { from.stop(200ms); }), make_error_code(error::timed_out));
+    stopped.count_down();
+    EXPECT_NO_THROW(from.stop());
+}
+
+TEST(Shutdown, StopFailsIfAHandlerOutlastsItAfterTheConnectionHasEnded)
+{
+    latch started{2};
+    latch stopped{1};
+    node_rig rig;
+    auto const work = [&] {
+        started.count_down();
+        stopped.wait();
+    };
+    rig.fill("q", 1);
+    auto const consuming = rig.connection.consume("q", [&](client::delivery const&) { work(); });
+    auto const serving = client::responder::open(rig.session, "prices", [&](message const& m) {
+        work();
+        return m;
+    });
+    auto const asking = client::requester::open(rig.connection.begin(), "prices");
+    asking.async_request(message{"tea"}, asio::detached);
+    started.wait();
+    rig.broker.stop_now();
+    EXPECT_TRUE(eventually([&] { return rig.connection.error() != nullptr; }));
+    EXPECT_EQ(code_of([&] { consuming.stop(50ms); }), make_error_code(error::timed_out));
+    EXPECT_EQ(code_of([&] { serving.stop(50ms); }), make_error_code(error::timed_out));
+    stopped.count_down();
+    EXPECT_NO_THROW(consuming.stop());
+    EXPECT_NO_THROW(serving.stop());
+}
+
+TEST(Shutdown, AHandlerThatAwaitsItsOwnStopDoesNotFailIt)
+{
+    std::promise<std::error_code> result;
+    node_rig rig;
+    auto const from = rig.prefetched("q", 1);
+    from.on_message([&](client::delivery const& d) {
+        d.accept();
+        from.stop();
+        result.set_value(code_of([&] { from.async_stop(20ms, asio::use_future).get(); }));
+    });
+    auto stopped = result.get_future();
+    EXPECT_EQ(get(stopped), std::error_code{});
+    from.close();
 }
 
 TEST(Shutdown, StopWaitsForAHandlerThatHasSettledAlready)

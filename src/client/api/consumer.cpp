@@ -90,8 +90,8 @@ void consumer_core::start()
 
 void consumer_core::start_stop(milliseconds timeout, reply_ptr<> r)
 {
-    auto end = [self = shared_from_this(), timeout,
-                by_handler = workers_.runs_here()](reply_ptr<> done) {
+    auto const by_handler = workers_.runs_here();
+    auto end = [self = shared_from_this(), timeout, by_handler](reply_ptr<> done) {
         self->workers_.stop();
         auto& from = self->link();
         if (!by_handler)
@@ -106,6 +106,7 @@ void consumer_core::start_stop(milliseconds timeout, reply_ptr<> r)
                         .what = link().refers_to(),
                         .timeout = timeout,
                         .waits_first = false,
+                        .fails_if_outlasted = !by_handler,
                         .end = std::move(end)},
                        std::move(r));
 }

@@ -76,6 +76,13 @@ private:
     {
         if (!cancelled())
             wait_.report(*container_->log(), plan_.what);
+        if (!code_ && plan_.fails_if_outlasted && wait_.is_outlasted(caller_)) {
+            why_ = net::detail::retry_allocation([this] {
+                return make_failure(error::timed_out,
+                                    "a handler of the " + plan_.what + " is still running");
+            });
+            code_ = why_->code;
+        }
         reply_->set(code_, std::move(why_));
         if (plan_.connection)  // In a turn, this keeps it behind the calls that the close aborted.
             plan_.connection->answer(*plan_.completions, std::move(reply_));

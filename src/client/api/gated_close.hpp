@@ -17,6 +17,8 @@ struct close_plan {
     milliseconds timeout;
     /// Whether running handlers may finish and settle before `end` is called.
     bool waits_first = true;
+    /// Whether a handler that outlasts `timeout` fails the call, even if `end` has succeeded.
+    bool fails_if_outlasted = false;
     /// Closes the object on the wire.
     std::function<void(reply_ptr<>)> end;
 };

@@ -13,7 +13,10 @@ using flags = detail::flow_request;
 
 namespace {
 
-void close_link(detail::receiver_core& link, milliseconds timeout, bool waits_first,
+enum class close_kind : std::uint8_t { graceful, with_error, stop };
+
+/// A stop need not wait first, because it waits for settlements.
+void close_link(detail::receiver_core& link, milliseconds timeout, close_kind kind,
                 std::function<void(detail::reply_ptr<>)> end, detail::reply_ptr<> r)
 {
     detail::close_through_gate(link.core().container(), link.core().io(),
@@ -22,7 +25,8 @@ void close_link(detail::receiver_core& link, milliseconds timeout, bool waits_fi
                                 .connection = link.connection(),
                                 .what = link.refers_to(),
                                 .timeout = timeout,
-                                .waits_first = waits_first,
+                                .waits_first = kind == close_kind::graceful,
+                                .fails_if_outlasted = kind == close_kind::stop,
                                 .end = std::move(end)},
                                std::move(r));
 }
@@ -105,7 +109,8 @@ void receiver::start_close(amqp_error why, detail::reply_ptr<> r) const
     auto end = [link = core_, why](detail::reply_ptr<> done) {
         link->start_close(why, std::move(done));
     };
-    close_link(*core_, core_->timeout(), why.empty(), std::move(end), std::move(r));
+    auto const kind = why.empty() ? close_kind::graceful : close_kind::with_error;
+    close_link(*core_, core_->timeout(), kind, std::move(end), std::move(r));
 }
 
 void receiver::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
@@ -113,7 +118,7 @@ void receiver::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
     auto end = [link = core_, timeout](detail::reply_ptr<> done) {
         link->start_stop(timeout, std::move(done));
     };
-    close_link(*core_, timeout, false, std::move(end), std::move(r));  // It waits for settlements.
+    close_link(*core_, timeout, close_kind::stop, std::move(end), std::move(r));
 }
 void receiver::stop(milliseconds timeout) const
 {

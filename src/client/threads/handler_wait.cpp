@@ -9,9 +9,7 @@ namespace sluice::client::detail {
 std::optional<handler_wait::duration> handler_wait::poll()
 {
     constexpr duration pause_max{10'000};
-    auto now = of_->inspect(how_.up_to, how_.except);
-    if (by_coroutine_)  // It waits neither for itself nor for one that waits for it.
-        now.working -= now.closing;
+    auto const now = inspect(how_.except);
     auto const returned = now.working + now.waiting + (how_.counts_queued ? now.queued : 0) == 0;
     if (returned && (now.replies == 0 || !how_.counts_replies))
         return end_round(result::returned);
@@ -29,6 +27,22 @@ std::optional<handler_wait::duration> handler_wait::poll()
         >= how_.timeout)
         return end_round(result::timed_out);
     return r.pause = std::min(2 * r.pause, pause_max);
+}
+
+gate::activity handler_wait::inspect(std::thread::id except) const noexcept
+{
+    auto now = of_->inspect(how_.up_to, except);
+    if (by_coroutine_)  // It waits neither for itself nor for one that waits for it.
+        now.working -= now.closing;
+    return now;
+}
+
+bool handler_wait::is_outlasted(std::thread::id caller) const noexcept
+{
+    if (last_ != result::timed_out)
+        return false;
+    auto const now = inspect(caller);
+    return now.working + now.waiting > 0;
 }
 
 std::nullopt_t handler_wait::end_round(result how)

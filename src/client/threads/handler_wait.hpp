@@ -40,6 +40,8 @@ public:
     void wait_here();
     /// Later rounds look once and do not wait.
     void expire() noexcept { how_.timeout = {}; }
+    /// Whether the last round timed out, and a handler other than the caller is still running.
+    bool is_outlasted(std::thread::id caller) const noexcept;
     /// Logs it if the last round ended with a handler that had not returned.
     void report(logger& log, std::string_view what) const;
 
@@ -54,6 +56,7 @@ private:
         std::uint64_t calls = 0;
     };
 
+    gate::activity inspect(std::thread::id except) const noexcept;
     std::nullopt_t end_round(result how);
 
     std::shared_ptr<gate> of_;
