@@ -410,6 +410,7 @@ private:
         come_to_rest();
         sleep(110ms);
         slow.blocks = false;
+        eventually([&] { return !is_in_handler_; });  // It polls, which is not the client's delay.
         finish_requests();
     }
 
