@@ -212,6 +212,27 @@ TEST_F(AnyBrokerFlow, NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable)
     EXPECT_EQ(real_rabbitmq::accept_text(from), "small");
 }
 
+TEST_F(BrokerJFlow, ASenderOutlastsTheEndOfATransactionInTheMiddleOfItsStream)
+{
+    auto const connection = connect();
+    for (int round = 0; round < 12; ++round) {
+        SCOPED_TRACE(round);
+        auto const owner = connection.begin();
+        auto const sending = round % 3 == 0 ? owner : connection.begin();
+        auto const to = sending.open_sender(queue);
+        auto const work = owner.begin_transaction();
+        auto const stream = to.stream(work.posting());
+        stream.write_data(bytes(300'000, std::byte{'x'}));
+        ASSERT_TRUE(eventually([&] { return sending.counters().transfers_written >= 4; }));
+        if (round >= 6)  // Sessions take turns, and this changes whose turn is next.
+            sending.async_open_sender(queue + ".other", {}, [](auto, auto const&) {});
+        round % 3 == 2 ? owner.end() : work.rollback();
+        EXPECT_NO_THROW(to.send("after").or_throw());
+    }
+    auto const from = connection.open_receiver(queue);
+    for (int i = 0; i < 12; ++i) EXPECT_EQ(real_rabbitmq::accept_text(from), "after");
+}
+
 TEST_F(ProtonJFlow, ALargeMessageCanFollowAnAbortedStreamOnANewSender)
 {
     auto const session = connect().begin();

@@ -191,7 +191,7 @@ TEST_F(Posting, NamesTheTransactionInEachFrameOfAStreamedBody)
     expect_named(frames);
 }
 
-TEST_F(Posting, NamesTheTransactionInAnAbort)
+TEST_F(Posting, NamesNoTransactionInAnAbortBecauseItMayHaveEnded)
 {
     peer.window(1);
     auto* const d = *s.send({large}, {.state = {state}});
@@ -201,7 +201,7 @@ TEST_F(Posting, NamesTheTransactionInAnAbort)
     auto const frames = peer.frames();
     ASSERT_EQ(frames.size(), 1u);
     EXPECT_TRUE(frames[0].as<transfer>().aborted);
-    expect_named(frames);
+    EXPECT_TRUE(frames[0].as<transfer>().state.encoded.empty());
 }
 
 TEST_F(Sender, ReportsTheOutcomeOfADelivery)

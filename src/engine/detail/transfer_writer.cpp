@@ -140,8 +140,8 @@ transfer_result transfer_writer::write_abort(std::span<std::byte> out)
         sender_.on_abort_frame(delivery_);
         return {.has_more = sender_.after_turn()};
     }
-    auto t = fields({});
-    t.aborted = true;
+    // It names no transaction, which may have ended: a peer detaches the link for an unknown id.
+    transfer const t{.handle = sender_.local_handle(), .aborted = true};
     auto const size = put_frame(frame_type::amqp, session_.local_channel(), t, out);
     if (size == 0)
         return {.status = write_status::no_room};
