@@ -275,13 +275,15 @@ public:
     ~dying_server()
     {
         context_.stop();
-        thread_.join();
+        if (thread_.joinable())
+            thread_.join();
     }
     std::size_t attempts() const { return attempts_; }
-    /// The most attempts in any ten milliseconds. @pre nothing comes any more
+    /// Stops the server. @returns the most attempts in any ten milliseconds
     std::size_t peak()
     {
         context_.stop();
+        thread_.join();
         std::size_t most = 0;
         for (std::size_t i = 0, j = 0; i < at_.size(); ++i) {
             while (at_[i] - at_[j] > milliseconds{10}) ++j;
