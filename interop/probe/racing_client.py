@@ -12,6 +12,7 @@ import pathlib
 import sys
 import threading
 import time
+import uuid
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / 'judges'))
@@ -156,7 +157,8 @@ class Client:
 
     def run(self, seconds: float) -> bool:
         """Returns whether the connection ended with the peer's close."""
-        self.write('open', container_id='racing-client')
+        # With equal container ids, two of these clients on one broker would steal each other's links.
+        self.write('open', container_id=f'racing-client-{uuid.uuid4()}')
         self.write('begin', next_outgoing_id=uint(0), incoming_window=uint(WINDOW), outgoing_window=uint(2**31 - 1))
         self.write('attach', name='out', handle=uint(SENDER), role=False, source=Described(SOURCE, []),
                    target=Described(TARGET, [self.address]), initial_delivery_count=uint(0))
