@@ -10,8 +10,10 @@ from dataclasses import replace
 from cells import Cell
 from jobs import Agent
 from queue_admin import Admin
-from trial import Trial
+from trial import SenderForgotten, Trial
 from verdict import Result, grade, needless_allowances, worse
+
+TRIALS_MAX = 4
 
 
 def summary(result: Result) -> str:
@@ -29,15 +31,19 @@ class Comparison:
         self.references: dict[tuple[Cell, float], Result] = {}
         self.locks: dict[tuple[Cell, float], threading.Lock] = {}
 
+    def trial(self, cell: Cell, agent: Agent, patience: float, goal: Result | None = None) -> Result:
+        for _ in range(TRIALS_MAX):
+            try:
+                return Trial(cell, self.admin, agent, self.options.sluice, patience, goal).run()
+            except SenderForgotten:
+                print(f'the broker did not release {"Sluice" if goal else "the other client"} in {cell}', flush=True)
+        raise SenderForgotten(f'in all {TRIALS_MAX} trials')
+
     def reference(self, cell: Cell, patience: float) -> Result:
         key = cell.reference(), patience
         with self.locks.setdefault(key, threading.Lock()):
             if key not in self.references:
-                try:
-                    result = Trial(key[0], self.admin, self.jms, '', patience).run()
-                except TimeoutError:  # A JMS sender can hang under Broker-J's flow control.
-                    print(f'the other client hung in {cell}, and runs it again', flush=True)
-                    result = Trial(key[0], self.admin, self.jms, '', patience).run()
+                result = self.trial(key[0], self.jms, patience)
                 assert result.sent if cell.sends else result.seen, f'the other client did nothing: {result}'
                 self.references[key] = result
             return self.references[key]
@@ -45,7 +51,7 @@ class Comparison:
     def compare(self, cell: Cell) -> str:
         try:
             theirs = self.reference(cell, 3)
-            ours = Trial(cell, self.admin, self.sluice, self.options.sluice, self.options.patience, theirs).run()
+            ours = self.trial(cell, self.sluice, self.options.patience, theirs)
             self.results[str(cell)] = ours
             if worse(cell, ours, theirs):
                 # On a busy machine, the other client may have acted before its prefetch arrived.

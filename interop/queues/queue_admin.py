@@ -7,6 +7,7 @@ import os
 import threading
 import uuid
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from cells import CAPACITY, STREAM, SUBSCRIPTION, Kind
@@ -29,6 +30,10 @@ class Admin:
     def create(self, name: str, kind: Kind, settings: Settings, undo: contextlib.ExitStack) -> tuple[str, str]:
         """Returns the addresses of the queue and of its dead-letter queue, which is empty if it has none."""
         raise NotImplementedError
+
+    def blocks_sender(self, queue: Settings) -> bool:
+        """Whether the broker reports that it has blocked the queue's sender, and has not released it."""
+        return False
 
     @contextlib.contextmanager
     def queue(self, kind: Kind, capacity: int = 0) -> Iterator[Settings]:
@@ -63,6 +68,12 @@ class BrokerJ(Admin):
         put('queue', f'{name}-dead', {})
         put('queue', name, settings | {'alternateBinding': {'destination': f'{name}-dead'}})
         return name, f'{name}-dead'
+
+    def blocks_sender(self, queue: Settings) -> bool:
+        log = Path(os.environ['BROKER_DIR'], 'broker.log').read_text(errors='replace')
+        before, enforced, after = log.rpartition(f' CHN-1005 : Flow Control Enforced (Queue {queue["address"]})')
+        session = before.rpartition(' ')[2]
+        return bool(enforced) and f'{session} CHN-1006 : Flow Control Removed' not in after
 
 
 class Classic(Admin):

@@ -12,6 +12,14 @@ from queue_admin import Admin
 from verdict import Deliveries, Result, may_stay, numbers
 
 
+class SenderForgotten(Exception):
+    """The broker still blocks the sender of an empty queue, so the trial says nothing about the client.
+
+    Broker-J releases a session first, and then removes it from the queue's blocked sessions. If the session fills the
+    queue again in between, it is never released.
+    """
+
+
 @dataclass
 class Trial:
     cell: Cell
@@ -64,6 +72,9 @@ class Trial:
             job = self.start_sending(self.cell.entry, queue)
         job.wait(2 if self.cell.kind.full == 'blocks' else HANG_SECONDS, job.refused.is_set)
         self.inspect(queue, [(source, self.result.left) for source in sources if job.ended.is_set()], job)
+        if not job.ended.is_set() and self.admin.blocks_sender(queue):
+            job.stop()
+            raise SenderForgotten
         job.finish()
 
     def cutting_port(self, port: int, was_cut: threading.Event) -> int:
