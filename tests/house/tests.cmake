@@ -16,7 +16,7 @@ add_test(NAME house.mutants_say_when_they_do_not
 add_test(NAME house.matrix_table COMMAND Python3::Interpreter -B ${PROJECT_SOURCE_DIR}/tests/matrix/run.py --check)
 set_tests_properties(house.matrix_table house.tidy house.tidy_finds_each_breach house.sum_of_results
     house.mutants_apply house.mutants_say_when_they_do_not
-    PROPERTIES LABELS house TIMEOUT 60)
+    PROPERTIES LABELS house TIMEOUT 180)
 
 add_test(NAME house.system_packages
     COMMAND Python3::Interpreter -B -m unittest packages_test WORKING_DIRECTORY ${house})

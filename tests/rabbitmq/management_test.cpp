@@ -275,11 +275,12 @@ TEST_F(RabbitMqManagement, RestorationIsRepeatedIfAnEndOfABindingHasJustGone)
             expected.insert(expected.end(), pass.begin(), pass.end());
         reconnect();
         EXPECT_EQ(broker.requests(), expected);
-        EXPECT_EQ(std::ranges::count_if(log.lines(),
-                                        [](std::string const& line) {
-                                            return line.find("cannot bind") != std::string::npos;
-                                        }),
-                  refusals == 3 ? 1 : 0);
+        // Another thread writes the log, in order.
+        auto const last_line = std::to_string(refusals) + " refusals done";
+        connection.default_session().log(client::log_level::error, "test", last_line);
+        ASSERT_EQ(log.wait_for(last_line), last_line);
+        EXPECT_THAT(log.lines(),
+                    testing::Contains(HasSubstr("cannot bind")).Times(refusals == 3 ? 1 : 0));
     }
 }
 
