@@ -43,10 +43,15 @@ bool consumer_promises::follows_in_group(job const& j) const
 }
 
 /// After a return of its own, a slowed consumer can take an earlier delivery for another's return.
+bool consumer_promises::may_have_failed_elsewhere(job const& j) const
+{
+    return j.id < stored_while_slowed_ && j.prior_deliveries > 0;
+}
+
 std::size_t consumer_promises::failed_elsewhere_max() const
 {
     return static_cast<std::size_t>(std::ranges::count_if(queue_.jobs, [this](job const& j) {
-        return j.id < stored_while_slowed_ && j.tries == 0 && j.prior_deliveries > 0;
+        return j.tries == 0 && may_have_failed_elsewhere(j);
     }));
 }
 
@@ -97,6 +102,8 @@ void consumer_promises::check_retry(job const& j, failed_job const& past,
     milliseconds least = std::min<milliseconds>(50ms * (1 << std::min(past.failures - 1, 10U)),
                                                 options_.backoff_max);
     auto most = may_have_set_aside_ ? options_.backoff_max : least;
+    if (may_have_failed_elsewhere(j))  // The delay before its first try began the doubling.
+        most = std::min(2 * most, options_.backoff_max);
     if (age_at_failure > options_.retry_for)
         least = options_.backoff_max;
     else if (past.first.elapsed() >= options_.retry_for - 1ms)

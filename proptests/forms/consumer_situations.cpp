@@ -422,6 +422,27 @@ TEST(FormsConsumer, DoesNotRepeatABackoffAfterAPause)
     check_programs(12, {}, pause_after_returns);
 }
 
+TEST(FormsConsumer, ReleasesAnUnseenMessageThatItHasDelayedForEarlierDeliveries)
+{
+    check_programs(20, {{"the stop meets a delayed message", 25}}, [] {
+        situation s;
+        s.options.concurrency = 4;
+        s.options.keep_failed = false;
+        s.store(3);
+        auto& stopped = s.start(
+            [](job const& j) { return planned_try{.result = j.id < 2 ? "throws" : "modifies"}; },
+            false);
+        rest(400ms);
+        job worn;
+        worn.prior_deliveries = 5;
+        s.store(1, worn);
+        rest(2s);
+        met("the stop meets a delayed message", s.queue.jobs.back().tries == 0);
+        stopped.end();
+        s.queue.check_places();
+    });
+}
+
 TEST(FormsConsumer, ReleasesUnseenMessagesWhenItsConnectionCloses)
 {
     check_programs(20, {{"messages wait for a pause", 25}, {"messages wait for their group", 25}},

@@ -422,8 +422,8 @@ void consumer_workers::return_held(guard& lock)
         if (auto d = std::exchange(messages_[message].handle, {}); d && d.settled())
             log_.on_dropped(messages_[message].label);
         else if (d)
-            returned.push_back(
-                {std::move(d), policy_.has_failed(message), policy_.others_succeeded(message)});
+            returned.push_back({std::move(d), policy_.has_failed_here(message),
+                                policy_.others_succeeded(message)});
         policy_.on_lost(message, {});
     }
     if (received_)

@@ -231,7 +231,8 @@ void consumer_policy::recognise(record& e, message_identity const& identity, clo
     if (e.past.failures == 0)
         e.past = {.failures = 1,
                   .suspect_since = outage_.latest_event(),
-                  .retry_until = now + rules_.retry_for};
+                  .retry_until = now + rules_.retry_for,
+                  .presumed = true};
     auto const due = now + consumer_rules::rollback_backoff.delay(identity.delivery_count - 1);
     e.past.due = e.past.returned ? std::max(e.past.due, due) : due;
 }
@@ -349,6 +350,7 @@ void consumer_policy::count_failure(record& e, custody where, clock_time now)
 {
     auto& past = e.past;
     past.redeliverable = where != custody::only_here;
+    past.presumed = false;
     past.returned = where == custody::returned;
     if (!past.returned)
         past.attempts = std::max<std::uint64_t>(past.attempts, e.identity.delivery_count) + 1;

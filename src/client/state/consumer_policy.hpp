@@ -113,6 +113,11 @@ public:
     bool is_running(slot message) const { return held_.is_running(message); }
     failure_history const& history(slot message) const { return held_[message].past; }
     bool has_failed(slot message) const { return history(message).failures > 0; }
+    /// Only such a message may be returned as failed when the consumer stops.
+    bool has_failed_here(slot message) const
+    {
+        return has_failed(message) && !history(message).presumed;
+    }
     /// Whether another has succeeded since it first failed.
     bool others_succeeded(slot message) const;
     /// Such a message keeps its place in a fixed prefetch.

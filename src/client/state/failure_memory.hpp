@@ -37,6 +37,7 @@ struct failure_history {
     bool expired = false;
     bool rejected = false;
     bool returned = false;  ///< it went back although its handler did not throw or roll back
+    bool presumed = false;  ///< its only failure is inferred from its delivery count
 };
 
 /// Holds the histories of messages that are back at the broker. The oldest is forgotten first.
