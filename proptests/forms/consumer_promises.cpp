@@ -48,6 +48,16 @@ bool consumer_promises::may_have_failed_elsewhere(job const& j) const
     return j.id < stored_while_slowed_ && j.prior_deliveries > 0;
 }
 
+/// If it has failed elsewhere, that time began with its arrival.
+bool consumer_promises::may_be_past_retry_for(job const& j) const
+{
+    auto const is_over = [this](stopwatch const& since) {
+        return since.elapsed() >= options_.retry_for - 1ms;
+    };
+    return is_over(failed_.at(j.id).first)
+           || (first_return_ && may_have_failed_elsewhere(j) && is_over(*first_return_));
+}
+
 std::size_t consumer_promises::failed_elsewhere_max() const
 {
     return static_cast<std::size_t>(std::ranges::count_if(queue_.jobs, [this](job const& j) {
@@ -106,7 +116,7 @@ void consumer_promises::check_retry(job const& j, failed_job const& past,
         most = std::min(2 * most, options_.backoff_max);
     if (age_at_failure > options_.retry_for)
         least = options_.backoff_max;
-    else if (past.first.elapsed() >= options_.retry_for - 1ms)
+    else if (may_be_past_retry_for(j))
         least = 0ms;  // One try is due at the end of retry_for.
     if (past.was_returned) {
         least = 50ms * (1 << 2 * std::min(past.returns - 1, 6U));
@@ -138,9 +148,9 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
     auto const is_retried = returns || result == "throws" || result == "rolls back";
     if (is_retried || result.ends_with("throws")) {
         ++failed_tries_;
-        failures_in_a_row_ += returns || result == "rolls back" ? 64U
-                              : failed_.contains(j.id)          ? 0U
-                                                                : 1U;
+        failures_in_a_row_ += returns || result == "rolls back"       ? 64U
+                              : failed_.contains(j.id) && j.is_open() ? 0U
+                                                                      : 1U;
         if (!returns)
             outage_[j.id] = {};
         latest_failure_ = {};
@@ -228,8 +238,10 @@ void consumer_promises::review()
     auto is_held_up = failed_elsewhere_max() > 0;
     met("excused: a slowed consumer may hold a redelivered message", is_held_up);
     for (auto const& [id, past] : failed_) {
-        may_have_set_aside_ |= past.first.elapsed() >= options_.retry_for - 1ms;
-        auto const is_set_aside = past.first.idle() - past.latest.idle() >= options_.retry_for;
+        may_have_set_aside_ |= may_be_past_retry_for(queue_.jobs[id]);
+        // If a cut has lost its outcome, it comes back as a new message.
+        auto const is_set_aside = queue_.jobs[id].is_open()
+                                  && past.first.idle() - past.latest.idle() >= options_.retry_for;
         is_held_up |= past.returns > 0 || (options_.concurrency == 1 && !is_set_aside);
     }
     auto const workers =

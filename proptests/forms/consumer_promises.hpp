@@ -54,6 +54,7 @@ private:
     bool may_be_slowed() const { return outage_.size() > 1; }
     bool follows_in_group(job const& j) const;
     bool may_have_failed_elsewhere(job const& j) const;
+    bool may_be_past_retry_for(job const& j) const;
     std::size_t failed_elsewhere_max() const;
     void check_order(job const& j);
     void check_retry(job const& j, failed_job const& past, client::delivery const& d) const;
