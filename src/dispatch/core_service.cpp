@@ -289,8 +289,7 @@ bool core::fail_requests_for_close()
     return std::erase_if(queue_, fail) > 0 || was_running;
 }
 
-/// No message is in flight, and the loss has rolled the transaction back. A peer that keeps links
-/// gets the releases after the reconnect.
+/// No message is in flight, and the loss has rolled the transaction back.
 void core::close_disconnected()
 {
     assert(awaits_reconnect());

@@ -1,4 +1,4 @@
-// Applies the option `redeliver` to a message's source, and finds out what outlasts a lost link.
+// Applies the option `redeliver` to the profile of a message's source.
 #include "dispatch/redelivery_policy.hpp"
 
 #include "client/driver/receiver_core.hpp"
@@ -47,19 +47,6 @@ bool needs_repeated_drains(client::receiver const& link)
 {
     auto const peer = client::detail::receiver_core::of(link).core().remote();
     return client::detail::profile_of(peer).answers_drain_early;
-}
-
-bool has_unsent_acknowledgement(client::receiver const& link)
-{
-    using client::outcome_kind;
-    auto found = false;
-    client::detail::receiver_core::of(link).unsettled().for_each([&](auto const& d) {
-        auto const is_returned =
-            d->counted  // Before that, another thread may be writing the outcome.
-            && (d->outcome == outcome_kind::released || d->outcome == outcome_kind::modified);
-        found = found || (d->answered && !is_returned);
-    });
-    return found;
 }
 
 }  // namespace sluice::dispatch::detail

@@ -20,7 +20,4 @@ bool is_last_copy(client::delivery const& d);
 /// Whether the peer can answer a drain while it still has messages for the link.
 bool needs_repeated_drains(client::receiver const& link);
 
-/// On the strand. Whether an outcome that does not return its message may be waiting for the link.
-bool has_unsent_acknowledgement(client::receiver const& link);
-
 }  // namespace sluice::dispatch::detail

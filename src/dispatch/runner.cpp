@@ -399,13 +399,13 @@ void runner::observe_connection()
         core_.transaction_lost();
 }
 
-void runner::close_in_outage(all_clear& answer)
+void runner::close_in_outage()
 {
     if (!core_.awaits_reconnect())
-        return answer.reset();
+        return;
     if (core_.fail_requests_for_close())
         changed_.notify_all();
-    if ((!core_.in_hand() || on_own_thread()) && !may_owe_acknowledgement(answer))
+    if ((!core_.in_hand() || on_own_thread()) && !peer_keeps_links())
         core_.close_disconnected();
 }
 
@@ -433,11 +433,11 @@ void runner::run(request_kind kind, milliseconds timeout)
         core_.ask(r);
         if (close_requested_)  // A waiting close may have to fail it.
             changed_.notify_all();
-        for (all_clear answer;;) {
+        while (true) {
             if (on_own_thread() || thread_id_ == std::thread::id{})
                 core_.serve_now(r);
             if (kind == request_kind::close && r.at != request::phase::done)
-                close_in_outage(answer);
+                close_in_outage();
             wake();
             if (r.at == request::phase::done)
                 break;

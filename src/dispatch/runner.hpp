@@ -147,10 +147,8 @@ private:
     template <class Step>
     auto event(Step step);
     auto on_declared();
-    /// The strand sets it once no acknowledgement waits for a link that the peer has kept.
-    using all_clear = std::shared_ptr<std::atomic<bool>>;
-    void close_in_outage(all_clear& answer);
-    bool may_owe_acknowledgement(all_clear& answer);
+    void close_in_outage();
+    bool peer_keeps_links() const;
     void warn_if_unsafe(message const& returned);
     void warn_if_skipped(client::delivery const& returned) const;
 

@@ -305,27 +305,14 @@ void runner::tell(item& it, answer a)
                                              : return_cause::unwanted);
 }
 
-/// Only the strand knows, so this asks there, and returns true until the answer has come.
-bool runner::may_owe_acknowledgement(all_clear& answer)
+/// A peer that keeps a link reserves its prefetch, so newer messages would overtake those.
+bool runner::peer_keeps_links() const
 {
-    std::vector<client::receiver> kept;
-    for (auto const& [id, p] : places_) kept.push_back(p->receiver);
-    for (auto const& [id, removed] : removed_) kept.push_back(removed.link);
-    std::erase_if(kept, [](client::receiver const& link) {
-        return client::detail::loss_returns_messages(receiver_core::of(link));
-    });
-    if (kept.empty() || (answer && *answer))
-        return false;
-    if (!answer)
-        answer = std::make_shared<std::atomic<bool>>(false);
-    receiver_core::of(kept.front())
-        .core()
-        .post([kept, answer, on = session_.get_executor(),
-               wake_caller = event([](runner&) {})](client::detail::connection_core&) {
-            if (std::ranges::none_of(kept, has_unsent_acknowledgement) && !answer->exchange(true))
-                boost::asio::post(on, wake_caller);
-        });
-    return true;
+    auto const is_kept = [](client::receiver const& link) {
+        return !client::detail::loss_returns_messages(receiver_core::of(link));
+    };
+    return std::ranges::any_of(places_, [&](auto const& p) { return is_kept(p.second->receiver); })
+           || std::ranges::any_of(removed_, [&](auto const& r) { return is_kept(r.second.link); });
 }
 
 validity runner::validity_of(item const& it) const

@@ -88,8 +88,8 @@ public:
     void stop(milliseconds timeout);
     bool running() const;
     /// Stops for good, and returns all unacknowledged messages in order. The receivers stay
-    /// attached, without credit. During an outage, it waits for the reconnect only to send an
-    /// accept or rejection to a peer that keeps links. Calling it again is harmless.
+    /// attached, without credit. During an outage, it waits for the reconnect only if the peer
+    /// keeps links (see reconnect_options::keep_links). Calling it again is harmless.
     /// @throws error::timed_out
     void close();
     void close(milliseconds timeout);
