@@ -8,10 +8,10 @@ from scoreboard_results import (CLIENT_SECONDS, CONNECTIONS, LARGE_LOAD, LONG_LO
 
 LEGEND = """\
 **MUST** and **SHOULD**: the implementation breaks that requirement of AMQP 1.0. **fails**: it stalls or ends on legal
-traffic, where the standard states no requirement. **affected**: by a fault in another row. **ok**: no fault was seen.
-**n/t**: not tested for clients.
+traffic, where the standard states no requirement. **affected**: a fault in another row affects this one.
+**ok**: no fault was seen. **n/t**: not tested for clients.
 
-Each grade is one fault, however many tests it affects. The grade is not the cost: one MUST here is harmless, and many
+Each grade is one fault, however many tests it affects. Grades do not measure harm: one MUST here is harmless, and many
 faults need settings that few peers use. The probe, the Sluice node and the Sluice client share one engine and were
 developed together, so Sluice's columns are not independent evidence."""
 METHOD = f"""\
@@ -23,10 +23,10 @@ current Rust and Go toolchains. "Replay" gives the options for `sluice probe URL
   `--zero-ids`, so that a fault with high ids hides no other. On each connection, it sends and receives {LARGE_LOAD[0]} messages of
   {LARGE_LOAD[1]:,} bytes with a prefetch of 10. A run that does not succeed within {CLIENT_SECONDS} s is not a pass.
 - To expose races, seeds {LONG_SEEDS[0]} to {LONG_SEEDS[-1]} each carry {LONG_LOAD[0]:,} messages of {LONG_LOAD[1]} bytes, with `--zero-ids` and a limit of {LONG_SECONDS} s.
-- Each failure is attributed to a fault in `interop/probe/scoreboard.toml`. The page is not written while one is unexplained.
+- Each failure is attributed to a fault in `interop/probe/scoreboard.toml`. An unexplained failure stops the page's generation.
 - Upstream reports are named where we know of one. Issue trackers were not searched exhaustively.
 
-Some faults depend on timing, and a fault that ends a test can hide another. These counts therefore vary between runs,
+Some faults depend on timing, and a fault that ends a test can hide another. The counts below therefore vary between runs,
 and do not rank the implementations.
 [Sluice's workarounds](../internals/workarounds.md#workarounds-for-flow-control) also cover faults that other tests found."""
 
