@@ -12,18 +12,50 @@
 namespace sluice::engine {
 namespace {
 
+constexpr std::uint32_t inbox_frames_max = 0x7fff'ffff;
+
 transfer_id later_of(transfer_id a, transfer_id b) noexcept { return precedes(a, b) ? b : a; }
 
 }  // namespace
 
 delivery_inbox::delivery_inbox(session& owner, session_options const& options) noexcept
-    : session_{owner},
-      capacity_{std::clamp(options.incoming_window, 1u, 0x7fff'ffffu)},
-      buffered_max_{options.buffered_bytes_max}
+    : session_{owner}, capacity_{capacity_for(options)}, buffered_max_{options.buffered_bytes_max}
 {
 }
 
 delivery_inbox::~delivery_inbox() = default;
+
+std::uint32_t delivery_inbox::capacity_for(session_options const& options) noexcept
+{
+    return std::clamp(options.incoming_window, 1u, inbox_frames_max);
+}
+
+void delivery_inbox::restart(session_options const& options, transfer_id first)
+{
+    auto const early = distance(first, counted_);
+    capacity_ = capacity_for(options);
+    buffered_max_ = options.buffered_bytes_max;
+    use_line_window(options.line_window_bytes);
+    on_begin(first);
+    for (auto n = early; n > 0; --n) skip_one();
+}
+
+delivery_inbox::reservation delivery_inbox::reserve(reservation earlier, std::uint32_t messages,
+                                                    std::size_t message_size) noexcept
+{
+    capacity_ -= earlier.frames;
+    buffered_max_ -= earlier.bytes;
+    auto const size = std::min<std::uint64_t>(message_size, inbox_frames_max);
+    // A peer may use smaller frames than we allow; twice as many also cover their headers.
+    auto const frames_each = 1 + 2 * size / session_.connection_.options().max_frame_size;
+    auto const frames = std::min<std::uint64_t>(messages * frames_each, inbox_frames_max - capacity_);
+    auto const octets = std::min<std::uint64_t>(messages * size, SIZE_MAX - buffered_max_);
+    reservation const added{.frames = static_cast<std::uint32_t>(frames),
+                            .bytes = static_cast<std::size_t>(octets)};
+    capacity_ += added.frames;
+    buffered_max_ += added.bytes;
+    return added;
+}
 
 void delivery_inbox::use_line_window(std::size_t bytes_min)
 {

@@ -44,19 +44,10 @@ void receiver::exclude_from_window(incoming_delivery& d)
 
 void receiver::reserve(std::uint32_t messages, std::size_t message_size) noexcept
 {
-    constexpr std::uint64_t window_max = 0x7fff'ffff;
-    auto& inbox = session_->inbox_;
-    inbox.capacity_ -= reserved_frames_;
-    inbox.buffered_max_ -= reserved_bytes_;
-    auto const size = std::min<std::uint64_t>(message_size, window_max);
-    // A peer may use smaller frames than we allow; twice as many also cover their headers.
-    auto const frames = 1 + 2 * size / session_->connection_.options_.max_frame_size;
-    reserved_frames_ =
-        static_cast<std::uint32_t>(std::min(messages * frames, window_max - inbox.capacity_));
-    reserved_bytes_ = static_cast<std::size_t>(
-        std::min<std::uint64_t>(messages * size, SIZE_MAX - inbox.buffered_max_));
-    inbox.capacity_ += reserved_frames_;
-    inbox.buffered_max_ += reserved_bytes_;
+    auto const added = session_->inbox_.reserve(
+        {.frames = reserved_frames_, .bytes = reserved_bytes_}, messages, message_size);
+    reserved_frames_ = added.frames;
+    reserved_bytes_ = added.bytes;
 }
 
 detail::link_credit::situation receiver::situation() const noexcept
@@ -310,6 +301,7 @@ bytes receiver::take_body(incoming_delivery& d)
     d.consumed_ = 0;
     bytes out = std::move(d.body_);
     d.body_.clear();
+    d.announced_ = false;
     unread_ -= size;
     session_->inbox_.buffered_ -= size;
     if (size > 0)

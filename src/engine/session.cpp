@@ -31,7 +31,7 @@ session::session(engine::connection& owner, session_options options)
       queue_{*this, options_},
       inbox_{*this, options_}
 {
-    options_.incoming_window = inbox_.capacity_;
+    options_.incoming_window = delivery_inbox::capacity_for(options_);
     inbox_.use_line_window(options_.line_window_bytes);
 }
 
@@ -51,15 +51,9 @@ std::error_code session::begin(session_options options)
         return make_error_code(error::invalid_state);
     // The peer cannot have sent a transfer before it knew our window: what it may send is set up
     // here. [2.5.1]
-    auto const first = remote_.next_outgoing_id;
-    auto const early = distance(first, inbox_.counted_);  // some do all the same: they count
     options_ = std::move(options);
-    options_.incoming_window = std::clamp(options_.incoming_window, 1u, 0x7fff'ffffu);
-    inbox_.capacity_ = options_.incoming_window;
-    inbox_.buffered_max_ = options_.buffered_bytes_max;
-    inbox_.use_line_window(options_.line_window_bytes);
-    inbox_.on_begin(first);
-    for (auto n = early; n > 0; --n) inbox_.skip_one();
+    options_.incoming_window = delivery_inbox::capacity_for(options_);
+    inbox_.restart(options_, remote_.next_outgoing_id);
     queue_.restart(options_);
     if (!connection_.bind_channel(*this))
         return make_error_code(error::channel_max_exceeded);

@@ -56,6 +56,19 @@ TEST_F(Reservation, AddsToThoseOfOtherLinks)
     EXPECT_EQ(messages_buffered(), 14u);
 }
 
+TEST_F(Reservation, StopsAtTheLargestWindowAndGivesBackOnlyWhatItGot)
+{
+    auto& other = peer.open_receiver(link_named("other"));
+    other.reserve(3, message_size);
+    link.reserve(UINT32_MAX, SIZE_MAX);
+    link.reserve(0, 0);
+    EXPECT_EQ(window(), 7u);
+    EXPECT_EQ(messages_buffered(), 4u);
+    link.reserve(UINT32_MAX, message_size);
+    EXPECT_LE(window(), 0x7fff'ffffu);
+    EXPECT_GT(window(), 0x7fff'0000u);
+}
+
 TEST_F(Reservation, EndsWithItsLink)
 {
     auto& other = peer.open_receiver(link_named("other"));

@@ -53,6 +53,16 @@ TEST(Session, IsAskedForByAPeerAndAcceptedByItsOwner)
     EXPECT_EQ(peer.events(), "session_begun()");
 }
 
+TEST(Session, ThatItsOwnerAcceptsWithAWindowOfZeroHasRoomForOneFrame)
+{
+    engine_peer peer;
+    peer.open();
+    peer.send(engine_peer::usual_begin());
+    EXPECT_EQ(peer.events(), "session_requested()");
+    EXPECT_FALSE(peer.session->begin({.incoming_window = 0}));
+    EXPECT_EQ(peer.wire(), "begin(rc=0 noi=0 iw=1)");
+}
+
 TEST(Session, ThatItsOwnerRefusesBeginsAndEnds)
 {
     engine_peer peer;

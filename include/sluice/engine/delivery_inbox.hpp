@@ -90,9 +90,27 @@ private:
         bytes state{};
         bytes payload{};
     };
+    /// What one receiver has added to the inbox's capacity.
+    struct reservation {
+        std::uint32_t frames = 0;
+        std::size_t bytes = 0;
+    };
     friend class session;
     friend class receiver;
     friend class detail::control_writer;
+
+    // After construction, only restart() and reserve() change capacity_ and buffered_max_.
+
+    /// The capacity in frames that `options` ask for, within what a window can state.
+    static std::uint32_t capacity_for(session_options const& options) noexcept;
+    /// Takes its limits from the options with which we answer the peer's begin. Transfers that the
+    /// peer has sent without waiting for that answer still count.
+    /// @param first the next-outgoing-id of the peer's begin
+    void restart(session_options const& options, transfer_id first);
+    /// Replaces a receiver's `earlier` reservation by room for this many messages.
+    reservation reserve(reservation earlier, std::uint32_t messages,
+                        std::size_t message_size) noexcept;
+
     bool count_frame(receiver const* link, transfer const& t, std::size_t size);
     [[gnu::cold]] bool is_within_tolerance(receiver const* link, transfer const& t) const noexcept;
     bool count_overrun(receiver& link, std::size_t size);
