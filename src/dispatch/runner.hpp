@@ -4,6 +4,7 @@
 #include "client/driver/receiving/give_back.hpp"
 #include "client/driver/receiving/link_news.hpp"
 #include "client/threads/gate.hpp"
+#include "dispatch/arrival_queue.hpp"
 #include "dispatch/failure_backoff.hpp"
 
 #include <sluice/client/session.hpp>
@@ -195,15 +196,12 @@ private:
 
     // Messages come one by one and are taken in by the batch: whoever brings them does not wait for
     // a thread that works, and wakes one that sleeps once.
-    std::mutex come_mutex_;  // nothing is called with it, and no other is taken
-    std::vector<come> come_;
-    std::atomic<bool> has_come_{false};
+    arrival_queue<come> come_;  // taken from only with mutex_
     enum class thread_state : std::uint8_t { none, sleeps, works };
     std::atomic<thread_state> thread_is_{thread_state::none};
     std::atomic<std::size_t> callers_{0};
 
     std::mutex mutex_;  // of all that follows
-    std::vector<come> taking_;
     std::vector<std::unique_ptr<message>> spare_;
     std::condition_variable work_;
     std::condition_variable changed_;

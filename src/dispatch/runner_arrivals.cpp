@@ -68,9 +68,7 @@ void runner::dispatch(consumer_id to, client::delivery d)
 {
     client::detail::delivery_core::of(d).set_unseen(true);
     try {
-        std::lock_guard const l{come_mutex_};
-        come_.push_back({to, std::move(d)});
-        has_come_.store(true, std::memory_order_seq_cst);
+        come_.push({to, std::move(d)});
     } catch (std::bad_alloc const&) {
         auto const l = hold();
         return on_out_of_memory();
@@ -101,18 +99,11 @@ runner::lock runner::hold()
 
 bool runner::take_in_all()
 {
-    if (!has_come_.load(std::memory_order_seq_cst))
-        return false;
-    {
-        std::lock_guard const l{come_mutex_};
-        taking_.swap(come_);
-        has_come_.store(false, std::memory_order_seq_cst);
-    }
-    guarded([&] {
-        for (auto& m : taking_) take_in(m.to, std::move(m.what));
+    return come_.take_all([this](std::vector<come>& batch) {
+        guarded([&] {
+            for (auto& m : batch) take_in(m.to, std::move(m.what));
+        });
     });
-    taking_.clear();
-    return true;
 }
 
 }  // namespace sluice::dispatch::detail
