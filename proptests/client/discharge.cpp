@@ -76,7 +76,7 @@ public:
         case event::seal: state_.seal(); break;
         case event::commit: request(true); break;
         case event::roll_back: request(false); break;
-        case event::other_discharge: is_turn_taken_ = !is_turn_taken_; break;
+        case event::other_discharge: is_other_pending_ = !is_other_pending_; break;
         case event::other_send: is_session_shared_ = !is_session_shared_; break;
         case event::poll: poll(false); break;
         case event::release: poll(true); break;
@@ -87,7 +87,7 @@ public:
         }
         RC_ASSERT(state_.closed() == why_closed());
         RC_ASSERT(state_.result() == result_);
-        RC_ASSERT(state_.has_turn() == has_turn_);
+        RC_ASSERT(state_.has_begun_writing() == has_begun_writing_);
         if (pending_)
             RC_ASSERT(state_.holds(*pending_) == !is_released_);
         for (auto& m : messages_) {
@@ -100,7 +100,7 @@ public:
     /// Removes every obstacle. The transaction must then end, and leave no message behind.
     void finish()
     {
-        is_turn_taken_ = false;
+        is_other_pending_ = false;
         while (sends_ > 0) on(event::send_succeeds);
         for (auto const e : {event::commit, event::release, event::release, event::confirm}) on(e);
         RC_ASSERT(!pending_.has_value());
@@ -155,7 +155,7 @@ private:
         }
         RC_ASSERT(!is_lost_ && !is_released_);
         RC_ASSERT(!is_session_shared_ || !peer_.ties_session_to_coordinator);
-        RC_ASSERT(has_turn_ || !peer_.mixes_transactions);
+        RC_ASSERT(has_begun_writing_ || !peer_.mixes_transactions);
         m.at =
             m.peer_has_accept || !peer_.transacts_only_accepted ? place::enlisted : place::locked;
     }
@@ -183,19 +183,19 @@ private:
         if (!pending_ || is_released_)
             return;
         auto const commits = *pending_;
-        auto const is_taken = is_turn_taken_ && peer_.mixes_transactions;
+        auto const is_taken = is_other_pending_ && peer_.mixes_transactions;
         auto const step = state_.next_step(
-            {.has_failed = has_failed_, .awaits_sends = sends_ > 0, .is_turn_taken = is_taken});
+            {.has_failed = has_failed_, .awaits_sends = sends_ > 0, .is_other_pending = is_taken});
         auto const is_doomed = is_lost_ || (commits && has_failed_);
-        auto const is_early = (commits && sends_ > 0) || (is_taken && !has_turn_);
+        auto const is_early = (commits && sends_ > 0) || (is_taken && !has_begun_writing_);
         RC_ASSERT((step == discharge_step::write) == (!is_doomed && !is_early));
         RC_ASSERT(step != discharge_step::fail || is_doomed);
         if (step == discharge_step::fail)
             return withdraw();
         if (step != discharge_step::write)
             return;
-        state_.take_turn();
-        has_turn_ = true;
+        state_.begin_writing();
+        has_begun_writing_ = true;
         for (auto& m : messages_) {
             if (m.at != place::deferred)
                 continue;
@@ -268,9 +268,9 @@ private:
     transaction_result result_ = transaction_result::undecided;
     int sends_ = 0;
     bool has_failed_ = false;
-    bool is_turn_taken_ = false;
+    bool is_other_pending_ = false;
     bool is_session_shared_ = false;
-    bool has_turn_ = false;
+    bool has_begun_writing_ = false;
     bool is_released_ = false;
     bool is_lost_ = false;
     bool was_overdue_ = false;

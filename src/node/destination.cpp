@@ -104,10 +104,10 @@ void destination::grant_credit()
 
 void destination::advance()
 {
-    auto const turn_is_owed = waiting_.advance();
+    auto const credit_is_owed = waiting_.advance();
     if (waiting_.empty())
         share(room(), writers_);
-    if (turn_is_owed)  // Otherwise links without an address could take all the room.
+    if (credit_is_owed)  // Otherwise links without an address could take all the room.
         share({.messages = 1}, writers_);
     supply_favoured();
     check_unused();

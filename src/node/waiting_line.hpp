@@ -53,7 +53,7 @@ public:
 
     /// Stores the message or makes it wait. One without a link cannot wait. @returns why not
     amqp_error offer(arrival const& a, producer* link = nullptr);
-    /// Stores what fits now. @returns true if links whose credit is withheld are owed a turn: the
+    /// Stores what fits now. @returns true if links whose credit is withheld are owed some: the
     /// room went to other links, and none of their own messages is in line
     bool advance();
     /// Stores the messages of a transaction that is committing, so that they appear with the rest.

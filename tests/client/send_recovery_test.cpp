@@ -154,15 +154,15 @@ TEST(SendRecovery, OnlyTransactionsAndBegunStreamsAreNotReplayed)
               transaction_lost);
 }
 
-TEST(TrialTurn, PassesWhenItIsGivenBackOrHeldTooLong)
+TEST(TrialPermit, PassesWhenItIsGivenBackOrHeldTooLong)
 {
-    trial_turn turn;
-    EXPECT_TRUE(turn.take(&one, {}));
-    turn.give_back(&two);
-    EXPECT_FALSE(turn.take(&two, {}));
-    EXPECT_TRUE(turn.take(&two, trial_turn::hold_max));
-    turn.give_back(&two);
-    EXPECT_TRUE(turn.take(&one, trial_turn::hold_max));
+    trial_permit permit;
+    EXPECT_TRUE(permit.take(&one, {}));
+    permit.give_back(&two);
+    EXPECT_FALSE(permit.take(&two, {}));
+    EXPECT_TRUE(permit.take(&two, trial_permit::hold_max));
+    permit.give_back(&two);
+    EXPECT_TRUE(permit.take(&one, trial_permit::hold_max));
 }
 
 }  // namespace

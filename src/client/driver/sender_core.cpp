@@ -16,7 +16,7 @@
 namespace sluice::client::detail {
 namespace {
 
-constexpr milliseconds turn_period{20};
+constexpr milliseconds permit_poll_period{20};
 constexpr milliseconds unseen_period{1'000};
 
 /// The payload goes back with the reply: see reply_base::spent and completion_queue::defer().
@@ -796,6 +796,9 @@ void sender_core::on_outcome(engine::event const& e, send& s)
 void sender_core::publish() noexcept
 {
     limits_.serve_waiters();
+    if (auto const id = std::exchange(pulled_stream_, std::nullopt)) [[unlikely]]
+        if (auto const* const call = pending(*id))
+            call->stream()->serve_writers();
     if (!engine())
         return;
     credit_.store(engine()->free_credit(), std::memory_order_relaxed);
@@ -1026,11 +1029,11 @@ void sender_core::resend(unsettled_reader const& theirs)
 {
     using step = send_recovery::resend_step;
     auto may_start = !waits_for_replies();
-    if (!recovery_.needs_turn()) {
+    if (!recovery_.needs_permit()) {
         core().trials().give_back(this);
     } else if (!core().trials().take(this, core().now())) {
         may_start = false;
-        core().arm(turn_, turn_period);
+        core().arm(permit_poll_, permit_poll_period);
     }
     sends_.for_each([&](send& s) {
         if (s.call.delivery || (s.call.control() && s.call.control()->is_held()))
@@ -1132,7 +1135,7 @@ void sender_core::close_reports(failure_ptr const& why)
 void sender_core::free_sends()
 {
     core().trials().give_back(this);
-    core().disarm(turn_);
+    core().disarm(permit_poll_);
     core().disarm(unseen_due_);
     sends_.for_each([&](send& s) {
         unwatch(s.call);

@@ -65,6 +65,12 @@ public:
     void cancel(key id, std::error_code why);
     void on_body_ready(key id);
     void on_body_finished(key id);
+    /// The engine pulls from this streamed send while its writers wait.
+    void serve_writers_after_turn(key id) noexcept
+    {
+        pulled_stream_ = id;
+        mark_active();
+    }
     /// Whether it resumes sends after a reattach. It then needs on_resumption_tick().
     bool is_resuming() const noexcept
     {
@@ -158,7 +164,9 @@ private:
     send_ledger<send_call> sends_;
     send_timeouts timeouts_{*this, sends_};
     send_recovery recovery_;
-    timer turn_{[this] { continue_recovery(); }};  // runs while another sender has the trial_turn
+    std::optional<key> pulled_stream_;  // see serve_writers_after_turn()
+    /// Runs while another sender has the connection's trial_permit.
+    timer permit_poll_{[this] { continue_recovery(); }};
     timer unseen_due_{[this] { report_unseen(); }};
     send_stall stall_{*this};
     // A listener's peer may pause for as long as it likes, and a control message has a timeout.

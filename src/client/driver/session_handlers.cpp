@@ -40,10 +40,10 @@ void session_handlers::run_slice(std::shared_ptr<session_core> const& session)
     order_.begin_slice();
     try {
         while (!slice.is_over()) {
-            auto const turn = order_.take();
-            if (!turn)
+            auto const chosen = order_.take();
+            if (!chosen)
                 break;
-            run_turn(*turn, slice);
+            run_link(*chosen, slice);
         }
     } catch (...) {
         end_slice(session, true);
@@ -52,9 +52,9 @@ void session_handlers::run_slice(std::shared_ptr<session_core> const& session)
     end_slice(session, slice.is_out_of_time());
 }
 
-void session_handlers::run_turn(handler_order::turn const& turn, handler_slice& slice)
+void session_handlers::run_link(handler_order::choice const& chosen, handler_slice& slice)
 {
-    auto& of = static_cast<entry&>(turn.whose);
+    auto& of = static_cast<entry&>(chosen.whose);
     // Once the inbox is found empty, another thread may queue the entry again.
     auto receiver = std::move(of.receiver_);
     auto const put_back = [&](delivery_number next) {
@@ -62,7 +62,7 @@ void session_handlers::run_turn(handler_order::turn const& turn, handler_slice& 
         order_.put_back(of, next);
     };
     try {
-        if (auto const next = receiver->dispatch(slice, turn.until))
+        if (auto const next = receiver->dispatch(slice, chosen.until))
             put_back(*next);
     } catch (...) {
         put_back(receiver->next_for_handler());

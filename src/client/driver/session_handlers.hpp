@@ -8,7 +8,7 @@
 
 namespace sluice::client::detail {
 
-/// Limits how long handlers run before the session's other work has its turn.
+/// Limits how long handlers run before the session's other work can run.
 class handler_slice {
 public:
     /// Counts a handler that has returned.
@@ -60,7 +60,7 @@ public:
 
 private:
     void run_slice(std::shared_ptr<session_core> const& session);
-    void run_turn(handler_order::turn const& turn, handler_slice& slice);
+    void run_link(handler_order::choice const& chosen, handler_slice& slice);
     void end_slice(std::shared_ptr<session_core> const& session, bool out_of_time);
 
     handler_order order_;

@@ -185,8 +185,8 @@ void transaction_core::carry_out(transaction_action const& action, failure_ptr c
         report(why);
 }
 
-/// The rollback of one that the application has given up takes its turn like any other. One that is
-/// to be declared again stays open.
+/// The rollback of one that the application has given up is queued like any other. One that is to
+/// be declared again stays open.
 void transaction_core::send(control_message what)
 {
     auto done = [self = shared_from_this(), what](std::error_code code, failure_ptr const& why,

@@ -1,5 +1,5 @@
-// A commit that is held back until the sends before it have their outcomes: what overtook them
-// would leave them out.
+// Tracks one transaction for all threads: its sends that have no outcome yet, the failures that
+// prevent its commit, and the stage of its discharge.
 #include "client/driver/transaction_posts.hpp"
 
 #include "client/threads/endpoint.hpp"

@@ -78,7 +78,7 @@ public:
     /// These pass an event to the discharge_state.
     bool request_discharge(bool commits) noexcept;
     void hold(bool commits);
-    void take_turn() noexcept { change(&discharge_state::take_turn); }
+    void begin_writing() noexcept { change(&discharge_state::begin_writing); }
     void set_irrevocable() noexcept { change(&discharge_state::set_irrevocable); }
     void release();
     void on_lost() noexcept { change(&discharge_state::on_lost); }

@@ -36,12 +36,13 @@ transaction_result discharge_state::result() const noexcept
 
 // ---- the control link
 
-/// A rollback keeps the turn of its commit, whose outcomes the peer already has.
+/// A rollback that follows a begun commit waits for no other discharge, because the peer already
+/// has the outcomes.
 void discharge_state::hold(bool commits) noexcept
 {
-    link_ = commits      ? link_stage::commit_held
-            : has_turn() ? link_stage::rollback_in_turn
-                         : link_stage::rollback_held;
+    link_ = commits               ? link_stage::commit_held
+            : has_begun_writing() ? link_stage::rollback_writing
+                                  : link_stage::rollback_held;
 }
 
 /// The id of a lost transaction may belong to another one by now.
@@ -51,12 +52,13 @@ discharge_step discharge_state::next_step(discharge_facts facts) const noexcept
         return discharge_step::await_sends;
     if (is_lost_ || (!rolls_back() && facts.has_failed))
         return discharge_step::fail;
-    return facts.is_turn_taken && !has_turn() ? discharge_step::await_turn : discharge_step::write;
+    return facts.is_other_pending && !has_begun_writing() ? discharge_step::await_other
+                                                          : discharge_step::write;
 }
 
-void discharge_state::take_turn() noexcept
+void discharge_state::begin_writing() noexcept
 {
-    link_ = rolls_back() ? link_stage::rollback_in_turn : link_stage::commit_in_turn;
+    link_ = rolls_back() ? link_stage::rollback_writing : link_stage::commit_writing;
 }
 
 void discharge_state::release() noexcept
@@ -66,11 +68,11 @@ void discharge_state::release() noexcept
 
 bool discharge_state::holds(bool commit) const noexcept
 {
-    return commit ? link_ == link_stage::commit_held || link_ == link_stage::commit_in_turn
-                  : link_ == link_stage::rollback_held || link_ == link_stage::rollback_in_turn;
+    return commit ? link_ == link_stage::commit_held || link_ == link_stage::commit_writing
+                  : link_ == link_stage::rollback_held || link_ == link_stage::rollback_writing;
 }
 
-bool discharge_state::has_turn() const noexcept
+bool discharge_state::has_begun_writing() const noexcept
 {
     return link_ > link_stage::commit_held && link_ != link_stage::rollback_held;
 }

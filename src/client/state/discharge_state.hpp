@@ -15,14 +15,14 @@ struct discharge_facts {
     bool has_failed = false;    ///< a send or settlement is missing from the transaction
     bool awaits_sends = false;  ///< a send that preceded the commit has no outcome yet
     /// The peer mixes transactions, and another one's discharge has no answer yet.
-    bool is_turn_taken = false;
+    bool is_other_pending = false;
 };
 
 enum class discharge_step : std::uint8_t {
     fail,
     await_sends,
-    await_turn,
-    write,  ///< the deferred outcomes, and the discharge once it cannot overtake them
+    await_other,  ///< see discharge_facts::is_other_pending
+    write,        ///< the deferred outcomes, and the discharge once it cannot overtake them
 };
 
 /// What to write for a delivery that the application has settled in the transaction.
@@ -37,7 +37,7 @@ enum class outcome_action : std::uint8_t {
 /// One transaction's progress, as a value without I/O, a clock or a lock. Promises:
 ///  1. No send follows the discharge, or the loss of the transaction.
 ///  2. A commit is written only after all its sends have succeeded. No discharge is written for a
-///     lost transaction or out of turn.
+///     lost transaction, and none begins while `is_other_pending`.
 ///  3. An outcome takes effect if the transaction commits. Otherwise its message returns.
 class alignas(4) discharge_state {
 public:
@@ -65,7 +65,7 @@ public:
     /// @pre a discharge is held
     discharge_step next_step(discharge_facts facts) const noexcept;
     /// Its deferred outcomes are being written.
-    void take_turn() noexcept;
+    void begin_writing() noexcept;
     /// One of them would stay locked after a rollback, so the commit has to follow.
     void set_irrevocable() noexcept { is_irrevocable_ = true; }
     /// The held discharge goes to the engine.
@@ -74,7 +74,7 @@ public:
     void on_lost() noexcept { is_lost_ = true; }
 
     bool holds(bool commit) const noexcept;
-    bool has_turn() const noexcept;
+    bool has_begun_writing() const noexcept;
     /// A commit is with the engine or the peer, and its caller still waits.
     bool is_committing() const noexcept
     {
@@ -110,10 +110,10 @@ private:
     enum class link_stage : std::uint8_t {
         none,
         commit_held,
-        commit_in_turn,
+        commit_writing,
         commit_released,
         rollback_held,
-        rollback_in_turn,
+        rollback_writing,
         rollback_released,
     };
 
@@ -122,7 +122,9 @@ private:
     // The two advance separately: a call can be over before its rollback reaches the link.
     call_stage call_ = call_stage::open;
     link_stage link_ = link_stage::none;
+    /// Set for good when the peer has ended the transaction without a discharge.
     bool is_lost_ = false;
+    /// Set for good once an outcome is written that a rollback would leave locked.
     bool is_irrevocable_ = false;
 };
 

@@ -22,11 +22,14 @@ public:
     /// A receiver that has deliveries for its handler.
     class link : public boost::intrusive::list_base_hook<> {
         friend handler_order;
+        /// The id of its oldest delivery, as of add() or put_back().
         delivery_number next_{};
-        std::uint64_t served_in_ = 0;        // the number of a shared slice
-        std::uint64_t ran_alone_after_ = 0;  // likewise
+        /// The number of the latest shared slice in which it ran.
+        std::uint64_t served_in_ = 0;
+        /// The number of the shared slice that preceded its latest slice of its own.
+        std::uint64_t ran_alone_after_ = 0;
     };
-    struct turn {
+    struct choice {
         link& whose;
         std::optional<delivery_number> until;  ///< the oldest delivery of another link
     };
@@ -51,7 +54,7 @@ public:
         last_ = nullptr;
     }
     /// Removes the link that runs next. @returns nothing if the slice has no further link
-    std::optional<turn> take() noexcept
+    std::optional<choice> take() noexcept
     {
         auto& from = is_shared_ ? oldest_first_ : owed_;
         if (from.empty() || (!is_shared_ && last_))
@@ -60,12 +63,12 @@ public:
         from.pop_front();
         if (!is_shared_) {
             last_->ran_alone_after_ = slice_;
-            return turn{*last_, std::nullopt};
+            return choice{*last_, std::nullopt};
         }
         last_->served_in_ = slice_;
-        return turn{*last_, from.empty() ? std::nullopt : std::optional{from.front().next_}};
+        return choice{*last_, from.empty() ? std::nullopt : std::optional{from.front().next_}};
     }
-    /// The link of the last turn has more deliveries.
+    /// The link that take() chose last has more deliveries.
     void put_back(link& l, delivery_number next) noexcept
     {
         l.next_ = next;
@@ -92,7 +95,7 @@ public:
     }
 
 private:
-    /// Searches from the end, where a link belongs when links take turns.
+    /// Searches from the end, where a link belongs when links alternate.
     void insert(link& l) noexcept
     {
         auto at = oldest_first_.end();
@@ -101,12 +104,19 @@ private:
     }
 
     using list = boost::intrusive::list<link, boost::intrusive::constant_time_size<false>>;
+    /// The links that wait for a shared slice, sorted by their oldest delivery.
     list oldest_first_;
-    list owed_;             // a slice of their own
-    link* last_ = nullptr;  // of this slice; it may be gone
+    /// The links that get a slice of their own before the next shared one, in that order.
+    list owed_;
+    /// The link that take() chose last in this slice; null before the first. It may be gone.
+    link* last_ = nullptr;
+    /// How many shared slices have begun, which is also the number of the latest.
     std::uint64_t slice_ = 0;
+    /// Whether the current slice is shared. begin_slice() decides that.
     bool is_shared_ = true;
+    /// Whether the latest shared slice ran out of time.
     bool was_slow_ = false;
+    /// Whether links were still waiting when the latest slice ended.
     bool left_work_ = false;
 };
 

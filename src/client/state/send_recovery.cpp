@@ -32,7 +32,7 @@ bool send_recovery::on_objection(objection what, undecided_sends sends) noexcept
         trials_ = 0;
     }
     ++strikes_;
-    trials_ = isolates_ && (takes_turns_ || !what.is_shared) ? trials_ + 1 : 0;
+    trials_ = isolates_ && (shares_blame_ || !what.is_shared) ? trials_ + 1 : 0;
     // Other senders wait after a failed trial, but presettled messages and new links never do.
     constexpr unsigned trials_max = 4;
     auto const is_singled_out = (!what.is_shared && !sends.has_presettled) || trials_ >= trials_max;
@@ -43,7 +43,7 @@ bool send_recovery::on_objection(objection what, undecided_sends sends) noexcept
     }
     suspects_end_ = std::max(suspects_end_, sends.last + 1);
     ends_session_ = what.ends_session;
-    takes_turns_ = takes_turns_ || what.is_shared;
+    shares_blame_ = shares_blame_ || what.is_shared;
     if (what.strikes_max == 1 || what.is_repeated)
         set_isolation(true);
     return false;
@@ -79,7 +79,7 @@ send_recovery::resend_step send_recovery::plan_resend(bool was_whole,
 void send_recovery::set_isolation(bool on) noexcept
 {
     isolates_ = on;
-    takes_turns_ = takes_turns_ && on;
+    shares_blame_ = shares_blame_ && on;
     if (state_ == send_mode::flowing || state_ == send_mode::isolating)
         state_ = on ? send_mode::isolating : send_mode::flowing;
 }
@@ -96,7 +96,7 @@ replay_obstacle obstacle_to_replay(lost_send send) noexcept
                                               : replay_obstacle::none;
 }
 
-bool trial_turn::take(void const* sender, clock_time now) noexcept
+bool trial_permit::take(void const* sender, clock_time now) noexcept
 {
     if (holder_ && holder_ != sender && now - taken_at_ < hold_max)
         return false;
@@ -105,7 +105,7 @@ bool trial_turn::take(void const* sender, clock_time now) noexcept
     return true;
 }
 
-void trial_turn::give_back(void const* sender) noexcept
+void trial_permit::give_back(void const* sender) noexcept
 {
     if (holder_ == sender)
         holder_ = nullptr;

@@ -68,8 +68,8 @@ public:
     send_mode state() const noexcept { return state_; }
     bool is_flowing() const noexcept { return state_ == send_mode::flowing; }
     bool is_suspect(std::uint64_t key) const noexcept { return key < suspects_end_; }
-    /// Whether a suspect may go only while this sender has the connection's trial_turn.
-    bool needs_turn() const noexcept { return isolates_ && takes_turns_; }
+    /// Whether a suspect may go only while this sender has the connection's trial_permit.
+    bool needs_permit() const noexcept { return isolates_ && shares_blame_; }
     /// Whether a suspect is likely to end its session again.
     bool endangers_session() const noexcept { return isolates_ && ends_session_; }
 
@@ -87,15 +87,27 @@ public:
 private:
     void set_isolation(bool on) noexcept;
 
-    std::uint64_t suspects_end_ = 0;  // sends with lower keys have met an objection
-    std::uint64_t accused_ = 0;       // the oldest send at the last objection
-    unsigned strikes_ = 0;            // objections that it has met
-    unsigned trials_ = 0;             // the latest of those in a row that it has met in isolation
+    /// Sends with lower keys in the ledger are suspects: they have met an objection. Each objection
+    /// can raise it, and it returns to 0 when a send is blamed.
+    std::uint64_t suspects_end_ = 0;
+    /// The key of the oldest undecided send at the latest objection.
+    std::uint64_t accused_ = 0;
+    /// How many objections that send has met. The count starts again when another is accused.
+    unsigned strikes_ = 0;
+    /// How many of the latest of those objections, in a row, it has met in isolation.
+    unsigned trials_ = 0;
     send_mode state_ = send_mode::flowing;
-    bool isolates_ = false;  // now, or after resuming or discarding
-    bool takes_turns_ = false;
+    /// Whether suspects go one at a time, now or after resuming or discarding. An objection can set
+    /// it; it is cleared when a send is blamed or no suspect is left.
+    bool isolates_ = false;
+    /// Set when other links had something in flight at an objection, until the isolation ends.
+    bool shares_blame_ = false;
+    /// Whether the latest objection that made suspects was the end of the session.
     bool ends_session_ = false;
+    /// Whether the peer promised at the latest attach to keep the link across a loss.
     bool peer_keeps_ = false;
+    /// Whether a send that the peer's unsettled map omits has certainly not arrived. Each attach
+    /// decides that anew.
     bool map_is_proof_ = false;
 };
 
@@ -119,8 +131,8 @@ struct lost_send {
 replay_obstacle obstacle_to_replay(lost_send send) noexcept;
 
 /// Lets one sender of a connection at a time try its suspects, so that an objection has one cause.
-/// The turn outlasts a reconnect, so that senders that disturbed one trial wait during the next.
-class trial_turn {
+/// The permit outlasts a reconnect, so that senders that disturbed one trial wait during the next.
+class trial_permit {
 public:
     /// A sender that gets no credit or no outcome must not hold the others up for longer.
     static constexpr clock_time hold_max{5'000};
@@ -129,8 +141,11 @@ public:
     void give_back(void const* sender) noexcept;
 
 private:
+    /// The sender that has the permit, or null. It is only compared.
     void const* holder_ = nullptr;
+    /// When the holder last called take(). Another sender may take over hold_max later.
     clock_time taken_at_{0};
 };
+using trial_turn = trial_permit;  ///< the name under which connection_core holds it
 
 }  // namespace sluice::client::detail

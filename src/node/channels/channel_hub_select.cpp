@@ -144,7 +144,7 @@ bool channel_hub::adopt(std::unique_ptr<channel_wait>& w, wait_case& mine)
 
 wait_case* channel_hub::next_send(channel_state& c, channel_wait const* but) const noexcept
 {
-    for (auto& h : c.turn)
+    for (auto& h : c.rotation)
         for (auto& s : h.line)
             if (s.of != but)
                 return &s;
@@ -300,14 +300,14 @@ void channel_hub::line_up(wait_case& c, bool first)
     if (!c.sends)
         return into(c.channel->receivers);
     auto& h = *c.handle;
-    auto& turn = c.channel->turn;
+    auto& rotation = c.channel->rotation;
     into(h.line);
-    if (first && h.in_turn.is_linked())
-        turn.erase(turn.iterator_to(h));
+    if (first && h.in_rotation.is_linked())
+        rotation.erase(rotation.iterator_to(h));
     if (first)
-        turn.push_front(h);
-    else if (!h.in_turn.is_linked())
-        turn.push_back(h);
+        rotation.push_front(h);
+    else if (!h.in_rotation.is_linked())
+        rotation.push_back(h);
 }
 
 /// Lines up the cases that are in no line, and has settle() look at all of them.
@@ -331,7 +331,7 @@ void channel_hub::leave_line(wait_case& c) noexcept
     auto& h = *c.handle;
     h.line.erase(h.line.iterator_to(c));
     if (h.line.empty())
-        c.channel->turn.erase(c.channel->turn.iterator_to(h));
+        c.channel->rotation.erase(c.channel->rotation.iterator_to(h));
 }
 
 /// The rest of its request is answered without it.

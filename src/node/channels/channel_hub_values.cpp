@@ -122,8 +122,8 @@ void channel_hub::hand_over(channel_port& p, protocol::delivered d, channel_hand
 /// Its value is at a receiver, and its own until the pickup is told.
 void channel_hub::suspend(wait_case& c)
 {
-    auto& turn = c.channel->turn;
-    turn.splice(turn.end(), turn, turn.iterator_to(*c.handle));
+    auto& rotation = c.channel->rotation;
+    rotation.splice(rotation.end(), rotation, rotation.iterator_to(*c.handle));
     c.of->each([this](wait_case& each) { leave_line(each); });
     c.handle->refusals.on_taken(c.sequence);
     c.of->pending = &c;
@@ -397,8 +397,8 @@ void channel_hub::settle()
 /// As far as senders, slots and receivers go.
 void channel_hub::pump(channel_state& c)
 {
-    while (c.closed && !c.turn.empty()) {
-        auto& s = c.turn.front().line.front();
+    while (c.closed && !c.rotation.empty()) {
+        auto& s = c.rotation.front().line.front();
         finish(*s.of, status::closed, s.index);
     }
     while (step(c)) {}
@@ -412,9 +412,9 @@ void channel_hub::pump(channel_state& c)
 
 bool channel_hub::step(channel_state& c)
 {
-    if (!c.rendezvous() && c.used < c.options.capacity && !c.turn.empty()) {
-        auto& h = c.turn.front();
-        c.turn.splice(c.turn.end(), c.turn, c.turn.iterator_to(h));
+    if (!c.rendezvous() && c.used < c.options.capacity && !c.rotation.empty()) {
+        auto& h = c.rotation.front();
+        c.rotation.splice(c.rotation.end(), c.rotation, c.rotation.iterator_to(h));
         accept(h.line.front());
         return true;
     }
@@ -424,7 +424,7 @@ bool channel_hub::step(channel_state& c)
         deliver(c.receivers.front());
         return true;
     }
-    if (!c.rendezvous() || c.turn.empty())
+    if (!c.rendezvous() || c.rotation.empty())
         return false;
     for (auto& r : c.receivers)
         if (next_send(c, r.of)) {

@@ -146,7 +146,7 @@ struct channel_handle {
     channel_port* port = nullptr;  // null: lost, and forgotten at `until`
     channel_hook of_channel;
     channel_hook at_port;                               // or among those that are lost
-    channel_hook in_turn;                               // of the channel, while `line` has any
+    channel_hook in_rotation;                           // of the channel, while `line` has any
     channel_list<wait_case, &wait_case::in_line> line;  // sends
     std::uint32_t at_node = 0;                          // sends, suspended ones too
     unsigned access = 0;
@@ -180,7 +180,7 @@ struct channel_state {
     channel_list<channel_value, &channel_value::in_channel> held;   // by `until`
     std::multimap<clock_time, channel_value*> delayed;              // by when they are ready again
     channel_list<channel_handle, &channel_handle::of_channel> handles;
-    channel_list<channel_handle, &channel_handle::in_turn> turn;
+    channel_list<channel_handle, &channel_handle::in_rotation> rotation;
     channel_list<wait_case, &wait_case::in_line> receivers;
     channel_list<wait_case, &wait_case::of_channel> cases;
 

@@ -63,7 +63,7 @@ void connection_transactions::on_lost(transaction_posts const& lost, bytes const
 
 // ---- discharges
 
-bool connection_transactions::is_turn_taken(transaction_posts const& next) const
+bool connection_transactions::is_other_pending(transaction_posts const& next) const
 {
     auto const conflicts = [&](auto const& session) {
         return controller_of(*session).conflicts_with(next);

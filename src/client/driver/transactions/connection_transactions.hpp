@@ -22,8 +22,8 @@ public:
     /// No session may use the id any more.
     void on_lost(transaction_posts const& lost, bytes const& id) const;
 
-    /// See discharge_facts::is_turn_taken.
-    bool is_turn_taken(transaction_posts const& next) const;
+    /// See discharge_facts::is_other_pending.
+    bool is_other_pending(transaction_posts const& next) const;
     /// Writes the outcomes that were deferred until the discharge of `of`.
     /// @param owner the session on which it was begun
     void before_discharge(session_core const& owner, transaction_posts& of) const;

@@ -76,7 +76,7 @@ discharge_step discharge_queue::next_step(transaction_posts const& of) const
 {
     return of.state().next_step({.has_failed = of.failed() != nullptr,
                                  .awaits_sends = of.waits(),
-                                 .is_turn_taken = all_.is_turn_taken(of)});
+                                 .is_other_pending = all_.is_other_pending(of)});
 }
 
 /// A rollback withdraws the sends that wait, because credit would let them out after its end.
@@ -128,7 +128,7 @@ bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
 {
     auto& on = link_.core();
     if (link_.engine() && step == discharge_step::write) {
-        of.take_turn();
+        of.begin_writing();
         all_.before_discharge(*link_.session(), of);
     }
     if (link_.engine()

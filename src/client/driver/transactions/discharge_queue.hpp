@@ -13,7 +13,7 @@ namespace sluice::client::detail {
 /// The discharges of one control link, from their arrival on the strand to their result. It gathers
 /// the facts for discharge_state::next_step(), and holds a discharge until:
 ///  1. every send that preceded a commit has its outcome;
-///  2. it has its turn, on a peer that mixes transactions;
+///  2. on a peer that mixes transactions, no other discharge awaits its answer;
 ///  3. its outcomes on other sessions are written, which it could otherwise overtake.
 /// A commit fails instead if a part of the transaction has failed. Strand only, except send().
 class discharge_queue : public std::enable_shared_from_this<discharge_queue> {

@@ -263,7 +263,7 @@ bool transaction_controller::conflicts_with(transaction_posts const& next)
     std::lock_guard const lock{mutex_};
     return std::ranges::any_of(posts_, [&](auto const& entry) {
         auto const& other = *entry.second;
-        return &other != &next && other.state().has_turn()
+        return &other != &next && other.state().has_begun_writing()
                && (other.has_settlements() || next.has_settlements());
     });
 }
