@@ -42,7 +42,9 @@ public:
 
 private:
     io::backoff pauses_;
+    /// How often each consumer's listener has failed in a row. reset() removes its entry.
     std::map<consumer_id, std::size_t> failures_;
+    /// The consumers that pause, by the end of their pause, until take_due() removes them.
     io::deadline_set<time_point, consumer_id> paused_;
 };
 

@@ -78,9 +78,13 @@ private:
     }
 
     buffer_account& account_;
+    /// The bytes that the connection held at the latest check: its share of the account's total.
     std::size_t held_ = 0;
-    std::uint64_t checked_at_ = 0;  // bytes received
+    /// How many bytes it had received in all at the latest check that found has_grown().
+    std::uint64_t checked_at_ = 0;
+    /// When the pause began, or when held_ last fell during it. `patience` counts from then.
     clock_time shrunk_at_{0};
+    /// Whether the latest verdict was `pause`.
     bool paused_ = false;
 };
 

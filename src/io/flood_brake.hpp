@@ -45,9 +45,13 @@ private:
     static constexpr unsigned endpoints_a_short_turn = 2;
     static constexpr std::size_t short_turn = 4'096;  // octets
 
+    /// How many events the engine has reported since begin().
     std::uint64_t events_ = 0;
-    unsigned asked_for_ = 0;  // sessions and links
+    /// How many of them were the peer's requests for a session or a link.
+    unsigned asked_for_ = 0;
+    /// Whether the previous read brought too many such requests. The next read is then short.
     bool asks_much_ = false;
+    /// The connection is not read before this time. end() moves it when the peer floods.
     clock_time rests_until_{0};
 };
 

@@ -35,6 +35,7 @@ public:
 
 private:
     boost::asio::steady_timer timer_;
+    /// When the timer expires; the maximum while it is not set.
     clock_time at_ = clock_time::max();
 };
 

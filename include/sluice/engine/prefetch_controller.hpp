@@ -103,22 +103,47 @@ private:
     std::optional<std::uint32_t> credit_due(prefetch_observation const& o) noexcept;
 
     prefetch_limits limits_;
+    /// How many messages may be on credit or queued, together. resize() changes it, mostly at the
+    /// end of a period; restart() undoes a trial.
     std::uint32_t window_;
+    /// The largest number of waiters in any observation so far.
     std::uint32_t workers_ = 1;
+    /// The moving mean of the size of about the last 16 messages, in bytes; 0 before the first.
     double size_ = 0;
-    double trip_ = 0;      // microseconds
-    double raw_trip_ = 0;  // the mean of all samples, trusted or not
+    /// The estimate of the round trip, in microseconds; 0 before the first measurement. Only
+    /// samples that on_sample() trusts move it, and a trial that has helped.
+    double trip_ = 0;
+    /// The moving mean of all samples, trusted or not, in microseconds.
+    double raw_trip_ = 0;
+    /// The latest sample, in microseconds; 0 if there is none since restart() was given a time.
     double last_trip_ = 0;
+    /// The total time for which the application has waited within one round trip after a timed
+    /// grant. It only grows.
     duration credit_wait_{};
+    /// The previous observation, against which update() measures; absent after restart().
     std::optional<prefetch_observation> last_;
+    /// The grant that is being timed. The first message that needs its credit yields a sample of
+    /// the round trip and ends it; a drain or lowered credit ends it without one.
     std::optional<probe> probe_;
-    std::optional<period> period_;  // from one take to another
-    bool starved_ = true;           // in the last period
-    bool settling_ = false;         // new credit needs a round trip to show its effect
-    std::optional<double> low_;     // the last period's need, if it was far below the window
+    /// The measurement of the rate that is in progress. It runs from one take to another, for at
+    /// least a credit_cycle(), and is absent until the application first takes a message.
+    std::optional<period> period_;
+    /// Whether the application waited for more than a tenth of the latest period.
+    bool starved_ = true;
+    /// Set when the window grows. The next period is then not judged, because new credit needs a
+    /// round trip to show its effect.
+    bool settling_ = false;
+    /// The latest period's need, in messages per round trip, if it was far below the window. The
+    /// window shrinks only after two such periods in a row.
+    std::optional<double> low_;
+    /// Present while the window is enlarged on trial, until judge_trial() keeps or undoes that.
     std::optional<trial> trial_;
-    period evidence_;              // before a trial, or during it
-    unsigned trial_patience_ = 1;  // doubles with each trial that fails
+    /// The sum of the periods that speak for a trial, or that have passed during one. It is emptied
+    /// when a trial begins or ends, and, outside a trial, when the application is not starved.
+    period evidence_;
+    /// The factor by which the next trial needs more evidence than the first. It doubles with each
+    /// trial that fails, and returns to 1 after one that helps, or at restart().
+    unsigned trial_patience_ = 1;
 };
 
 }  // namespace sluice::engine

@@ -48,10 +48,15 @@ public:
     unsigned take_deferred() noexcept { return std::exchange(deferred_, 0); }
 
 private:
-    connection_loan const* loan_ = nullptr;  // only compared
+    /// The loan of the latest outcome's connection, only to compare. Another one resets all.
+    connection_loan const* loan_ = nullptr;
+    /// When the loop last completed a batch of connection_loan::commands_min outcomes.
     std::optional<time_point> timed_at_;
+    /// The value of connection_loan::reviews() at which this thread stops holding the loan.
     std::uint64_t holds_until_ = 0;
+    /// How many outcomes were added since timed_at_.
     unsigned untimed_ = 0;
+    /// How many outcomes were deferred since take_deferred().
     unsigned deferred_ = 0;
 };
 

@@ -76,6 +76,7 @@ private:
     close_action linger_for(std::chrono::milliseconds time, close_facts const& facts) noexcept;
 
     close_state state_ = close_state::open;
+    /// Set for good when the container is destroyed. The next timer then gives up.
     bool is_aborting_ = false;
 };
 

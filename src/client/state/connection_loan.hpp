@@ -100,13 +100,21 @@ public:
 private:
     enum class reading_caller : std::uint8_t { none, reported, reviewed };
 
+    /// The weight, in small commands, that the holders have written in this period. begin() and
+    /// each review() set it to 0.
     std::atomic<std::uint64_t> written_{0};
+    /// How many reviews there have been, over all loans. It is caller_loop's clock.
     std::atomic<std::uint64_t> reviews_{0};
+    /// Whether input was read in this period. Each review() clears it.
     std::atomic<bool> was_read_{false};
+    /// Whether a blocking caller reads the socket, and whether a review has seen its report.
     std::atomic<reading_caller> caller_{reading_caller::none};
+    /// True from begin() until end().
     std::atomic<bool> is_on_{false};
+    /// The millisecond of the latest large message.
     clock_time large_at_{};
-    std::uint64_t large_weight_ = 0;  // in that millisecond
+    /// The weight, in small commands, of the large messages of that millisecond.
+    std::uint64_t large_weight_ = 0;
 };
 
 }  // namespace sluice::client::detail

@@ -51,10 +51,16 @@ private:
     };
     void forget_previous();
 
-    std::vector<marker> markers_;  // at most one for each broker, oldest first
+    /// The latest marker on each broker, oldest first. One is forgotten when the broker says that
+    /// it is gone, or refuses a request.
+    std::vector<marker> markers_;
+    /// The container id of the current connection's broker.
     std::string broker_;
+    /// The request that awaits its answer: `look_up` or `create`, or else `wait`.
     step in_flight_ = step::wait;
-    bool is_clear_ = false;  // for this connection
+    /// Whether subscriptions may attach on this connection: it has its marker, or was refused one.
+    bool is_clear_ = false;
+    /// Set once a broker has refused for good. Later connections then use no markers.
     bool is_off_ = false;
 };
 

@@ -171,13 +171,21 @@ private:
     outage_detector outage_;
     retry_budget budget_;
     rollback_order order_;
-    std::optional<poison_guess> guess_;  // none with `keep_failed`
+    /// Tells poison messages from an outage. There is none with `keep_failed`.
+    std::optional<poison_guess> guess_;
+    /// Since when next() has asked for a new message in vain. It is absent after an arrival, and
+    /// while the consumer may not take one.
     std::optional<clock_time> idle_since_;
+    /// When the latest message arrived.
     clock_time last_arrival_{};
-    // Returned messages come back first, and could use up a small prefetch. Each return therefore
-    // needs the arrival of a new message, unless there is none to be had.
+    /// How many failed messages may go back to the broker now. Returned messages come back first,
+    /// and could use up a small prefetch. Each return therefore takes one off, and each new message
+    /// adds one, up to `held_max`. If no new message is to be had, all that wait may go.
     std::size_t returns_allowed_ = 0;
+    /// While it is set, no try starts and no held message goes back; see set_paused().
     bool paused_ = false;
+    /// Without `ordered_groups`: set for good when a message arrives while another of its group is
+    /// in progress.
     bool groups_overlapped_ = false;
 };
 

@@ -66,10 +66,15 @@ private:
     bool is_draining() const noexcept;
 
     credit_state state_ = credit_state::detached;
+    /// The prefetch, in messages. It is 0 after manual credit, a drain or stop().
     std::uint32_t window_;
-    std::uint32_t manual_credit_ = 0;  // to grant at the next attach
+    /// The credit, in messages, to grant at the next attach, which sets it to 0. It comes from what
+    /// a lost link had left, and from requests while the link is detached.
+    std::uint32_t manual_credit_ = 0;
+    /// The requests that were made during the current drain, combined. They apply when it ends.
     credit_order after_drain_;
-    bool fetches_ = false;  // the current drain
+    /// Whether the current drain has drain_purpose::fetch. It means nothing between drains.
+    bool fetches_ = false;
 };
 
 }  // namespace sluice::client::detail

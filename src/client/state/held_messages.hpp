@@ -99,16 +99,27 @@ private:
     static std::size_t index(stage at) noexcept { return static_cast<std::size_t>(at); }
     void unlist(slot message);
 
+    /// One entry for each slot. It grows when add() finds no free slot, and never shrinks.
     std::vector<entry> entries_;
+    /// The slots that remove() has freed, for add() to use again.
     std::vector<slot> free_slots_;
+    /// The messages of each group, in their order. A group goes with its last message.
     group_map groups_;
+    /// Every message that has left the stage `fresh` and is not removed, by its arrival.
     by_arrival held_;
+    /// The messages that wait in the stage `in_line`, by their arrival.
     by_arrival line_;
+    /// For each stage with a due time, its messages that are not running, by that time.
     std::array<std::set<std::pair<clock_time, slot>>, stages> timetables_;
+    /// How many held messages are in each stage, running ones included.
     std::array<std::size_t, stages> counts_{};
+    /// How many messages have been added. It numbers them.
     std::uint64_t arrivals_ = 0;
+    /// The size of the messages in held_, in bytes.
     std::size_t bytes_ = 0;
+    /// How many messages, held or fresh, are between start() and end_try().
     std::size_t running_ = 0;
+    /// How many held messages do not count towards `held_max`; see exempt().
     std::size_t exempt_ = 0;
 };
 

@@ -40,10 +40,14 @@ private:
     std::optional<host> at(std::string const& name, std::uint16_t port) const;
     std::optional<std::size_t> find(net::url const& url) const;
 
+    /// The user's hosts, and then the advertised ones, which learn() replaces.
     std::vector<host> hosts_;
+    /// How many of hosts_ the user has listed.
     std::size_t listed_;
+    /// The place in hosts_ of the current host, or of the one from which a redirect led away.
     std::size_t index_ = 0;
-    std::optional<host> detour_;  // the current host, if it is not in the list
+    /// The current host after a redirect, until advance().
+    std::optional<host> detour_;
 };
 
 /// Limits how often links that work lose their connection for one that is refused. Every other host
@@ -57,7 +61,9 @@ public:
     bool try_move(std::size_t hosts, clock_time now);
 
 private:
+    /// How many moves this search has made. A search ends after twice stay_max without a move.
     std::size_t moves_ = 0;
+    /// When the latest move was made.
     clock_time moved_at_{0};
 };
 

@@ -123,15 +123,29 @@ private:
     peer_profile const& peer_;
     milliseconds timeout_;
     recovery_state state_ = recovery_state::waiting;
+    /// The circumstances of the latest attach. `early` is cleared when the attach succeeds or its
+    /// session is lost.
     attach_facts latest_;
+    /// Counts the failures for the backoff. It starts again after a stable attachment, a refused
+    /// message, the end of the session of an attached link, or a lost connection; see on_lost().
     retry_schedule schedule_;
+    /// When the link last attached; absent again after a failure or a loss.
     std::optional<clock_time> attached_at_;
+    /// How many attaches the peer has accepted, over the link's whole life.
     std::uint64_t attaches_ = 0;
+    /// The error of the latest detach or refusal that went to the retry policy, or null.
     failure_ptr last_refusal_;
-    unsigned strikes_ = 0;          // objections while the first attach was unanswered
-    unsigned unanswered_ = 0;       // attaches in a row
-    bool without_map_ = false;      // until the next answer
-    bool with_connection_ = false;  // the connection was lost since the last answer
+    /// How many objections the peer has made while the first attach was unanswered.
+    unsigned strikes_ = 0;
+    /// How many waits for the peer's answer have timed out since the link last attached.
+    unsigned unanswered_ = 0;
+    /// The next attach omits the unsettled map, because the link was renewed or the peer has
+    /// refused a map. It is cleared when the link attaches.
+    bool without_map_ = false;
+    /// Whether the connection was lost since the link last attached.
+    bool with_connection_ = false;
+    /// Whether the link may have caused the latest end of its session. The loss of the connection
+    /// clears it, and so does a failure after the link has been stable.
     bool suspect_ = false;
 };
 

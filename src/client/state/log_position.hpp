@@ -40,12 +40,20 @@ private:
         std::size_t digest = 0;
     };
 
+    /// The key of the message annotation that holds a message's position.
     std::string annotation_;
+    /// The delivered messages by position, from on_message() until on_settled(). Those that a
+    /// reattach shows to have left the log are dropped.
     std::map<std::int64_t, known_message> unsettled_;
+    /// The position of the latest message that was not a replay; absent before the first.
     std::optional<std::int64_t> last_;
+    /// The annotations and the digest of that message.
     known_message last_message_;
-    std::optional<std::int64_t> requested_;       // until the first message after a reattach
-    std::optional<std::size_t> expected_digest_;  // of that message, if it is the anchor
+    /// The position that the latest reattach asked for, until its first message arrives.
+    std::optional<std::int64_t> requested_;
+    /// The digest that this first message must have, if the reattach asked for the anchor.
+    std::optional<std::size_t> expected_digest_;
+    /// Set by a reattach, until a message beyond last_ arrives or the log proves to be new.
     bool replaying_ = false;
 };
 

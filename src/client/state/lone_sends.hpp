@@ -42,7 +42,10 @@ public:
     }
 
 private:
+    /// How many more sends their callers may write. take() lowers it, and on_turn() renews it.
     std::atomic<unsigned> left_{0};
+    /// What left_ was last renewed to: 1, 3, 7 and so on while probes arrive alone; 0 after a
+    /// batch.
     unsigned allowance_ = 0;
 };
 

@@ -31,8 +31,11 @@ public:
     }
 
 private:
+    /// When the wait must end for the sake of the open. It only moves earlier.
     clock_time for_open_ = clock_time::max();
+    /// When it must end for the sake of the sends behind it. It only moves earlier.
     clock_time for_sends_ = clock_time::max();
+    /// Whether for_sends_ applies, which it does unless the latest wait is exclusive.
     bool yields_to_sends_ = false;
 };
 

@@ -74,14 +74,24 @@ public:
 
 private:
     struct run_of_failures {
+        /// The time of the first failure.
         std::optional<clock_time> since{};
+        /// How many messages have failed for the first time in this consumer.
         std::size_t first_failures = 0;
-        std::size_t new_failures = 0;  ///< the same without inherited messages
+        /// The same without those that a predecessor may have left, and without early returns.
+        std::size_t new_failures = 0;
+        /// How many new messages were tried while probing. It is the step of the backoff.
         std::size_t probes = 0;
+        /// No new message is taken before this time. Probes and failures move it.
         clock_time next_take{};
+        /// Until this time, a message without a mark may be a predecessor's.
         clock_time handover_until{};
+        /// Whether a failed try was rolled back or returned.
         bool rolls_back = false;
+        /// Whether a failed try has used up a delivery, or the message itself.
         bool is_costly = false;
+        /// Set when a message has failed throughout `retry_for`, and cleared after a long idle
+        /// time.
         bool retries_are_futile = false;
     };
 
@@ -91,11 +101,19 @@ private:
     backoff backoff_;
     std::optional<clock_time> probe_interval_;
     clock_time retry_for_;
+    /// For how long after the second failed message any message may be a predecessor's. It is 0 if
+    /// the broker marks redeliveries, and with `probe_interval`.
     clock_time unmarked_handover_;
+    /// Whether `attempts_max` rejects a failing message within `retry_for`.
     bool rejects_soon_;
+    /// How many new messages must fail in a row before probing begins, once a try has succeeded and
+    /// unless tries are costly.
     std::size_t run_after_success_;
+    /// How many tries have started, plus how many have failed. It numbers those events.
     std::uint64_t events_ = 0;
+    /// The highest event number of the start of a try that has succeeded; 0 before any success.
     std::uint64_t latest_success_ = 0;
+    /// What has failed since the latest success, which resets it.
     run_of_failures run_;
 };
 

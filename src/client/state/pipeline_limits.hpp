@@ -61,9 +61,12 @@ private:
         bool fills = false;
     };
 
+    /// The current window. It only grows, by doubling, up to most_.
     amount now_;
     amount most_;
+    /// The message that is being timed, until its outcome arrives.
     std::optional<sample> timed_;
+    /// The shortest time so far from queuing a timed message to its outcome.
     std::optional<clock::duration> shortest_;
 };
 

@@ -48,10 +48,16 @@ public:
                           outage_detector const& outage, bool is_full) noexcept;
 
 private:
-    std::set<std::pair<std::uint64_t, message_slot>> suspects_;  // by `suspect_since`
+    /// The set-aside messages that still lack a strike, sorted by `suspect_since`.
+    std::set<std::pair<std::uint64_t, message_slot>> suspects_;
+    /// How often a message's first failure was the first such failure since the latest success. It
+    /// only grows.
     std::uint64_t alternations_ = 0;
-    std::uint64_t unused_success_ = 0;  // its event number, until a failure or a retry follows it
-    bool has_struck_ = false;           // since the latest success
+    /// The event number of the latest success, while a retry can still use it for a strike. That
+    /// retry, or any failure, sets it to 0.
+    std::uint64_t unused_success_ = 0;
+    /// Whether a strike was given since the latest success, which allows only one.
+    bool has_struck_ = false;
 };
 
 }  // namespace sluice::client::detail

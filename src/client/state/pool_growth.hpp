@@ -35,6 +35,7 @@ public:
 
 private:
     unsigned cpus_;
+    /// Whether the latest sample had fewer threads awake, or of unknown state, than there are CPUs.
     bool has_spare_cpu_ = false;
 };
 

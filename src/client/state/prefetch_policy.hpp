@@ -68,12 +68,22 @@ private:
     std::uint64_t stock_min() const noexcept { return std::uint64_t{controller_.workers()} + 1; }
 
     engine::prefetch_controller controller_;
+    /// What the link's peer can do, as of the latest attach.
     link_facts link_;
+    /// `draining` from a review that asks for a drain, and `drained` from the peer's answer, until
+    /// the next update().
     stage stage_ = stage::flowing;
-    std::optional<mark> mark_;              // while the stock is above its minimum
-    std::optional<duration> queued_since_;  // since when the queue has not been empty
-    std::uint64_t examined_ = 0;            // arrivals at the last release
+    /// The start of the interval under review; absent while the stock is at its minimum. It is
+    /// renewed when the application has taken as many messages as were in stock then.
+    std::optional<mark> mark_;
+    /// Since when a message has always been queued; absent while none is.
+    std::optional<duration> queued_since_;
+    /// How many messages had arrived at the latest release. No other is due until more arrive.
+    std::uint64_t examined_ = 0;
+    /// Whether releases are suspended; see keep_messages().
     bool keeps_ = false;
+    /// Whether the latest review that found a surplus wants to release queued messages. They may
+    /// have to wait for its drain.
     bool release_due_ = false;
 };
 

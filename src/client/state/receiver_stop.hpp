@@ -59,6 +59,8 @@ private:
     stop_action give_up() noexcept;
 
     stop_state state_ = stop_state::running;
+    /// How many periods in a row the connection was busy while nothing came for this link. An
+    /// arrival or a further step of the stop sets it to 0.
     std::uint8_t busy_periods_ = 0;
 };
 

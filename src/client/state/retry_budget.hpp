@@ -68,15 +68,26 @@ private:
     /// Retries may be so far ahead of their share, so that a few short ones are never delayed.
     static constexpr clock_time burst{250};
 
+    /// How many retries may run at once.
     std::int64_t workers_;
+    /// The time between two tries of set-aside messages, if there are at most 1,024 of them.
     clock_time spacing_;
     bool keeps_failed_;
+    /// How many retries are between on_start() and on_end().
     std::int64_t running_ = 0;
+    /// The time up to which failed retries have used their share. Each adds twice its duration,
+    /// divided by workers_.
     fine_time spent_until_{};
+    /// No set-aside message starts before this time. space_out() sets it; a success clears it.
     clock_time next_set_aside_{};
+    /// Without `keep_failed`: after a set-aside message has failed, none starts before this time,
+    /// so that the pause is as long as that try was.
     clock_time rest_until_{};
+    /// Whether the latest retry that started was not of a set-aside message.
     bool prefers_set_aside_ = false;
-    bool is_recovering_ = false;  // no retry has failed since a set-aside one succeeded
+    /// With `keep_failed`: set when a set-aside message succeeds, until a retry fails. Tries are
+    /// not spaced out meanwhile.
+    bool is_recovering_ = false;
 };
 
 }  // namespace sluice::client::detail

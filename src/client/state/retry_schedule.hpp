@@ -44,9 +44,13 @@ public:
 private:
     milliseconds backoff(reconnect_options const& options, std::size_t hosts) const;
 
+    /// How many failures decide() has counted since reset().
     unsigned failures_ = 0;
-    unsigned steps_ = 0;  // of the backoff
+    /// How many of them count for the backoff. on_blame() takes some back.
+    unsigned steps_ = 0;
+    /// How many times on_blame() was called since reset().
     unsigned blames_ = 0;
+    /// The time of the first of those failures, from which `give_up_after` counts.
     clock_time since_{0};
 };
 

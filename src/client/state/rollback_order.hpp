@@ -71,7 +71,9 @@ private:
         std::optional<clock_time> sought_since{};
     };
 
+    /// The rolled-back message that is sought, until it arrives or review() gives up.
     std::optional<gap> gap_;
+    /// Set when review() gives a gap up, until the line is empty. No gap opens meanwhile.
     bool missed_gap_ = false;
 };
 

@@ -71,9 +71,13 @@ public:
 
 private:
     session_stage state_ = session_stage::waiting;
+    /// Counts the ends for the backoff. It starts again when a link is blamed, when the session had
+    /// been stable, and at forgive().
     retry_schedule schedule_;
+    /// When the peer last answered a begin.
     clock_time begun_at_{0};
-    unsigned unanswered_ = 0;  // begins in a row, each on a connection of its own
+    /// How many begins in a row, each on a connection of its own, the peer has not answered.
+    unsigned unanswered_ = 0;
 };
 
 }  // namespace sluice::client::detail

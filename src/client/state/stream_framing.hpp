@@ -40,8 +40,11 @@ public:
     std::size_t wanted() const noexcept { return wanted_; }
 
 private:
+    /// How many frames of this body have ended. It stops counting at prompt_frames.
     unsigned frames_ = 0;
+    /// Whether the latest take() added bytes to a frame and left room in it.
     bool is_in_frame_ = false;
+    /// How many buffered bytes the latest take() needed in order to send any.
     std::size_t wanted_ = 0;
 };
 

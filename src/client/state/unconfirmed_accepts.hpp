@@ -24,7 +24,9 @@ public:
     bool contains(void const* link) const noexcept { return latest_.contains(link); }
 
 private:
+    /// The number of each link's latest accept, until the outcome of a later send confirms it.
     std::map<void const*, mark> latest_;
+    /// How many accepts the transaction has had. It numbers them.
     mark count_ = 0;
 };
 

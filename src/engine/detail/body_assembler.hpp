@@ -65,13 +65,22 @@ private:
     void end_loan(bytes& body);
 
     spare_buffers spare_;
+    /// When tick() next frees unused buffers; the maximum while there are none to free.
     time_point next_freeing_ = time_point::max();
-    std::size_t last_size_ = 0;     // of the latest large body
-    std::size_t largest_size_ = 0;  // since the connection was idle: no guess exceeds it
+    /// The size in bytes of the latest body that append() has completed, or added to if it is
+    /// streamed. It is the guess for the next body.
+    std::size_t last_size_ = 0;
+    /// The largest last_size_, which no guess exceeds. tick() resets both to 0 once no buffer is
+    /// spare or lent.
+    std::size_t largest_size_ = 0;
 
+    /// The delivery at the end of whose body the current frame is staged; null if own_ holds it.
     incoming_delivery* continued_ = nullptr;
-    bytes own_;  // holds the staged payload if no delivery does
+    /// Holds the staged payload if no delivery does. end_frame() gives it back to spare_.
+    bytes own_;
+    /// The payload bytes of the current frame that have arrived; 0 after end_frame().
     std::size_t staged_ = 0;
+    /// The payload bytes of the current frame that are still to come.
     std::size_t missing_ = 0;
 };
 

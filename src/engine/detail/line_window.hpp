@@ -89,15 +89,30 @@ private:
         return 1 + bytes / (part_size_ != 0 ? part_size_ : frame_size_max_);
     }
 
+    /// The least room beyond the credit, in bytes: session_options::line_window_bytes.
     std::size_t bytes_min_;
+    /// Our max-frame-size, in bytes. It converts bytes to frames while part_size_ is 0.
     std::size_t frame_size_max_;
+    /// The largest payload, in bytes, of any frame whose delivery continued. That is how large the
+    /// peer makes its frames. It is 0 before the first such frame.
     std::size_t part_size_ = 0;
+    /// When the current period began. The first frame after a second or more begins the next.
     time_point since_{};
-    std::uint64_t bytes_ = 0;         // since then
-    std::uint64_t bytes_before_ = 0;  // in the period before
-    std::uint64_t credit_ = 0;        // at the latest flow, less the messages that came since
+    /// The payload bytes that have arrived in the current period.
+    std::uint64_t bytes_ = 0;
+    /// The payload bytes of the previous period; 0 if the current one began two seconds or more
+    /// after it.
+    std::uint64_t bytes_before_ = 0;
+    /// The credit of all receivers, in messages. Each flow sets it, and the first frame of each
+    /// delivery takes one off.
+    std::uint64_t credit_ = 0;
+    /// How many times spare() a round of a drain gets beyond the credit; see on_drain_round().
     std::uint64_t drain_spares_ = 2;
+    /// Whether the latest frame said `more`, so that the next one begins no delivery.
     bool is_mid_delivery_ = false;
+    /// Set when a link's flow has extended the window while other links have credit, because that
+    /// flow does not restart them. A session flow clears it; the next frame that continues a
+    /// delivery asks for one.
     bool owes_restart_ = false;
 };
 

@@ -46,10 +46,16 @@ private:
     bytes pop(size_class& from) noexcept;
     bool make_room(std::size_t size) noexcept;
 
+    /// The limit for spare_ and lent_ together, in bytes.
     std::size_t bytes_max_;
+    /// The capacity of all buffers in classes_, in bytes. It grows with give(), and falls when a
+    /// buffer is handed out or freed.
     std::size_t spare_ = 0;
+    /// The capacity of the buffers in loans_, in bytes, from lend() until end_loan().
     std::size_t lent_ = 0;
+    /// The spare buffers by capacity, with four classes for each doubling.
     std::vector<size_class> classes_;
+    /// The buffers that are lent. While every entry is in use, lend() refuses.
     std::array<loan, 16> loans_{};
 };
 

@@ -44,21 +44,34 @@ private:
     bool probes() const noexcept;
     void measure_rates(transfer_id next, time_point now) noexcept;
 
+    /// The least size of the window, in bytes. Nothing is narrowed until as much was streamed.
     std::size_t bytes_min_;
+    /// The payload bytes of all streamed frames so far.
     std::uint64_t streamed_bytes_ = 0;
-    std::size_t frame_size_ = 1;  // the largest streamed payload
+    /// The largest streamed payload so far, in bytes. It converts bytes_min_ to frames.
+    std::size_t frame_size_ = 1;
+    /// When the latest streamed frame arrived, or else when this object was made.
     time_point last_streamed_;
 
+    /// The extension of the window that is being timed. The first frame beyond its old edge yields
+    /// a sample of the round trip, and ends it.
     std::optional<extension> timed_;
-    unsigned samples_ = 0;  // since the latest probe began
+    /// The samples since the latest probe began. It wraps at 32, and at 0 the next is a probe.
+    unsigned samples_ = 0;
     /// The shortest times since the latest probe, and between it and the one before.
     std::array<time_point, 2> round_trips_{time_point::max(), time_point::max()};
 
+    /// The id of the first frame that the next measurement of the rates counts. Each sample of the
+    /// round trip ends one measurement and begins the next.
     transfer_id measured_from_;
+    /// When that measurement began.
     time_point measured_since_;
-    std::uint32_t streamed_frames_ = 0;  // since then
-    double rate_ = 0;                    // frames per millisecond
-    double other_rate_ = 0;              // without the streamed ones
+    /// How many of its frames belong to streamed deliveries.
+    std::uint32_t streamed_frames_ = 0;
+    /// All frames per millisecond. It rises at once, and falls by at most a quarter per sample.
+    double rate_ = 0;
+    /// As rate_, for the frames that are not streamed.
+    double other_rate_ = 0;
 };
 
 }  // namespace sluice::engine::detail

@@ -70,10 +70,18 @@ private:
     write_result put(Performative const& p, std::span<std::byte> out);
 
     session& session_;
+    /// The attaches and dispositions that wait to be written, oldest first. A disposition that
+    /// continues the range of the last entry is merged into it.
     ring<control> control_;
+    /// The links whose detach is queued. A link leaves when its detach is written, which can wait
+    /// for its attach or for the end of a delivery that it has begun.
     intrusive_list<link, &link::detach_hook_> detaching_;
+    /// Set by push_begin(), until the begin is written or abandoned.
     bool begin_queued_ = false;
+    /// Set by push_end(), until the end is written or abandoned.
     bool end_queued_ = false;
+    /// Set for good once an end was asked to overtake: it then waits neither for detaches nor for
+    /// deliveries that have begun.
     bool end_overtakes_ = false;
 };
 

@@ -42,8 +42,11 @@ public:
 private:
     result resume(bytes_view in, bool protocol_header, std::uint32_t size_max);
 
+    /// The bytes so far of a frame or protocol header that did not arrive in one piece. It grows
+    /// with each read(), and clear() empties it.
     bytes partial_;
-    bool offered_ = false;  // large_start was returned for this frame
+    /// Set when read() has returned large_start for this frame, so that it does so only once.
+    bool offered_ = false;
 };
 
 }  // namespace sluice::engine::detail

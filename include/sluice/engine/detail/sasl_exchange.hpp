@@ -63,10 +63,16 @@ private:
     result take(sasl_outcome const& frame, bytes& out);
     result report(event_kind kind, bytes_view data, step next);
 
+    /// What the exchange waits for: a frame of the peer (`wait_...`), or a command of the owner
+    /// (`choose`, `decide`, `respond`). Each frame and each command advances it.
     step step_ = step::none;
+    /// As a client: the mechanisms that the server has offered, once its frame has arrived.
     std::vector<std::string> mechanisms_;
+    /// As a listener: the mechanisms that start() offers. offer() replaces them.
     std::vector<std::string> offer_{"ANONYMOUS"};
+    /// The mechanism that the client has chosen, from the sasl-init frame on.
     std::string mechanism_;
+    /// The payload of the peer's latest frame. Each event replaces it.
     bytes data_;
 };
 

@@ -22,8 +22,11 @@ namespace detail {
 
 /// The write queue's state for one link. Only the queue changes it, except for `holds_turn`.
 struct write_slot {
+    /// A flow is requested and not yet written. Further requests merge into it.
     bool flow_pending = false;
+    /// That flow is to ask for an echo. It is cleared when the flow is written.
     bool echo_pending = false;
+    /// The link has a frame to send, and so has a place in the write order.
     bool scheduled = false;
     /// Set while a frame is written: no other link may send before this link's next frame. It is
     /// not part of transfer_result, where it would cost every message a few instructions.
