@@ -51,38 +51,36 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(has_management_node),
         .peers = rabbitmq4,
         .behaviour = "It answers HTTP-like requests on a link pair to `/management`.",
-        .remedy = "Asks there whether a source is a stream, and offers `rabbitmq::management`.",
+        .remedy =
+            "Asks that address whether a source is a stream, and offers `rabbitmq::management`.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Switch.ARequesterReachesTheManagementNode",
     },
     {
         SLUICE_SWITCH(overruns_frame_size),
         .peers = classic,
-        .behaviour =
-            "It repeats an attach in its answer even if that exceeds the client's max-frame-size.",
-        .remedy = "Refuses such an attach, and names the option to raise.",
+        .behaviour = "Its answer to an attach repeats the attach, even if that exceeds the "
+                     "client's `max_frame_size`.",
+        .remedy = "Refuses to send so large an attach, and names the option to raise.",
         .broker = "activemq",
         .test = "ActiveMqClassic.ALongSelectorNeedsOnlyTheOptionThatTheErrorsName",
     },
     {
         SLUICE_SWITCH(drops_frames_at_end),
         .peers = rabbitmq3,
-        .behaviour =
-            "At the end of a session it drops the frames that it has not yet written, and at "
-            "a close the presettled messages that it has not yet processed.",
-        .remedy =
-            "Detaches the links, and sends an end or close only after the answers. The end then "
-            "succeeds after 1 s without an answer; that channel number stays in use until the "
-            "connection ends.",
+        .behaviour = "When a session ends, it drops the frames that it has not yet written. When a "
+                     "connection closes, it drops unprocessed presettled messages.",
+        .remedy = "Detaches the links, and waits for their answers before the end or close. An "
+                  "unanswered end then succeeds after 1 s, and its channel number stays in use on "
+                  "that connection.",
         .broker = "rabbitmq",
         .test = "AnyBrokerSurplus.AStopAndAnEndAreAnsweredWhileMessagesArrive",
     },
     {
         SLUICE_SWITCH(fails_on_end_with_detach),
         .peers = artemis,
-        .behaviour =
-            "It can stop answering if an end arrives together with the detach of a receiver "
-            "that has unsettled messages, or a detach together with the attach.",
+        .behaviour = "It can stop answering if a receiver's detach arrives together with its "
+                     "attach, or with the session's end while messages are unsettled.",
         .remedy = "Waits for the answer to the first of the two frames.",
         .broker = "artemis",
         .test = "ArtemisQueue.AnEndIsAnsweredRightAfterADispatcherHasClosed",
@@ -90,8 +88,8 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(refuses_open_while_stopped),
         .peers = broker_j,
-        .behaviour = "It refuses an open for a stopped virtual host as it does for a missing or "
-                     "forbidden one.",
+        .behaviour = "It refuses a connection to a stopped virtual host as if that host were "
+                     "missing or forbidden.",
         .remedy = "Goes on reconnecting after that refusal.",
         .broker = "broker-j",
         .test = "BrokerJVirtualHost.AReconnectOutlastsAStoppedNode",
@@ -99,7 +97,8 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(refuses_second_connection),
         .peers = classic,
-        .behaviour = "It allows one connection for each container id, even if none asks for that.",
+        .behaviour =
+            "It allows only one connection for each container id, even if no client asks for that.",
         .remedy = "A `connect()` [waits](../guides/shutdown.md#calls-after-the-end-of-a-receiver) "
                   "for the container's connection that is closing.",
         .broker = "activemq",
@@ -111,16 +110,16 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(offers_shared_subscriptions),
         .peers = offering_shared_subs,
-        .behaviour = "It has shared subscriptions, whether or not its attach says so.",
-        .remedy = "Does not warn that they are missing.",
+        .behaviour = "It supports shared subscriptions, even if its attach does not confirm one.",
+        .remedy = "Omits the warning that the subscription is not shared.",
         .broker = "sluice",
         .test = "NodeSwitch.ASharedSubscriptionGetsNoWarning",
     },
     {
         SLUICE_SWITCH(lacks_subscriptions),
         .peers = rabbitmq,
-        .behaviour = "It has queues and exchanges, and at most repeats a request for a topic or a "
-                     "subscription.",
+        .behaviour = "It has only queues and exchanges. It may echo a request for a topic or "
+                     "subscription, but creates none.",
         .remedy = "Logs a warning that says what to declare.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Subscription.ADurableOneGetsTheAdviceToBindAQueue",
@@ -128,17 +127,17 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(infers_topics),
         .peers = broker_j | artemis | classic,
-        .behaviour = "A receiver can get a subscription without the capability `topic`.",
-        .remedy = "Keeps a named, durable source at every end but `close()`.",
+        .behaviour = "It can create a subscription for a receiver that did not request the "
+                     "capability `topic`.",
+        .remedy = "Treats a named, durable source as a subscription, which only `close()` deletes.",
         .broker = "artemis",
         .test = "ArtemisSubscription.ADurableSourceWithoutACapabilityOutlastsAStopAndALinkError",
     },
     {
         SLUICE_SWITCH(expires_subscription_queues),
         .peers = broker_j,
-        .behaviour =
-            "With the expiry policy `session-end`, a subscription's queue outlives its link, "
-            "and then ends although other receivers use it.",
+        .behaviour = "With the expiry policy `session-end`, a subscription's queue outlives its "
+                     "link, and is deleted with the session although other receivers use it.",
         .remedy = "Asks for `link-detach` instead.",
         .broker = "broker-j",
         .test = "BrokerJSubscriptionHost.AClosedSubscriberLeavesNoQueue",
@@ -155,9 +154,8 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(keeps_dynamic_nodes),
         .peers = broker_j,
-        .behaviour =
-            "A dynamic node stays until its connection ends, or with `delete-on-close` for "
-            "ever if its link has taken the name of an earlier one.",
+        .behaviour = "It keeps a dynamic node until the connection ends. With `delete-on-close`, "
+                     "it keeps the node for ever if its link reuses an earlier link's name.",
         .remedy = "Asks for `delete-on-close`, and uses a new link name after a reconnect.",
         .broker = "broker-j",
         .test = "BrokerJSubscriptionHost.AClosedOrCutRequesterLeavesNoQueue",
@@ -165,15 +163,15 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(ignores_filters),
         .peers = rabbitmq3,
-        .behaviour = "It repeats every filter in its attach, but applies no selector or binding.",
-        .remedy = "Logs a warning. The command refuses a selector.",
+        .behaviour = "It confirms every filter in its attach, but applies no selector or binding.",
+        .remedy = "Logs a warning. The `sluice` command refuses a selector.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Subscription.ASelectorGetsAWarning",
     },
     {
         SLUICE_SWITCH(needs_symbolic_direct_binding),
         .peers = broker_j,
-        .behaviour = "It does not know the numeric descriptor of a direct binding.",
+        .behaviour = "It does not know the numeric descriptor of the direct-binding filter.",
         .remedy = "Sends the symbolic descriptor.",
         .broker = "broker-j",
         .test = "BrokerJSubscription.ADirectBindingChoosesByTheSubject",
@@ -191,7 +189,7 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(needs_temporary_queue_capability),
         .peers = rabbitmq4,
         .behaviour = "It creates a dynamic source only with the capability `temporary-queue`.",
-        .remedy = "Adds it to a requester's reply link.",
+        .remedy = "Adds that capability to a requester's reply link.",
         .broker = "rabbitmq4",
         .test = "AnyBrokerEnding.OneOfTwoRespondersServesARequestThatNamesItsReplyQueueForJms",
     },
@@ -206,16 +204,17 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(sets_first_acquirer),
         .peers = rabbitmq4,
-        .behaviour = "A message from a queue has `first-acquirer` exactly at its first delivery.",
-        .remedy = "A consumer uses it to tell a redelivery from an equal new message.",
+        .behaviour = "It sets the header field `first-acquirer` only at a message's first delivery "
+                     "from a queue.",
+        .remedy = "A consumer uses that field to tell a redelivery from an equal new message.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Switch.AConsumerCountsItsTriesOfAMessageWithoutAnIdAcrossAReconnect",
     },
     {
         SLUICE_SWITCH(reads_only_first_page),
         .peers = classic,
-        .behaviour = "Selectors and browsers see only the start of a queue.",
-        .remedy = "The command warns of it, and does not report such a queue as emptied.",
+        .behaviour = "It shows selectors and browsers only the start of a queue.",
+        .remedy = "The `sluice` command warns, and does not report such a queue as emptied.",
         .broker = "activemq",
         .test = "ActiveMQ.test_move_fails_if_the_broker_reads_only_the_start_of_the_source",
     },
@@ -225,8 +224,8 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(creates_topics_by_default),
         .peers = artemis,
-        .behaviour = "Without the capability `queue`, a new address is a topic, which drops "
-                     "unrouted messages.",
+        .behaviour = "Without the capability `queue`, it creates a new address as a topic, which "
+                     "drops unrouted messages.",
         .remedy = "`sluice move` asks for a queue, and `sluice send` warns.",
         .broker = "artemis",
         .test = "StockArtemis.test_move_creates_a_queue_and_ends_on_an_alias_of_its_source",
@@ -244,28 +243,28 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(accepts_unroutable),
         .peers = rabbitmq3,
         .behaviour = "It accepts and drops a message that it cannot route.",
-        .remedy = "The command checks the target first, or warns that it cannot.",
+        .remedy = "The `sluice` command checks the target first, or warns that it cannot.",
         .broker = "rabbitmq",
         .test = "RabbitMQ3.test_a_missing_queue_is_refused_before_any_message",
     },
     {
         SLUICE_SWITCH(rejects_only_if_listed),
         .peers = broker_j,
-        .behaviour =
-            "Unless the source lists `rejected`, it refuses a message by detaching the "
-            "sender; otherwise a memory store drops a durable presettled message in silence.",
+        .behaviour = "It refuses a message by detaching the sender, unless the source lists the "
+                     "outcome `rejected`. If that is listed, a memory store silently drops durable "
+                     "presettled messages.",
         .remedy = "Lists all four outcomes, and fails a transaction that has a rejected message. "
-                  "Sends durable presettled messages unsettled until one is accepted, without "
-                  "waiting; a rejection counts as a detach by the broker.",
+                  "Sends durable presettled messages unsettled until one is accepted; the caller "
+                  "does not wait, and sees a rejection as the broker's detach.",
         .broker = "broker-j",
         .test = "BrokerJQueue.ATransactionWithARefusedMessageFailsAsAWhole",
     },
     {
         SLUICE_SWITCH(needs_header_on_large_message),
         .peers = artemis,
-        .behaviour =
-            "When it dead-letters a large message without a header or properties, it loses it.",
-        .remedy = "Adds an empty header to such a message from 1 KiB, and to a streamed one.",
+        .behaviour = "It loses a large message that has no header or properties when it "
+                     "dead-letters that message.",
+        .remedy = "Adds an empty header to such a message if it has at least 1 KiB or is streamed.",
         .broker = "artemis",
         .test = "ArtemisQueue.ALargeMessageWithoutAHeaderIsDeadLettered",
     },
@@ -276,10 +275,9 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(sends_transfers_after_detach),
         .peers = rabbitmq3,
         .behaviour =
-            "Transfers that wait for the session window are sent after their link's detach.",
-        .remedy =
-            "Does not narrow the window for streamed messages. If the whole window is full when "
-            "a receiver closes, the session still ends with `unattached-handle`.",
+            "It sends transfers that waited for the session window even after their link's detach.",
+        .remedy = "Does not narrow the session window for streamed messages. If the window is full "
+                  "when a receiver closes, the session still fails with `unattached-handle`.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.TheSessionOutlastsACloseInTheMiddleOfAStream",
     },
@@ -289,8 +287,8 @@ inline constexpr row table[] = {
         .behaviour = "RabbitMQ [delivers an aborted "
                      "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), and Classic "
                      "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort).",
-        .remedy = "Waits for the outcomes of earlier sends, detaches instead of aborting, and "
-                  "attaches again, also without `reconnect`. `detached()` reports this with "
+        .remedy = "Replaces the abort: it waits for the outcomes of earlier sends, detaches, and "
+                  "attaches again, even without `reconnect`. `detached()` reports this with "
                   "`comes_back`, and the auditor as `delivery-unfinished`.",
         .broker = "rabbitmq4",
         .test = "AnyBrokerFlow.NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable",
@@ -316,34 +314,31 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(completes_drains),
         .peers = node | broker_j | artemis | classic | rabbitmq4,
-        .behaviour = "It is known to complete a drain.",
-        .remedy = "May drain of its own accord, to withdraw credit.",
+        .behaviour = "It reliably answers a drain.",
+        .remedy = "May start a drain unasked, to withdraw credit.",
         .broker = "sluice",
         .test = "NodeSwitch.AStuckConsumerReleasesItsSurplusInOrder",
     },
     {
         SLUICE_SWITCH(fails_on_drain),
         .peers = rabbitmq3_before_drain_fix,
-        .behaviour = "It ends the session for the drain of a classic queue.",
-        .remedy =
-            "Fails only that call, with `invalid_state`. A durable source or `/amq/queue/NAME` "
-            "may be a quorum queue, so there `drain()` is sent. `sluice recv --drain` waits for "
-            "a second of silence instead.",
+        .behaviour = "It ends the session when a receiver drains a classic queue.",
+        .remedy = "Fails `drain()` with `invalid_state` instead of sending it, unless the source "
+                  "is durable or `/amq/queue/NAME`, which may be a quorum queue. `sluice recv "
+                  "--drain` waits for a second of silence instead.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Queue.ADispatcherRecoversAndClosesWithoutADrain",
     },
     {
         SLUICE_SWITCH(answers_drain_early),
         .peers = artemis | classic,
-        .behaviour =
-            "It [ends a drain "
-            "early](scoreboard.md#proton-j-ends-a-drain-in-the-middle-of-a-message), "
-            "and does not answer one whose credit it has used or, in Artemis 2.57, that closely "
-            "follows another.",
-        .remedy =
-            "Grants the credit again and repeats the drain until one brings no message, and "
-            "every 500 ms without an answer. It drains the credit from before it was lowered, "
-            "so more messages may arrive than you last allowed.",
+        .behaviour = "It [ends a drain "
+                     "early](scoreboard.md#proton-j-ends-a-drain-in-the-middle-of-a-message). It "
+                     "does not answer a drain whose credit it has used up or, in Artemis 2.57, one "
+                     "that closely follows another.",
+        .remedy = "Repeats the drain with its credit until a round brings no message, and every "
+                  "500 ms while there is no answer. If you have just lowered the credit, the drain "
+                  "uses the earlier value, so more messages may arrive.",
         .broker = "artemis",
         .test = "ProtonJFlow.ADrainThroughASmallWindowBringsTheWholeMessage",
     },
@@ -361,18 +356,17 @@ inline constexpr row table[] = {
         .peers = artemis | classic | rabbitmq3,
         .behaviour = "It can send beyond its credit, or stop in the middle of a message, if the "
                      "credit changes while messages are in flight.",
-        .remedy =
-            "Sends a flow with the current count. Takes up to 1,024 messages without credit "
-            "after each grant, unless the session's `policy` is `strict`. What arrives during "
-            "`stop()` returns with the detach.",
+        .remedy = "Sends a flow with the current delivery count. Tolerates 1,024 messages beyond "
+                  "each grant of credit, unless the session's `policy` is `strict`. Messages that "
+                  "arrive during `stop()` return to the broker with the detach.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AReceiverOutlastsMessagesBeyondItsCredit",
     },
     {
         SLUICE_SWITCH(ignores_delivery_count),
         .peers = rabbitmq3,
-        .behaviour = "Messages that are on their way from the queue when a flow arrives come on "
-                     "top of its credit, which the auditor reports as `link-credit`.",
+        .behaviour = "It does not deduct the messages in flight from a flow's credit, so it sends "
+                     "too many. The auditor reports that as `link-credit`.",
         .remedy = "Adaptive prefetch grants credit only when none is left.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AdaptivePrefetchGetsNothingBeyondItsCredit",
@@ -380,10 +374,10 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(limits_unsettled_bytes),
         .peers = artemis,
-        .behaviour =
-            "It reads no further messages from disk while a queue's unsettled ones exceed a size.",
-        .remedy = "A consumer whose failed messages may have stopped the paging reports that it is "
-                  "stalled.",
+        .behaviour = "It stops reading a queue's messages from disk while the unsettled ones "
+                     "exceed a size limit.",
+        .remedy = "A consumer reports a stall if the failed messages that it holds may have "
+                  "reached that limit.",
         .broker = "artemis",
         .test = "ArtemisService.AConsumerIsStalledWhenItsFailedMessagesStopThePaging",
     },
@@ -391,7 +385,7 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(needs_session_flow_to_resume),
         .peers = broker_j,
         .behaviour = "If a link's flow reopens a full session window, it restarts only that link.",
-        .remedy = "Extends the window only in flows without a link.",
+        .remedy = "Extends the session window only in flows that name no link.",
         .broker = "broker-j",
         .test = "BrokerJFlow.EveryLinkResumesWhenAFullWindowReopens",
     },
@@ -409,10 +403,11 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(queues_ahead_of_answers),
         .peers = broker_j | rabbitmq4,
-        .behaviour = "It queues every frame that the session window allows ahead of its answers.",
+        .behaviour = "It queues as many transfers as the session window allows, and its answers to "
+                     "other calls wait behind them.",
         .remedy = "[Narrows the default window](../guides/tuning.md#data-in-flight). The client's "
-                  "auditor then does not report that Broker-J finishes a message beyond it, or "
-                  "that RabbitMQ skips the delivery-ids that it had queued for a closed receiver.",
+                  "auditor then excuses two effects: Broker-J finishes a message beyond the "
+                  "window, and RabbitMQ skips the delivery-ids queued for a closed receiver.",
         .broker = "broker-j",
         .test = "BrokerJSlowLine.ASendIsAnsweredBesideABacklogOfLargeMessages",
     },
@@ -421,8 +416,8 @@ inline constexpr row table[] = {
         .peers = broker_j,
         .behaviour = "It ends a drain when the session window is used up, although it has messages "
                      "and credit.",
-        .remedy = "Repeats a drain that has used the window up. If other links have used it, it "
-                  "does so only with the default window, which it widens.",
+        .remedy = "Repeats a drain that has used the window up. If other links have used it up, "
+                  "Sluice repeats the drain only with the default window, which it widens.",
         .broker = "broker-j",
         .test = "BrokerJSlowLine.ADrainBringsMoreMessagesThanTheWindowHolds",
     },
@@ -431,8 +426,8 @@ inline constexpr row table[] = {
         .peers = broker_j | artemis | classic,
         .behaviour = "It ends the session or the connection for a delivery of more than 262,144 "
                      "frames (Broker-J 10.1) or 65,535 (Artemis from 2.56, Classic 6.3).",
-        .remedy = "After a stream's first 1,000 frames, waits for a full frame, a full buffer or "
-                  "`finish()`.",
+        .remedy = "After the first 1,000 frames of a streamed message, sends a frame only when it "
+                  "is full, when the buffer is full, or at `finish()`.",
         .broker = "broker-j",
         .test = "AnyLimitedBroker.AStreamOfManySmallWritesArrives",
     },
@@ -442,19 +437,18 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(requeues_released),
         .peers = node | broker_j | artemis | rabbitmq,
-        .behaviour =
-            "It is known to offer a released message to all receivers of its queue, where a "
-            "router or a server may take `released` as final.",
-        .remedy = "May release surplus prefetch.",
+        .behaviour = "It offers a released message to all receivers of its queue again. A router "
+                     "or other server may instead treat `released` as final.",
+        .remedy = "May release [surplus prefetched messages](../guides/tuning.md#sharing-work).",
         .broker = "sluice",
         .test = "NodeSwitch.AStuckConsumerReleasesItsSurplusInOrder",
     },
     {
         SLUICE_SWITCH(keeps_order_of_released),
         .peers = node | broker_j | artemis | rabbitmq,
-        .behaviour = "Released messages come again in their order, ahead of those that were never "
-                     "delivered.",
-        .remedy = "May release surplus prefetch with `surplus_release::in_order`.",
+        .behaviour = "It redelivers released messages in their order, ahead of those that were "
+                     "never delivered.",
+        .remedy = "May release surplus prefetched messages with `surplus_release::in_order`.",
         .broker = "sluice",
         .test = "NodeSwitch.AStuckConsumerReleasesItsSurplusInOrder",
     },
@@ -465,7 +459,7 @@ inline constexpr row table[] = {
             "On a non-destructive queue, a receiver [does not get a released message "
             "again](#what-happens-to-a-returned-message), and the attach does not state the "
             "kind of queue.",
-        .remedy = "Releases no surplus by default.",
+        .remedy = "By default, releases no surplus prefetched messages.",
         .broker = "broker-j",
         .test = "BrokerJQueue.AConsumerThatPausesSkipsNothingOnANonDestructiveQueue",
     },
@@ -475,15 +469,16 @@ inline constexpr row table[] = {
         .behaviour =
             "A release [deletes or doubles a message](#what-happens-to-a-returned-message) "
             "on some kinds of queue, and the attach does not state the kind.",
-        .remedy = "Releases no surplus by default, and a close leaves the prefetch unsettled.",
+        .remedy = "By default, releases no surplus prefetched messages. A close leaves prefetched "
+                  "messages unsettled.",
         .broker = "artemis",
         .test = "ArtemisQueue.NoWayToEndAReceiverLosesALastValueOrCountsADelivery",
     },
     {
         SLUICE_SWITCH(mishandles_modified),
         .peers = rabbitmq3,
-        .behaviour = "For `modified` it ends the session or, if its source lists that outcome, may "
-                     "drop the message.",
+        .behaviour = "It ends the session when it gets the outcome `modified`. If its source lists "
+                     "that outcome, it may drop the message instead.",
         .remedy =
             "Releases a failed message. Unless the source lists the outcome, `modify()` fails "
             "with `invalid_state`.",
@@ -493,7 +488,7 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(omits_modified_from_outcomes),
         .peers = broker_j | rabbitmq4,
-        .behaviour = "It takes `modified` whatever outcomes its source lists.",
+        .behaviour = "It supports the outcome `modified` even if its source does not list it.",
         .remedy = "Returns a failed message with `modified`, so that the failure counts.",
         .broker = "broker-j",
         .test = "BrokerJQueue.AHandlerThatThrowsReachesTheDeliveryLimit",
@@ -502,9 +497,9 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(keeps_modified_annotations),
         .peers = node,
         .behaviour = "It redelivers a message with the annotations of its `modified` outcome, and "
-                     "counts no delivery without delivery-failed.",
-        .remedy =
-            "A consumer that stops marks the failed messages that it kept, for its successor.",
+                     "counts that delivery only if `delivery-failed` was set.",
+        .remedy = "A stopping consumer annotates the failed messages that it kept, so that the "
+                  "next consumer recognises them.",
         .broker = "sluice",
         .test = "AnyBrokerConsumer.PassesTheFailedMessagesOfItsPredecessor",
     },
@@ -513,9 +508,8 @@ inline constexpr row table[] = {
         .peers = broker_j | artemis | classic,
         .behaviour =
             "After a release or an orderly detach, a message comes again as if for the first time.",
-        .remedy =
-            "A consumer with `keep_failed` assumes that its first failures may be those of its "
-            "predecessor.",
+        .remedy = "A consumer with `keep_failed` assumes that its first failing messages may be "
+                  "left over from an earlier consumer, and so are no sign of an outage.",
         .broker = "broker-j",
         .test = "AnyBrokerConsumer.PassesTheFailedMessagesOfItsPredecessor",
     },
@@ -524,7 +518,8 @@ inline constexpr row table[] = {
         .peers = artemis | classic,
         .behaviour =
             "It stops serving a link if a delivery gets its outcome before its last frame.",
-        .remedy = "Discards the rest, and then writes the outcome. A commit waits for that.",
+        .remedy = "Discards the rest of the message as it arrives, and then writes the outcome. A "
+                  "commit waits for that.",
         .broker = "activemq",
         .test = "ActiveMqClassicStreams.TheNextMessageFollowsAnEarlyRejectionInANarrowWindow",
     },
@@ -532,7 +527,7 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(redelivers_rejected),
         .peers = broker_j,
         .behaviour =
-            "It takes `rejected` for a failed delivery, and delivers the message again at once.",
+            "It treats `rejected` as a failed delivery, and delivers the message again at once.",
         .remedy =
             "Backs off after a rejection. A consumer rejects the message again without calling "
             "the handler.",
@@ -545,9 +540,9 @@ inline constexpr row table[] = {
         .behaviour =
             "Every returned message counts against a delivery limit, even one that was only "
             "prefetched.",
-        .remedy = "Releases a surplus message only at its first delivery, and backs off longer if "
-                  "a return was counted. An ordered consumer returns "
-                  "all its messages with the detach.",
+        .remedy = "Releases a surplus prefetched message only at its first delivery, and backs off "
+                  "longer after a return that was counted. An ordered consumer returns all its "
+                  "messages by detaching.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Service.AReleaseToAQuorumQueueHasTheLongBackoff",
     },
@@ -556,8 +551,8 @@ inline constexpr row table[] = {
         .peers = rabbitmq3,
         .behaviour = "A redelivery from a quorum queue looks like one from a queue without a "
                      "delivery limit.",
-        .remedy =
-            "A consumer assumes that a return was counted if the source can be a quorum queue.",
+        .remedy = "If the source may be a quorum queue, a consumer assumes that each return counts "
+                  "against a limit.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AConsumerDoesNotUseUpAHiddenDeliveryLimit",
     },
@@ -567,7 +562,7 @@ inline constexpr row table[] = {
         .behaviour =
             "A release just before a detach can count twice towards the delivery limit of a "
             "quorum queue.",
-        .remedy = "A close leaves the prefetch unsettled.",
+        .remedy = "A close leaves prefetched messages unsettled instead of releasing them.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Queue.ACloseCostsThePrefetchOnlyOneDelivery",
     },
@@ -619,8 +614,8 @@ inline constexpr row table[] = {
         .peers = node | broker_j | artemis | classic,
         .behaviour =
             "It counts every unsettled message as a failed delivery if the connection is lost.",
-        .remedy = "A container's destructor waits for the answer to the close of a connection with "
-                  "receivers.",
+        .remedy = "A container's destructor waits until the broker has answered the close of each "
+                  "connection that has receivers.",
         .broker = "broker-j",
         .test = "AnyBrokerCrossing.NoOrderlyEndCountsAsAFailure",
     },
@@ -630,8 +625,7 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(drops_transactional_outcomes_on_detach),
         .peers = classic,
-        .behaviour =
-            "A commit leaves out the outcomes that were given on a link that has detached since.",
+        .behaviour = "Its commit omits the outcomes of a link that has detached before the commit.",
         .remedy = "Rolls such a transaction back.",
         .broker = "activemq",
         .test = "AnyBrokerEnding.ATransactionIsWholeAlthoughItsReceiverGoesFirst",
@@ -639,8 +633,8 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(undoes_unsettled_accepts),
         .peers = broker_j,
-        .behaviour = "In settle mode `second`, a commit leaves out the accepts of a link that has "
-                     "ended since.",
+        .behaviour = "In settle mode `second`, its commit omits the accepts of a link that has "
+                     "ended before the commit.",
         .remedy = "Rolls such a transaction back.",
         .broker = "broker-j",
         .test = "AnyBrokerCommits.AreWholeIfAReceiverInModeSecondEndsFirst",
@@ -648,9 +642,9 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(withholds_rolled_back),
         .peers = classic,
-        .behaviour = "After a rollback on another session, it redelivers only with the link's next "
-                     "delivery, outcome or drain.",
-        .remedy = "A consumer prompts the redelivery.",
+        .behaviour = "If a transaction of another session rolls back, it redelivers the message "
+                     "only with the receiver's next delivery, outcome or drain.",
+        .remedy = "A consumer drains the link to trigger the redelivery.",
         .broker = "activemq",
         .test = "AnyBrokerConsumer.KeepsTheOrderOfOneWorkerAcrossRollbacks",
     },
@@ -668,7 +662,8 @@ inline constexpr row table[] = {
         .peers = broker_j | artemis | classic,
         .behaviour =
             "A rollback returns only the messages that were accepted, and keeps the others locked.",
-        .remedy = "Holds the other outcomes back, and accepts those messages before a rollback.",
+        .remedy = "Delays the other outcomes. Before a rollback it accepts those messages too, so "
+                  "that the rollback returns them.",
         .broker = "broker-j",
         .test = "Transacted.EveryOutcomeTakesEffectWithTheCommitAndNoneWithARollback",
     },
@@ -684,19 +679,20 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(mixes_transactions),
         .peers = classic,
-        .behaviour = "A discharge applies to the settlements of all open transactions.",
-        .remedy =
-            "Writes a transaction's outcomes just before its discharge, one transaction at a time.",
+        .behaviour = "It applies a commit or rollback to the outcomes of all open transactions.",
+        .remedy = "Writes a transaction's outcomes just before its commit or rollback, one "
+                  "transaction at a time.",
         .broker = "activemq",
         .test = "Transacted.ACommitLeavesTheMessageOfAnotherTransactionAlone",
     },
     {
         SLUICE_SWITCH(ties_session_to_coordinator),
         .peers = classic,
-        .behaviour = "After a transactional send on a session, only a discharge on that "
-                     "transaction's control link applies the session's accepts.",
-        .remedy = "Writes the outcomes of other sessions' transactions there after their "
-                  "discharge, and logs a warning.",
+        .behaviour = "Once a transaction has sent on a session, transactions that began on other "
+                     "sessions [cannot apply that session's "
+                     "accepts](../guides/activemq-classic.md#transactions-of-several-sessions).",
+        .remedy = "Writes those outcomes after the commit or rollback, outside the transaction, "
+                  "and logs a warning.",
         .broker = "activemq",
         .test = "ActiveMqClassicTransactions.OfTwoSessionsStayApartOnTheLinksOfAThird",
     },
@@ -715,9 +711,8 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(ends_session_to_refuse),
         .peers = rabbitmq,
         .behaviour = "It ends the whole session to refuse some attaches and messages.",
-        .remedy =
-            "Finds the link or message that was refused, on a session of its own, and restores "
-            "the rest.",
+        .remedy = "Retries each suspect link or message on a session of its own to find the "
+                  "refused one, and restores the rest.",
         .broker = "rabbitmq4",
         .test = "RabbitMQ4.test_a_message_that_ends_the_session_fails_alone",
     },
@@ -733,21 +728,21 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(silence_needs_new_connection),
         .peers = broker_j,
-        .behaviour =
-            "It never answers an attach that crosses the end of the link's previous connection.",
+        .behaviour = "It never answers an attach that arrives while the link's previous connection "
+                     "is ending.",
         .remedy = "Connects once more.",
         .test = "LinkRecovery.SilenceDoesNotCostLinksThatWork",
-        .source = "A race, which the random model meets on Broker-J 10.1.",
+        .source = "It is a race, seen in random tests on Broker-J 10.1.",
     },
     {
         SLUICE_SWITCH(never_completes_links),
         .peers = broker_j | artemis | classic | rabbitmq | router,
-        .behaviour = "Its sources have no last message, so a closing detach without an error is an "
-                     "interruption.",
+        .behaviour = "It never closes a link because the messages are used up, so a closing detach "
+                     "without an error is only an interruption.",
         .remedy = "With `reconnect`, attaches again.",
         .test = "DetachWithoutError.IsRetriedOnAKnownBroker",
-        .source = "Deleting a queue does not provoke it on the tested versions. Early Artemis "
-                  "disconnected a consumer in this way, and the [recovery "
+        .source = "Deleting a queue does not cause such a detach on the tested versions, but early "
+                  "Artemis disconnected consumers in this way. The [recovery "
                   "guide](../guides/recovery.md) promises the retry.",
     },
 };
