@@ -12,9 +12,9 @@ inline constexpr heading about_lifecycle{
     "Dispatcher: lifecycle",
     "A dispatcher delivers one session's messages to its consumers, one at a time. It serves "
     "requests (rollback, commit, close) in every state except `closed`. It delivers only in "
-    "`running`, while the next machine is `idle` and no request is waiting. The tables are in "
-    "`include/sluice/dispatch/states.hpp`.",
-    "the call is refused: the dispatcher is closed.",
+    "`running`, while the machine in the next section is `idle` and no request is waiting. The "
+    "tables are in `include/sluice/dispatch/states.hpp`.",
+    "the dispatcher is closed, and refuses the call.",
     "none, because these states are local."};
 inline constexpr named lifecycle_states[] = {
     {"created", "no thread yet; messages are buffered"},
@@ -34,13 +34,14 @@ inline constexpr heading about_service{
     "Dispatcher: rollback, commit, close [2.6.7, 3.4, 4.3, 4.4]",
     "A rollback stops delivery, drains the links, and then returns all unacknowledged messages in "
     "arrival order, including those of removed consumers. Buffered presettled messages stay "
-    "because they cannot be returned, and so do messages that are redelivered locally. A browser's "
-    "messages are settled without an outcome. A close is a rollback that does not resume delivery. "
-    "Without a transaction, `discharging` and `declaring` complete immediately.",
-    "it is a late response and is ignored.",
+    "because they cannot be returned, and so do messages that are redelivered locally. The "
+    "messages of a browsing consumer are settled without an outcome. A close is a rollback that "
+    "does not resume delivery. Without a transaction, `discharging` and `declaring` complete "
+    "immediately.",
+    "the event is a late response, and is ignored.",
     "a commit whose response was lost is reported as `in doubt`. A rollback that times out may be "
-    "incomplete, so the session ends and the peer redelivers everything. With `reconnect` it "
-    "finishes later instead."};
+    "incomplete, so the session ends and the peer redelivers everything. With `reconnect`, the "
+    "rollback finishes later instead."};
 inline constexpr named service_states[] = {
     {"idle", "messages are delivered if the dispatcher is running and no request waits"},
     {"draining", "the peer has been asked to use or return the credit of every link"},

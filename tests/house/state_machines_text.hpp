@@ -144,18 +144,18 @@ inline constexpr heading about_outgoing{
     "Outgoing delivery [2.6.12 - 2.6.14]",
     "Writing a delivery's first frame assigns its delivery-id, uses one credit and advances the "
     "delivery-count. Every frame, even an aborted one, uses one transfer-id.",
-    "it cannot occur, or it concerns a settled delivery and is ignored.",
+    "either the event cannot occur, or it concerns a settled delivery and is ignored.",
     "if the link is lost, an `unsettled` delivery may or may not have been accepted, and is "
     "reported as `outcome unknown`. A `queued`, `begun` or `aborting` delivery was not delivered."};
 inline constexpr named outgoing_states[] = {
-    {"queued", "waits for credit, window and its turn"},
+    {"queued", "waits for credit, the session window and its link's turn to write"},
     {"begun", "partly sent"},
     {"unsettled", "fully sent; no outcome yet"},
-    {"answered", "the receiver has stated an outcome and not settled"},
-    {"aborting", "cancelled after its first frame; the aborted frame is due"},
+    {"answered", "the receiver has stated an outcome, but has not settled"},
+    {"aborting", "cancelled after its first frame; the abort is not yet written"},
     {"settled", "its outcome is known, or will never be"},
     {"aborted", "discarded by an aborted frame or by the end of the link"},
-    {"withdrawn", "it was never on the wire"}};
+    {"withdrawn", "cancelled, or its link was lost, before any frame was written"}};
 inline constexpr named outgoing_events[] = {
     {"first_frame", "write a transfer with more=true"},
     {"last_frame", "write a transfer with more=false"},
@@ -170,11 +170,11 @@ inline constexpr heading about_incoming{
     "incoming-delivery",
     "2.6.12",
     "Incoming delivery [2.6.12 - 2.6.14]",
-    "In mode first, the receiver settles with its outcome. In mode second, it states the outcome "
-    "and keeps the delivery until the sender settles. An outcome for a partial delivery applies to "
-    "all of it, and the remaining frames are dropped. The state `received` is not an outcome and "
-    "causes no transition.",
-    "it cannot occur, or it concerns a settled delivery and is ignored.",
+    "In settle mode `first`, the receiver settles with its outcome. In mode `second`, it states "
+    "the outcome and keeps the delivery until the sender settles. An outcome for a partial "
+    "delivery applies to all of it, and the remaining frames are dropped. The state `received` is "
+    "not an outcome and causes no transition.",
+    "either the event cannot occur, or it concerns a settled delivery and is ignored.",
     "if the link is lost, the sender may not have settled an `answered` delivery, and may "
     "redeliver it."};
 inline constexpr named incoming_states[] = {
@@ -182,7 +182,7 @@ inline constexpr named incoming_states[] = {
     {"partial", "partly received"},
     {"complete", "fully received; no outcome yet"},
     {"answered", "an outcome is stated, and the sender has to settle"},
-    {"settled", "no state is kept"},
+    {"settled", "the delivery is finished and forgotten"},
     {"aborted", "discarded before it was complete"}};
 inline constexpr named incoming_events[] = {
     {"frame_more", "a transfer with more=true arrives"},
@@ -201,8 +201,8 @@ In addition:
 
 - A flow has no `next-incoming-id` before the peer's begin. A receiver's flow has no
   `delivery-count` before the sender's attach [2.7.4].
-- A detach with an error, or one that does not wait, aborts the delivery in progress and withdraws
-  the queued ones.
+- A detach with an error, or one that overtakes queued frames, aborts the delivery in progress and
+  withdraws the queued ones.
 - A disposition whose `last` serially precedes its `first` is an error. Unknown ids in a valid range
   are ignored [2.7.6].
 )";

@@ -92,7 +92,7 @@ def manual_text(rows: Sequence[Switch]) -> str:
     lines = []
     for topic, group in itertools.groupby(rows, lambda row: row.topic):
         lines += ['', f'## Workarounds for {topic}', '',
-                  '| Switch | Brokers | What the broker does | What Sluice does |', '|---|---|---|---|']
+                  '| Switch | Brokers | Broker behaviour | What Sluice does |', '|---|---|---|---|']
         for row in group:
             caveat = '' if row.broker else f' Tested with a scripted peer. {row.source}'
             lines.append(f'| `{row.name}` | {row.peers} | {row.behaviour} | {row.remedy}{caveat} |')
