@@ -72,6 +72,7 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
                                                      {"--window", &w.window},
                                                      {"--unsent_max", &w.unsent_max},
                                                      {"--always_limit", &w.always_limit},
+                                                     {"--copies_body", &w.copies_body},
                                                      {"--eager", &w.eager},
                                                      {"--line_rate", &w.line_rate},
                                                      {"--presettled", &w.presettled},

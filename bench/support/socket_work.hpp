@@ -47,8 +47,9 @@ struct socket_work {
     std::uint32_t credit = 1'000;
     std::uint64_t in_flight = 0;   // pending sends; 0: twice the credit, or for Proton no limit
     std::uint32_t job_us = 0;      // for how long consume() or Proton-C computes on each message
-    std::uint32_t unsent_max = 0;  // TCP_NOTSENT_LOWAT; 0: the client's default, none for Proton-C
+    std::uint32_t unsent_max = 0;  // TCP_NOTSENT_LOWAT; 0: the client's default, none for others
     bool always_limit = false;     // our client has always_limit_unsent
+    bool copies_body = false;      // the engine's sender copies large bodies, as the others must
     // The client ignores the next four: it runs with its default options.
     std::uint64_t batch = 150;      // messages queued before a write
     std::uint32_t buffer = 65'536;  // maximum frame size and size of the I/O buffers, in bytes
