@@ -1,5 +1,6 @@
 """Tests of the benchmark driver. SLUICE_BUILD names the build folder (default: build/release)."""
 
+import json
 import math
 import os
 import shutil
@@ -16,9 +17,9 @@ from driver import broker_j, cases, chart, costs, headlines, links, micro, prefe
 from driver.comparisons import CONTROL, earlier_name
 from driver.main import main
 from driver.parts import PARTS, Part, markdown
-from driver.peers import CLIENT, ENGINE, PROTON_37, PROTON_40, SIDES, Timed, combine, transfer
+from driver.peers import CLIENT, ENGINE, PROTON_37, PROTON_40, PROTON_CPP, SIDES, Timed, combine, transfer
 from driver.process import BenchError, output_of
-from driver.publish import Record, publish
+from driver.publish import HEADLINES_CHART, Record, publish
 from driver.rounds import ROOT, Context, Release, interleave, number, ratio_cell
 from driver.tuning import programs, setting, tune
 
@@ -34,7 +35,11 @@ def with_system_proton(case):
         return tuple(replace(p, program=PROTON_37.program) if p.program == PROTON_40.program else p for p in peers)
 
     choices = tuple(lambda peer, choice=choice: system(choice(peer)) for choice in case.choices)
-    return replace(case, peers=system(case.peers), choices=choices)
+    return replace(case, peers=system(case.peers), choices=choices, references=system(case.references))
+
+
+def texts(svg):
+    return [element.text for element in ElementTree.fromstring(svg).findall(".//{*}text")]
 
 
 class Measuring(unittest.TestCase):
@@ -106,6 +111,12 @@ class Measuring(unittest.TestCase):
         self.assertEqual(settings.failures, [])
         self.assertNotIn("failed", tcp.render(results))
 
+    def test_every_contender_streams_bodies_beside_its_small_messages(self):
+        case = with_system_proton(cases.BESIDE_BODIES)
+        for peer in *case.peers, *case.references:
+            sample = transfer(context(smoke=True), peer, case.settings(peer), 200)
+            self.assertGreater(sample["streamed_mib"], 0, peer.name)
+
     def test_both_libraries_have_the_same_window_beside_bodies(self):
         case = cases.BESIDE_BODIES
         self.assertEqual(len({tcp.effective_settings(context(), case, peer)["window"] for peer in case.peers}), 1)
@@ -124,8 +135,7 @@ class Measuring(unittest.TestCase):
             results = prefetch.measure(settings)
         self.assertEqual(settings.failures, [])
         self.assertIn("| Node | 100 B, 1 ms |", prefetch.render(results))
-        labels = [element.text for element in ElementTree.fromstring(chart.svg(results))]
-        self.assertIn("Backlog of 64 KiB, 2 ms round trip", labels)
+        self.assertIn("Backlog of 64 KiB, 2 ms round trip", texts(chart.prefetch_svg(results)))
 
 
 class Tuning(unittest.TestCase):
@@ -161,6 +171,16 @@ class Tuning(unittest.TestCase):
         self.assertEqual(list(rounds), [earlier_name(CLIENT.name, "1.0.0"), CLIENT.name, PROTON_40.name, CONTROL])
         self.assertEqual([samples[0]["rate"] for samples in rounds.values()], [2, 2, 2, 2])
 
+    def test_a_reference_runs_without_the_opponents_limit(self):
+        def run(_settings, _peer, options, _count):
+            return {"rate": 1, "p50_us": 1 / (1 + options.get("unsent_max", 0)), "limit": options.get("unsent_max", 0)}
+
+        with mock.patch.object(tcp, "transfer", run), mock.patch.object(tcp, "effective_settings", return_value={}):
+            rounds = tcp.measure_case(context(rounds=1), cases.BESIDE_BODIES, {})
+        [unlimited] = cases.BESIDE_BODIES.references
+        limits = [rounds[peer.name][0]["limit"] for peer in (ENGINE, PROTON_40, unlimited)]
+        self.assertEqual(limits, [64 * cases.KIB, 128 * cases.KIB, 0])
+
     def test_rows_are_chosen_by_a_part_of_their_name_or_all_of_it(self):
         names = [case.name for case in cases.RATES if context(only=["TLS", "1 MiB$"]).selects(case.name)]
         self.assertEqual(names, ["64 KiB, TLS", "1 MiB"])
@@ -173,6 +193,9 @@ class Publishing(unittest.TestCase):
     MANUAL = "docs/reference/performance.md"
 
     def setUp(self):
+        # Starting matplotlib takes a second, so most tests get a chart's rows in place of its picture.
+        self.real_draw = chart.draw
+        self.enterContext(mock.patch.object(chart, "draw", lambda _kind, _title, rows: json.dumps(rows)))
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.root / "docs/reference").mkdir(parents=True)
         (self.root / "bench").mkdir()
@@ -195,41 +218,95 @@ class Publishing(unittest.TestCase):
         publish(self.root, self.root)
         return (self.root / page).read_text("utf-8")
 
+    def readme_rows(self):
+        block = self.published().partition("<!-- bench:headlines -->")[2].partition("<!-- /bench")[0]
+        return [line for line in block.splitlines() if line.startswith("|")][2:]
+
     def test_the_clearest_loss_is_shown_with_its_opponent(self):
         self.save("rates", "a minor case", [200], [400])
         self.save("api", "a smaller loss", [300], [400])
-        row = "| Peer to peer: a minor case (the worst rate) | 200/s | 400/s (Proton-C 0.40) | 0.50, **slower** |"
+        row = "| a minor case | 200/s | 400/s | **slower** |"
         self.assertIn(row, self.published())
         self.assertNotIn("a smaller loss", self.published())
 
-    def test_a_row_says_if_proton_c_did_not_run(self):
+    def test_the_readme_compares_message_objects_with_proton_c_only(self):
+        alone = self.rounds([1], [], **{PROTON_CPP.name: [100]})
+        del alone[PROTON_40.name]
+        results = {cases.SMALL_OBJECTS.name: self.rounds([400], [200], **{PROTON_CPP.name: [800]}), cases.PROPERTIES.name: alone}
+        self.record(results).save(self.root / "api.json")
+        self.assertEqual(self.readme_rows(), ["| 64 B messages, encoded and decoded | 400/s | 200/s | faster |"])
+
+    def test_a_row_says_if_proton_cpp_took_the_place_of_proton_c(self):
         rounds = self.rounds([400], [100])
-        rounds["Proton C++ 0.37"] = rounds.pop(PROTON_40.name)
-        self.record({cases.PROPERTIES.name: rounds}).save(self.root / "api.json")
-        self.assertIn("| 400/s | 100/s (Proton C++ 0.37; Proton-C did not run) |", self.published())
+        rounds[PROTON_CPP.name] = rounds.pop(PROTON_40.name)
+        self.record({broker_j.DURABLE.name: rounds}).save(self.root / "broker-j.json")
+        self.assertIn("| 400/s | 100/s (Proton C++) |", self.published())
 
     def test_the_worst_latency_is_shown_even_if_it_is_a_tail(self):
         rounds = self.rounds([100], [100])
         rounds[CLIENT.name][0]["p99_us"] = 4700
-        self.record({cases.BESIDE_BODIES.name: rounds}).save(self.root / "latency.json")
-        row = "beside streamed 100 MiB bodies, p99 (the worst latency) | 4,700 µs | 100 µs (Proton-C 0.40) | 47.0, **slower** |"
-        self.assertIn(row, self.published())
+        self.record({cases.ROUND_TRIP.name: rounds}).save(self.root / "latency.json")
+        self.assertIn("| One at a time, p99 | 4,700 µs | 100 µs | **slower** |", self.published())
 
     def test_streamed_bodies_are_compared_by_their_bytes(self):
         rounds = self.rounds([100], [100])
         rounds[CLIENT.name][0]["streamed_mib"] = 60
         self.record({cases.STREAMED.name: rounds}).save(self.root / "rates.json")
-        self.assertIn("streamed bodies (the worst rate) | 60.0 MiB/s | 100 MiB/s", self.published())
+        self.assertIn("Streaming 100 MiB bodies | 60.0 MiB/s | 100 MiB/s", self.published())
 
-    def test_the_readme_begins_with_broker_j_and_has_eight_rows(self):
+    def test_the_readme_has_every_main_row_and_the_worst_rate_and_latency(self):
         parts = {"broker-j": broker_j.CASES, "rates": cases.RATES, "api": cases.API, "latency": cases.LATENCY}
         for part, selection in parts.items():
             results = {case.name: self.rounds([1 if case is broker_j.CASES[-1] else 9], [5]) for case in selection}
+            if part == "rates":
+                results[cases.DEFAULT_OPTIONS.name] = self.rounds([9], [5], **{ENGINE.name: [20]})
             self.record(results).save(self.root / f"{part}.json")
-        rows = [line for line in self.published().splitlines() if line.startswith(("| Broker-J: ", "| Peer to peer: "))]
-        self.assertEqual(len(rows), 8)
-        self.assertTrue(rows[0].startswith("| Broker-J: pipelined |"))
-        self.assertIn("`receive()` and `accept()` loop (the worst rate)", rows[3])
+        labels = [row.split("|")[1].strip() for row in self.readme_rows()]
+        *rates, latency = headlines.MAIN_ROWS.values()
+        self.assertEqual(labels, [*rates, "Broker-J: `receive()` and `accept()` loop", latency, "One at a time, p50"])
+        self.assertEqual(self.readme_rows()[0], "| Engine alone: 64 B messages | 20.0/s | 5.00/s | faster |")
+
+    def test_a_default_run_measures_every_row_of_the_readme(self):
+        self.assertTrue(all(PARTS[part].default for part in headlines.PARTS))
+        self.assertIn(ENGINE.name, [peer.name for peer in cases.DEFAULT_OPTIONS.peers])
+
+    def test_the_start_of_a_consumer_can_be_the_worst_rate(self):
+        rounds = self.rounds([90], [100])
+        rounds[CLIENT.name][0]["whole_rate"] = 50
+        self.record({broker_j.QUICK_JOBS.name: rounds}).save(self.root / "broker-j.json")
+        self.assertIn("with its start-up | 50.0/s | 100/s | **slower** |", self.published())
+
+    def test_more_is_better_in_every_bar_and_a_failed_row_has_none(self):
+        self.save("rates", cases.DEFAULT_OPTIONS.name, [200, 300, 400], [100] * 3)
+        self.save("api", cases.SMALL_OBJECTS.name, [], [100])
+        self.save("latency", cases.ROUND_TRIP.name, [200, 400, 800], [100] * 3)
+        bars = {
+            "64 B messages": {"speed": 3, "low": 2, "high": 4, "label": "3.00", "verdict": "faster"},
+            "One at a time, p50": {"speed": 0.25, "low": 0.125, "high": 0.5, "label": "0.25", "verdict": "slower"},
+        }
+        self.assertEqual(json.loads(self.published(HEADLINES_CHART)), bars)
+        self.assertIn("decoded | failed | 100/s | not comparable |", self.published())
+
+    def test_the_same_results_give_the_same_picture(self):
+        self.save("rates", cases.DEFAULT_OPTIONS.name, [200, 300, 400], [100] * 3)
+        with mock.patch.object(chart, "draw", self.real_draw):
+            first, second = (self.published(HEADLINES_CHART) for _ in range(2))
+        self.assertEqual(first, second)
+        self.assertLessEqual({"64 B messages", "3.00", "faster"}, set(texts(first)))
+
+    def test_the_prefetch_chart_labels_a_share_and_a_failure(self):
+        rounds = {"proton": [], "default": [{"rate": 10}], "adaptive": [{"rate": 9}]}
+        with mock.patch.object(chart, "draw", self.real_draw):
+            labels = texts(chart.prefetch_svg({"backlog/Node/100 B, 1 ms": rounds}))
+        self.assertLessEqual({"Backlog of 100 B, 1 ms round trip", "90%", "failed"}, set(labels))
+
+    def test_every_latency_beside_bodies_comes_with_their_rate(self):
+        [unlimited] = cases.BESIDE_BODIES.references
+        self.save("latency", cases.BESIDE_BODIES.name, [400], [100], **{ENGINE.name: [200], unlimited.name: [800]})
+        page = self.published("bench/latency.md")
+        for name, value in (CLIENT.name, 400), (PROTON_40.name, 100), (ENGINE.name, 200), (unlimited.name, 800):
+            self.assertIn(f"| {name} | {value} | {value} | {value} |", page)
+        self.assertIn(f"| 400 MiB/s | 100 MiB/s ({PROTON_40.name}) | 4.00, faster |", page)
 
     def test_there_is_no_winner_within_the_range_of_the_control(self):
         for theirs, control, verdict in (
@@ -239,12 +316,12 @@ class Publishing(unittest.TestCase):
             (120, [110, 112, 108], "0.92 (0.92–0.92), **slower**"),
         ):
             self.save("rates", cases.DEFAULT_OPTIONS.name, [110] * 3, [theirs] * 3, **{CONTROL: control})
-            self.assertIn(f"| {verdict} |", self.published())
+            self.assertIn(f"| {verdict.partition(', ')[2]} |", self.published())
             self.assertIn(f"| {verdict} | 1.00 (0.9", self.published(self.MANUAL))
 
     def test_there_is_no_winner_if_the_range_includes_one(self):
         self.save("rates", cases.DEFAULT_OPTIONS.name, [90, 200, 300], [100] * 3)
-        self.assertIn("| 2.00 (0.90–3.00), no clear winner |", self.published())
+        self.assertIn("| 2.00 (0.90–3.00), no clear winner |", self.published(self.MANUAL))
 
     def test_an_earlier_release_is_printed_but_not_published_and_is_no_opponent(self):
         self.save("rates", "case", [300], [100], **{earlier_name(CLIENT.name, "1.0.0"): [600], CONTROL: [300]})
@@ -263,7 +340,7 @@ class Publishing(unittest.TestCase):
 
     def test_a_figure_is_the_same_median_on_every_page(self):
         self.save("rates", cases.DEFAULT_OPTIONS.name, (200, 300, 900), (100, 400, 310))
-        self.assertIn("| 300/s | 310/s (Proton-C 0.40) | 2.00 ", self.published())
+        self.assertIn("| 300/s | 310/s |", self.published())
         self.assertIn(f"| 300/s | 310/s ({PROTON_40.name}) | 2.00 ", self.published(self.MANUAL))
 
     def test_another_broker_shows_its_worst_and_its_best_backlog(self):

@@ -77,6 +77,7 @@ is_usable() {
         python3-clang-CLANG)      python3 -c 'import clang.cindex' ;;
         python3-venv)             python3 -c 'import ensurepip, venv' ;;
         python3-pip)              python3 -c 'import pip' ;;
+        python3-matplotlib)       python3 -c 'import matplotlib' ;;
         python3-dev)              has python3-config ;;
         libbenchmark-dev)         has_header benchmark/benchmark.h ;;
         libcli11-dev)             has_header CLI/CLI.hpp ;;

@@ -121,6 +121,8 @@ QUICK_JOBS = Case(
     tuple(with_prefetch(PROTON_40_EAGER, prefetch) for prefetch in (300, 1000)),
     backlog=6000,
 )
+FROM_THE_START = "The same, from the start"
+"""A second row for QUICK_JOBS, which also counts the login and the warm-up."""
 CASES = (
     NOT_DURABLE,
     DURABLE,
@@ -174,13 +176,13 @@ def measure(context: Context) -> Results:
 
 
 def compared(results: Results) -> list[Comparison]:
-    return [line for case, rounds in results.items() for line in comparisons.comparisons(case, rounds)]
+    lines: list[Comparison] = []
+    for case, rounds in results.items():
+        lines += comparisons.comparisons(case, rounds)
+        if case == QUICK_JOBS.name:
+            lines += comparisons.comparisons(FROM_THE_START, rounds, ("whole_rate",))
+    return lines
 
 
 def render(results: Results) -> str:
-    lines = []
-    for line in compared(results):
-        lines.append(line)
-        if line.case == QUICK_JOBS.name:
-            lines.append(replace(line, case="The same, from the start", key="whole_rate"))
-    return comparisons.render(lines)
+    return comparisons.render(compared(results))

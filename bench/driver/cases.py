@@ -54,6 +54,8 @@ class Case:
     tls: bool = False
     cpp_choices: tuple[Choice, ...] = ()
     """With these, Proton C++ is a second opponent."""
+    references: tuple[Peer, ...] = ()
+    """These run in the same rounds and have their figures shown, but no ratio refers to them."""
 
     def settings(self, peer: Peer) -> dict[str, int]:
         return DEFAULTS | self.options | dict(peer.tuning)
@@ -129,8 +131,9 @@ OBJECTS = {"message": True, "credit": 100}
 CPP_SMALL = (setting("credit", 100, 300, 1000, 4000),)
 CPP_LARGE = setting("credit", 4, 10, 32, 100), setting("buffer", 256 * KIB, MIB)
 PROPERTIES = Case("64 B with ten properties", OBJECTS | {"properties": True}, (CLIENT, PROTON_CPP), CPP_SMALL)
+SMALL_OBJECTS = replace(small("64 B objects", OBJECTS, CLIENT), cpp_choices=CPP_SMALL)
 API = (
-    replace(small("64 B objects", OBJECTS, CLIENT), cpp_choices=CPP_SMALL),
+    SMALL_OBJECTS,
     replace(small("1 KiB objects", OBJECTS | MEDIUM.options, CLIENT), cpp_choices=CPP_SMALL),
     replace(large("64 KiB objects", OBJECTS | {"size": 64 * KIB}, (1, 2, 4, 8), CLIENT), cpp_choices=CPP_LARGE),
     PROPERTIES,
@@ -144,7 +147,14 @@ BLOCKING_ROUND_TRIP = Case(
     keys=PERCENTILES,
     count_min=1000,
 )
-BESIDE_BODIES = replace(STREAMED, name="Beside streamed 100 MiB bodies", keys=PERCENTILES)
+BESIDE_BODIES = replace(
+    STREAMED,
+    name="Beside streamed 100 MiB bodies",
+    peers=(CLIENT, ENGINE.tuned(unsent_max=64 * KIB, copies_body=True), PROTON_40),
+    keys=(*PERCENTILES, "streamed_mib"),
+    # Proton buys its best latency with a part of the bodies' rate.
+    references=(replace(PROTON_40, name="Proton-C 0.40, no unsent limit"),),
+)
 SLOW_LINE = Case(
     "Beside bodies at 100 Mbit/s",
     BESIDE_BODIES.options | {"line_rate": 100_000_000 // 8},
@@ -183,7 +193,7 @@ VARIANTS = (
     Case("The same, waiting for each write", PRESETTLED_OBJECTS, (BLOCKING, COROUTINE, BARE_LOOP), count_min=2000),
     replace(ROUND_TRIP, name="One at a time, other modes", peers=(DIRECT, ENGINE, PROTON_40)),
     replace(ROUND_TRIP, name="One at a time, 64 KiB", options={"serial": True, "size": 64 * KIB}),
-    replace(BESIDE_BODIES, name="Beside bodies, direct mode", peers=(DIRECT, PROTON_40)),
+    replace(BESIDE_BODIES, name="Beside bodies, direct mode", peers=(DIRECT, PROTON_40), references=()),
     Case("10,000 a second", {"rate": 10_000}, (CLIENT, ENGINE, PROTON_40), keys=PERCENTILES, count_min=1000),
 )
 

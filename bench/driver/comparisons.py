@@ -88,11 +88,15 @@ class Comparison:
         who = "" if self.name == self.first() else f", {self.name.removeprefix('Sluice ').removeprefix('client, ')}"
         return self.case + who + ("" if self.is_rate() else f", {self.key.removesuffix('_us')}")
 
-    def cells(self, opponent: str) -> list[str]:
+    def figures(self) -> list[str]:
+        """Ours and the opponent's, with their unit."""
+        return [medians(side, self.key)[0] + (UNITS[self.key] if side else "") for side in (self.ours, self.theirs)]
+
+    def cells(self) -> list[str]:
         """Our figure, the opponent's, and the ratio with its verdict."""
-        ours, theirs = (medians(side, self.key)[0] + (UNITS[self.key] if side else "") for side in (self.ours, self.theirs))
+        ours, theirs = self.figures()
         ratio = ratio_cell(self.ours, self.theirs, self.key)
-        return [ours, f"{theirs} ({opponent})", f"{ratio}, {self.verdict()}" if self.is_conclusive() else ratio]
+        return [ours, f"{theirs} ({self.opponent()})", f"{ratio}, {self.verdict()}" if self.is_conclusive() else ratio]
 
 
 def comparisons(case: str, rounds: Rounds, keys: Sequence[str] = ("rate",), against: str = "Proton") -> Iterator[Comparison]:
@@ -107,5 +111,5 @@ def render(lines: Sequence[Comparison]) -> str:
         control = ratio_cell(line.ours, line.rounds[CONTROL], line.key) if has_control else ""
         earlier = line.earlier()
         change = [ratio_cell(line.ours, earlier[1], line.key) if earlier else "" for _ in versions]
-        rows.append([line.work(), *line.cells(line.opponent()), control, *change])
+        rows.append([line.work(), *line.cells(), control, *change])
     return table(["Work", "Sluice", "Best opponent", "Ratio", "Control", *(f"Against {v}" for v in versions)], rows)

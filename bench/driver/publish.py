@@ -16,7 +16,7 @@ from .parts import PARTS, markdown
 from .process import BenchError, output_of, proc_field
 from .rounds import ROOT, Results
 
-CHART = "bench/prefetch.svg"
+HEADLINES_CHART, PREFETCH_CHART = "docs/reference/performance.svg", "bench/prefetch.svg"
 
 
 @dataclass(frozen=True)
@@ -95,7 +95,7 @@ def block(part: str, record: Record | None) -> str:
 
 def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
     """Rewrites the blocks of the default parts, or of `only`. Each block names its version and machine.
-    The README's table changes only with all the parts that it compares."""
+    The README's table and chart change only with all the parts that they compare."""
     parts = only or [name for name, part in PARTS.items() if part.default]
     if printed := [name for name in parts if not PARTS[name].page]:
         raise BenchError(f"no page has a table for {', '.join(printed)}")
@@ -113,10 +113,12 @@ def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
         pages[PARTS[part].page] = fill(pages[PARTS[part].page], part, block(part, records.get(part)))
     samples = {part: record.results for part, record in records.items() if not isinstance(record.results, str)}
     if not missing:
-        summary = f"{headlines.markdown(samples)}\n\n{origin(machine)}."
+        lines = headlines.select(samples)
+        summary = f"{headlines.markdown(lines)}\n\n{origin(machine)}."
         pages["README.md"] = fill((root / "README.md").read_text("utf-8"), "headlines", summary)
+        pages[HEADLINES_CHART] = chart.headlines_svg(lines)
     if "prefetch" in samples:
-        pages[CHART] = chart.svg(samples["prefetch"])
+        pages[PREFETCH_CHART] = chart.prefetch_svg(samples["prefetch"])
     for name, page in pages.items():
         (root / name).write_text(page, "utf-8")
         print(f"wrote {name}")

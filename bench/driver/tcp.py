@@ -73,6 +73,7 @@ def contenders(context: Context, case: Case, opponents: Sequence[Peer]) -> Itera
             yield replace(peer, name=earlier_name(peer.name, context.earlier.version), program=program)
         yield peer
     yield from opponents
+    yield from case.references
     yield replace(case.peers[0], name=CONTROL)
 
 
@@ -87,7 +88,7 @@ def measure_case(context: Context, case: Case, options: Options) -> Rounds:
         for peer in contenders(context, case, opponents)
     }
     rounds = interleave(timing, case.name, runs)
-    for peer in *case.peers[:-1], *opponents:
+    for peer in *case.peers[:-1], *opponents, *case.references:
         settings = effective_settings(context, case, peer)
         for sample in rounds[peer.name]:
             sample.update(settings)
@@ -110,8 +111,10 @@ def compared(results: Results) -> list[Comparison]:
     for name, rounds in results.items():
         case = known.get(name, cases.DEFAULT_OPTIONS)
         best = case.peers[-1].name.split()[0].removesuffix("-C")
+        references = {peer.name for peer in case.references}
+        competing = {contender: samples for contender, samples in rounds.items() if contender not in references}
         for against in ("Proton-C", "Proton C++") if case.cpp_choices else (best,):
-            lines += comparisons.comparisons(name, rounds, case.keys, against)
+            lines += comparisons.comparisons(name, competing, case.keys, against)
     return lines
 
 
@@ -136,12 +139,29 @@ def settings_cell(name: str, samples: Sequence[Sample]) -> str:
     return ", ".join(words)
 
 
+def is_listed(contender: str) -> bool:
+    """The control and an earlier release appear only in ratios."""
+    return contender != CONTROL and not contender.startswith("Version")
+
+
+def render_bodies(results: Results) -> str:
+    """Each contender's latency beside the rate of its bodies, because one can be traded for the other."""
+    names = {case.name for case in (cases.BESIDE_BODIES, cases.SLOW_LINE)}
+    rows = [
+        [case, name, *medians(samples, *cases.PERCENTILES, "streamed_mib")]
+        for case, rounds in results.items()
+        for name, samples in rounds.items()
+        if case in names and is_listed(name)
+    ]
+    return table(["Work", "Contender", "p50, µs", "p99, µs", "Bodies, MiB/s"], rows) if rows else ""
+
+
 def render_costs(results: Results) -> str:
     """With streamed bodies, the costs would be those of a small message and the bytes beside it."""
     rows = []
     for case, rounds in results.items():
         for name, samples in rounds.items():
-            if name == CONTROL or name.startswith("Version"):
+            if not is_listed(name):
                 continue
             per_message = [
                 "" if samples and samples[0]["streamed_mib"] else " + ".join(medians(samples, *(f"{side}_{what}" for side in SIDES)))
@@ -152,4 +172,5 @@ def render_costs(results: Results) -> str:
 
 
 def render(results: Results) -> str:
-    return f"{comparisons.render(compared(results))}\n\n{render_costs(results)}"
+    tables = comparisons.render(compared(results)), render_bodies(results), render_costs(results)
+    return "\n\n".join(filter(None, tables))
