@@ -2,8 +2,10 @@
 
 # Sets the variables that `sources` and `libraries` name. An empty list of `folders` selects all property tests.
 function(sluice_property_folders folders sources libraries)
+    set(support_codec property transcript)
     set(support_engine property transcript world world_end)
     set(support_client broker broker_coordinator broker_socket network virtual_time)
+    set(layers_codec engine)  # for the transcript
     set(layers_engine engine audit)
     set(layers_channels channel node test)
 
@@ -27,6 +29,7 @@ function(sluice_property_folders folders sources libraries)
         list(APPEND needed ${layers_${folder}})
     endforeach()
     list(FILTER files EXCLUDE REGEX "/proptests/forms/[^/]+$")  # see forms/tests.cmake
+    list(REMOVE_DUPLICATES files)
     list(TRANSFORM needed PREPEND sluice_)
     set(${sources} ${files} PARENT_SCOPE)
     set(${libraries} ${needed} PARENT_SCOPE)

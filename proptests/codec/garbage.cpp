@@ -3,6 +3,7 @@
 #ifdef SLUICE_HAVE_PROTON
 
 #include "generators.hpp"
+#include "report.hpp"
 #include "support/codec_proton.hpp"
 
 #include <gtest/gtest.h>
@@ -76,8 +77,10 @@ bool has_untyped_array(value const& v)
 TEST(CodecGarbage, IsRefusedByBothOrTheDifferenceIsListed)
 {
     std::map<std::string, std::size_t> met;
-    auto const ok = rc::check([&] {
+    shares none;
+    for_all(none, [&] {
         auto const wire = codec_mutated(encoded(codec_value(3)));
+        codec_show("input", wire);
         bytes_view in{wire};
         value ours;
         auto const code = decode(in, ours);
@@ -115,7 +118,6 @@ TEST(CodecGarbage, IsRefusedByBothOrTheDifferenceIsListed)
         }
         RC_FAIL("a difference that is not listed: " + (code ? code.message() : to_string(ours)));
     });
-    EXPECT_TRUE(ok);
     for (auto const& [what, count] : met) std::printf("    %6zu  %s\n", count, what.c_str());
     EXPECT_GT(met["both refuse"], 0u);
     EXPECT_GT(met["both accept the same"], 0u);

@@ -1,9 +1,14 @@
 // What is encoded is decoded to the same, in every legal encoding; anything else is an error or a
 // value, never a crash. The oracle is equality of fields and of values, which knows no encoding.
+#include "damage.hpp"
 #include "generators.hpp"
+#include "report.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
+
+#include <algorithm>
+#include <cctype>
 
 namespace sluice::prop::codec_round_trip_test {
 namespace {
@@ -14,42 +19,47 @@ struct exact {
     {
         std::copy(from.begin(), from.end(), octets.get());
         view = {octets.get(), from.size()};
+        codec_show("input", view);
     }
     std::unique_ptr<std::byte[]> octets;
     bytes_view view;
 };
 
-RC_GTEST_PROP(CodecValue, IsDecodedToWhatWasEncoded, ())
+TEST(CodecValue, IsDecodedToWhatWasEncoded)
 {
-    auto const v = codec_value(4);
-    bytes wire(encoded_size_bound(v));
-    wire.resize(static_cast<std::size_t>(encode(v, wire.data()) - wire.data()));
-    exact const input{wire};
-    auto in = input.view;
-    value back;
-    RC_ASSERT(!decode(in, back));
-    RC_ASSERT(in.empty());
-    RC_ASSERT(back == v);
-    RC_ASSERT(encoded(back) == wire);
-    RC_ASSERT(!to_string(back).empty());
-    RC_CLASSIFY(wire.size() > 255, "longer than the short forms");
-    RC_CLASSIFY(v.type() >= value_type::list, "holds other values");
+    codec_for_all([](shares& met) {
+        auto const v = codec_value(4);
+        bytes wire(encoded_size_bound(v));
+        wire.resize(static_cast<std::size_t>(encode(v, wire.data()) - wire.data()));
+        exact const input{wire};
+        auto in = input.view;
+        value back;
+        RC_ASSERT(!decode(in, back));
+        RC_ASSERT(in.empty());
+        RC_ASSERT(back == v);
+        RC_ASSERT(encoded(back) == wire);
+        RC_ASSERT(!to_string(back).empty());
+        met.met("longer than the short forms", wire.size() > 255);
+        met.met("holds other values", v.type() >= value_type::list);
+    });
 }
 
-RC_GTEST_PROP(CodecValue, IsTheSameInEveryLegalEncoding, ())
+TEST(CodecValue, IsTheSameInEveryLegalEncoding)
 {
-    auto const v = codec_value(4);
-    auto const canonical = encoded(v);
-    auto const wide = codec_widener::widen(canonical);
-    exact const input{wide};
-    auto in = input.view;
-    value back;
-    RC_ASSERT(!decode(in, back));
-    RC_ASSERT(in.empty());
-    RC_ASSERT(back == v);
-    RC_ASSERT(encoded(back) == canonical);
-    RC_ASSERT(canonical.size() <= wide.size());
-    RC_CLASSIFY(wide != canonical, "another encoding");
+    codec_for_all([](shares& met) {
+        auto const v = codec_value(4);
+        auto const canonical = encoded(v);
+        auto const wide = codec_widener::widen(canonical);
+        exact const input{wide};
+        auto in = input.view;
+        value back;
+        RC_ASSERT(!decode(in, back));
+        RC_ASSERT(in.empty());
+        RC_ASSERT(back == v);
+        RC_ASSERT(encoded(back) == canonical);
+        RC_ASSERT(canonical.size() <= wide.size());
+        met.met("another encoding", wide != canonical);
+    });
 }
 
 template <class T>
@@ -82,7 +92,7 @@ void round_trip()
     RC_ASSERT(!decode(from_wide, b));
     RC_ASSERT(a == b || encoded(of_wide).size() != wire.size());
 
-    auto const broken = codec_mutated(wire);
+    auto const broken = codec_damaged(wire);
     exact const garbage{broken};
     in = garbage.view;
     T out;
@@ -107,89 +117,172 @@ void round_trip_one_of()
     ((i++ == which ? round_trip<T>() : void()), ...);
 }
 
-RC_GTEST_PROP(CodecComposite, IsDecodedToWhatWasEncoded, ())
+TEST(CodecComposite, IsDecodedToWhatWasEncoded)
 {
-    round_trip_one_of<open, begin, attach, flow, transfer, disposition, detach, end, close,
-                      error_view, sasl_mechanisms, sasl_init, sasl_challenge, sasl_response,
-                      sasl_outcome, source, target, coordinator, declare, discharge, header,
-                      properties>();
+    codec_for_all([](shares&) {
+        round_trip_one_of<open, begin, attach, flow, transfer, disposition, detach, end, close,
+                          error_view, sasl_mechanisms, sasl_init, sasl_challenge, sasl_response,
+                          sasl_outcome, source, target, coordinator, declare, discharge, header,
+                          properties>();
+    });
 }
 
 // The performatives of the hot path, each with all cases.
-RC_GTEST_PROP(CodecComposite, TransfersAreDecodedToWhatWasEncoded, ()) { round_trip<transfer>(); }
-RC_GTEST_PROP(CodecComposite, FlowsAreDecodedToWhatWasEncoded, ()) { round_trip<flow>(); }
-RC_GTEST_PROP(CodecComposite, DispositionsAreDecodedToWhatWasEncoded, ())
+TEST(CodecComposite, TransfersAreDecodedToWhatWasEncoded)
 {
-    round_trip<disposition>();
+    codec_for_all([](shares&) { round_trip<transfer>(); });
+}
+TEST(CodecComposite, FlowsAreDecodedToWhatWasEncoded)
+{
+    codec_for_all([](shares&) { round_trip<flow>(); });
+}
+TEST(CodecComposite, DispositionsAreDecodedToWhatWasEncoded)
+{
+    codec_for_all([](shares&) { round_trip<disposition>(); });
 }
 
-RC_GTEST_PROP(CodecMessage, IsDecodedToWhatWasEncoded, ())
+/// What `m` is once it has been encoded, by the three rules that encode() documents.
+message as_encoded(message m)
 {
-    auto const m = codec_message();
-    bytes wire(encoded_size_bound(m));
-    wire.resize(static_cast<std::size_t>(encode(m, wire.data()) - wire.data()));
-    exact const input{wire};
-    message back;
-    RC_ASSERT(!decode(input.view, back));
-    RC_ASSERT(back == m);
-    RC_ASSERT(encoded(back) == wire);
-    message_view view;
-    RC_ASSERT(!decode(input.view, view));
-    RC_ASSERT(view.body == m.kind());
-    if (view.body == body_kind::data) {
-        bytes joined;
-        view.append_data(joined);
-        RC_ASSERT(joined == m.body_bytes());
-        RC_ASSERT(joined.size() == view.data_size());
+    auto const is_ascii = [](char c) { return static_cast<unsigned char>(c) < 0x80; };
+    for (auto* const annotations : {&m.delivery_annotations, &m.message_annotations, &m.footer}) {
+        value_map written;
+        for (auto const& [key, content] : *annotations) {
+            auto const* const text = key.get_if<std::string>();
+            auto const fits_symbol = text && std::ranges::all_of(*text, is_ascii);  // [1.6.21]
+            written.add(fits_symbol ? value{symbol_string{*text}} : key, content);
+        }
+        *annotations = std::move(written);
     }
-    RC_CLASSIFY(view.body_sections > 1, "several body sections");
+    for (auto* const id : {&m.properties.message_id, &m.properties.correlation_id})
+        if (auto const number = id->integer(); number && *number >= 0)
+            *id = static_cast<std::uint64_t>(*number);
+    auto const lower = [](unsigned char c) { return static_cast<char>(std::tolower(c)); };
+    if (auto& encoding = m.properties.content_encoding;
+        encoding && std::ranges::equal(encoding->text, std::string_view{"identity"}, {}, lower))
+        encoding.reset();
+    return m;
 }
 
-RC_GTEST_PROP(CodecMessage, AnyChangeGivesAnErrorOrAMessage, ())
+/// Empty if the messages are equal.
+std::string first_difference(message const& found, message const& expected)
 {
-    auto const broken = codec_mutated(encoded(codec_message()));
-    exact const input{broken};
-    message m;
-    message_view view;
-    decode_fault fault;
-    auto const code = decode(input.view, view, &fault);
-    if (code)
-        RC_ASSERT(fault.offset <= broken.size());
-    auto const owning_code = decode(input.view, m, &fault);
-    if (code)
-        RC_ASSERT(owning_code == code);
-    if (owning_code) {
-        RC_ASSERT(!fault.message().empty());
-    } else if (m.kind() != body_kind::none) {
+    std::string text;
+    auto const compare = [&](std::string const& name, auto member) {
+        message a;
+        message b;
+        a.*member = found.*member;
+        b.*member = expected.*member;
+        if (text.empty() && a != b)
+            text = name + " is " + to_string(a) + " instead of " + to_string(b);
+    };
+    if (found == expected)
+        return text;
+    compare("header", &message::header);
+    compare("delivery-annotations", &message::delivery_annotations);
+    compare("message-annotations", &message::message_annotations);
+    compare("properties", &message::properties);
+    compare("application-properties", &message::application_properties);
+    compare("body", &message::body);
+    compare("footer", &message::footer);
+    return text.empty() ? "the messages differ" : text;
+}
+
+void require_same(message const& found, message const& expected)
+{
+    if (auto const difference = first_difference(found, expected); !difference.empty())
+        RC_FAIL(difference);
+}
+
+TEST(CodecMessage, ChangesInItsEncodingOnlyAsDocumented)
+{
+    for (auto const* const hex :
+         {"005377 40 005378 c10502 a10166 40",  // a footer whose key is a string
+          "005373 c00301 5407 005377 40",       // a message-id that is an int
+          "005373 c01208 40404040404040 a308 4964656e74697479 005377 40"}) {  // "Identity"
+        message m;
+        ASSERT_FALSE(decode(test::codec_from_hex(hex), m)) << hex;
         message again;
-        RC_ASSERT(!decode(encoded(m), again));
-        RC_ASSERT(again == m);
+        ASSERT_FALSE(decode(encoded(m), again)) << hex;
+        EXPECT_NE(first_difference(again, m), "") << hex;
+        EXPECT_EQ(first_difference(again, as_encoded(m)), "") << hex;
     }
-    RC_CLASSIFY(!owning_code, "still a message");
 }
 
-RC_GTEST_PROP(CodecValue, AnyChangeGivesAnErrorOrAValue, ())
+TEST(CodecMessage, IsDecodedToWhatWasEncoded)
 {
-    auto const broken = codec_mutated(encoded(codec_value(4)));
-    exact const input{broken};
-    auto in = input.view;
-    auto skipped = input.view;
-    value v;
-    auto const code = decode(in, v);
-    auto const skip_code = skip_value(skipped);
-    if (skip_code)
-        RC_ASSERT(code == skip_code);
-    if (code) {
-        RC_ASSERT(in.size() == broken.size());
-    } else {
-        RC_ASSERT(in.size() == skipped.size());
-        auto const wire = encoded(v);
-        bytes_view second{wire};
-        value again;
-        RC_ASSERT(!decode(second, again));
-        RC_ASSERT(again == v);
-    }
-    RC_CLASSIFY(!code, "still a value");
+    codec_for_all([](shares& met) {
+        auto const m = codec_message();
+        bytes wire(encoded_size_bound(m));
+        wire.resize(static_cast<std::size_t>(encode(m, wire.data()) - wire.data()));
+        exact const input{wire};
+        message back;
+        RC_ASSERT(!decode(input.view, back));
+        require_same(back, m);
+        RC_ASSERT(encoded(back) == wire);
+        message_view view;
+        RC_ASSERT(!decode(input.view, view));
+        RC_ASSERT(view.body == m.kind());
+        if (view.body == body_kind::data) {
+            bytes joined;
+            view.append_data(joined);
+            RC_ASSERT(joined == m.body_bytes());
+            RC_ASSERT(joined.size() == view.data_size());
+        }
+        met.met("several body sections", view.body_sections > 1);
+    });
+}
+
+TEST(CodecMessage, AnyChangeGivesAnErrorOrAMessage)
+{
+    codec_for_all([](shares& met) {
+        auto const broken = codec_damaged(
+            encoded(codec_pick(0, 10) == 9 ? codec_message() : codec_small_message()));
+        exact const input{broken};
+        message m;
+        message_view view;
+        decode_fault fault;
+        auto const code = decode(input.view, view, &fault);
+        if (code)
+            RC_ASSERT(fault.offset <= broken.size());
+        auto const owning_code = decode(input.view, m, &fault);
+        if (code)
+            RC_ASSERT(owning_code == code);
+        if (owning_code) {
+            RC_ASSERT(!fault.message().empty());
+        } else if (m.kind() != body_kind::none) {
+            message again;
+            RC_ASSERT(!decode(encoded(m), again));
+            require_same(again, as_encoded(m));
+        }
+        met.met("still a message", !owning_code);
+    });
+}
+
+TEST(CodecValue, AnyChangeGivesAnErrorOrAValue)
+{
+    codec_for_all([](shares& met) {
+        auto const broken = codec_damaged(encoded(codec_value(4)));
+        exact const input{broken};
+        auto in = input.view;
+        auto skipped = input.view;
+        value v;
+        auto const code = decode(in, v);
+        auto const skip_code = skip_value(skipped);
+        if (skip_code)
+            RC_ASSERT(code == skip_code);
+        if (code) {
+            RC_ASSERT(in.size() == broken.size());
+        } else {
+            RC_ASSERT(in.size() == skipped.size());
+            auto const wire = encoded(v);
+            bytes_view second{wire};
+            value again;
+            RC_ASSERT(!decode(second, again));
+            RC_ASSERT(again == v);
+        }
+        met.met("still a value", !code);
+    });
 }
 
 RC_GTEST_PROP(CodecValue, AnyBytesGiveAnErrorOrAValue, (std::vector<std::uint8_t> const& octets))

@@ -40,9 +40,10 @@ std::string repeat_line()
         return line;
     auto const& parameters = rc::detail::configuration().testParams;
     auto const& running = *testing::UnitTest::GetInstance()->current_test_info();
+    std::string const suite = running.test_suite_name();
     return "Repeat: ./dev proptest --seed " + std::to_string(parameters.seed) + " --cases "
-           + std::to_string(parameters.maxSuccess) + " engine " + running.test_suite_name() + "."
-           + running.name();
+           + std::to_string(parameters.maxSuccess)
+           + (suite.starts_with("Codec") ? " codec " : " engine ") + suite + "." + running.name();
 }
 
 void for_all(shares& met, std::function<void()> const& one_case)
