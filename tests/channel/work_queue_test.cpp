@@ -36,6 +36,23 @@ TEST_P(WorkQueue, AnExceptionCountsATryOnlyWithTheOption)
     EXPECT_EQ(next_dead_letter("c.dead").value, "1");
 }
 
+TEST_P(WorkQueue, AValueGoesBackWhenAnotherIsAssignedToItsHandle)
+{
+    auto const c = numbers::open(left, "c", {.capacity = 4, .visibility_timeout = 1h});
+    c.send(1);
+    c.send(2);
+    auto held = c.recv_ack().value();
+    auto second = c.recv_ack().value();
+    held = std::move(second);
+    auto again = c.recv_ack(20s);
+    ASSERT_TRUE(again);
+    EXPECT_EQ(**again, 1);
+    EXPECT_EQ(again->tries(), 0U);
+    again->ack();
+    EXPECT_EQ(*held, 2);
+    held.ack();
+}
+
 TEST_P(WorkQueue, OthersPassADelayedValueWhichKeepsItsSlotAndItsChannel)
 {
     auto const c =

@@ -200,6 +200,19 @@ TEST_F(Listener, RefusesWhatNobodyAnswers)
                 HasSubstr("amqp:not-allowed"));
 }
 
+TEST_F(Listener, RefusesARequestWhoseHandleIsAssignedTo)
+{
+    listen({.on_link = [&](link_request r) { links.add(std::move(r)); }});
+    auto const on = connect().default_session();
+    auto first = in_background([&] { return on.open_sender("first"); });
+    auto held = links.next();
+    auto second = in_background([&] { return on.open_sender("second"); });
+    held = links.next();
+    EXPECT_THAT(get(first).what, HasSubstr("amqp:not-allowed"));
+    receivers.add(held.accept_receiver());
+    EXPECT_TRUE(get(second).value);
+}
+
 TEST_F(Listener, WithoutAHandlerTakesNoLinks)
 {
     listen();

@@ -36,6 +36,15 @@ TEST(ReconnectSteps, ReceiversMayGoAheadWhileSendersWait)
     EXPECT_EQ(rig.attach_forgetful()->name, sender.name());
 }
 
+TEST(ReconnectSteps, AStepIsCompleteWhenItsHandleIsAssignedTo)
+{
+    recovery_rig rig;
+    auto const sender = rig.sender();
+    auto step = reconnect_into_a_step(rig);
+    *step = client::reconnect_step{nullptr};
+    EXPECT_EQ(rig.attach_forgetful()->name, sender.name());
+}
+
 TEST(ReconnectSteps, AReceiverThatIsRefusedAheadOfThemAttachesAfterThem)
 {
     recovery_rig rig;
