@@ -21,8 +21,12 @@ if(TARGET example_ten_lines AND TARGET sluice_command)
         if(broker MATCHES "rabbitmq4|artemis")  # these tests raise an alarm, and empty the dead-letter queue
             set(own OWN)
         endif()
+        set(omitted BrokerJSlowLine.*)
+        if(broker MATCHES "rabbitmq")  # a classic queue does not count deliveries
+            string(APPEND omitted :AnyBrokerCrossing.NoOrderlyEndCountsAsAFailure)
+        endif()
         sluice_add_interop_test(client.${broker} BROKER ${broker} ${own} TIMEOUT 300
-            COMMAND client --gtest_filter=AnyBroker*.*:${fixture}*.*-BrokerJSlowLine.*)
+            COMMAND client --gtest_filter=AnyBroker*.*:${fixture}*.*-${omitted})
         set_property(TEST interop.client.${broker} APPEND PROPERTY ENVIRONMENT
             SLUICE=$<TARGET_FILE:sluice_command> BROKERS=${PROJECT_SOURCE_DIR}/interop/brokers)
     endforeach()
@@ -142,7 +146,7 @@ endforeach()
 if(TARGET sluice_command)
     foreach(broker IN ITEMS sluice broker-j artemis activemq)
         sluice_add_interop_test(transacted.${broker} BROKER ${broker} TIMEOUT 300
-            COMMAND client --gtest_filter=Transacted.*:DispatcherPrefetch.*)
+            COMMAND client --gtest_filter=Transacted.*:DispatcherPrefetch.*:LargestValues.*)
     endforeach()
     foreach(broker IN ITEMS sluice broker-j)
         sluice_add_interop_test(late_drain_answer.${broker} BROKER ${broker} TIMEOUT 300

@@ -12,8 +12,11 @@ if(TARGET sluice_command)
     set(model_brokers sluice broker-j artemis activemq rabbitmq4)
     set(model_fixtures AnyBroker BrokerJ ProtonJ ProtonJ RabbitMq4)
     foreach(broker fixture IN ZIP_LISTS model_brokers model_fixtures)
-        sluice_add_interop_test(model.${broker} BROKER ${broker} TIMEOUT 300
-            COMMAND model --gtest_filter=AnyBroker*:${fixture}Flow.*:${fixture}Ending.*:${fixture}Consumer.*:${fixture}Model.*)
+        set(filter AnyBroker*:${fixture}Flow.*:${fixture}Ending.*:${fixture}Consumer.*:${fixture}Model.*)
+        if(broker STREQUAL "activemq")  # its senders detach instead of aborting
+            string(APPEND filter -ProtonJFlow.*OutlastsAnAbortedStream)
+        endif()
+        sluice_add_interop_test(model.${broker} BROKER ${broker} TIMEOUT 300 COMMAND model --gtest_filter=${filter})
         set_property(TEST interop.model.${broker} APPEND PROPERTY ENVIRONMENT
             SLUICE=$<TARGET_FILE:sluice_command> "RC_PARAMS=seed=1 max_success=20 max_size=30 noshrink=1")
 
@@ -41,8 +44,9 @@ sluice_add_interop_test(model.commits.broker-j BROKER broker-j TIMEOUT 300 COMMA
 sluice_add_interop_test(model.commits.activemq BROKER activemq TIMEOUT 300 COMMAND model --gtest_filter=ClassicCommits.*)
 
 # RabbitMQ 3 fails the random calls, because it can crash when a receiver ends; see docs/reference/interop.md.
+# It also has no temporary queues, which the two tests of responders need.
 sluice_add_interop_test(soak.model.rabbitmq SOAK BROKER rabbitmq OWN TIMEOUT 900
-    COMMAND model --gtest_filter=AnyBroker*-AnyBrokerModel.*)
+    COMMAND model --gtest_filter=AnyBroker*-AnyBrokerModel.*:*.AResponderOutlivesACaller*:*.OneOfTwoRespondersServes*)
 set_property(TEST interop.soak.model.rabbitmq APPEND PROPERTY ENVIRONMENT BROKER_VERSION=3.13.7)
 
 # These brokers have a store that outlasts a restart.

@@ -28,7 +28,8 @@ foreach(server IN ITEMS redis valkey)
             sluice_add_interop_test(${server}.current.${layer} TIMEOUT 400
                 COMMAND ${PROJECT_SOURCE_DIR}/interop/redis/with-server ${server}
                     $<TARGET_FILE:sluice_${layer}_tests> --gtest_brief=1 --gtest_filter=Redis.*:*/1)
-            set_tests_properties(interop.${server}.current.${layer} PROPERTIES WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+            set_tests_properties(interop.${server}.current.${layer} PROPERTIES WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
+                FAIL_REGULAR_EXPRESSION "  SKIPPED ")  # they have their server, so none has a reason to skip
         endif()
     endforeach()
 endforeach()

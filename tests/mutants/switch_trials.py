@@ -14,6 +14,7 @@ from switches import Switch
 
 # Some faults are races, which one run can miss.
 ATTEMPTS = 5
+SKIPPED = 77
 TIMEOUT_SECONDS = 150
 
 
@@ -63,7 +64,7 @@ class Trials:
                 [*beside, *self.command(row)], cwd=self.root, env=environment, stdin=subprocess.DEVNULL,
                 stdout=out, stderr=subprocess.STDOUT, start_new_session=True) as test:
             try:
-                return test.wait(TIMEOUT_SECONDS) == 0
+                return test.wait(TIMEOUT_SECONDS) in ((0,) if has_switch else (0, SKIPPED))
             except subprocess.TimeoutExpired:
                 return False
             finally:
