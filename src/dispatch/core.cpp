@@ -1,5 +1,6 @@
 // The dispatcher's messages: arriving, waiting, in hand, delivered, answered; and the credit.
 #include <sluice/dispatch/detail/core.hpp>
+#include <sluice/engine/receiver.hpp>
 
 #include <algorithm>
 #include <cassert>
@@ -24,7 +25,7 @@ void core::change(lifecycle_event e)
 void core::add(consumer_id id, settings how)
 {
     assert(!closed() && !knows(id));
-    how.prefetch = std::max(how.prefetch, 1u);
+    how.prefetch = std::clamp(how.prefetch, 1u, engine::receiver::credit_max);
     auto& s = seats_[id];
     s.id = id;
     s.how = how;

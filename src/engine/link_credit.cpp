@@ -10,8 +10,8 @@ namespace sluice::engine::detail {
 
 void link_credit::use_window(std::uint32_t window) noexcept
 {
-    window_ = window;
-    renew_at_ = window - std::min(window, std::max(1U, window / 2));
+    window_ = std::min(window, credit_max);
+    renew_at_ = window_ - std::min(window_, std::max(1U, window_ / 2));
 }
 
 void link_credit::supersede_drain() noexcept
@@ -31,7 +31,10 @@ void link_credit::add(std::uint32_t more) noexcept
 {
     supersede_drain();
     use_window(0);
-    credit_ += std::min(more, UINT32_MAX - credit_);
+    more = std::min(more, credit_max);
+    // At the limit the new credit replaces old credit, so a late answer must not take it.
+    offered_ = std::min(offered_, credit_max - more);
+    credit_ = std::min(credit_ + more, credit_max);
 }
 
 void link_credit::set_window(std::uint32_t window) noexcept
@@ -80,10 +83,7 @@ link_credit::needs_flow link_credit::on_attached(sequence_number first) noexcept
 /// The peer's count runs ahead of ours by the credit that it has given back. [2.6.7]
 std::uint32_t link_credit::returned_by(flow_state const& peer) const noexcept
 {
-    auto const count = peer.count.value_or(count_);
-    auto const returned = count.value() - count_.value();
-    // More than half of the circle looks like a count that is behind.
-    return precedes(count_, count) || returned <= granted_ ? returned : 0;
+    return static_cast<std::uint32_t>(std::max(0, distance(count_, peer.count.value_or(count_))));
 }
 
 link_credit::reaction link_credit::on_flow(flow_state const& peer, situation now) noexcept
@@ -152,9 +152,9 @@ void link_credit::on_limit_known(flow_state const& peer) noexcept
     auto const is_current = peer.drain && peer.credit == 0U && late_.empty() && !current_.empty();
     if (hides_limit_ && distance(limit_, hidden_limit_) >= 0 && !is_current)
         return;
-    // Its count is ours, unless it is behind what it has sent. Its credit may have all 32 bits.
-    auto const behind = std::max(0, distance(*peer.count, count_));
-    granted_ = *peer.credit - std::min(*peer.credit, static_cast<std::uint32_t>(behind));
+    // Its count is ours, unless it is behind what it has sent.
+    auto const behind = static_cast<std::uint32_t>(std::max(0, distance(*peer.count, count_)));
+    granted_ = std::min(*peer.credit - std::min(*peer.credit, behind), credit_max);
     hides_limit_ = false;
     hidden_limit_ = count_;
     advance_drains(0);
@@ -198,7 +198,7 @@ link_credit::needs_flow link_credit::on_between_deliveries() noexcept
 
 // ---- outputs
 
-/// Credit can have all 32 bits, so the order of serial numbers does not tell.
+/// A count that has passed the limit leaves a difference that wraps, and so exceeds granted_.
 bool link_credit::has_reached_limit() const noexcept
 {
     auto const left = limit_.value() - count_.value();
@@ -207,7 +207,7 @@ bool link_credit::has_reached_limit() const noexcept
 
 std::uint32_t link_credit::credit_with_surplus() const noexcept
 {
-    return credit_ + std::min<std::uint32_t>(surplus_, UINT32_MAX - credit_);
+    return std::min(credit_ + surplus_, credit_max);
 }
 
 link_credit::flow_state link_credit::write() noexcept

@@ -128,7 +128,6 @@ TEST(OddPeers, CreditIsUsableAgainWhenADrainThatIsNotAnsweredIsGivenUp)
     EXPECT_EQ(r.credit(), 5u);
 }
 
-// "As much as you like": a limit 2^31 or more ahead lies behind, as serial numbers go.
 TEST(OddPeers, AnyAmountOfCreditCanBeUsedAskedForAndDrained)
 {
     for (auto const by_window : {false, true}) {

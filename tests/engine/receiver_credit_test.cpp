@@ -84,8 +84,45 @@ TEST_F(ReceiverCredit, IsWrittenAsItIsSet)
     EXPECT_EQ(peer.wire(), "flow(nii=0 iw=2048 noi=0 h0 dc=0 lc=7)");
     deliver(0, 3);
     EXPECT_EQ(r->credit(), 4u);
-    r->add_credit(4294967295);
-    EXPECT_EQ(peer.wire(), "flow(nii=3 iw=2048 noi=0 h0 dc=3 lc=4294967295)");
+}
+
+// Broker-J and Artemis take a limit that is 2^31 or more ahead for no credit.
+TEST_F(ReceiverCredit, StaysWithinHalfOfTheSerialNumbersHoweverItIsGranted)
+{
+    constexpr auto largest = "flow(nii=0 iw=2048 noi=0 h0 dc=0 lc=2147483647)";
+    attached();
+    for (auto const more : {0x7fff'ffffU, 0x8000'0000U, UINT32_MAX}) {
+        r->set_credit(more);
+        EXPECT_EQ(peer.wire(), largest);
+        r->add_credit(more);
+        EXPECT_EQ(peer.wire(), largest);
+        r->set_credit(1);
+        r->add_credit(more);
+        EXPECT_EQ(peer.wire(), largest);
+        r->set_credit_window(more);
+        EXPECT_EQ(peer.wire(), largest);
+        EXPECT_EQ(r->credit(), 0x7fff'ffffU);
+    }
+}
+
+TEST_F(ReceiverCredit, OfAWindowThatWasLoweredIsRenewedWhenItIsUsedUp)
+{
+    attached(UINT32_MAX);
+    std::ignore = peer.wire();
+    view(0x7fff'ffff, 0);
+    EXPECT_EQ(peer.wire(), "flow(nii=0 iw=2048 noi=0 h0 dc=2147483647 lc=2147483647)");
+}
+
+TEST_F(ReceiverCredit, ThatIsAddedAtTheLargestValueSurvivesALateAnswer)
+{
+    attached().set_credit(0x7fff'ffff);
+    r->drain();
+    std::ignore = peer.wire();
+    r->stop_drain();
+    r->add_credit(5);
+    std::ignore = peer.wire();
+    view(0x7fff'ffff, 0, true);
+    EXPECT_EQ(peer.wire(), "flow(nii=0 iw=2048 noi=0 h0 dc=2147483647 lc=5)");
 }
 
 TEST_F(ReceiverCredit, OfAWindowIsGrantedWithTheAttachAndRenewedInHalves)

@@ -322,7 +322,7 @@ struct receiver_options : link_options {
     terminus target{};
     bytes encoded_target{};  ///< instead of `target`: a coordinator, say
     /// Prefetch: the maximum of unsettled deliveries plus outstanding credit. 0 selects manual
-    /// credit, which you grant with receiver::add_credit().
+    /// credit, which you grant with receiver::add_credit(). At most 2^31 - 1; more is lowered.
     std::uint32_t credit_window = 100;
     /// Deliveries that are made ready ahead of receive(), not 0. Others wait in the session.
     std::uint32_t inbox_max = 1024;

@@ -50,7 +50,8 @@ struct dispatcher_options {
 };
 
 struct consumer_options {
-    /// Messages held here before they are delivered and those on their way, together. At least 1.
+    /// The maximum of messages that wait for delivery plus outstanding credit. A value outside 1 to
+    /// 2^31 - 1 is taken as the nearer of the two.
     std::uint32_t prefetch = 100;
     /// It reads copies (distribution-mode copy): its messages are dropped where those of others are
     /// released.

@@ -11,6 +11,10 @@ class SLUICE_EXPORT receiver final : public link {
 public:
     ~receiver() override;
 
+    /// Credit and windows above this are lowered to it, because peers compare a link's limit with
+    /// its delivery-count as serial numbers. [RFC 1982]
+    static constexpr std::uint32_t credit_max = detail::link_credit::credit_max;
+
     /// Manual credit: from now on the peer may begin `credit` more deliveries. Turns automatic
     /// credit off.
     void set_credit(std::uint32_t credit);
@@ -58,7 +62,8 @@ public:
     /// States without settling: `received`, or an outcome ahead of time.
     std::error_code update(incoming_delivery& delivery, raw_value state);
 
-    /// Moves the message out; the room it took is free again.
+    /// Moves the unread bytes out, and frees the room that they took. For a streamed delivery it
+    /// counts as a read, as consume() does: further bytes raise event_kind::delivery_part.
     bytes take_body(incoming_delivery& delivery);
     /// Gives the memory of take_body() back before settle(), so that a later delivery needs none.
     /// Any size may be given; see also connection::recycle().

@@ -6,9 +6,15 @@
 
 namespace sluice::engine::detail {
 
-/// An answer does not name its drain. But a sender returns credit only up to the limit of a drain,
-/// and only once for each limit. This keeps the range and the number of such limits, so it can
-/// expect an answer that never comes, but misses none. Counts are relative to the receiver's.
+/// Lets link_credit recognise the answer to a drain, which does not say which drain it belongs to.
+///
+/// A sender answers by advancing its delivery-count to the limit of a drain that it has read, and
+/// it does so only once for each limit. This class keeps the lowest and highest of those limits,
+/// and their number. So it can expect an answer that never comes, but it misses none.
+///
+/// All counts are relative to the receiver's delivery-count. For example, drains with a credit of 5
+/// and then 8 give lowest_ 5, highest_ 8 and returns_ 2. Two deliveries later, the bounds are 3 and
+/// 6: a flow that returns 3 or 6 is taken for an answer, and one that returns 2 is not.
 class drain_answers {
 public:
     drain_answers() = default;
@@ -54,9 +60,14 @@ private:
             lowest_ = 0;
     }
 
-    std::int64_t highest_ = -1;  // count of any answer
-    std::uint32_t lowest_ = 0;   // count of an answer that returns credit
-    std::uint32_t returns_ = 0;  // how many of those can come
+    /// The highest count that any answer can have, including one that returns no credit. It falls
+    /// as the receiver's count advances, and is -1 once no answer can come.
+    std::int64_t highest_ = -1;
+    /// The least credit that an answer can return, if it returns any. It is 0 while returns_ is 0.
+    std::uint32_t lowest_ = 0;
+    /// How many answers that return credit can still come. Each drain flow with credit adds one,
+    /// and take() removes one. It is at most the number of counts from lowest_ to highest_.
+    std::uint32_t returns_ = 0;
 };
 
 }  // namespace sluice::engine::detail

@@ -12,8 +12,18 @@ namespace sluice::engine::detail {
 /// Decides what a receiver's flows carry, and when its drain is over. It is a value without I/O. A
 /// function that returns needs_flow leaves it to the caller to request the flow.
 ///
+/// Terms:
+///  - The *owner* is the code that uses the receiver. The *peer* is the sender.
+///  - A flow's *limit* is its delivery-count plus its link-credit. The peer may begin deliveries
+///    until its own count reaches the limit of the latest flow that it has read.
+///  - The peer *answers* a drain by advancing its count to the limit, which *returns* the unused
+///    credit. The answer is *late* if the owner has since granted credit or given the drain up.
+///  - A *round* is one request to drain, with its answer. A drain needs a further round if the
+///    peer may have answered before it had sent all that was ready.
+///
 /// Invariants, checked in every state by proptests/engine/link_credit_states.cpp:
 ///  1. credit() is what the owner wants. A flow's fields are read from it when the flow is written.
+///     One exception: for a peer that answers early, drain() restores credit that was taken back.
 ///  2. granted() covers every limit that was written and that the peer can still use.
 ///  3. The answer to a drain takes no credit that was granted after that drain was written, and no
 ///     grant waits for an answer.
@@ -22,6 +32,10 @@ namespace sluice::engine::detail {
 class link_credit {
 public:
     using needs_flow = bool;
+
+    /// Larger credit and windows are lowered to this. Broker-J and Artemis compare a limit with
+    /// their count as serial numbers, so they take a limit further ahead for no credit. [RFC 1982]
+    static constexpr std::uint32_t credit_max = 0x7fff'ffff;
 
     /// What the link knows beside the credit.
     struct situation {
@@ -51,7 +65,7 @@ public:
     /// A delivery leaves the window.
     void release() noexcept { held_ -= held_ > 0 ? 1 : 0; }
     /// Gives back the credit of a delivery that was lost with its link.
-    void refund() noexcept { ++credit_; }
+    void refund() noexcept { credit_ += credit_ < credit_max ? 1 : 0; }
 
     /// A window is renewed when half of it is free, so that one flow serves many deliveries. With
     /// no credit left any room is granted, because the owner may be waiting for more deliveries
@@ -125,28 +139,85 @@ private:
     void on_limit_known(flow_state const& peer) noexcept;
     needs_flow on_early_answer(std::uint32_t wanted, bool progressed, bool interrupted) noexcept;
 
-    drain_answers current_;  // to the flows since the latest grant or stop_drain()
-    drain_answers late_;     // to the flows before it
-    std::uint32_t credit_ = 0;
-    std::uint32_t offered_ = 0;  // the part of credit_ that a late answer takes
-    std::uint32_t granted_ = 0;
-    std::uint32_t held_ = 0;
-    std::uint32_t window_ = 0;
-    std::uint32_t renew_at_ = 0;  // held_ + credit_ at which a window is renewed
-    std::uint32_t overruns_ = 0;  // deliveries without credit since the last grant
-    sequence_number count_;
-    sequence_number limit_;
-    sequence_number hidden_limit_;  // the highest limit that a higher one has followed
-    bool hides_limit_ = false;      // the peer may not have read that higher one
-    bool knows_count_ = false;
-    bool drain_ = false;
-    bool tracks_drains_ = false;  // drain_ is set, or an answer can come
-    bool progressed_ = false;
-    bool owes_round_ = false;  // the drain was cut short, and its next round is not written
+    // ---- answers that can still come
+    //
+    // A late answer, with a peer that has no messages. Each flow is written at once.
+    //
+    //   step                count_  credit_  offered_  limit_  the answer is expected in
+    //   set(5), drain()        0       5        0        5     current_
+    //   stop_drain()           0       5        5        5     late_
+    //   add(3)                 0       8        5        8     late_
+    //   the answer returns 5   5       3        0        8
+    //
+    // The answer takes only the 5 that were on offer, and the 3 granted later survive. With set(3)
+    // in place of add(3), offered_ is 0. The answer then takes nothing, and a new flow raises the
+    // limit from 3 to 8.
 
-    // for a peer that answers early
-    bool paused_ = false;       // until the delivery that the last answer interrupted is whole
-    std::uint8_t surplus_ = 0;  // credit that the peer spends on that delivery again: 0 or 1
+    /// The answers to the drain flows that were written since the latest grant or stop_drain().
+    drain_answers current_;
+    /// The answers to all earlier drain flows. Each grant and stop_drain() moves current_ here.
+    drain_answers late_;
+
+    // ---- credit, in deliveries
+
+    /// How many more deliveries the owner wants. Commands set it, and each delivery and each answer
+    /// that returns credit lowers it.
+    std::uint32_t credit_ = 0;
+    /// How much of credit_ was already on offer when its drain was given up. That drain's answer
+    /// can still arrive, and takes back at most this much.
+    std::uint32_t offered_ = 0;
+    /// How many more deliveries the peer may begin without a violation. It is the highest credit
+    /// that was written, less what has been used or returned. Lowering credit_ does not lower it
+    /// until a flow of the peer shows that it has read the lower limit.
+    std::uint32_t granted_ = 0;
+
+    // ---- automatic credit, in deliveries
+
+    /// The deliveries that have begun and that the owner has not released from the window.
+    std::uint32_t held_ = 0;
+    /// The sum of held_ and credit_ that each renewal restores. It is 0 with manual credit.
+    std::uint32_t window_ = 0;
+    /// A renewal is due when held_ + credit_ has fallen to this, which is half of window_.
+    std::uint32_t renew_at_ = 0;
+
+    /// How many deliveries admit_overrun() has let in without credit since credit was last written.
+    std::uint32_t overruns_ = 0;
+
+    // ---- serial numbers
+
+    /// The link's delivery-count: the peer's initial one, plus each delivery that has begun and all
+    /// credit that was returned.
+    sequence_number count_;
+    /// The limit of the latest flow that was written.
+    sequence_number limit_;
+    /// The highest limit that the peer could use when a flow raised limit_; valid if hides_limit_.
+    /// A peer that names a limit up to this one may mean an earlier flow. After the limits 3, 6 and
+    /// 3, for example, a peer that names 3 may still read the 6, so granted_ must stay.
+    sequence_number hidden_limit_;
+    /// Set when a flow raises limit_, and cleared when the peer has surely read the latest flow.
+    bool hides_limit_ = false;
+    /// Whether the peer's attach has come. Flows that are written before it carry no count.
+    bool knows_count_ = false;
+
+    // ---- the current drain
+
+    /// Set from drain() until its last round ends or stop_drain() is called.
+    bool drain_ = false;
+    /// Whether drain_ is set or an answer can still come. Otherwise on_delivery() skips the drains.
+    bool tracks_drains_ = false;
+    /// Whether a delivery has begun in this round.
+    bool progressed_ = false;
+    /// Set when the session's window has cut a round short, until the next round is written.
+    bool owes_round_ = false;
+
+    // ---- for a peer that answers early (Qpid Proton-J)
+
+    /// Set when an answer interrupts a delivery that is being drained, until that delivery is
+    /// whole. Meanwhile flows carry no drain flag, so that the peer does not interrupt it again.
+    bool paused_ = false;
+    /// 1 after an answer has interrupted a delivery, and otherwise 0. The peer spends credit on
+    /// that delivery again, so flows carry this much more. The next returned credit clears it.
+    std::uint8_t surplus_ = 0;
 };
 
 }  // namespace sluice::engine::detail
