@@ -399,6 +399,19 @@ TEST_F(InboundStream, IsAnnouncedAtItsFirstFrameAndReadInParts)
     EXPECT_EQ(a->unread_bytes(), 0u);
 }
 
+TEST_F(InboundStream, IsAnnouncedAgainAfterItsBodyWasTaken)
+{
+    open_stream(8, 1000);
+    first(*a, "a", true);
+    EXPECT_EQ(peer.events(), "delivery(A 0 'a')");
+    std::string before = "a";
+    for (std::string const part : {"b", "c", "d"}) {
+        EXPECT_TRUE(same_bytes(a->take_body(d()), octets_of(std::exchange(before, part))));
+        next(*a, part, true);
+        EXPECT_EQ(peer.events(), "delivery_part(A 0 '" + part + "')");
+    }
+}
+
 TEST_F(InboundStream, IsAnnouncedOnceForWhatIsNotReadYet)
 {
     open_stream(8, 1000);
