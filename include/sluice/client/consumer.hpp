@@ -115,6 +115,10 @@ public:
     }
     /// Blocks until the running handlers have returned and the other messages are back with the
     /// broker. After `timeout`, it detaches at once and throws.
+    ///
+    /// One exception, also for async_stop(): it does not wait for a handler that has settled its
+    /// message and has then been blocked in a Sluice call for 0.5 s. Call wait() or
+    /// connection::close() before you destroy the objects that such a handler uses.
     void stop(milliseconds timeout = default_timeout) const;
 
     /// Starts no handler or retry until resume(), and does not wait for those that have started.

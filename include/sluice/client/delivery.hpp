@@ -82,6 +82,9 @@ public:
     /// with the sender's settlement in mode second. Cancelling and the deadline only stop the
     /// waiting. Completes with error::already_settled (also if the sender said otherwise),
     /// error::stale_delivery, error::invalid_argument, error::timed_out, error::operation_aborted.
+    ///
+    /// For a streamed delivery that has not arrived whole, it can complete at once in mode second
+    /// too, before the sender has seen the outcome. Read the body to its end first.
     template <detail::token Token = default_token>
     auto async_settle(bytes encoded_state, Token&& token = {}) const
     {

@@ -103,8 +103,8 @@ public:
     /// is closed.
     void on_message(std::function<void(delivery)> handler) const&&;
 
-    /// Credit by hand: the peer may send so many `more`. Turns the automatic window off. Returns at
-    /// once.
+    /// Manual credit: lets the peer send `more` further messages, and turns the automatic window
+    /// off. It returns at once. Any credit or window above 2^31 - 1 is lowered to that value.
     void add_credit(std::uint32_t more) const;
     /// The peer may send exactly `credit` from here on. 0 while a drain waits takes the drain back:
     /// it ends with error::operation_aborted, and what is granted next is granted at once.
@@ -135,6 +135,10 @@ public:
     /// Prefetched messages that were sent presettled are dropped. Pending and later receives fail
     /// with error::closed_locally. After `timeout`, or when cancelled, it detaches at once and
     /// fails.
+    ///
+    /// It does not wait for a handler that has settled its delivery and has then been blocked in a
+    /// Sluice call for 0.5 s. Call connection::close() before you destroy the objects that such a
+    /// handler uses.
     template <detail::token Token = default_token>
     auto async_stop(milliseconds timeout, Token&& token = {}) const
     {
