@@ -16,9 +16,9 @@ using engine::detail::link_credit;
 enum class sender_kind {
     standard,   ///< answers each drain and echo; may read on before it writes the answer
     silent,     ///< never answers a drain
-    broker_j,   ///< answers only with credit left; may stop at the session's window
+    broker_j,   ///< does not answer a drain whose credit it has used; may stop at the window
     proton_j,   ///< counts a delivery at its last frame, and may answer before that
-    rabbitmq3,  ///< ignores the delivery-count, and so sends beyond its credit
+    rabbitmq3,  ///< ignores the delivery-count, and so sends beyond its credit; answers each flow
 };
 
 struct bounds {
@@ -166,7 +166,7 @@ public:
         case act::write: return s_.wants_flow && s_.up.size() < b_.frames;
         case act::read: return !s_.down.empty();
         case act::repeat_drain: return is_quiet() && answers() && s_.link.repeat_drain(now());
-        case act::sender_reads: return !s_.up.empty();
+        case act::sender_reads: return !s_.up.empty() && (has_room || !answers_at_once());
         case act::sender_transfers:
             return s_.is_sending ? has_room && (!is(sender_kind::proton_j) || left() != 0)
                                  : s_.has_backlog && may_transfer;
@@ -216,6 +216,8 @@ private:
     static std::int16_t narrow(int number) { return static_cast<std::int16_t>(number); }
     bool is(sender_kind kind) const { return b_.sender == kind; }
     bool answers() const { return !is(sender_kind::silent) && !is(sender_kind::rabbitmq3); }
+    /// RabbitMQ 3 answers each flow as it reads it, and Broker-J a drain that leaves it no credit.
+    bool answers_at_once() const { return is(sender_kind::rabbitmq3) || is(sender_kind::broker_j); }
     bool overruns() const { return is(sender_kind::proton_j) || is(sender_kind::rabbitmq3); }
     int left() const { return s_.limit - s_.count; }
     bool is_quiet() const
@@ -354,6 +356,8 @@ private:
         s_.drain = f.drain;
         s_.owes_answer = f.drain && answers();
         s_.owes_flow |= f.mark;
+        if (answers_at_once() && (is(sender_kind::rabbitmq3) || (f.drain && left() == 0)))
+            sender_writes(false);
     }
     void sender_transfers()
     {
