@@ -1,4 +1,4 @@
-// A close or stop during an outage does not wait for the reconnect, and loses nothing.
+// A close or stop during an outage loses nothing, and waits for the reconnect only if it must.
 #include "forms/application.hpp"
 #include "forms/channel_values.hpp"
 #include "forms/dispatcher_rig.hpp"
@@ -73,11 +73,26 @@ public:
         auto const consumer = (*d_)->register_consumer(in_, drawn_consumer("in"), listener);
         (*d_)->start();
         s_.fill();
-        s_.close_in_outage([&] { close(consumer); });
+        s_.close_in_outage([&] { close(consumer); }, prompt + (keeps_links() ? outage : 0ms));
         require(!is_in_request_, "A close waits for running handlers");
+        if (keeps_links() && chance("the connection closes next", 50))
+            return require_nothing_reserved();
         sleep(outage + 1s);
         require(!s_.session.error() && !in_.error() && !in_.try_receive(),
                 "After a close, the receivers stay attached without credit");
+        require_each_message_once();
+    }
+
+private:
+    void require_nothing_reserved()
+    {
+        s_.connection.close();
+        s_.w.rest();
+        require_each_message_once();
+    }
+
+    void require_each_message_once()
+    {
         auto ids = ids_in(s_.w, "out");
         for (auto const id : ids) require(may_be_committed_.contains(id), "Results are true", id);
         for (auto const id : ids_in(s_.w, "in")) ids.push_back(id);
@@ -85,7 +100,6 @@ public:
                 "Each message is forwarded once, or is back in its queue");
     }
 
-private:
     static dispatch::dispatcher_options options()
     {
         auto o = drawn_dispatcher(true);
@@ -140,7 +154,7 @@ private:
     std::optional<any_dispatcher> d_{std::in_place, s_.session, options()};
 };
 
-TEST(FormsOutage, ADispatcherClosesPromptly)
+TEST(FormsOutage, ADispatcherClosesPromptlyUnlessItsLinksAreKept)
 {
     check_programs(
         60, {{"the outage begins during the close", 15}, {"the listener waits in a commit", 3}},
@@ -179,7 +193,7 @@ void acknowledge_and_close()
             "A close delivers the acknowledgements that the broker can still take");
 }
 
-TEST(FormsOutage, ADispatcherWaitsOnlyToAcknowledgeOnAKeptLink)
+TEST(FormsOutage, ADispatcherAcknowledgesOnAKeptLink)
 {
     check_programs(20, {{"the broker keeps links", 20}}, acknowledge_and_close);
 }

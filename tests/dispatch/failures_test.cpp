@@ -143,6 +143,35 @@ TEST(LocalRedelivery, DropsDeliveriesThatThePeerTookBackAfterAReconnect)
     EXPECT_EQ(c.waiting(), 3U);
 }
 
+TEST(DispatcherClose, InAnOutageWaitsToReturnThePrefetchToAPeerThatKeepsLinks)
+{
+    rig r{{.reconnect = client::reconnect_options{.initial_delay = 20ms, .max_delay = 20ms}}};
+    auto const changes = r.connection.state_changes();
+    dispatch::dispatcher d{r.session};
+    auto const c = d.register_consumer(r.filled(150));
+    d.start();
+    EXPECT_EQ(take(c, 2), from_to(1, 2));
+    r.connection.begin().end();  // The broker has both accepts.
+    r.proxy.set_shut(true);
+    r.proxy.reset_all();
+    while (changes.next(patience).value().state != client::connection_state::recovering) {}
+    auto closing = std::async(std::launch::async, [&] {
+        d.close();
+        r.connection.close();
+    });
+    EXPECT_EQ(closing.wait_for(600ms), std::future_status::timeout);
+    r.proxy.set_shut(false);
+    closing.get();
+
+    auto const next = r.container.connect("amqp://127.0.0.1:" + std::to_string(r.proxy.port()));
+    auto const from = next.open_receiver("q");
+    for (int n = 3; n <= 150; ++n) {
+        auto const m = from.receive(patience);
+        ASSERT_EQ(number_of(m), n);
+        m.accept();
+    }
+}
+
 TEST(LocalRedelivery, AMessageThatAlwaysFailsLetsTheOthersPass)
 {
     rig r;
