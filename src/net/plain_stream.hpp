@@ -63,6 +63,9 @@ public:
     /// As async_wait(readiness::read), with fewer system calls for small messages. It may take
     /// bytes from the socket, so read_some() must not be called until the waiter has been.
     virtual void async_wait_for_input(std::shared_ptr<stream_waiter> waiter) = 0;
+    /// False if read_some() may be called during that wait. The wait then takes no bytes, and
+    /// reports the bytes or the error that such a read has left.
+    virtual bool waits_take_input() const noexcept { return true; }
 };
 
 }  // namespace sluice::net
