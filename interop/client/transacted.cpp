@@ -9,6 +9,7 @@
 #include <sluice/client/send_pipeline.hpp>
 #include <sluice/dispatch/transacted_session.hpp>
 
+#include <boost/asio/detached.hpp>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -375,6 +376,56 @@ TEST_F(Transacted, AnOutcomeThatIsNoAcceptReturnsItsMessageIfTheReceiverEndsFirs
         tx.rollback();
     }
     EXPECT_EQ(sorted(content(in, 3)), from_to(1, 3));
+}
+
+/// The commit waits a millisecond for the other session's disposition, which the close can meet.
+TEST_F(Transacted, ACloseDuringACommitLeavesNoMessageLocked)
+{
+    auto const is_broker_j = fragile.remote().product.starts_with("Apache Qpid Broker-J");
+    auto const rounds = is_broker_j ? 60 : 4;
+    fill(in, 1);
+    for (int round = 0; round < rounds; ++round) {
+        client::container own{client::container_options{.log = log.sink()}};
+        auto const connection = own.connect(url_at(broker_port()));
+        auto const from = connection.begin().open_receiver(in);
+        auto const tx = connection.begin().begin_transaction();
+        client::delivery d;
+        ASSERT_EQ(code_of([&] { d = from.receive(patience); }), std::error_code{}) << round;
+        // Only Broker-J delivers a rejected message again.
+        is_broker_j&& round % 3 == 0 ? tx.reject(d) : tx.release(d);
+        tx.async_commit(boost::asio::detached);
+        std::this_thread::sleep_for(round % 5 * 200us);
+        if (round % 2 == 0)  // Otherwise the container's destructor closes it.
+            connection.close();
+    }
+    EXPECT_EQ(content(in, 1), numbers{1});
+}
+
+TEST_F(Transacted, ACloseBehindADischargeKeepsItsTimeoutOnAStalledLine)
+{
+    std::atomic<bool> stalls{false};
+    auto const on_chunk = [&](relay::origin, std::span<std::byte const> data) {
+        return stalls ? relay::step{.pause = 10ms} : relay::step{.forward_bytes = data.size()};
+    };
+    relay const line{
+        {.port = broker_port(), .on_connection = [&] { return relay::hooks{on_chunk}; }}};
+    fill(in, 1);
+    for (auto const commits : {true, false}) {
+        auto const connection = container.connect(url_at(line.port()), {.timeout = 3s});
+        auto const from = connection.begin().open_receiver(in);
+        auto const work = connection.begin({.timeout = client::no_timeout});
+        auto const tx = work.begin_transaction();
+        tx.release(from.receive(patience));
+        stalls = true;
+        commits ? tx.async_commit(boost::asio::detached) : work.async_end(boost::asio::detached);
+        std::this_thread::sleep_for(500us);
+        auto closed =
+            std::async(std::launch::async, [&] { return code_of([&] { connection.close(); }); });
+        EXPECT_EQ(closed.wait_for(patience), std::future_status::ready);
+        stalls = false;
+        EXPECT_EQ(closed.get(), error::timed_out);
+    }
+    EXPECT_EQ(content(in, 1), numbers{1});
 }
 
 TEST_F(Transacted, ARejectionDoesNotStopACommitAfterItsReceiverHasClosed)

@@ -79,6 +79,19 @@ TEST(Stream, AFullBufferHoldsTheWriterBack)
     EXPECT_TRUE(get(call).value);
 }
 
+TEST(Stream, AWriterGetsTheRoomOfEachFrameAlthoughThePeerTakesNoMore)
+{
+    constexpr std::size_t buffer = 1U << 20;
+    client_rig rig;
+    auto const sender = rig.sender();
+    auto stream = sender.stream({}, buffer);
+    auto waiting = in_background([&] { return stream.write(bytes(buffer + 100)); });
+    EXPECT_NE(waiting.wait_for(std::chrono::milliseconds{50}), std::future_status::ready);
+    rig.peer.grant(1, 0, 1);  // a session window of one frame
+    EXPECT_EQ(get(waiting).value, buffer + 100);
+    rig.peer.shut();
+}
+
 // The moment is short: it takes writers that get in each other's way, and many tries.
 TEST(Stream, WhatIsWrittenJustAsTheBufferRunsDryGoesOut)
 {

@@ -182,7 +182,9 @@ void connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
                                  .trace = container().tracing(),
                                  .observed = audited,
                                  .brakes_floods = is_server(),
-                                 .paces_output = options_.always_limit_unsent},
+                                 .paces_output = options_.always_limit_unsent,
+                                 // A listener checks its limits on input once a turn.
+                                 .reads_between_frames = !is_server()},
                   std::move(stream), std::move(options));
     pump_->share_input(weak_from_this());
     if (audited)
@@ -310,7 +312,10 @@ bool connection_core::move_bytes()
     act_on_audit();
     if (ended() && pump_->finish_output())
         advance_close(close_event::output_written);
-    return pump_->feed_unread(now()) || wrote;
+    auto const fed = pump_->feed_unread(now());
+    if (wrote && pump_)
+        pump_->read_between_frames(now());
+    return fed || wrote;
 }
 
 void connection_core::write_queued()
@@ -777,7 +782,7 @@ void connection_core::advance_close(close_event event, amqp_error why, milliseco
         event, {.is_connected = is_connected(),
                 .has_transport = has_transport(),
                 .awaits_detach = closing() && close_.waits_for_links()
-                                 && (sessions_.any(std::mem_fn(&session_core::awaits_detach))
+                                 && (sessions_.any(std::mem_fn(&session_core::delays_end))
                                      || close_hooks_.have_output()),
                 .grace = grace});
     if (action.timer)

@@ -174,7 +174,7 @@ public:
     bool try_other_host(failure_ptr const& why);
     bool is_moving() const noexcept { return dialer_ && dialer_->is_moving(); }
     bool has_attached_link() const;
-    trial_turn& trials() noexcept { return trials_; }
+    trial_permit& trials() noexcept { return trials_; }
     subscription_guard& subscriptions() noexcept { return subscriptions_; }
     connection_order& order() noexcept { return order_; }
     /// Writes what the socket takes at once, so that the next frame cannot overtake it. A failed
@@ -308,7 +308,7 @@ private:
     traffic_watch traffic_;
     peer_profile profile_;
     ending ending_;
-    trial_turn trials_;
+    trial_permit trials_;
     subscription_guard subscriptions_{*this};
     connection_order order_{*this, [this] { dial(); }};
     std::optional<std::uint64_t> accepted_at_blame_;

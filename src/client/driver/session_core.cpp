@@ -356,8 +356,7 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
     using manner = close_action::manner;
     auto const action = close_.on(
         event, {.is_connected = engine_ != nullptr,
-                .awaits_detach = closing() && close_.waits_for_links()
-                                 && (awaits_detach() || transactions_->delays_end()),
+                .awaits_detach = closing() && close_.waits_for_links() && delays_end(),
                 .answer_is_optional = connection_->profile().drops_frames_at_end && links_.empty(),
                 .frame_is_written = engine_ && engine_->state() != engine::session_state::mapped});
     if (ended())
@@ -381,6 +380,10 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
         advance_close(close_event::links_ended);
 }
 
+bool session_core::delays_end() const { return awaits_detach() || transactions_->delays_end(); }
+
+/// The peer would drop frames at an end, or a receiver is stopping. The answer to a detach proves
+/// that the peer has processed and written everything of that link.
 bool session_core::awaits_detach() const noexcept
 {
     auto const& peer = connection_->profile();

@@ -80,10 +80,9 @@ public:
     /// This side is about to end the session or close its connection.
     /// @param orderly queued frames are still written
     void end_links(bool orderly);
-    /// An orderly end or close has to wait, because the peer would drop frames. Its answer to a
-    /// detach proves that it has processed and written everything of that link. It also waits for
-    /// a receiver that is stopping.
-    bool awaits_detach() const noexcept;
+    /// Whether an orderly end of the session, or close of its connection, has to wait for a link's
+    /// detach or for a discharge that must be written first.
+    bool delays_end() const;
     /// Whether the peer would count a receiver's messages as failed after an abrupt close.
     bool has_prefetch_at_risk() const noexcept;
     /// Lets an end or close continue that has waited for a link.
@@ -108,6 +107,7 @@ public:
     tally& counted() noexcept { return tally_; }
 
 private:
+    bool awaits_detach() const noexcept;
     void apply(std::uint64_t what) override;
     bool window_is_closed() const noexcept;
     void report_stall();

@@ -209,33 +209,42 @@ engine::pull_result stream_core::pull(std::span<std::byte> into) noexcept
     // Credit that other threads grant while this frame is being written is asked for now, and
     // written right after it.
     link_->connection()->apply_flows();
-    std::size_t n = 0;
-    {
-        std::lock_guard const lock{mutex_};
-        if (aborted_)
-            return {.status = engine::pull_status::failed};
-        auto const is_complete = finished_ && writers_ == 0;
-        n = framing_.take({.size = size_, .capacity = capacity_, .is_complete = is_complete},
-                          into.size(), link_->core().profile());
-        if (n == 0) {  // A later write or finish tells the engine.
-            if (is_complete)
-                return {.status = engine::pull_status::end};
-            starved_ = true;
-            return {.status = engine::pull_status::not_ready};
-        }
-        if (auto const added = missing_header_.empty() ? 0 : pull_header(into); added > 0)
-            return {.status = engine::pull_status::bytes, .size = added};
-        auto const first = std::min(n, capacity_ - head_);
-        std::memcpy(into.data(), buffer_.get() + head_, first);
-        std::memcpy(into.data() + first, buffer_.get(), n - first);
-        head_ = (head_ + n) % capacity_;
-        size_ -= n;
-        pulled_ += n;
-    }
-    serve_writers();
+    serve_writers_if_low(into.size());
     std::lock_guard const lock{mutex_};
-    auto const last = finished_ && size_ == 0 && writers_ == 0;
+    if (aborted_)
+        return {.status = engine::pull_status::failed};
+    auto const is_complete = finished_ && writers_ == 0;
+    auto const n = framing_.take({.size = size_, .capacity = capacity_, .is_complete = is_complete},
+                                 into.size(), link_->core().profile());
+    if (n == 0) {  // A later write or finish tells the engine.
+        if (is_complete)
+            return {.status = engine::pull_status::end};
+        starved_ = true;
+        return {.status = engine::pull_status::not_ready};
+    }
+    if (auto const added = missing_header_.empty() ? 0 : pull_header(into); added > 0)
+        return {.status = engine::pull_status::bytes, .size = added};
+    auto const first = std::min(n, capacity_ - head_);
+    std::memcpy(into.data(), buffer_.get() + head_, first);
+    std::memcpy(into.data() + first, buffer_.get(), n - first);
+    head_ = (head_ + n) % capacity_;
+    size_ -= n;
+    pulled_ += n;
+    auto const last = is_complete && size_ == 0;
     return {.status = last ? engine::pull_status::end : engine::pull_status::bytes, .size = n};
+}
+
+/// A writer that was woken after each frame would write in small steps. So it waits until the
+/// buffer runs low, or else until the turn ends: the engine may pull nothing more for long.
+void stream_core::serve_writers_if_low(std::size_t frame_size)
+{
+    constexpr std::size_t frames_min = 3;
+    if (writing_.empty())
+        return;
+    link_->serve_writers_after_turn(*send_);
+    if (std::lock_guard const lock{mutex_}; size_ >= frames_min * frame_size)
+        return;
+    serve_writers();
 }
 
 void stream_core::feed_engine()
@@ -253,7 +262,6 @@ bool stream_core::advance(write_call& w) noexcept
     return w.header_done == w.header_size && w.done == w.data.size();
 }
 
-/// Moves the bytes of waiting writers into the buffer.
 void stream_core::serve_writers()
 {
     while (!writing_.empty()) {

@@ -27,6 +27,8 @@ public:
     // ---- strand
 
     engine::pull_result pull(std::span<std::byte> into) noexcept override;
+    /// Moves the bytes of waiting writers into the buffer.
+    void serve_writers();
     /// The delivery has its outcome, or failed.
     /// @param unseen for its transaction; it goes with the first call that reports the failure
     void on_done(std::error_code code, failure_ptr why, outcome o, failure_ptr unseen);
@@ -60,7 +62,7 @@ private:
     std::size_t pull_header(std::span<std::byte> into) noexcept;
     void tell_strand() noexcept;
     void feed_engine();
-    void serve_writers();
+    void serve_writers_if_low(std::size_t frame_size);
 
     std::shared_ptr<sender_core> link_;
     std::size_t const capacity_;

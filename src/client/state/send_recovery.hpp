@@ -146,6 +146,5 @@ private:
     /// When the holder last called take(). Another sender may take over hold_max later.
     clock_time taken_at_{0};
 };
-using trial_turn = trial_permit;  ///< the name under which connection_core holds it
 
 }  // namespace sluice::client::detail
