@@ -24,6 +24,7 @@ from .peers import (
     PROTON_40,
     PROTON_40_EAGER,
     PROTON_CPP,
+    READ_LOOP,
     RECEIVE_LOOP,
     VIEW,
     Peer,
@@ -98,7 +99,7 @@ STREAMED = Case(
 STREAM_READER = replace(
     STREAMED,
     name="A stream's reader behind the engine",
-    peers=tuple(replace(peer, sender=ENGINE.tuned(buffer=512 * KIB)) for peer in STREAMED.peers),
+    peers=tuple(replace(peer, sender=ENGINE.tuned(buffer=512 * KIB)) for peer in (CLIENT, READ_LOOP, PROTON_40)),
     choices=(setting("buffer", 64 * KIB, 256 * KIB), COPYING),
     count_min=100,
 )

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from . import broker_j, cases, tcp
 from .comparisons import Comparison
-from .peers import ENGINE
+from .peers import ENGINE, READ_LOOP
 from .rounds import Results, table
 
 PARTS = "broker-j", "rates", "api", "latency"
@@ -22,6 +22,7 @@ MAIN_ROWS = {
 """The README's label for a row, by the row's name on the benchmark pages."""
 OTHER_LABELS = {
     broker_j.FROM_THE_START: "Broker-J with a slow disk: `consume()`, with its start-up",
+    f"{cases.STREAM_READER.name}, {READ_LOOP.name.removeprefix('Sluice client, ')}": "Reading 100 MiB bodies with blocking calls",
     cases.STREAMED.name: "Streaming 100 MiB bodies",
     cases.BESIDE_BODIES.name: "Streaming 100 MiB bodies beside small messages",
     f"{cases.BESIDE_BODIES.name}, p50": "Delay of a small message beside 100 MiB bodies, p50",

@@ -73,6 +73,7 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
                                                      {"--unsent_max", &w.unsent_max},
                                                      {"--always_limit", &w.always_limit},
                                                      {"--copies_body", &w.copies_body},
+                                                     {"--blocking_reader", &w.blocking_reader},
                                                      {"--eager", &w.eager},
                                                      {"--line_rate", &w.line_rate},
                                                      {"--presettled", &w.presettled},

@@ -162,6 +162,21 @@ private:
     bytes part_ = bytes(socket_work::body_part);
 };
 
+/// As sluice_body_reader, with blocking calls, until the link is gone.
+inline void sluice_read_bodies(client::receiver const& from,
+                               std::function<void(std::size_t)> const& count)
+{
+    bytes part(socket_work::body_part);
+    for (client::delivery body; !from.error();) try {
+            body = from.receive();
+            while (true) count(body.read_some(part));
+        } catch (boost::system::system_error const& e) {
+            if (e.code() != boost::asio::error::eof)
+                return;
+            std::ignore = body.try_accept();
+        }
+}
+
 template <class Counter>
 void sluice_receive_with(socket_work const& w)
 {
@@ -174,13 +189,18 @@ void sluice_receive_with(socket_work const& w)
         if (meter.count())
             all.set_value();
     };
+    std::jthread blocking_reader;  // joined after the container has ended its link
     client::server_handlers on;
     on.on_link = [&](client::link_request r) {
         auto options = r.receiver_defaults();
         if (w.body && r.target().address == socket_work::body_address) {
             options.streamed = true;
             auto const count = [&meter](std::size_t octets) { meter.streamed(octets); };
-            std::make_shared<sluice_body_reader>(r.accept_receiver(options), count)->next();
+            if (w.blocking_reader)
+                blocking_reader =
+                    std::jthread{sluice_read_bodies, r.accept_receiver(options), count};
+            else
+                std::make_shared<sluice_body_reader>(r.accept_receiver(options), count)->next();
             return;
         }
         options.credit_window = w.credit;

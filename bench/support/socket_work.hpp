@@ -50,6 +50,7 @@ struct socket_work {
     std::uint32_t unsent_max = 0;  // TCP_NOTSENT_LOWAT; 0: the client's default, none for others
     bool always_limit = false;     // our client has always_limit_unsent
     bool copies_body = false;      // the engine's sender copies large bodies, as the others must
+    bool blocking_reader = false;  // our receiver reads large bodies on a thread of its own
     // The client ignores the next four: it runs with its default options.
     std::uint64_t batch = 150;      // messages queued before a write
     std::uint32_t buffer = 65'536;  // maximum frame size and size of the I/O buffers, in bytes
