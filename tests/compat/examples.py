@@ -15,15 +15,14 @@ import sys
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / 'interop/support'))
+import frozen
 from frame_relay import relay
 from processes import Server, node, run
 
 HERE = Path(__file__).resolve().parent
-FROZEN = HERE / 'examples'
 # By program name: hello, 272a66e.hello and so on.
-SOURCES = {'.'.join(path.relative_to(FROZEN).with_suffix('').parts): path for path in sorted(FROZEN.rglob('*.cpp'))
-           if path.parent.name != 'plugin'}
-SOURCES = {name: path for name, path in SOURCES.items() if re.search(os.environ.get('SLUICE_FROZEN_PROGRAMS', ''), name)}
+SOURCES = {name: source for name, source in frozen.programs().items()
+           if re.search(os.environ.get('SLUICE_FROZEN_PROGRAMS', ''), name)}
 LINKAGES = ('static', 'shared')
 # Arguments and expected output. Examples that are not listed start their own node and check their own results.
 RUNS = {
@@ -47,7 +46,8 @@ BROKER_PROMISES = {
     'subscriber_returns': ('broker-j',),
     'unnamed_subscription': ('artemis', 'activemq'),
 }
-NEED_BROKER = ('activemq_classic', 'artemis', 'azure', 'broker_features', 'broker_j', 'rabbitmq', *BROKER_PROMISES)
+NEED_BROKER = ('activemq_classic', 'artemis', 'azure', 'broker_features', 'broker_j', 'rabbitmq', 'transacted_service',
+               *BROKER_PROMISES)
 # Without arguments, these run on the node too.
 BROKER_PROMISES |= dict.fromkeys(('jobs_in_transactions', 'order_beside_send', 'send_beside_open'), ('artemis',))
 
@@ -67,7 +67,7 @@ def for_each(action, items):
 def with_free_port(source):
     """Two examples name localhost:5672, which a test must not use. They get the URL from the environment."""
     return re.sub(r'connect\("amqp://(guest:guest@)?localhost"\)', 'connect(std::getenv("NODE_URL"))',
-                  source.read_text())
+                  source.read_bytes().decode())
 
 
 def build(folder, cmake, compiler, *objects):
@@ -103,8 +103,8 @@ def build(folder, cmake, compiler, *objects):
 
     def build_frozen(name):
         source = SOURCES[name]
-        today = HERE.parents[1].joinpath('examples', *source.relative_to(FROZEN).parts[1:])
-        if source.parent != FROZEN and source.stem in current and source.read_bytes() == today.read_bytes():
+        is_later_example = isinstance(source, frozen.Released) and source.commit != frozen.FIRST_RELEASE
+        if is_later_example and source.stem in current and source.is_unchanged():
             link(current.pop(source.stem), name)  # unchanged since it was frozen, so it is compiled already
             return
         copy = folder / f'{name}.cpp'
@@ -179,5 +179,6 @@ def run_with_broker(folder, port):
 
 
 if __name__ == '__main__':
+    frozen.require_history()
     step = {'build': build, 'run': run_all, 'broker': run_with_broker}[sys.argv[2]]
     step(Path(sys.argv[1]).resolve() / 'compat', *sys.argv[3:])

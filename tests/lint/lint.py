@@ -10,7 +10,7 @@ from pathlib import Path
 from tidy_units import ClangTidy
 
 BASELINE = '2d71830'
-FROZEN = Path('tests/compat/examples')
+FROZEN = Path('tests/compat/examples/promises')
 
 
 def git(*arguments: str) -> list[str]:

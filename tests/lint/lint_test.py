@@ -48,7 +48,7 @@ class Lint(unittest.TestCase):
             self.expect(tool, name)
         self.commit()
         self.write('src/a/user.cpp', '#include <sluice/a/null.hpp>\n')
-        self.write('tests/compat/examples/frozen.cpp', 'int  one();\n')
+        self.write('tests/compat/examples/promises/frozen.cpp', 'int  one();\n')
         self.expect(None)
 
     def test_an_old_file_stays_exempt_after_moves_and_edits(self):
