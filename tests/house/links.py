@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the relative links and anchors of the project's Markdown pages, and the pages that source files name.
+"""Checks the relative links and anchors of the project's Markdown pages, and the pages that source files and excuses name.
 
     links.py PROJECT_FOLDER
 
@@ -18,6 +18,8 @@ CODE_BLOCK = re.compile(r'^ *```.*?^ *```$', re.S | re.M)
 CODE_SPAN = re.compile(r'`[^`\n]*`')
 LINK = re.compile(r'\]\((?![a-z]+:)([^)#\s]*)(?:#([^)\s]+))?\)')
 PAGE_NAME = re.compile(r"(?<!Proton's )\bdocs/[\w/-]+\.md")
+EXCUSE_TABLES = 'tests/support/overlap'
+EXCUSE_SOURCES = re.compile(r'^ *SLUICE_EXCUSE\([^")]*"([^"]*)"', re.M)
 
 
 def prose(page: pathlib.Path) -> str:
@@ -36,14 +38,31 @@ def anchors(page: pathlib.Path) -> set[str]:
     return found
 
 
+def broken_link(page: pathlib.Path, path: str, anchor: str) -> Iterator[str]:
+    target = page.parent / path if path else page
+    if not target.exists():
+        yield f'there is no {path}'
+    elif anchor and target.suffix == '.md' and anchor not in anchors(target):
+        yield f'{target.name} has no heading #{anchor}'
+
+
 def broken_links(page: pathlib.Path) -> Iterator[tuple[int, str]]:
     for number, line in enumerate(prose(page).splitlines(), 1):
         for path, anchor in LINK.findall(CODE_SPAN.sub('', line)):
-            target = page.parent / path if path else page
-            if not target.exists():
-                yield number, f'there is no {path}'
-            elif anchor and target.suffix == '.md' and anchor not in anchors(target):
-                yield number, f'{target.name} has no heading #{anchor}'
+            yield from ((number, what) for what in broken_link(page, path, anchor))
+
+
+def broken_excuses(project: pathlib.Path, table: pathlib.Path) -> Iterator[tuple[int, str]]:
+    """Each row names the pages in docs/ that allow it, separated by commas."""
+    text = table.read_text('utf-8')
+    for row in EXCUSE_SOURCES.finditer(text):
+        number = text.count('\n', 0, row.start()) + 1
+        for source in row[1].split(','):
+            path, _, anchor = source.strip().partition('#')
+            if not path.endswith('.md'):
+                yield number, 'an excuse must name a page of the manual'
+            else:
+                yield from ((number, what) for what in broken_link(project / 'docs/README.md', path, anchor))
 
 
 def missing_pages(project: pathlib.Path, source: pathlib.Path) -> Iterator[tuple[int, str]]:
@@ -59,6 +78,8 @@ def check(project: pathlib.Path) -> list[str]:
     sources = [path for folder in PRODUCT_FOLDERS for path in (project / folder).rglob('*') if path.suffix in SOURCE_SUFFIXES]
     faults = [(page, *fault) for page in pages for fault in broken_links(page)]
     faults += [(source, *fault) for source in sources for fault in missing_pages(project, source)]
+    tables = (project / EXCUSE_TABLES).glob('*.?pp')
+    faults += [(table, *fault) for table in tables for fault in broken_excuses(project, table)]
     return [f'{path.relative_to(project)}:{number}: {what}' for path, number, what in sorted(faults)]
 
 

@@ -32,6 +32,13 @@ class Links(unittest.TestCase):
     def test_a_source_file_that_names_a_missing_page(self):
         self.assertEqual(faults({'src/a.hpp': '// See docs/b.md.\n'}), ['src/a.hpp:1: there is no docs/b.md'])
 
+    def test_the_source_of_an_excuse(self):
+        table = 'tests/support/overlap/excuses.hpp'
+        rows = ('a.md#a-1, a.md', 'a.md, b.md', 'a.md#gone', '')
+        self.assertEqual(faults({table: ''.join(f'    SLUICE_EXCUSE(failure, lost, "{row}"),\n' for row in rows)}),
+                         [f'{table}:2: there is no b.md', f'{table}:3: a.md has no heading #gone',
+                          f'{table}:4: an excuse must name a page of the manual'])
+
 
 if __name__ == '__main__':
     unittest.main()
