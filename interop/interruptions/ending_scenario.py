@@ -2,7 +2,7 @@
 from endings import REOPENINGS, Ending
 from ledger import listed
 from programs import Program
-from stage import Stage
+from stage import Stage, StuckError
 
 # On the slow line, the prefetch takes half a second.
 BACKLOG, WINDOW, MESSAGE_BYTES = 30, 20, 25_000
@@ -23,7 +23,8 @@ def play_ending(stage: Stage, cell: Ending) -> None:
     if source in ('queue', 'durable'):
         send(stage, BACKLOG, stage.address)
 
-    subject = launch(stage, cell, until=taken + 1 if cell.keeps_backlog else BACKLOG + LATER - 1)
+    until = taken + 1 if cell.keeps_backlog else BACKLOG + LATER - 1
+    subject = launch(stage, cell, until)
     if source not in ('queue', 'durable'):
         stage.require(lambda: subject.said('subscribed'), 'does not subscribe')
         send(stage, BACKLOG, subject.events['subscribed'] if source == 'dynamic' else stage.address)
@@ -31,7 +32,9 @@ def play_ending(stage: Stage, cell: Ending) -> None:
     if cell.next in REOPENINGS:
         stage.require(lambda: subject.said('reopened'), 'does not open the source again')
         send(stage, LATER, subject.events['reopened'] if source == 'dynamic' else stage.address)
-    stage.require(lambda: subject.said('ended'), 'does not finish the next call')
+    if not stage.wait(lambda: subject.said('ended')):
+        is_starved = cell.next in REOPENINGS and until not in stage.ledger.seen['consumer']
+        raise StuckError('does not get the messages of the reopened source' if is_starved else 'does not finish the next call')
     if subject.said('uncommitted'):
         stage.harms.append('does not commit')
     # The program still runs, so its exit cannot clean up for it.

@@ -1,18 +1,37 @@
 """Reads exceptions.toml."""
 import re
 import tomllib
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 TABLES = tomllib.loads(Path(__file__).with_name('exceptions.toml').read_text())
+CELLS_BY_CHANCE = 2  # A short run says nothing about a share.
 
 
 def entries(table: str, cell: object) -> list[dict[str, Any]]:
     return [entry for entry in TABLES.get(table, ()) if re.fullmatch(entry['cell'], str(cell))]
 
 
-def is_excepted(cell: object, harm: str) -> bool:
-    return any(re.fullmatch(entry['harm'], harm) for entry in entries('exception', cell))
+def forgiven_by(entry: dict[str, Any], harms: Sequence[str]) -> set[str]:
+    if not any(re.fullmatch(entry.get('beside', '(?s).*'), harm) for harm in harms):
+        return set()
+    return {harm for harm in harms if re.fullmatch(entry['harm'], harm)}
+
+
+def is_excepted(cell: object, harms: Sequence[str]) -> bool:
+    return not set(harms).difference(*(forgiven_by(entry, harms) for entry in entries('exception', cell)))
+
+
+def overused_exceptions(run: Mapping[str, Sequence[str]]) -> list[str]:
+    """`run` has the harms of each cell that has run."""
+    found = []
+    for entry in TABLES['exception']:
+        matching = [harms for cell, harms in run.items() if re.fullmatch(entry['cell'], cell)]
+        used = sum(bool(forgiven_by(entry, harms)) for harms in matching)
+        if used > CELLS_BY_CHANCE and 100 * used > entry.get('percent_max', 100) * len(matching):
+            found.append(f'"{entry["harm"]}" in {used} of {len(matching)} cells; exceptions.toml allows {entry["percent_max"]} %')
+    return found
 
 
 def is_omitted(cell: object) -> bool:

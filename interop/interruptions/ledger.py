@@ -9,6 +9,14 @@ def listed(harm: str, numbers: Iterable[int]) -> list[str]:
     return [f'{harm} {text}'] if text else []
 
 
+def reorderings(order: list[int]) -> list[str]:
+    """Lists the messages that came after a later one. If one early message explains them all, it is named."""
+    late = {n: highest for n, highest in zip(order, itertools.accumulate(order, max), strict=True) if n < highest}
+    early = set(late.values())
+    cause = f' behind {min(early)}' if len(early) == 1 and list(late) == sorted(late) else ''
+    return [harm + cause for harm in listed('reorders', late)]
+
+
 class Ledger:
     """A program's role is 'producer', 'consumer', or 'reader' of the consumer's output."""
 
@@ -69,9 +77,8 @@ class Ledger:
         transacted = self.output == 'transacted'
         output_causes = ('producer', 'reader') if transacted else ('producer', 'reader', 'consumer')
         firsts = dict.fromkeys(self.seen['reader' if transacted else 'consumer'])
-        late = [n for n, highest in zip(firsts, itertools.accumulate(firsts, max), strict=True) if n < highest]
         return [*listed('loses', self.sent - self.finished() - self.may_lose),
                 *listed('repeats', self.repeats('consumer', 'producer', 'consumer')),
                 *listed('repeats the output of', self.repeats('reader', *output_causes)),
                 *listed('denies the commit of', self.finished() - self.done),
-                *listed('reorders', late if ordered else ())]
+                *(reorderings(list(firsts)) if ordered else ())]

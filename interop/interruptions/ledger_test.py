@@ -2,7 +2,8 @@
 import unittest
 
 from endings import COLUMNS, all_endings, combinations, covering_endings
-from ledger import Ledger
+from known_limits import is_excepted, overused_exceptions
+from ledger import Ledger, reorderings
 from matrix import AMQP, INTERRUPTIONS, JMS, PATTERNS, covering_cells
 
 ROLES = {'p': 'producer', 'c': 'consumer', 'r': 'reader'}
@@ -45,7 +46,7 @@ class LedgerTest(unittest.TestCase):
         self.assertEqual(harms('p sent 0 1, c done 0, r seen 1', 'transacted'), ['loses 0', 'denies the commit of 1'])
 
     def test_order_counts_only_where_it_is_promised(self):
-        self.assertEqual(harms('c seen 2 0 1 3'), ['reorders 0 1'])
+        self.assertEqual(harms('c seen 2 0 1 3'), ['reorders 0 1 behind 2'])
         self.assertEqual(harms('c seen 2 0 1 3', ordered=False), [])
 
     def test_only_a_message_that_was_seen_may_count_as_failed(self):
@@ -69,6 +70,34 @@ class LedgerTest(unittest.TestCase):
         self.assertEqual({(cell.pattern, cell.broker) for cell in cells},
                          {(pattern, broker) for pattern in PATTERNS for broker in pattern.brokers})
         self.assertEqual({cell.interruption for cell in cells}, set(INTERRUPTIONS))
+
+
+class ExceptionsTest(unittest.TestCase):
+    CLASSIC = 'activemq/ending/queue/prefetch/session-end/second-connection/'
+    ARTEMIS = 'artemis/ending/shared/prefetch/receiver-stop/same-session/loopback'
+    ONE_EARLY = reorderings([0, 1, 2, 20, *range(3, 20), 21])
+
+    def test_classic_may_deliver_one_message_early_and_no_more(self):
+        self.assertTrue(self.ONE_EARLY and is_excepted(self.CLASSIC, self.ONE_EARLY))
+        for order in [20, *range(19, 2, -1)], [20, 21, *range(3, 20)], [20, *range(3, 10), 11, 10, *range(12, 20)]:
+            self.assertFalse(is_excepted(self.CLASSIC, reorderings(order)), order)
+
+    def test_a_quorum_queue_may_deliver_the_kept_message_late(self):
+        for order in [3, 5, 4, 6], [3, 5, 6, 7, 4]:
+            self.assertTrue(is_excepted('rabbitmq4/consume/stop', reorderings(order)), order)
+        self.assertFalse(is_excepted('rabbitmq4/consume/stop', reorderings([3, 6, 4, 5])))
+
+    def test_artemis_may_refuse_or_starve_a_receiver_but_no_call_may_hang(self):
+        refusal = 'consumer 1 fails: AMQ119010: source address does not exist'
+        self.assertTrue(is_excepted(self.ARTEMIS, ['does not open the source again', refusal]))
+        self.assertTrue(is_excepted(self.ARTEMIS, ['does not get the messages of the reopened source']))
+        self.assertFalse(is_excepted(self.ARTEMIS, ['does not open the source again']))
+        self.assertFalse(is_excepted(self.ARTEMIS, ['does not finish the next call']))
+
+    def test_a_rare_harm_must_stay_rare(self):
+        for used, cells, overused in (2, 2, 0), (4, 13, 0), (5, 13, 1):
+            run = {f'{self.CLASSIC}{n}': self.ONE_EARLY if n < used else [] for n in range(cells)}
+            self.assertEqual(len(overused_exceptions(run)), overused, (used, cells))
 
 
 if __name__ == '__main__':

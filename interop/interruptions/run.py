@@ -15,6 +15,7 @@ from pathlib import Path
 sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ('clients', 'queues', 'support')]
 import build
 from endings import COLUMNS, covering_endings
+from known_limits import overused_exceptions
 from matrix import RESTARTS, Cell, all_cells, covering_cells
 
 
@@ -84,7 +85,10 @@ def main() -> int:
         runner.run(cells)
     counts = ', '.join(f'{count} {verdict}' for verdict, count in runner.verdicts.items())
     print(f'{broker}: {counts} in {time.monotonic() - began:.0f} s')
-    return 1 if runner.verdicts['FAILED'] else 0
+    overused = overused_exceptions(runner.harms)
+    for exception in overused:
+        print(f'FAILED: {exception}')
+    return 1 if runner.verdicts['FAILED'] or overused else 0
 
 
 if __name__ == '__main__':

@@ -20,6 +20,7 @@ class Runner:
     def __init__(self, server: Server, options: argparse.Namespace) -> None:
         self.server, self.options = server, options
         self.verdicts: Counter[str] = Counter()
+        self.harms: dict[str, list[str]] = {}
         self.output = threading.Lock()
 
     def run(self, cells: list[Cell]) -> None:
@@ -62,11 +63,12 @@ class Runner:
         return stage.short_run_frames
 
     def report(self, cell: Cell, harms: list[str], history: list[str], missed_cut: bool) -> None:
-        verdict = 'passed' if not harms else 'excepted' if all(is_excepted(cell, harm) for harm in harms) else 'FAILED'
+        verdict = 'passed' if not harms else 'excepted' if is_excepted(cell, harms) else 'FAILED'
         if missed_cut and verdict != 'FAILED':
             verdict, harms = 'skipped', ['the run had fewer frames, so nothing was cut']
         with self.output:
             self.verdicts[verdict] += 1
+            self.harms[str(cell)] = harms
             if harms or self.options.verbose:
                 print(f'{verdict} {cell}: {"; ".join(harms)}', flush=True)
             if verdict == 'FAILED' or self.options.verbose:

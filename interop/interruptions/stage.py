@@ -177,7 +177,7 @@ class Stage:
         """Records the harms that do not go away. It does not wait for those that are known to stay."""
         deadline, pause = time.monotonic() + self.programs.patience, 0.05
         while found := [harm for harm in harms() if harm not in self.harms]:
-            if time.monotonic() > deadline or all(is_excepted(self.cell, harm) for harm in found):
+            if time.monotonic() > deadline or is_excepted(self.cell, found):
                 self.harms += found
             time.sleep(pause := min(2 * pause, 1))
 
