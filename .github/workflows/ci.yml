@@ -20,7 +20,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(github.event_name == 'schedule' && '["soak", "check"]' || '["short", "rest", "asan", "tsan", "lint"]') }}
+        part: >-
+          ${{ fromJSON(github.event_name != 'schedule' && '["short", "rest", "asan", "tsan", "lint"]' || '["check",
+          "soak properties", "soak threads", "soak compilers", "soak model", "soak calls", "soak queues",
+          "soak interruptions", "soak endings", "soak outages", "soak clusters", "soak rest",
+          "soak fuzz", "soak switches", "soak mutants", "soak sanitizers"]') }}
     steps:
       - run: |
           apt-get update -qq
