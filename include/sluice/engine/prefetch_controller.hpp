@@ -110,8 +110,8 @@ private:
     std::uint32_t workers_ = 1;
     /// The moving mean of the size of about the last 16 messages, in bytes; 0 before the first.
     double size_ = 0;
-    /// The estimate of the round trip, in microseconds; 0 before the first measurement. Only
-    /// samples that on_sample() trusts move it, and a trial that has helped.
+    /// The estimate of the round trip, in microseconds; 0 before the first measurement. Samples
+    /// that on_sample() trusts move it, as does a trial that has helped. restart() can set it.
     double trip_ = 0;
     /// The moving mean of all samples, trusted or not, in microseconds.
     double raw_trip_ = 0;
@@ -133,8 +133,8 @@ private:
     /// Set when the window grows. The next period is then not judged, because new credit needs a
     /// round trip to show its effect.
     bool settling_ = false;
-    /// The latest period's need, in messages per round trip, if it was far below the window. The
-    /// window shrinks only after two such periods in a row.
+    /// The latest period's need, in messages per round trip, if it was far below the window.
+    /// on_period() acts on that only after two such periods in a row.
     std::optional<double> low_;
     /// Present while the window is enlarged on trial, until judge_trial() keeps or undoes that.
     std::optional<trial> trial_;

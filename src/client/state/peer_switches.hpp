@@ -204,8 +204,8 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(sets_first_acquirer),
         .peers = rabbitmq4,
-        .behaviour = "It sets the header field `first-acquirer` only at a message's first delivery "
-                     "from a queue.",
+        .behaviour = "It sets the header field `first-acquirer` exactly at a message's first "
+                     "delivery from a queue.",
         .remedy = "A consumer uses that field to tell a redelivery from an equal new message.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Switch.AConsumerCountsItsTriesOfAMessageWithoutAnIdAcrossAReconnect",
@@ -314,7 +314,7 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(completes_drains),
         .peers = node | broker_j | artemis | classic | rabbitmq4,
-        .behaviour = "It reliably answers a drain.",
+        .behaviour = "It is known to complete a drain.",
         .remedy = "May start a drain unasked, to withdraw credit.",
         .broker = "sluice",
         .test = "NodeSwitch.AStuckConsumerReleasesItsSurplusInOrder",
@@ -688,10 +688,10 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(ties_session_to_coordinator),
         .peers = classic,
-        .behaviour = "Once a transaction has sent on a session, transactions that began on other "
-                     "sessions [cannot apply that session's "
+        .behaviour = "Once a transaction has sent on a session, only transactions that share its "
+                     "control link [can apply that session's "
                      "accepts](../guides/activemq-classic.md#transactions-of-several-sessions).",
-        .remedy = "Writes those outcomes after the commit or rollback, outside the transaction, "
+        .remedy = "Writes any other transaction's outcomes there after its commit or rollback, "
                   "and logs a warning.",
         .broker = "activemq",
         .test = "ActiveMqClassicTransactions.OfTwoSessionsStayApartOnTheLinksOfAThird",

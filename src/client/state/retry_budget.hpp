@@ -80,8 +80,8 @@ private:
     fine_time spent_until_{};
     /// No set-aside message starts before this time. space_out() sets it; a success clears it.
     clock_time next_set_aside_{};
-    /// Without `keep_failed`: after a set-aside message has failed, none starts before this time,
-    /// so that the pause is as long as that try was.
+    /// Without `keep_failed`: after a set-aside message has failed, the others pause until this
+    /// time, for as long as that try took. poison_guess::suspect_to_try() ignores the pause.
     clock_time rest_until_{};
     /// Whether the latest retry that started was not of a set-aside message.
     bool prefers_set_aside_ = false;

@@ -103,8 +103,8 @@ private:
     /// The payload bytes of the previous period; 0 if the current one began two seconds or more
     /// after it.
     std::uint64_t bytes_before_ = 0;
-    /// The credit of all receivers, in messages. Each flow sets it, and the first frame of each
-    /// delivery takes one off.
+    /// The credit of all receivers, in messages. Each flow of the session or of a receiver sets it,
+    /// and the first frame of each delivery takes one off.
     std::uint64_t credit_ = 0;
     /// How many times spare() a round of a drain gets beyond the credit; see on_drain_round().
     std::uint64_t drain_spares_ = 2;

@@ -160,11 +160,11 @@ private:
 
     // ---- credit, in deliveries
 
-    /// How many more deliveries the owner wants. Commands set it, and each delivery and each answer
-    /// that returns credit lowers it.
+    /// How many more deliveries the owner wants. Commands set it, and each delivery lowers it. An
+    /// answer that returns credit can lower it too.
     std::uint32_t credit_ = 0;
-    /// How much of credit_ was already on offer when its drain was given up. That drain's answer
-    /// can still arrive, and takes back at most this much.
+    /// How much of credit_ was already on offer when a grant or stop_drain() made a drain's answer
+    /// late. That answer can still arrive, and takes back at most this much.
     std::uint32_t offered_ = 0;
     /// How many more deliveries the peer may begin without a violation. It is the highest credit
     /// that was written, less what has been used or returned. Lowering credit_ does not lower it
