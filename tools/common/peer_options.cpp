@@ -328,14 +328,16 @@ client::connection peer_options::connect(client::container& in, client::millisec
     }
 }
 
-std::unique_ptr<client::container> peer_options::container(bool reports_stalls) const
+std::unique_ptr<client::container> peer_options::container(bool reports_sends) const
 {
     if (trace)
         // NOLINTNEXTLINE(concurrency-mt-unsafe): the program has no other thread that looks yet
         platform::set_environment("SLUICE_TRACE", "frames");
     // Each command reports the errors that end it, so the library's lines would repeat them.
-    auto const warn = [reports_stalls](client::log_level level, std::string_view text) {
-        auto const is_repeated = reports_stalls && text.find(": sends have waited ") != text.npos;
+    auto const warn = [reports_sends](client::log_level level, std::string_view text) {
+        auto const is_repeated = reports_sends
+                                 && (text.find(": sends have waited ") != text.npos
+                                     || text.find(" failed, perhaps unseen; ") != text.npos);
         if (level == client::log_level::warning && !is_repeated)
             std::fprintf(stderr, "sluice: warning: %.*s\n", static_cast<int>(text.size()),
                          text.data());

@@ -66,8 +66,8 @@ struct peer_options {
     /// @throws std::invalid_argument for a TLS or SASL option that would have no effect
     client::connection_options connection() const;
     /// Turns the trace on if asked to, which has to come before the first thread.
-    /// @param reports_stalls the command says itself when its sends wait for the broker
-    std::unique_ptr<client::container> container(bool reports_stalls = false) const;
+    /// @param reports_sends the command says itself when its sends wait for the broker, or fail
+    std::unique_ptr<client::container> container(bool reports_sends = false) const;
     /// Connects to endpoint() with connection(). @param timeout 0: the default
     /// @throws std::exception that names the cause
     client::connection connect(client::container& in, client::milliseconds timeout = {}) const;
