@@ -153,6 +153,22 @@ class Shell(unittest.TestCase):
         moved = self.sh("sluice recv $Q.to --drain --capability queue").split()
         self.assertEqual([int(body) for body in moved if body != b"new"], list(range(1, backlog + 1)))
 
+    def check_hostnames_name_one_queue(self, queue="$Q"):
+        for options in "", "--copy", "--timeout 1", "--copy --follow":
+            self.sh(f"sluice move {queue}?hostname=a {queue}?hostname=b {options}", 2, "are the same queue")
+        self.sh(f"sluice move {queue} {queue}?hostname=b --copy -c 1", 2, "are the same queue")
+
+    def check_full_target_gets_no_advice_for_programmers(self, full):
+        self.sh(f"seq 10 | sluice send $Q -; sluice move $Q {full} --timeout 2", 1, "no message was accepted")
+        self.assertNotIn("sluice: warning", self.errors)
+
+    def check_interrupted_send_gets_no_advice_for_programmers(self, full):
+        sender = self.start(f"exec sluice send {full} -c 100000")
+        self.assertIn(b"waiting", sender.stderr.readline())
+        sender.send_signal(signal.SIGINT)
+        self.finish(sender, 1, "interrupted")
+        self.assertNotIn("sluice: warning", self.errors)
+
     def check_move_of_dead_letters_that_fail_again(self, dead_letters, options="--durable"):
         mark = uuid.uuid4().hex
         self.environment["S"] = f"run = 'r{mark}'"
@@ -598,6 +614,17 @@ class Embedded(Shell):
         self.sh(f"sluice move $Q localhost:{self.node.port}/q", says="moved 50")
         self.assertEqual(self.length(), 50)
 
+    def test_move_refuses_two_hostnames_of_one_queue(self):
+        self.sh("seq 20 | sluice send $Q -")
+        self.check_hostnames_name_one_queue()
+        self.assertEqual(self.length(), 20)
+
+    def test_a_move_to_a_full_queue_prints_no_advice_for_programmers(self):
+        self.check_full_target_gets_no_advice_for_programmers("$H/full")
+
+    def test_an_interrupted_send_prints_no_advice_for_programmers(self):
+        self.check_interrupted_send_gets_no_advice_for_programmers("$H/full")
+
     def test_move_errors_name_the_options_of_each_end(self):
         self.sh("sluice move $Q $H/to --to-tls-insecure", 2, "--to-tls-insecure needs an amqps://")
         self.sh("sluice move $Q $H/to --from-password x", 2, "in --from-user or in the URL")
@@ -716,6 +743,14 @@ class RabbitMQ4(Shell):
         self.sh("sluice rabbitmq declare $Q")
         self.check_small_parts_are_joined()
 
+    def test_only_a_hostname_with_the_prefix_names_a_virtual_host(self):
+        self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
+        self.sh("sluice rabbitmq declare $Q; sluice rabbitmq declare $Q --vhost other; seq 3 | sluice send $Q -")
+        self.sh("sluice move $Q?hostname=vhost:/ $Q?hostname=vhost:other --timeout 1", says="moved 3 to")
+        self.sh("sluice move $Q?hostname=vhost:other $Q", says="moved 3 to")
+        self.check_hostnames_name_one_queue()
+        self.sh("sluice move $Q?hostname=a $Q?hostname=vhost:/ --timeout 1", 2, "are the same queue")
+
     def test_a_stream_can_be_browsed(self):
         self.fill("stream")
         for _ in range(2):
@@ -816,6 +851,10 @@ class StockArtemis(Shell):
         self.assertEqual(len(self.drain("--capability queue")), 3)
         self.assertNotIn("still has", self.errors)
 
+    def test_move_refuses_two_hostnames_of_one_queue(self):
+        self.sh("seq 20 | sluice send $Q - --capability queue")
+        self.check_hostnames_name_one_queue()
+
     def test_move_creates_a_queue_and_ends_on_an_alias_of_its_source(self):
         self.sh("seq 20 | sluice send $Q.from - --capability queue; sluice move $Q.from $Q", says="moved 20")
         self.sh("sluice move $Q ${Q/127.0.0.1/localhost}", says="moved 20")
@@ -873,6 +912,31 @@ class ActiveMQ(Shell):
         self.sh("sluice send $Q.dead -b same -c 50")
         self.start("exec sluice move $Q $Q.dead --follow")
         self.sh("sluice move $Q.dead $Q --reset-delivery-count", says="moved 50 to")
+
+    def use_page(self, size):
+        """Sets $Q to a queue whose maxBrowsePageSize is `size`."""
+        self.environment["Q"] = f"{self.environment['H']}/page{size}.{uuid.uuid4().hex}"
+        if len(self.sh("seq 101 | sluice send $Q.trial -; sluice recv $Q.trial --browse --drain").split()) != size:
+            self.skipTest(f"the broker has no policy for page{size}.>")
+
+    def test_move_takes_a_backlog_of_several_small_pages(self):
+        for page, backlog in (100, 600), (100, 250), (1, 4):
+            self.use_page(page)
+            self.sh(f"seq {backlog} | sluice send $Q -; sluice move $Q $Q.to", says=f"moved {backlog} to")
+            self.assertNotIn("still has", self.errors)
+
+    def test_move_ends_beside_a_producer_that_refills_a_small_page(self):
+        self.use_page(2)
+        self.check_move_beside_a_producer("--rate 5", backlog=10)
+
+    def test_move_says_that_a_page_may_hide_identical_messages(self):
+        self.use_page(100)
+        self.sh("sluice send $Q -b same -c 300; sluice move $Q $Q.to", says="cannot tell")
+        self.assertNotIn("another consumer", self.errors)
+
+    def test_move_refuses_two_hostnames_of_one_queue(self):
+        self.sh("seq 20 | sluice send $Q -")
+        self.check_hostnames_name_one_queue()
 
     def test_move_fails_if_the_broker_reads_only_the_start_of_the_source(self):
         self.sh("sluice send $Q -c 5 -P k=1; sluice send $Q -c 1000 -P k=2; sluice send $Q -c 50 -P k=1")
@@ -972,6 +1036,27 @@ class BrokerJ(Shell):
                 relay.rate = 100_000
                 relay.allow(1_900_000)
                 self.assertEqual(self.sh(f"sluice {command}"), b"")
+
+    def test_move_warns_of_counted_messages_that_stay_for_the_consumer_of_their_group(self):
+        for kind in "STANDARD", "SHARED_GROUPS":
+            self.environment["Q"] += f".{kind}"
+            self.declare(messageGroupType=kind)
+            self.declare(".to")
+            self.sh("seq 3 | sluice send $Q - --group-id g; sluice move $Q $Q.to", says="moved 3 to")
+            self.assertNotIn("warning", self.errors)
+            self.sh("sluice send $Q --group-id g -s 90k")
+            self.start("exec sluice recv $Q --credit 1").stdout.read(1)
+            self.sh("sluice send $Q --group-id g -c 9; sluice move $Q $Q.to", says="some counted messages did not come")
+
+    def test_a_move_to_a_full_queue_prints_no_advice_for_programmers(self):
+        self.declare()
+        self.declare(".full", overflowPolicy="PRODUCER_FLOW_CONTROL", maximumQueueDepthMessages=2)
+        self.sh("sluice send $Q.full -c 100000 --timeout 2", 1, "timed out")
+        self.check_full_target_gets_no_advice_for_programmers("$Q.full")
+
+    def test_an_interrupted_send_prints_no_advice_for_programmers(self):
+        self.declare(overflowPolicy="PRODUCER_FLOW_CONTROL", maximumQueueDepthMessages=2)
+        self.check_interrupted_send_gets_no_advice_for_programmers("$Q")
 
     def test_move_from_a_non_destructive_queue_succeeds(self):
         self.declare(ensureNondestructiveConsumers=True)

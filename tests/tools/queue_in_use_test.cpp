@@ -8,6 +8,7 @@
 
 #include <array>
 #include <deque>
+#include <map>
 #include <random>
 
 namespace sluice::tools::queue_in_use_test {
@@ -202,6 +203,79 @@ TEST(MoveFromAQueueInUse, EndsAndSucceedsOnlyWithTheWholeBacklog)
     }
     EXPECT_TRUE(HasFailure() || seeds.count < 400
                 || (long_backlogs > 50 && overtaken > 50 && rewound > 5));
+}
+
+/// A queue whose browser shows only the first page, as on ActiveMQ Classic.
+struct paged_queue {
+    std::size_t page = 0;
+    std::size_t backlog = 0;
+    std::size_t per_listing = 0;  // messages that a producer adds while the move browses
+    bool overtakes = false;       // they have a higher priority
+    bool loops = false;           // each moved message comes back
+
+    std::deque<std::uint64_t> ready{};  // the backlog has the numbers below `backlog`
+    std::map<std::uint64_t, unsigned> moves{};
+    std::size_t listings = 0;
+
+    /// @returns `take` if the move does not end
+    kind move()
+    {
+        std::uint64_t ids = 0;
+        while (ids < backlog) ready.push_back(ids++);
+        loop_guard guard{{.drains_early = true}};
+        while (++listings < 200) {
+            auto const length = static_cast<std::ptrdiff_t>(std::min(page, ready.size()));
+            auto const ruling =
+                guard.on_listing({.fingerprints = {ready.begin(), ready.begin() + length},
+                                  .is_whole = true,
+                                  .may_be_page = true});
+            if (ruling.what != kind::take)
+                return ruling.what;
+            for (std::size_t n = 0; n < per_listing; ++n)
+                ready.insert(overtakes ? ready.begin() : ready.end(), ids++);
+            for (auto n = ruling.count; n != 0 && !ready.empty(); --n) {
+                guard.on_taken(ready.front());
+                ++moves[ready.front()];
+                if (loops)
+                    ready.push_back(ready.front());
+                ready.pop_front();
+            }
+        }
+        return kind::take;
+    }
+};
+
+TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
+{
+    auto const seeds = test::seeds_from_environment(400);
+    unsigned multiples = 0;
+    unsigned refilled = 0;
+    for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
+        SCOPED_TRACE("SLUICE_SEED=" + std::to_string(seed));
+        std::mt19937_64 random{seed};
+        auto const pick = [&](std::initializer_list<std::size_t> all) {
+            return all.begin()[random() % all.size()];
+        };
+        paged_queue q{.page = pick({1, 2, 7, 100, 199})};
+        auto const pages = pick({0, 1, 2, 3, 6, 9, 30});
+        q.backlog = pages * q.page + pick({0, 0, 1, q.page - 1});
+        q.loops = random() % 4 == 0;
+        q.per_listing = q.loops ? 0 : pick({0, 0, 1, 2, q.page, q.backlog % 300, 300});
+        // Within two pages, nothing shows that the listings are cut, so the command only warns.
+        q.overtakes = pages >= 2 && q.per_listing < q.page && random() % 2 == 0;
+        ASSERT_EQ(q.move(), kind::finished);
+        EXPECT_EQ(std::ranges::distance(q.moves.begin(), q.moves.lower_bound(q.backlog)),
+                  static_cast<std::ptrdiff_t>(q.backlog));
+        if (q.backlog <= 8 * q.page) {
+            EXPECT_TRUE(std::ranges::all_of(q.moves, [](auto one) { return one.second == 1; }));
+        }
+        if (q.backlog != 0 && q.backlog < q.page && q.per_listing != q.backlog) {
+            EXPECT_LE(q.listings, 3U);
+        }
+        multiples += pages > 2 && q.backlog % q.page == 0 ? 1U : 0U;
+        refilled += pages != 0 && q.per_listing >= q.page ? 1U : 0U;
+    }
+    EXPECT_TRUE(HasFailure() || seeds.count < 400 || (multiples > 50 && refilled > 50));
 }
 
 TEST(MoveFromAQueueInUse, TakesNewMessagesOnceUnlessItHasACount)

@@ -31,6 +31,21 @@ bool may_forward_to_consumers(client::remote_open const& broker)
     return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis;
 }
 
+std::optional<std::string_view> virtual_host_for(client::remote_open const& broker,
+                                                 std::string_view hostname)
+{
+    using peer = engine::known_peer;
+    constexpr std::string_view prefix = "vhost:";
+    auto const kind = engine::identify_peer(broker.product, broker.version);
+    if (kind == peer::broker_j)
+        return hostname;
+    if (kind == peer::rabbitmq3 || kind == peer::rabbitmq4)
+        return hostname.starts_with(prefix) ? hostname.substr(prefix.size()) : "/";
+    if (kind == peer::artemis || kind == peer::activemq_classic || is_sluice_node(broker))
+        return "";
+    return std::nullopt;
+}
+
 bool may_refuse_delivery_time(client::remote_open const& broker)
 {
     return engine::identify_peer(broker.product, broker.version) == engine::known_peer::broker_j;

@@ -14,6 +14,7 @@ struct source_listing {
     bool may_be_cut = false;                    ///< but the broker may have ended it early
     std::uint64_t allowance = 0;                ///< for messages that will overtake the listed ones
     bool is_outrun = false;                     ///< they come faster than they move
+    bool may_be_page = false;  ///< the broker can be set to show only so many messages, however few
 };
 
 /// What the broker says about the source.

@@ -168,6 +168,7 @@ source_report source_inspector::list()
     if (reads_only_first_page(source_.connection)) {
         seen.is_whole = seen.is_whole && seen.fingerprints.size() != browser_page;
         seen.may_be_cut = seen.fingerprints.size() >= selector_page || size >= page_bytes_min;
+        seen.may_be_page = true;
     }
     auto const ready = seen.fingerprints.size();
     return {.ready = ready, .is_estimate = true, .listing = std::move(seen)};

@@ -14,7 +14,8 @@ loop_guard::ruling loop_guard::on_listing(source_listing const& listing)
     auto const is_empty = listing.is_whole && listing.fingerprints.empty();
     if (std::exchange(was_empty_, is_empty) && is_empty && !rules_.has_count)
         return {ruling::kind::finished};
-    auto const out = has_taken_whole_ ? after_whole(listing) : before_whole(listing);
+    auto const is_next_page = count_pages(listing);
+    auto const out = has_taken_whole_ ? after_whole(listing, is_next_page) : before_whole(listing);
     may_be_cut_ = listing.may_be_cut;
     if (!has_taken_whole_ && listing.is_whole && out.count == listing.fingerprints.size()
         && out.count != 0) {
@@ -34,6 +35,8 @@ void loop_guard::on_taken(std::uint64_t fingerprint)
 {
     if (auto const found = listed_.find(fingerprint); found != listed_.end())
         found->second.is_taken = true;
+    else if (beyond_page() != 0 && listed_.size() < remembered_max)
+        listed_[fingerprint].is_taken = true;
     if (auto const found = backlog_.find(fingerprint); found != backlog_.end()) {
         pursuits_ = 0;
         if (--found->second == 0)
@@ -45,6 +48,7 @@ void loop_guard::forget_taken()
 {
     has_taken_whole_ = has_looked_again_ = was_empty_ = false;
     pursuits_ = 0;
+    pages_ = 0;
     backlog_.clear();
     std::erase_if(listed_, [](auto const& entry) { return entry.second.is_taken; });
 }
@@ -54,9 +58,35 @@ bool loop_guard::has_untaken() const
     return std::ranges::any_of(listed_, [](auto const& entry) { return !entry.second.is_taken; });
 }
 
+/// The broker does not tell the size of its page, but full pages have equal lengths.
+/// @returns whether this listing or the previous one is as long as the one before it
+bool loop_guard::count_pages(source_listing const& listing)
+{
+    if (!listing.may_be_page || rules_.has_count)
+        return false;
+    auto const length = listing.fingerprints.size();
+    auto const before = pages_;
+    if (std::exchange(last_length_, length) == length && pages_ != 0)
+        ++pages_;
+    else
+        pages_ = !has_taken_whole_ || may_be_cut_ ? 1 : 0;
+    return std::max(before, pages_) > 1;
+}
+
+/// How many messages to take unlisted. A producer may refill a small page during each listing, and
+/// only a move that catches up sees a shorter one. This starts late and grows slowly, because in a
+/// loop those messages may have moved before.
+std::uint64_t loop_guard::beyond_page() const
+{
+    constexpr std::uint64_t exact_pages = 8;
+    constexpr std::uint64_t steps_max = 20;
+    auto const steps = std::min(pages_ - std::min(pages_, exact_pages), steps_max);
+    return steps * steps;
+}
+
 /// Messages ahead of the first one that is back are taken too, in case the browser missed them.
 /// That happens once, unless a listing may have been cut.
-loop_guard::ruling loop_guard::after_whole(source_listing const& listing)
+loop_guard::ruling loop_guard::after_whole(source_listing const& listing, bool is_next_page)
 {
     auto const is_taken = [this](std::uint64_t fingerprint) {
         auto const found = listed_.find(fingerprint);
@@ -66,9 +96,12 @@ loop_guard::ruling loop_guard::after_whole(source_listing const& listing)
     auto const ahead =
         static_cast<std::uint64_t>(std::ranges::find_if(all, is_taken) - all.begin());
     if (ahead != 0 && listed_.size() < remembered_max
-        && (!has_looked_again_ || may_be_cut_ || rules_.has_count)) {
+        && (!has_looked_again_ || may_be_cut_ || is_next_page || rules_.has_count)) {
         has_looked_again_ = listing.is_whole || !rules_.drains_early;
-        return {.count = ahead};
+        if (!is_next_page || listing.may_be_cut || ahead != all.size())
+            return {.count = ahead};
+        set_backlog(listing);
+        return {.count = ahead + beyond_page()};
     }
     if (auto const out = pursue_backlog(listing); out.what != ruling::kind::finished)
         return out;
@@ -120,6 +153,7 @@ loop_guard::ruling loop_guard::pursue_backlog(source_listing const& listing)
 void loop_guard::set_backlog(source_listing const& listing)
 {
     auto const& all = listing.fingerprints;
+    backlog_.clear();
     for (auto one = all.rbegin(); one != all.rend() && backlog_.size() < remembered_max; ++one)
         ++backlog_[*one];
 }

@@ -16,6 +16,9 @@ namespace sluice::tools {
 ///  2. If the first listing is whole and the queue keeps its order, no message is taken twice.
 ///  3. A loop ends, unless no listing is whole and its messages have duplicates.
 ///  4. Beside a producer it ends if the listings are whole, whatever the priorities.
+///  5. If the broker shows only a page of a fixed size, `finished` means that the whole backlog was
+///     taken, unless its messages have duplicates, new ones overtake them, or they exceed
+///     remembered_max. Beside a producer it still ends.
 class loop_guard {
 public:
     static constexpr std::size_t remembered_max = 1 << 18;
@@ -49,7 +52,9 @@ private:
         bool has_twin = false;  // so seeing it again proves nothing
     };
 
-    ruling after_whole(source_listing const& listing);
+    bool count_pages(source_listing const& listing);
+    std::uint64_t beyond_page() const;
+    ruling after_whole(source_listing const& listing, bool is_next_page);
     ruling pursue_backlog(source_listing const& listing);
     void set_backlog(source_listing const& listing);
     ruling before_whole(source_listing const& listing) const;
@@ -63,6 +68,10 @@ private:
     unsigned pursuits_ = 0;          // since then, or since one of its messages was taken
     std::unordered_map<std::uint64_t, std::uint64_t> backlog_;  // how many are yet to be taken
     bool may_be_cut_ = false;
+    std::size_t last_length_ = 0;  // of the previous listing
+    // How many listings in a row had that length, so that each may have been a full page. It is 0
+    // once another length has shown that one of them reached the end of the queue.
+    std::uint64_t pages_ = 0;
     std::uint64_t listings_ = 0;
     std::unordered_map<std::uint64_t, record> listed_;
 };

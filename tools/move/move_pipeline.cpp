@@ -153,6 +153,7 @@ bool move_pipeline::carry_out(move_plan::action action)
         if (plan_.verdict() && report.answered && !report.is_estimate)
             remaining_ = report.ready;
         has_seen_more_ = plan_.verdict() && report.is_estimate && report.ready > 0u;
+        may_be_page_ = report.listing && report.listing->may_be_page;
     }
     return action.what != kind::none;
 }

@@ -99,6 +99,7 @@ public:
     bool can_take() const noexcept;
     /// While it is active, tell it of each delivery.
     loop_guard& loops() noexcept { return loops_; }
+    loop_guard const& loops() const noexcept { return loops_; }
 
     /// @param fingerprint a hash of the content; needed only if the source reconnects
     ticket on_delivery(std::size_t size, std::uint64_t fingerprint, time_point now);

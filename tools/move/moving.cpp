@@ -70,16 +70,22 @@ struct move_end {
 };
 
 /// @pre both ends have the same address
-void refuse_same_endpoint(move_settings const& s)
+/// @returns a warning, or an empty string
+std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
+                                 move_end const& target)
 {
     auto const x = net::parse_url(s.source.url);
     auto const y = net::parse_url(s.target.url);
     if (!x || !y || x->to_string() != y->to_string()
         || s.source.virtual_host() != s.target.virtual_host())
-        return;
+        return {};
     auto const from = x->option("hostname").value_or(x->host);
     auto const to = y->option("hostname").value_or(y->host);
-    if (from == to)
+    auto const selected = virtual_host_for(source.broker, from);
+    // A proxy can choose the broker by the hostname.
+    if (from == to
+        || (selected && selected == virtual_host_for(target.broker, to)
+            && source.identity() == target.identity()))
         throw std::invalid_argument{"move: the source and the target are the same queue"};
     // A name of the machine selects the default virtual host, which the other end may name.
     auto const is_default = [&](auto const& name) {
@@ -89,6 +95,9 @@ void refuse_same_endpoint(move_settings const& s)
     if (!s.limits.until_empty && !s.limits.count && (is_default(from) || is_default(to)))
         throw std::invalid_argument{"move: the source and the target may be the same queue; name "
                                     "both virtual hosts with ?hostname=, or give --count"};
+    return selected ? ""
+                    : "warning: the source and the target are the same queue, unless ?hostname= "
+                      "selects a virtual host on this broker";
 }
 
 /// Empty if the summary or the pipeline's problem says enough.
@@ -175,7 +184,7 @@ private:
         source_.open(reading);
         target_.open(s_.target);
         if (source_.address == target_.address)
-            refuse_same_endpoint(s_);
+            note(refuse_same_endpoint(s_, source_, target_));
         if (s_.selection.browse && s_.source.reconnect && !rabbitmq::is_supported(source_.broker))
             throw std::invalid_argument{"move: --copy would start again after a reconnect; omit "
                                         "--reconnect, which can resume only a RabbitMQ stream"};
@@ -349,9 +358,8 @@ private:
         if (remaining_ && *remaining_ < plan().totals().returned)
             note("warning: the source has fewer messages than were returned to it; another "
                  "consumer has them, or they reached its delivery limit");
-        if (pipeline_->has_seen_more() && plan().ran_dry() && !s_.selection.browse)
-            note("warning: the source still has messages; they may have arrived during the move, "
-                 "or another consumer may own them or their group");
+        if (plan().ran_dry() && !s_.selection.browse)
+            note(leftover_warning());
         if (auto const expired = pipeline_->expired())
             note("warning: " + counted(expired, "message")
                  + " had expired, and may not be in the target");
@@ -366,6 +374,22 @@ private:
             problem_ = "source: the connection did not close cleanly";
         source_.container.reset();
         here_.poll();
+    }
+
+    char const* leftover_warning() const
+    {
+        if (pipeline_->may_have_missed())
+            return "warning: the source still has messages, and the command cannot tell whether "
+                   "they arrived during the move or were there before, because this broker may "
+                   "show only the start of a queue (maxBrowsePageSize)";
+        if (pipeline_->has_seen_more())
+            return "warning: the source still has messages; they may have arrived during the move, "
+                   "or another consumer may own them or their group";
+        if (plan().loops().has_untaken())
+            return "warning: some counted messages did not come; unless they have expired or gone "
+                   "to another consumer, the source still has messages, such as those of another "
+                   "consumer's group";
+        return "";
     }
 
     template <class Closable>
