@@ -25,6 +25,11 @@ public class Broker {
         for (var kind : new String[] {"plain", "priority", "exclusive", "block"})
             addPolicy(broker, new ActiveMQQueue("kinds." + kind + ".>"), policyOf(kind));
         addPolicy(broker, new ActiveMQTopic("kinds.plain.>"), policyOf("plain"));
+        for (var size : new int[] {1, 2, 100}) {
+            var paged = new PolicyEntry();
+            paged.setMaxBrowsePageSize(size);
+            addPolicy(broker, new ActiveMQQueue("page" + size + ".>"), paged);
+        }
         var options = "?maximumConnections=1000&wireFormat.maxFrameSize=";
         var connector = broker.addConnector("amqp://127.0.0.1:" + arguments[0] + options + (100 << 20));
         var limited = broker.addConnector("amqp://127.0.0.1:0" + options + (1 << 20));
