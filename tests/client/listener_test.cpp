@@ -203,10 +203,11 @@ TEST_F(Listener, RefusesWhatNobodyAnswers)
 TEST_F(Listener, RefusesARequestWhoseHandleIsAssignedTo)
 {
     listen({.on_link = [&](link_request r) { links.add(std::move(r)); }});
-    auto const on = connect().default_session();
-    auto first = in_background([&] { return on.open_sender("first"); });
+    auto const one = connect();
+    auto const other = connect();  // A connection reports one unanswered request at a time.
+    auto first = in_background([&] { return one.open_sender("first"); });
     auto held = links.next();
-    auto second = in_background([&] { return on.open_sender("second"); });
+    auto second = in_background([&] { return other.open_sender("second"); });
     held = links.next();
     EXPECT_THAT(get(first).what, HasSubstr("amqp:not-allowed"));
     receivers.add(held.accept_receiver());
