@@ -32,6 +32,7 @@ TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
         ASSERT_TRUE(failure.empty()) << failure << "SLUICE_SEED=" << seed << " replays this.";
     }
     counts.print(std::cout);
+    EXPECT_EQ(counts.above_ceilings(seeds.count), "") << "A rare exception has become common.";
     races.expect_each(1);
 }
 

@@ -98,8 +98,12 @@ void check_programs(std::uint64_t count, std::vector<hard_case> const& hard_case
             if (name.starts_with(excuse))
                 ++excused[name.substr(excuse.size())];
     }
-    for (auto const& [name, programs] : excused)
+    for (auto const& [name, programs] : excused) {
         std::cout << "excused " << programs << "  " << name << '\n';
+        // Each applies to about 1 % of the programs. The constant covers chance in a short run.
+        EXPECT_LE(programs, 10 + seeds.count / 25)
+            << "A rare exception has become common: " << name;
+    }
     for (std::size_t i = 0; i < counted.size() && seeds.count >= count; ++i)
         counted[i].expect_each(hard_cases[i].percent);
 }

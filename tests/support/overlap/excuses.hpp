@@ -564,10 +564,18 @@ inline bool late_accept_on_classic(record const& r, suspect const& s)
               });
 }
 
-/// It counts as prefetched only from its last frame.
+/// An adaptive prefetch counts a message only from its last frame. The wire shows a grant a little
+/// after the client has encoded it.
 inline bool message_still_arriving(record const& r, suspect const& s)
 {
-    return s.link->plan->adapts && r.plan.has_long_messages;
+    auto const was_arriving = [&](wire_delivery const* d) {
+        auto const end = std::min(d->whole, d->aborted);
+        return d->begun < s.at && d->begun < end
+               && (s.at < end
+                   || s.at.time - end.time <= r.lag() + r.stalled_between(end.time, s.at.time));
+    };
+    return s.link->plan->adapts && r.plan.has_long_messages
+           && std::ranges::any_of(s.incarnation->deliveries, was_arriving);
 }
 
 /// The client ignores input once it has encoded its end, which the wire shows a little later.
@@ -611,75 +619,78 @@ struct excuse {
     char const* charge_name;
     char const* name;
     bool (*applies)(record const&, suspect const&);
+    /// How often it may apply in 10,000 generated programs. That is at least three times as often
+    /// as it does, so that a changed generator passes, but a regression that makes it common fails.
+    std::size_t ceiling;
     char const* source;  ///< in docs/
 };
 
-#define SLUICE_EXCUSE(against, name, source) \
-    excuse { charge::against, #against, #name, condition_of::name, source }
+#define SLUICE_EXCUSE(against, name, ceiling, source) \
+    excuse { charge::against, #against, #name, condition_of::name, ceiling, source }
 // clang-format off
 inline constexpr std::array excuse_table{
-    SLUICE_EXCUSE(failure, cancelled,                      "reference/operations.md"),
-    SLUICE_EXCUSE(failure, timed_out,                      "reference/operations.md"),
-    SLUICE_EXCUSE(failure, control_link_timed_out,         "reference/operations.md#transactions"),
-    SLUICE_EXCUSE(failure, closed,                         "reference/errors.md#connections-sessions-and-links"),
-    SLUICE_EXCUSE(failure, aborted_by_close, "reference/errors.md#any-call"),
-    SLUICE_EXCUSE(failure, stale,                          "reference/errors.md#receiving-and-transactions"),
-    SLUICE_EXCUSE(failure, lost,                           "reference/errors.md#connections-sessions-and-links"),
-    SLUICE_EXCUSE(failure, session_end_refuses_open, "guides/recovery.md#refusals"),
-    SLUICE_EXCUSE(failure, reattach_timed_out_on_classic, "guides/activemq-classic.md#aborted-messages"),
-    SLUICE_EXCUSE(failure, no_credit,                      "guides/flow.md#backpressure"),
-    SLUICE_EXCUSE(failure, queue_full,                     "guides/flow.md#backpressure"),
-    SLUICE_EXCUSE(failure, refused_by_real_peer,           "reference/errors.md#sending"),
-    SLUICE_EXCUSE(failure, unread_stream,                  "reference/operations.md#receiving-and-waiting"),
-    SLUICE_EXCUSE(failure, stream_lost,                    "guides/recovery.md#what-is-not-restored"),
-    SLUICE_EXCUSE(failure, send_of_transaction_lost,       "guides/recovery.md#what-is-not-restored"),
-    SLUICE_EXCUSE(failure, transaction_lost,               "reference/operations.md#transactions"),
-    SLUICE_EXCUSE(failure, peer_has_lost_transaction, "reference/errors.md#sending"),
-    SLUICE_EXCUSE(failure, begin_lost,                     "reference/operations.md#transactions"),
-    SLUICE_EXCUSE(failure, begin_refused,                  "reference/operations.md#transactions"),
-    SLUICE_EXCUSE(failure, commit_refused,                 "guides/transactions.md"),
-    SLUICE_EXCUSE(failure, send_after_transaction,         "guides/transactions.md"),
-    SLUICE_EXCUSE(failure, unseen_failure,                 "guides/transactions.md"),
-    SLUICE_EXCUSE(failure, dropped_stream_failed,          "guides/transactions.md"),
-    SLUICE_EXCUSE(failure, settled_after_end,              "guides/transactions.md"),
-    SLUICE_EXCUSE(failure, rejected_on_broker_j,           "guides/broker-j.md"),
-    SLUICE_EXCUSE(failure, stop_awaits_commit,             "guides/broker-j.md"),
-    SLUICE_EXCUSE(failure, end_undoes_accept,              "guides/transactions.md"),
-    SLUICE_EXCUSE(failure, subscription_ended_on_broker_j, "guides/broker-j.md"),
-    SLUICE_EXCUSE(failure, shared_subscription_ending,     "guides/artemis.md, guides/broker-j.md"),
-    SLUICE_EXCUSE(lost_outcome, delivery_lost,             "guides/recovery.md#guarantees"),
-    SLUICE_EXCUSE(lost_outcome, ended_abruptly,            "guides/shutdown.md#what-closing-guarantees"),
-    SLUICE_EXCUSE(lost_outcome, settled_after_close,       "guides/shutdown.md#stopping-a-service"),
-    SLUICE_EXCUSE(lost_outcome, left_on_artemis,           "guides/shutdown.md#prefetched-messages"),
-    SLUICE_EXCUSE(lost_outcome, deferred_outcome_returns,  "guides/transactions.md"),
-    SLUICE_EXCUSE(half_commit, detach_crossed_commit,      "guides/transactions.md#whole-commits"),
-    SLUICE_EXCUSE(half_commit, late_accept_on_classic, "guides/activemq-classic.md#transactions-of-several-sessions"),
-    SLUICE_EXCUSE(lost_send, link_lost,                    "guides/recovery.md#guarantees"),
-    SLUICE_EXCUSE(lost_send, ended_abruptly,               "guides/shutdown.md#what-closing-guarantees"),
-    SLUICE_EXCUSE(outcome_asked, needs_outcome_on_broker_j, "internals/workarounds.md"),
-    SLUICE_EXCUSE(over_prefetch, message_still_arriving, "guides/tuning.md#adaptive-prefetch"),
-    SLUICE_EXCUSE(not_released, ended_abruptly,            "guides/shutdown.md#prefetched-messages"),
-    SLUICE_EXCUSE(not_released, subscription_ends_too,     "guides/shutdown.md#prefetched-messages"),
-    SLUICE_EXCUSE(not_released, left_on_artemis,           "guides/shutdown.md#prefetched-messages"),
-    SLUICE_EXCUSE(not_released, detached_on_classic, "reference/interop.md#what-happens-to-a-returned-message"),
-    SLUICE_EXCUSE(not_released, crossed_end_on_unknown_peer, "guides/shutdown.md#prefetched-messages"),
-    SLUICE_EXCUSE(overtaking_open, receiver_lost,          "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
-    SLUICE_EXCUSE(overtaking_open, ended_abruptly,         "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
-    SLUICE_EXCUSE(overtaking_open, short_open,             "reference/bounds.md#waits"),
-    SLUICE_EXCUSE(overtaking_open, send_shortens_wait,     "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
-    SLUICE_EXCUSE(overtaking_open, commit_needs_send,      "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
-    SLUICE_EXCUSE(overtaking_send, receiver_lost,          "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
-    SLUICE_EXCUSE(overtaking_send, commit_passes_subscriber, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
-    SLUICE_EXCUSE(overtaking_send, subscription_keeps_messages, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
-    SLUICE_EXCUSE(lost_message, presettled_receiver,       "guides/recovery.md#guarantees"),
-    SLUICE_EXCUSE(locks, end_given_up,                     "guides/transactions.md"),
-    SLUICE_EXCUSE(locks, control_link_ended_by_peer,       "guides/transactions.md"),
-    SLUICE_EXCUSE(ignored_answer, follows_end,             "guides/shutdown.md#what-closing-guarantees"),
-    SLUICE_EXCUSE(needless_doubt, session_cut_off,         "reference/operations.md#transactions"),
-    SLUICE_EXCUSE(needless_doubt, outcomes_written_on_broker_j, "reference/operations.md#transactions"),
-    SLUICE_EXCUSE(missed_message, handler_skips_lost_link, "guides/shutdown.md#prefetched-messages"),
-    SLUICE_EXCUSE(long_wait, stop_awaits_commit,           "guides/broker-j.md"),
-    SLUICE_EXCUSE(left_attached, coming_back,              "guides/recovery.md#guarantees"),
+    SLUICE_EXCUSE(failure, cancelled, 50'000, "reference/operations.md"),
+    SLUICE_EXCUSE(failure, timed_out, 30'000, "reference/operations.md"),
+    SLUICE_EXCUSE(failure, control_link_timed_out, 30, "reference/operations.md#transactions"),
+    SLUICE_EXCUSE(failure, closed, 30'000, "reference/errors.md#connections-sessions-and-links"),
+    SLUICE_EXCUSE(failure, aborted_by_close, 30, "reference/errors.md#any-call"),
+    SLUICE_EXCUSE(failure, stale, 1'000, "reference/errors.md#receiving-and-transactions"),
+    SLUICE_EXCUSE(failure, lost, 30'000, "reference/errors.md#connections-sessions-and-links"),
+    SLUICE_EXCUSE(failure, session_end_refuses_open, 200, "guides/recovery.md#refusals"),
+    SLUICE_EXCUSE(failure, reattach_timed_out_on_classic, 50, "guides/activemq-classic.md#aborted-messages"),
+    SLUICE_EXCUSE(failure, no_credit, 1'000, "guides/flow.md#backpressure"),
+    SLUICE_EXCUSE(failure, queue_full, 1'000, "guides/flow.md#backpressure"),
+    SLUICE_EXCUSE(failure, refused_by_real_peer, 20, "reference/errors.md#sending"),
+    SLUICE_EXCUSE(failure, unread_stream, 3'000, "reference/operations.md#receiving-and-waiting"),
+    SLUICE_EXCUSE(failure, stream_lost, 200, "guides/recovery.md#what-is-not-restored"),
+    SLUICE_EXCUSE(failure, send_of_transaction_lost, 2'000, "guides/recovery.md#what-is-not-restored"),
+    SLUICE_EXCUSE(failure, transaction_lost, 3'000, "reference/operations.md#transactions"),
+    SLUICE_EXCUSE(failure, peer_has_lost_transaction, 100, "reference/errors.md#sending"),
+    SLUICE_EXCUSE(failure, begin_lost, 2'000, "reference/operations.md#transactions"),
+    SLUICE_EXCUSE(failure, begin_refused, 2'000, "reference/operations.md#transactions"),
+    SLUICE_EXCUSE(failure, commit_refused, 2'000, "guides/transactions.md"),
+    SLUICE_EXCUSE(failure, send_after_transaction, 5'000, "guides/transactions.md"),
+    SLUICE_EXCUSE(failure, unseen_failure, 2'000, "guides/transactions.md"),
+    SLUICE_EXCUSE(failure, dropped_stream_failed, 30, "guides/transactions.md"),
+    SLUICE_EXCUSE(failure, settled_after_end, 300, "guides/transactions.md"),
+    SLUICE_EXCUSE(failure, rejected_on_broker_j, 50, "guides/broker-j.md"),
+    SLUICE_EXCUSE(failure, stop_awaits_commit, 20, "guides/broker-j.md"),
+    SLUICE_EXCUSE(failure, end_undoes_accept, 200, "guides/transactions.md"),
+    SLUICE_EXCUSE(failure, subscription_ended_on_broker_j, 20, "guides/broker-j.md"),
+    SLUICE_EXCUSE(failure, shared_subscription_ending, 20, "guides/artemis.md, guides/broker-j.md"),
+    SLUICE_EXCUSE(lost_outcome, delivery_lost, 10'000, "guides/recovery.md#guarantees"),
+    SLUICE_EXCUSE(lost_outcome, ended_abruptly, 2'000, "guides/shutdown.md#what-closing-guarantees"),
+    SLUICE_EXCUSE(lost_outcome, settled_after_close, 3'000, "guides/shutdown.md#stopping-a-service"),
+    SLUICE_EXCUSE(lost_outcome, left_on_artemis, 5'000, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(lost_outcome, deferred_outcome_returns, 50, "guides/transactions.md"),
+    SLUICE_EXCUSE(half_commit, detach_crossed_commit, 200, "guides/transactions.md#whole-commits"),
+    SLUICE_EXCUSE(half_commit, late_accept_on_classic, 20, "guides/activemq-classic.md#transactions-of-several-sessions"),
+    SLUICE_EXCUSE(lost_send, link_lost, 3'000, "guides/recovery.md#guarantees"),
+    SLUICE_EXCUSE(lost_send, ended_abruptly, 500, "guides/shutdown.md#what-closing-guarantees"),
+    SLUICE_EXCUSE(outcome_asked, needs_outcome_on_broker_j, 500, "internals/workarounds.md"),
+    SLUICE_EXCUSE(over_prefetch, message_still_arriving, 100, "guides/tuning.md#adaptive-prefetch"),
+    SLUICE_EXCUSE(not_released, ended_abruptly, 3'000, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(not_released, subscription_ends_too, 5'000, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(not_released, left_on_artemis, 20'000, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(not_released, detached_on_classic, 5'000, "reference/interop.md#what-happens-to-a-returned-message"),
+    SLUICE_EXCUSE(not_released, crossed_end_on_unknown_peer, 5'000, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(overtaking_open, receiver_lost, 100, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(overtaking_open, ended_abruptly, 20, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(overtaking_open, short_open, 20, "reference/bounds.md#waits"),
+    SLUICE_EXCUSE(overtaking_open, send_shortens_wait, 20, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(overtaking_open, commit_needs_send, 20, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(overtaking_send, receiver_lost, 30, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(overtaking_send, commit_passes_subscriber, 100, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(overtaking_send, subscription_keeps_messages, 300, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
+    SLUICE_EXCUSE(lost_message, presettled_receiver, 5'000, "guides/recovery.md#guarantees"),
+    SLUICE_EXCUSE(locks, end_given_up, 500, "guides/transactions.md"),
+    SLUICE_EXCUSE(locks, control_link_ended_by_peer, 2'000, "guides/transactions.md"),
+    SLUICE_EXCUSE(ignored_answer, follows_end, 300, "guides/shutdown.md#what-closing-guarantees"),
+    SLUICE_EXCUSE(needless_doubt, session_cut_off, 500, "reference/operations.md#transactions"),
+    SLUICE_EXCUSE(needless_doubt, outcomes_written_on_broker_j, 20, "reference/operations.md#transactions"),
+    SLUICE_EXCUSE(missed_message, handler_skips_lost_link, 500, "guides/shutdown.md#prefetched-messages"),
+    SLUICE_EXCUSE(long_wait, stop_awaits_commit, 20, "guides/broker-j.md"),
+    SLUICE_EXCUSE(left_attached, coming_back, 20, "guides/recovery.md#guarantees"),
 };
 // clang-format on
 #undef SLUICE_EXCUSE
@@ -695,6 +706,18 @@ public:
                 return true;
             }
         return false;
+    }
+    /// The rows that have applied too often in this many programs. Fewer than 10,000 programs get
+    /// the whole ceiling, because chance weighs more there.
+    std::string above_ceilings(std::uint64_t programs) const
+    {
+        constexpr std::uint64_t base = 10'000;
+        std::string rows;
+        for (std::size_t i = 0; i < excuse_table.size(); ++i)
+            if (auto const& row = excuse_table.at(i);
+                counts_.at(i) * base > row.ceiling * std::max(programs, base))
+                rows.append(row.charge_name).append(": ").append(row.name).append("\n");
+        return rows;
     }
     /// proptests/run.py shows these lines.
     void print(std::ostream& out) const
