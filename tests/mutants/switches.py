@@ -23,6 +23,19 @@ ENTRY = re.compile(rf'// ---- (.+)|SLUICE_SWITCH\((\w+)\)((?:{STRING}|[^"}}])*)'
 COMMAND_TESTS = 'interop/cli/safety.py'
 # The folders of interop/ whose tests are one GoogleTest program.
 SUITES = ('client', 'model', 'rabbitmq', 'switches')
+# The terms that a topic's rows use, for the paragraph above its table.
+INTRODUCTIONS = {
+    'sources': 'A *dynamic node* is a temporary queue that the broker creates for a link. To *browse* a queue is to read '
+               'it without removing messages.',
+    'flow control': 'A [*streamed* message](../guides/flow.md#large-messages) is written or read in parts. A sender '
+                    '*aborts* a message by abandoning it midway.',
+    'outcomes': 'A consumer infers an [*outage*](../guides/service.md#an-outage) of your backend from a run of failed '
+                'messages.',
+    'transactions': 'A *control link* carries the requests that start and end transactions. The *other outcomes* are '
+                    '`released`, `modified` and `rejected`.',
+    'link recovery': 'An *unsettled map* lists the deliveries that an attach asks to resume. A link or message is '
+                     '*suspect* if it may have made the broker end the session.',
+}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -88,14 +101,25 @@ def rebase_links(text: str) -> str:
     return re.sub(r'\]\((?=[\w-]+\.md)', '](../reference/', text)
 
 
+def behaviour_text(row: Switch) -> str:
+    """The behaviour after its brokers. A single broker becomes the subject, in place of "It"."""
+    if not row.behaviour.startswith('It '):
+        return f'**{row.peers}:** {row.behaviour}'
+    is_plural = ',' in row.peers or row.peers.startswith('Peers')
+    subject = f'**{row.peers}:** Each' if is_plural else f'**{row.peers}**'
+    return subject + row.behaviour.removeprefix('It')
+
+
 def manual_text(rows: Sequence[Switch]) -> str:
     lines = []
     for topic, group in itertools.groupby(rows, lambda row: row.topic):
-        lines += ['', f'## Workarounds for {topic}', '',
-                  '| Switch | Brokers | Broker behaviour | What Sluice does |', '|---|---|---|---|']
+        lines += ['', f'## Workarounds for {topic}', '']
+        if topic in INTRODUCTIONS:
+            lines += [INTRODUCTIONS[topic], '']
+        lines += ['| Switch | Broker behaviour | What Sluice does |', '|---|---|---|']
         for row in group:
-            caveat = '' if row.broker else f' Tested with a scripted peer. {row.source}'
-            lines.append(f'| `{row.name}` | {row.peers} | {row.behaviour} | {row.remedy}{caveat} |')
+            caveat = '' if row.broker else ' (Tested with a scripted peer.)'
+            lines.append(f'| `{row.name}` | {behaviour_text(row)} | {row.remedy}{caveat} |')
     return rebase_links('\n'.join([*lines, '', '']))
 
 
