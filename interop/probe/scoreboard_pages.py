@@ -8,27 +8,29 @@ from scoreboard_results import (CLIENT_SECONDS, CONNECTIONS, LARGE_LOAD, LONG_LO
 
 LEGEND = """\
 **MUST** and **SHOULD**: the implementation breaks that requirement of AMQP 1.0. **fails**: it stalls or ends on legal
-traffic, where the standard states no requirement. **affected**: a fault in another row affects this one.
+traffic, where the standard states no requirement. **affected**: a fault graded in another row also breaks this behaviour.
 **ok**: no fault was seen. **n/t**: not tested for clients.
 
-Each grade is one fault, however many tests it affects. Grades do not measure harm: one MUST here is harmless, and many
+Each grade is one fault, however many tests it affects. Grades do not measure harm: Proton's MUST is harmless, and many
 faults need settings that few peers use. The probe, the Sluice node and the Sluice client share one engine and were
 developed together, so Sluice's columns are not independent evidence."""
 METHOD = f"""\
 `./dev interop scoreboard` writes this page, and a trace of each fault to `build/release/scoreboard/traces.md`. It needs
-current Rust and Go toolchains. "Replay" gives the options for `sluice probe URL`, or for `--listen` with a client.
+current Rust and Go toolchains. To reproduce a fault, pass its "Replay" options to `sluice probe URL` for a broker, or to
+`sluice probe --listen` for a client.
 
-- Every broker gets all numbered cases and the same {SEQUENCES} generated sequences, however long they take.
-- Every [client program](../../interop/clients/README.md) makes {CONNECTIONS} connections to `--listen`, with seeds 1 to {CONNECTIONS}. The last {CONNECTIONS // 2} use
-  `--zero-ids`, so that a fault with high ids hides no other. On each connection, it sends and receives {LARGE_LOAD[0]} messages of
-  {LARGE_LOAD[1]:,} bytes with a prefetch of 10. A run that does not succeed within {CLIENT_SECONDS} s is not a pass.
+- Every broker gets all of the probe's numbered cases and the same {SEQUENCES} generated sequences, without a time limit.
+- Every [client program](../../interop/clients/README.md) makes {CONNECTIONS} connections to the probe, with seeds 1 to {CONNECTIONS}. The last {CONNECTIONS // 2} use
+  `--zero-ids`, which starts ids at 0, so that a fault with high ids hides no other fault. On each connection, the program sends and receives {LARGE_LOAD[0]} messages of
+  {LARGE_LOAD[1]:,} bytes with a prefetch of 10. A run that does not succeed within {CLIENT_SECONDS} s does not pass.
 - To expose races, seeds {LONG_SEEDS[0]} to {LONG_SEEDS[-1]} each carry {LONG_LOAD[0]:,} messages of {LONG_LOAD[1]} bytes, with `--zero-ids` and a limit of {LONG_SECONDS} s.
 - Each failure is attributed to a fault in `interop/probe/scoreboard.toml`. An unexplained failure stops the page's generation.
-- Upstream reports are named where we know of one. Issue trackers were not searched exhaustively.
+- A fault links to its project's own report if we know of one. We did not search issue trackers exhaustively.
 
 Some faults depend on timing, and a fault that ends a test can hide another. The counts below therefore vary between runs,
-and do not rank the implementations.
-[Sluice's workarounds](../internals/workarounds.md#workarounds-for-flow-control) also cover faults that other tests found."""
+and do not rank the implementations. "Runs finished" counts the tests in which the client program exited successfully.
+
+[Sluice's workarounds](../internals/workarounds.md#workarounds-for-flow-control) list further faults, which other tests found."""
 
 
 def wrapped(text: str) -> str:
@@ -120,7 +122,7 @@ def summary(board: Board) -> str:
         parts += [f'### {engine}', wrapped(board.catalogue['engines'].get(engine, ''))]
         parts += [entry(board, name, fault) for name, fault in board.faults().items() if fault['engine'] == engine]
     parts += ['## Method', METHOD, totals(board), '### Unsupported and inconclusive tests',
-              'These count as no fault. Case 8.7 needs settle mode `second`, and a stall counts only if it repeats.',
+              'These are not faults. Case 8.7 needs settle mode `second`. A stall that does not repeat is inconclusive.',
               undecided(board)]
     return '\n\n'.join(filter(None, parts)) + '\n'
 
