@@ -70,9 +70,9 @@ inline constexpr row table[] = {
         .peers = rabbitmq3,
         .behaviour = "When a session ends, it drops the frames that it has not yet written. When a "
                      "connection closes, it drops unprocessed presettled messages.",
-        .remedy = "Detaches the links, and waits for their answers before the end or close. An "
-                  "unanswered end then succeeds after 1 s, and its channel number stays in use on "
-                  "that connection.",
+        .remedy = "Detaches each link and waits for the broker's detach, and only then ends the "
+                  "session or closes the connection. If the broker leaves the end unanswered for 1 "
+                  "s, the call succeeds, but the session's channel number cannot be reused.",
         .broker = "rabbitmq",
         .test = "AnyBrokerSurplus.AStopAndAnEndAreAnsweredWhileMessagesArrive",
     },
@@ -81,7 +81,8 @@ inline constexpr row table[] = {
         .peers = artemis,
         .behaviour = "It can stop answering if a receiver's detach arrives together with its "
                      "attach, or with the session's end while messages are unsettled.",
-        .remedy = "Waits for the answer to the first of the two frames.",
+        .remedy = "Detaches a receiver only after the broker has answered its attach. Ends the "
+                  "session only after the broker has answered the detach.",
         .broker = "artemis",
         .test = "ArtemisQueue.AnEndIsAnsweredRightAfterADispatcherHasClosed",
     },
@@ -254,8 +255,9 @@ inline constexpr row table[] = {
                      "outcome `rejected`. If that is listed, a memory store silently drops durable "
                      "presettled messages.",
         .remedy = "Lists all four outcomes, and fails a transaction that has a rejected message. "
-                  "Sends durable presettled messages unsettled until one is accepted; the caller "
-                  "does not wait, and sees a rejection as the broker's detach.",
+                  "To notice such drops, Sluice sends durable presettled messages unsettled until "
+                  "the broker has accepted one. The caller does not wait for those outcomes, and a "
+                  "rejection ends the sender.",
         .broker = "broker-j",
         .test = "BrokerJQueue.ATransactionWithARefusedMessageFailsAsAWhole",
     },
@@ -287,9 +289,10 @@ inline constexpr row table[] = {
         .behaviour = "RabbitMQ [delivers an aborted "
                      "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), and Classic "
                      "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort).",
-        .remedy = "Replaces the abort: it waits for the outcomes of earlier sends, detaches, and "
-                  "attaches again, even without `reconnect`. `detached()` reports this with "
-                  "`comes_back`, and the auditor as `delivery-unfinished`.",
+        .remedy =
+            "To abort a streamed message, Sluice waits for the outcomes of earlier sends, detaches "
+            "the sender, and attaches it again, even without `reconnect`. `detached()` then "
+            "reports `comes_back`, and the auditor reports `delivery-unfinished`.",
         .broker = "rabbitmq4",
         .test = "AnyBrokerFlow.NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable",
     },
@@ -336,9 +339,9 @@ inline constexpr row table[] = {
                      "early](scoreboard.md#proton-j-ends-a-drain-in-the-middle-of-a-message). It "
                      "does not answer a drain whose credit it has used up or, in Artemis 2.57, one "
                      "that closely follows another.",
-        .remedy = "Repeats the drain with its credit until a round brings no message, and every "
-                  "500 ms while there is no answer. If you have just lowered the credit, the drain "
-                  "uses the earlier value, so more messages may arrive.",
+        .remedy = "Repeats the drain until one brings no message. It also repeats an unanswered "
+                  "drain every 500 ms. If you lower the credit just before a drain, the drain uses "
+                  "the earlier credit, so more messages may arrive.",
         .broker = "artemis",
         .test = "ProtonJFlow.ADrainThroughASmallWindowBringsTheWholeMessage",
     },
@@ -416,8 +419,9 @@ inline constexpr row table[] = {
         .peers = broker_j,
         .behaviour = "It ends a drain when the session window is used up, although it has messages "
                      "and credit.",
-        .remedy = "Repeats a drain that has used the window up. If other links have used it up, "
-                  "Sluice repeats the drain only with the default window, which it widens.",
+        .remedy = "Repeats the drain if its own messages have used the window up. If other links "
+                  "have done so, Sluice widens the window and repeats the drain, unless you have "
+                  "set `incoming_window`.",
         .broker = "broker-j",
         .test = "BrokerJSlowLine.ADrainBringsMoreMessagesThanTheWindowHolds",
     },
@@ -508,8 +512,9 @@ inline constexpr row table[] = {
         .peers = broker_j | artemis | classic,
         .behaviour =
             "After a release or an orderly detach, a message comes again as if for the first time.",
-        .remedy = "A consumer with `keep_failed` assumes that its first failing messages may be "
-                  "left over from an earlier consumer, and so are no sign of an outage.",
+        .remedy =
+            "A consumer with `keep_failed` does not take its first failing messages for a sign of "
+            "an outage. They may be bad messages that an earlier consumer has returned.",
         .broker = "broker-j",
         .test = "AnyBrokerConsumer.PassesTheFailedMessagesOfItsPredecessor",
     },
@@ -691,8 +696,9 @@ inline constexpr row table[] = {
         .behaviour = "Once a transaction has sent on a session, only transactions that share its "
                      "control link [can apply that session's "
                      "accepts](../guides/activemq-classic.md#transactions-of-several-sessions).",
-        .remedy = "Writes any other transaction's outcomes there after its commit or rollback, "
-                  "and logs a warning.",
+        .remedy =
+            "If a transaction with another control link settles a message of that session, Sluice "
+            "writes the outcome only after the commit or rollback, and logs a warning.",
         .broker = "activemq",
         .test = "ActiveMqClassicTransactions.OfTwoSessionsStayApartOnTheLinksOfAThird",
     },
