@@ -424,7 +424,10 @@ TEST(FormsConsumer, DoesNotRepeatABackoffAfterAPause)
 
 TEST(FormsConsumer, ReleasesAnUnseenMessageThatItHasDelayedForEarlierDeliveries)
 {
-    check_programs(20, {{"the stop meets a delayed message", 25}}, [] {
+    std::vector<hard_case> const aims{
+        {"the stop meets a delayed message", 25},
+        {"excused: a slowed consumer may hold a redelivered message", 25}};
+    check_programs(20, aims, [] {
         situation s;
         s.options.concurrency = 4;
         s.options.keep_failed = false;

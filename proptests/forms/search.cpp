@@ -100,8 +100,10 @@ void check_programs(std::uint64_t count, std::vector<hard_case> const& hard_case
     }
     for (auto const& [name, programs] : excused) {
         std::cout << "excused " << programs << "  " << name << '\n';
-        // Each applies to about 1 % of the programs. The constant covers chance in a short run.
-        EXPECT_LE(programs, 10 + seeds.count / 25)
+        // Each applies to about 1 % of the programs, unless a test aims at it as a hard case. The
+        // constant covers chance in a short run.
+        auto const is_aim = [name = name](hard_case const& c) { return c.name.ends_with(name); };
+        EXPECT_TRUE(programs <= 10 + seeds.count / 25 || std::ranges::any_of(hard_cases, is_aim))
             << "A rare exception has become common: " << name;
     }
     for (std::size_t i = 0; i < counted.size() && seeds.count >= count; ++i)
