@@ -50,37 +50,40 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(has_management_node),
         .peers = rabbitmq4,
-        .behaviour = "It answers HTTP-like requests on a link pair to `/management`.",
-        .remedy =
-            "Asks that address whether a source is a stream, and offers `rabbitmq::management`.",
+        .behaviour = "It answers HTTP-like requests that are sent to the address `/management`.",
+        .remedy = "Asks there whether a source is a queue or a RabbitMQ stream, which never "
+                  "redelivers. Also offers `rabbitmq::management`.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Switch.ARequesterReachesTheManagementNode",
     },
     {
         SLUICE_SWITCH(overruns_frame_size),
         .peers = classic,
-        .behaviour = "Its answer to an attach repeats the attach, even if that exceeds the "
-                     "client's `max_frame_size`.",
-        .remedy = "Refuses to send so large an attach, and names the option to raise.",
+        .behaviour = "It echoes the fields of the client's attach, such as a long selector, even "
+                     "if its answer then exceeds the client's `max_frame_size`.",
+        .remedy = "Refuses to send an attach whose echo would be too large. The error names the "
+                  "option to raise.",
         .broker = "activemq",
         .test = "ActiveMqClassic.ALongSelectorNeedsOnlyTheOptionThatTheErrorsName",
     },
     {
         SLUICE_SWITCH(drops_frames_at_end),
         .peers = rabbitmq3,
-        .behaviour = "When a session ends, it drops the frames that it has not yet written. When a "
-                     "connection closes, it drops unprocessed presettled messages.",
-        .remedy = "Detaches each link and waits for the broker's detach, and only then ends the "
-                  "session or closes the connection. If the broker leaves the end unanswered for 1 "
-                  "s, the call succeeds, but the session's channel number cannot be reused.",
+        .behaviour =
+            "When a session ends, it drops its unwritten frames, which can include its answer to "
+            "the end. When a connection closes, it drops unprocessed presettled messages.",
+        .remedy = "First detaches each link and waits for the broker's answer. If the session's "
+                  "end then gets no answer for 1 s, closing the session still succeeds, but its "
+                  "channel number cannot be reused.",
         .broker = "rabbitmq",
         .test = "AnyBrokerSurplus.AStopAndAnEndAreAnsweredWhileMessagesArrive",
     },
     {
         SLUICE_SWITCH(fails_on_end_with_detach),
         .peers = artemis,
-        .behaviour = "It can stop answering if a receiver's detach arrives together with its "
-                     "attach, or with the session's end while messages are unsettled.",
+        .behaviour = "It can stop answering if a receiver's attach and detach arrive together. The "
+                     "same can happen if the detach and the session's end arrive together while "
+                     "messages are unsettled.",
         .remedy = "Detaches a receiver only after the broker has answered its attach. Ends the "
                   "session only after the broker has answered the detach.",
         .broker = "artemis",
@@ -98,10 +101,10 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(refuses_second_connection),
         .peers = classic,
-        .behaviour =
-            "It allows only one connection for each container id, even if no client asks for that.",
-        .remedy = "A `connect()` [waits](../guides/shutdown.md#calls-after-the-end-of-a-receiver) "
-                  "for the container's connection that is closing.",
+        .behaviour = "It always allows only one connection for each container id.",
+        .remedy = "If the same container is still closing a connection, `connect()` "
+                  "[waits](../guides/shutdown.md#calls-after-the-end-of-a-receiver) until that "
+                  "connection has closed.",
         .broker = "activemq",
         .test = "ActiveMqClassicSubscription.AConnectWaitsForTheCloseOfADroppedConnection",
     },
@@ -111,17 +114,19 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(offers_shared_subscriptions),
         .peers = offering_shared_subs,
-        .behaviour = "It supports shared subscriptions, even if its attach does not confirm one.",
-        .remedy = "Omits the warning that the subscription is not shared.",
+        .behaviour =
+            "It supports shared subscriptions, even if its attach omits the capability `shared`.",
+        .remedy = "Normally warns if that capability is missing, but not for these peers.",
         .broker = "sluice",
         .test = "NodeSwitch.ASharedSubscriptionGetsNoWarning",
     },
     {
         SLUICE_SWITCH(lacks_subscriptions),
         .peers = rabbitmq,
-        .behaviour = "It has only queues and exchanges. It may echo a request for a topic or "
-                     "subscription, but creates none.",
-        .remedy = "Logs a warning that says what to declare.",
+        .behaviour = "It has only queues and exchanges. Its attach may appear to confirm a topic "
+                     "or subscription, but it creates neither.",
+        .remedy =
+            "Logs a warning with advice, such as to declare a queue and bind it to the exchange.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Subscription.ADurableOneGetsTheAdviceToBindAQueue",
     },
@@ -130,16 +135,20 @@ inline constexpr row table[] = {
         .peers = broker_j | artemis | classic,
         .behaviour = "It can create a subscription for a receiver that did not request the "
                      "capability `topic`.",
-        .remedy = "Treats a named, durable source as a subscription, which only `close()` deletes.",
+        .remedy = "Assumes that a named receiver with a durable source has a [durable "
+                  "subscription](../guides/requests.md#topics-and-subscriptions). Stopping or "
+                  "destroying that receiver therefore keeps the subscription, and only "
+                  "`receiver::close()` deletes it.",
         .broker = "artemis",
         .test = "ArtemisSubscription.ADurableSourceWithoutACapabilityOutlastsAStopAndALinkError",
     },
     {
         SLUICE_SWITCH(expires_subscription_queues),
         .peers = broker_j,
-        .behaviour = "With the expiry policy `session-end`, a subscription's queue outlives its "
-                     "link, and is deleted with the session although other receivers use it.",
-        .remedy = "Asks for `link-detach` instead.",
+        .behaviour =
+            "If a subscription has the expiry policy `session-end`, its queue outlives its link. "
+            "The broker deletes the queue when the session ends, even if other receivers share it.",
+        .remedy = "Replaces `session-end` with `link-detach` in a receiver's source.",
         .broker = "broker-j",
         .test = "BrokerJSubscriptionHost.AClosedSubscriberLeavesNoQueue",
     },
@@ -148,15 +157,19 @@ inline constexpr row table[] = {
         .peers = broker_j,
         .behaviour =
             "It deletes a durable subscription if a second connection attaches the same link.",
-        .remedy = "Attaches again only when the broker has dropped the previous connection.",
+        .remedy = "After a reconnect, [attaches the "
+                  "subscriber](../internals/"
+                  "workarounds.md#takeovers-of-a-durable-subscription-on-broker-j) only when the "
+                  "broker has dropped the previous connection.",
         .broker = "broker-j",
         .test = "BrokerJSubscription.AReconnectBeforeTheBrokerNoticesTheLossKeepsTheBacklog",
     },
     {
         SLUICE_SWITCH(keeps_dynamic_nodes),
         .peers = broker_j,
-        .behaviour = "It keeps a dynamic node until the connection ends. With `delete-on-close`, "
-                     "it keeps the node for ever if its link reuses an earlier link's name.",
+        .behaviour = "It keeps a dynamic node until the connection ends. The policy "
+                     "`delete-on-close` deletes the node with its link instead, but only if no "
+                     "earlier link had the same name.",
         .remedy = "Asks for `delete-on-close`, and uses a new link name after a reconnect.",
         .broker = "broker-j",
         .test = "BrokerJSubscriptionHost.AClosedOrCutRequesterLeavesNoQueue",
@@ -164,7 +177,8 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(ignores_filters),
         .peers = rabbitmq3,
-        .behaviour = "It confirms every filter in its attach, but applies no selector or binding.",
+        .behaviour = "It echoes every filter in its attach, but applies neither selectors nor "
+                     "routing-key filters.",
         .remedy = "Logs a warning. The `sluice` command refuses a selector.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Subscription.ASelectorGetsAWarning",
@@ -172,7 +186,8 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(needs_symbolic_direct_binding),
         .peers = broker_j,
-        .behaviour = "It does not know the numeric descriptor of the direct-binding filter.",
+        .behaviour = "It does not know the numeric descriptor of [the filter "
+                     "`direct_binding`](../guides/requests.md#selectors-and-other-filters).",
         .remedy = "Sends the symbolic descriptor.",
         .broker = "broker-j",
         .test = "BrokerJSubscription.ADirectBindingChoosesByTheSubject",
@@ -197,25 +212,30 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(annotates_stream_offsets),
         .peers = rabbitmq,
-        .behaviour = "A message from a stream has the annotation `x-stream-offset`.",
-        .remedy = "Does not expect such a message to come again after a release.",
+        .behaviour = "A RabbitMQ stream never redelivers a released message. Its messages have the "
+                     "annotation `x-stream-offset`.",
+        .remedy = "Recognises a stream's messages by that annotation, and does not wait for their "
+                  "redelivery.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Switch.AConsumerPassesNoFailedEventOfAStream",
     },
     {
         SLUICE_SWITCH(sets_first_acquirer),
         .peers = rabbitmq4,
-        .behaviour = "It sets the header field `first-acquirer` exactly at a message's first "
-                     "delivery from a queue.",
-        .remedy = "A consumer uses that field to tell a redelivery from an equal new message.",
+        .behaviour = "It sets the header field `first-acquirer` only on a message's first delivery "
+                     "from a queue.",
+        .remedy = "To count a message's attempts, a consumer uses that field to tell a redelivery "
+                  "from a new message with the same content.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Switch.AConsumerCountsItsTriesOfAMessageWithoutAnIdAcrossAReconnect",
     },
     {
         SLUICE_SWITCH(reads_only_first_page),
         .peers = classic,
-        .behaviour = "It shows selectors and browsers only the start of a queue.",
-        .remedy = "The `sluice` command warns, and does not report such a queue as emptied.",
+        .behaviour = "A receiver that browses or has a selector sees only the first few hundred "
+                     "messages of a queue.",
+        .remedy = "If messages may be hidden in this way, the `sluice` command warns, and does not "
+                  "report the queue as emptied.",
         .broker = "activemq",
         .test = "ActiveMQ.test_move_fails_if_the_broker_reads_only_the_start_of_the_source",
     },
@@ -234,9 +254,10 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(drops_duplicates_silently),
         .peers = artemis,
-        .behaviour = "It accepts and drops a message whose `_AMQ_DUPL_ID` it has seen, except in a "
-                     "transaction.",
-        .remedy = "`sluice move` sends such messages in transactions.",
+        .behaviour = "It accepts and silently drops a message whose `_AMQ_DUPL_ID` it has already "
+                     "seen. Only in a transaction does it report the duplicate.",
+        .remedy = "`sluice move` sends messages with that property in transactions, so that it "
+                  "notices a duplicate.",
         .broker = "artemis",
         .test = "StockArtemis.test_move_keeps_new_duplicate_ids_and_stops_at_a_known_one",
     },
@@ -251,12 +272,12 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(rejects_only_if_listed),
         .peers = broker_j,
-        .behaviour = "It refuses a message by detaching the sender, unless the source lists the "
-                     "outcome `rejected`. If that is listed, a memory store silently drops durable "
-                     "presettled messages.",
-        .remedy = "Lists all four outcomes, and fails a transaction that has a rejected message. "
-                  "To notice such drops, Sluice sends durable presettled messages unsettled until "
-                  "the broker has accepted one. The caller does not wait for those outcomes, and a "
+        .behaviour = "It refuses a message by detaching the sender, unless the sender's attach "
+                     "lists the outcome `rejected`. With that outcome listed, a broker that stores "
+                     "only in memory silently drops durable presettled messages.",
+        .remedy = "Lists all four outcomes. A rejected message then fails its transaction, if any. "
+                  "To notice the silent drops, Sluice requests outcomes for durable presettled "
+                  "messages until one is accepted. Your send does not wait for them, and a "
                   "rejection ends the sender.",
         .broker = "broker-j",
         .test = "BrokerJQueue.ATransactionWithARefusedMessageFailsAsAWhole",
@@ -264,9 +285,10 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(needs_header_on_large_message),
         .peers = artemis,
-        .behaviour = "It loses a large message that has no header or properties when it "
-                     "dead-letters that message.",
-        .remedy = "Adds an empty header to such a message if it has at least 1 KiB or is streamed.",
+        .behaviour = "It loses a large message when it dead-letters it, if the message has neither "
+                     "a header nor properties.",
+        .remedy = "Adds an empty header to any such message that the broker might treat as large: "
+                  "one that has at least 1 KiB or is [streamed](../guides/flow.md#large-messages).",
         .broker = "artemis",
         .test = "ArtemisQueue.ALargeMessageWithoutAHeaderIsDeadLettered",
     },
@@ -277,9 +299,10 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(sends_transfers_after_detach),
         .peers = rabbitmq3,
         .behaviour =
-            "It sends transfers that waited for the session window even after their link's detach.",
-        .remedy = "Does not narrow the session window for streamed messages. If the window is full "
-                  "when a receiver closes, the session still fails with `unattached-handle`.",
+            "If a receiver closes while the session window is full, the broker still sends that "
+            "link's waiting transfers later. The session then fails with `unattached-handle`.",
+        .remedy = "Normally narrows the session window for streamed messages, but not on this "
+                  "broker. That makes a full window less likely, but does not prevent it.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.TheSessionOutlastsACloseInTheMiddleOfAStream",
     },
@@ -289,10 +312,10 @@ inline constexpr row table[] = {
         .behaviour = "RabbitMQ [delivers an aborted "
                      "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), and Classic "
                      "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort).",
-        .remedy =
-            "To abort a streamed message, Sluice waits for the outcomes of earlier sends, detaches "
-            "the sender, and attaches it again, even without `reconnect`. `detached()` then "
-            "reports `comes_back`, and the auditor reports `delivery-unfinished`.",
+        .remedy = "Instead of sending an abort, waits for the outcomes of earlier sends, and then "
+                  "detaches and reattaches the sender, even without `reconnect`. The sender's "
+                  "`detached()` reports a temporary detach (`comes_back`), and the auditor reports "
+                  "`delivery-unfinished`.",
         .broker = "rabbitmq4",
         .test = "AnyBrokerFlow.NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable",
     },
@@ -307,10 +330,12 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(confirms_in_order_of_completion),
         .peers = rabbitmq3,
-        .behaviour = "It confirms deliveries as a range from the first to the last that was "
-                     "completed, which is wrong if the frames of two links interleave.",
-        .remedy = "Writes a message whole before the next link has its turn. A streamed body can "
-                  "pause, so give its sender a session of its own.",
+        .behaviour =
+            "It confirms deliveries as one range of ids, assuming that they finish in the order of "
+            "their ids. The range is wrong if the frames of two links interleave.",
+        .remedy =
+            "Writes a whole message before the next link has its turn. A streamed body that pauses "
+            "therefore blocks the session's other senders, so give it its own session.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.LargeAndSmallMessagesShareASession",
     },
@@ -318,30 +343,32 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(completes_drains),
         .peers = node | broker_j | artemis | classic | rabbitmq4,
         .behaviour = "It is known to complete a drain.",
-        .remedy = "May start a drain unasked, to withdraw credit.",
+        .remedy = "[Adaptive prefetch](../guides/tuning.md#adaptive-prefetch) may drain a link by "
+                  "itself, to take credit back.",
         .broker = "sluice",
         .test = "NodeSwitch.AStuckConsumerReleasesItsSurplusInOrder",
     },
     {
         SLUICE_SWITCH(fails_on_drain),
         .peers = rabbitmq3_before_drain_fix,
-        .behaviour = "It ends the session when a receiver drains a classic queue.",
-        .remedy = "Fails `drain()` with `invalid_state` instead of sending it, unless the source "
-                  "is durable or `/amq/queue/NAME`, which may be a quorum queue. `sluice recv "
-                  "--drain` waits for a second of silence instead.",
+        .behaviour = "It ends the session when a receiver drains a queue of type `classic`. Quorum "
+                     "queues are not affected.",
+        .remedy = "Sends a drain only if the source may be a quorum queue, because it is durable "
+                  "or named `/amq/queue/NAME`. Otherwise `drain()` fails with `invalid_state`, and "
+                  "`sluice recv --drain` waits for a second of silence instead.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Queue.ADispatcherRecoversAndClosesWithoutADrain",
     },
     {
         SLUICE_SWITCH(answers_drain_early),
         .peers = artemis | classic,
-        .behaviour = "It [ends a drain "
+        .behaviour = "It can [end a drain "
                      "early](scoreboard.md#proton-j-ends-a-drain-in-the-middle-of-a-message). It "
-                     "does not answer a drain whose credit it has used up or, in Artemis 2.57, one "
-                     "that closely follows another.",
-        .remedy = "Repeats the drain until one brings no message. It also repeats an unanswered "
-                  "drain every 500 ms. If you lower the credit just before a drain, the drain uses "
-                  "the earlier credit, so more messages may arrive.",
+                     "also leaves a drain unanswered if its messages have used all the credit. "
+                     "Artemis 2.57 does so too if two drains come close together.",
+        .remedy = "Repeats the drain until one brings no message, and repeats an unanswered drain "
+                  "every 500 ms. On these brokers, a drain uses all the credit already granted, "
+                  "even if you have just lowered it.",
         .broker = "artemis",
         .test = "ProtonJFlow.ADrainThroughASmallWindowBringsTheWholeMessage",
     },
@@ -359,9 +386,10 @@ inline constexpr row table[] = {
         .peers = artemis | classic | rabbitmq3,
         .behaviour = "It can send beyond its credit, or stop in the middle of a message, if the "
                      "credit changes while messages are in flight.",
-        .remedy = "Sends a flow with the current delivery count. Tolerates 1,024 messages beyond "
-                  "each grant of credit, unless the session's `policy` is `strict`. Messages that "
-                  "arrive during `stop()` return to the broker with the detach.",
+        .remedy = "Answers a message beyond the credit with a flow, which stops the broker. "
+                  "Tolerates 1,024 such messages after each grant of credit, unless the session's "
+                  "`policy` is `strict`. While a receiver stops, late messages stay unsettled "
+                  "until its detach returns them.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AReceiverOutlastsMessagesBeyondItsCredit",
     },
@@ -370,7 +398,8 @@ inline constexpr row table[] = {
         .peers = rabbitmq3,
         .behaviour = "It does not deduct the messages in flight from a flow's credit, so it sends "
                      "too many. The auditor reports that as `link-credit`.",
-        .remedy = "Adaptive prefetch grants credit only when none is left.",
+        .remedy = "[Adaptive prefetch](../guides/tuning.md#adaptive-prefetch) grants credit only "
+                  "when none is left.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AdaptivePrefetchGetsNothingBeyondItsCredit",
     },
@@ -379,15 +408,17 @@ inline constexpr row table[] = {
         .peers = artemis,
         .behaviour = "It stops reading a queue's messages from disk while the unsettled ones "
                      "exceed a size limit.",
-        .remedy = "A consumer reports a stall if the failed messages that it holds may have "
-                  "reached that limit.",
+        .remedy = "With `keep_failed`, a consumer's failed messages stay unsettled. If they may "
+                  "have reached that limit, [its "
+                  "status](../guides/service.md#monitoring-and-pausing) reports `stalled`.",
         .broker = "artemis",
         .test = "ArtemisService.AConsumerIsStalledWhenItsFailedMessagesStopThePaging",
     },
     {
         SLUICE_SWITCH(needs_session_flow_to_resume),
         .peers = broker_j,
-        .behaviour = "If a link's flow reopens a full session window, it restarts only that link.",
+        .behaviour = "If a full session window is reopened by a flow that names a link, the broker "
+                     "resumes sending only on that link.",
         .remedy = "Extends the session window only in flows that name no link.",
         .broker = "broker-j",
         .test = "BrokerJFlow.EveryLinkResumesWhenAFullWindowReopens",
@@ -406,11 +437,12 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(queues_ahead_of_answers),
         .peers = broker_j | rabbitmq4,
-        .behaviour = "It queues as many transfers as the session window allows, and its answers to "
-                     "other calls wait behind them.",
-        .remedy = "[Narrows the default window](../guides/tuning.md#data-in-flight). The client's "
-                  "auditor then excuses two effects: Broker-J finishes a message beyond the "
-                  "window, and RabbitMQ skips the delivery-ids queued for a closed receiver.",
+        .behaviour = "It queues as many transfers as the session window allows. Its answers, such "
+                     "as the outcome of a send, wait behind those transfers.",
+        .remedy =
+            "[Narrows the default window](../guides/tuning.md#data-in-flight), so that answers "
+            "come sooner. The auditor ignores two side effects: Broker-J finishes a message beyond "
+            "the window, and RabbitMQ skips delivery-ids after a receiver closes.",
         .broker = "broker-j",
         .test = "BrokerJSlowLine.ASendIsAnsweredBesideABacklogOfLargeMessages",
     },
@@ -419,19 +451,21 @@ inline constexpr row table[] = {
         .peers = broker_j,
         .behaviour = "It ends a drain when the session window is used up, although it has messages "
                      "and credit.",
-        .remedy = "Repeats the drain if its own messages have used the window up. If other links "
-                  "have done so, Sluice widens the window and repeats the drain, unless you have "
-                  "set `incoming_window`.",
+        .remedy = "If the draining receiver's messages filled the window, repeats the drain. If "
+                  "other receivers filled it, Sluice widens the window and repeats the drain, "
+                  "provided that you have not set `incoming_window`.",
         .broker = "broker-j",
         .test = "BrokerJSlowLine.ADrainBringsMoreMessagesThanTheWindowHolds",
     },
     {
         SLUICE_SWITCH(limits_delivery_frames),
         .peers = broker_j | artemis | classic,
-        .behaviour = "It ends the session or the connection for a delivery of more than 262,144 "
-                     "frames (Broker-J 10.1) or 65,535 (Artemis from 2.56, Classic 6.3).",
-        .remedy = "After the first 1,000 frames of a streamed message, sends a frame only when it "
-                  "is full, when the buffer is full, or at `finish()`.",
+        .behaviour =
+            "It ends the session or the connection if one message has too many frames. Broker-J "
+            "10.1 allows 262,144. Artemis from 2.56 and Classic 6.3 allow 65,535.",
+        .remedy = "Each small write to a streamed message can become a frame. So after 1,000 "
+                  "frames, Sluice collects writes until a frame or the send buffer is full, or the "
+                  "message is finished.",
         .broker = "broker-j",
         .test = "AnyLimitedBroker.AStreamOfManySmallWritesArrives",
     },
@@ -452,18 +486,20 @@ inline constexpr row table[] = {
         .peers = node | broker_j | artemis | rabbitmq,
         .behaviour = "It redelivers released messages in their order, ahead of those that were "
                      "never delivered.",
-        .remedy = "May release surplus prefetched messages with `surplus_release::in_order`.",
+        .remedy = "Releases surplus messages under "
+                  "[`surplus_release::in_order`](../guides/tuning.md#sharing-work) only on these "
+                  "brokers.",
         .broker = "sluice",
         .test = "NodeSwitch.AStuckConsumerReleasesItsSurplusInOrder",
     },
     {
         SLUICE_SWITCH(may_skip_released),
         .peers = broker_j,
-        .behaviour =
-            "On a non-destructive queue, a receiver [does not get a released message "
-            "again](#what-happens-to-a-returned-message), and the attach does not state the "
-            "kind of queue.",
-        .remedy = "By default, releases no surplus prefetched messages.",
+        .behaviour = "On a non-destructive queue, which keeps consumed messages, a receiver [does "
+                     "not get a released message again](#what-happens-to-a-returned-message). The "
+                     "attach does not state the kind of queue.",
+        .remedy =
+            "Releases surplus messages only if you [opt in](../guides/tuning.md#sharing-work).",
         .broker = "broker-j",
         .test = "BrokerJQueue.AConsumerThatPausesSkipsNothingOnANonDestructiveQueue",
     },
@@ -473,19 +509,19 @@ inline constexpr row table[] = {
         .behaviour =
             "A release [deletes or doubles a message](#what-happens-to-a-returned-message) "
             "on some kinds of queue, and the attach does not state the kind.",
-        .remedy = "By default, releases no surplus prefetched messages. A close leaves prefetched "
-                  "messages unsettled.",
+        .remedy = "Releases surplus messages only if you [opt "
+                  "in](../guides/tuning.md#sharing-work). A closing receiver does not release its "
+                  "prefetched messages, but lets its detach return them.",
         .broker = "artemis",
         .test = "ArtemisQueue.NoWayToEndAReceiverLosesALastValueOrCountsADelivery",
     },
     {
         SLUICE_SWITCH(mishandles_modified),
         .peers = rabbitmq3,
-        .behaviour = "It ends the session when it gets the outcome `modified`. If its source lists "
-                     "that outcome, it may drop the message instead.",
-        .remedy =
-            "Releases a failed message. Unless the source lists the outcome, `modify()` fails "
-            "with `invalid_state`.",
+        .behaviour = "If its attach does not list the outcome `modified`, that outcome ends the "
+                     "session. If its attach lists `modified`, that outcome may drop the message.",
+        .remedy = "Uses `released` instead when a handler throws. Your own `modify()` fails with "
+                  "`invalid_state` if the outcome is not listed.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Queue.AModifyOrADrainFailsOnlyItself",
     },
@@ -502,8 +538,10 @@ inline constexpr row table[] = {
         .peers = node,
         .behaviour = "It redelivers a message with the annotations of its `modified` outcome, and "
                      "counts that delivery only if `delivery-failed` was set.",
-        .remedy = "A stopping consumer annotates the failed messages that it kept, so that the "
-                  "next consumer recognises them.",
+        .remedy =
+            "When a consumer with `keep_failed` stops, it returns its failed messages with an "
+            "annotation and no delivery counted. [The next "
+            "consumer](../guides/service.md#restarts) then knows that they have failed before.",
         .broker = "sluice",
         .test = "AnyBrokerConsumer.PassesTheFailedMessagesOfItsPredecessor",
     },
@@ -512,9 +550,9 @@ inline constexpr row table[] = {
         .peers = broker_j | artemis | classic,
         .behaviour =
             "After a release or an orderly detach, a message comes again as if for the first time.",
-        .remedy =
-            "A consumer with `keep_failed` does not take its first failing messages for a sign of "
-            "an outage. They may be bad messages that an earlier consumer has returned.",
+        .remedy = "After [a restart](../guides/service.md#restarts), the previous consumer's "
+                  "failed messages arrive first and look new. A consumer with `keep_failed` "
+                  "therefore does not infer an outage from its first failures.",
         .broker = "broker-j",
         .test = "AnyBrokerConsumer.PassesTheFailedMessagesOfItsPredecessor",
     },
@@ -523,8 +561,9 @@ inline constexpr row table[] = {
         .peers = artemis | classic,
         .behaviour =
             "It stops serving a link if a delivery gets its outcome before its last frame.",
-        .remedy = "Discards the rest of the message as it arrives, and then writes the outcome. A "
-                  "commit waits for that.",
+        .remedy =
+            "If you settle a streamed message before all of it has arrived, Sluice discards the "
+            "rest, and only then writes the outcome. A commit waits until the outcome is written.",
         .broker = "activemq",
         .test = "ActiveMqClassicStreams.TheNextMessageFollowsAnEarlyRejectionInANarrowWindow",
     },
@@ -533,9 +572,8 @@ inline constexpr row table[] = {
         .peers = broker_j,
         .behaviour =
             "It treats `rejected` as a failed delivery, and delivers the message again at once.",
-        .remedy =
-            "Backs off after a rejection. A consumer rejects the message again without calling "
-            "the handler.",
+        .remedy = "Pauses after a rejection, to avoid a busy loop. A consumer recognises the "
+                  "redelivered message, and rejects it again without calling the handler.",
         .broker = "broker-j",
         .test = "BrokerJResponder.BacksOffWhenItsHandlerRejects",
     },
@@ -545,9 +583,11 @@ inline constexpr row table[] = {
         .behaviour =
             "Every returned message counts against a delivery limit, even one that was only "
             "prefetched.",
-        .remedy = "Releases a surplus prefetched message only at its first delivery, and backs off "
-                  "longer after a return that was counted. An ordered consumer returns all its "
-                  "messages by detaching.",
+        .remedy =
+            "Uses up few deliveries: it releases a surplus message only at its first delivery, and "
+            "[waits longer](../guides/service.md#returning-a-message-to-the-broker) before "
+            "retrying a returned message. With `ordered_groups`, `keep_failed` or one worker, a "
+            "stopping consumer returns all its messages together, by detaching.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Service.AReleaseToAQuorumQueueHasTheLongBackoff",
     },
@@ -556,8 +596,10 @@ inline constexpr row table[] = {
         .peers = rabbitmq3,
         .behaviour = "A redelivery from a quorum queue looks like one from a queue without a "
                      "delivery limit.",
-        .remedy = "If the source may be a quorum queue, a consumer assumes that each return counts "
-                  "against a limit.",
+        .remedy = "If the source is durable or named `/amq/queue/NAME`, it may be a quorum queue. "
+                  "A consumer then assumes a limit, and [waits "
+                  "longer](../guides/service.md#returning-a-message-to-the-broker) before retrying "
+                  "a returned message.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AConsumerDoesNotUseUpAHiddenDeliveryLimit",
     },
@@ -577,10 +619,10 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(locks_messages_after_detach),
         .peers = broker_j,
-        .behaviour = "After a detach that neither closes nor has an error, the unsettled messages "
-                     "stay locked until the session ends.",
-        .remedy = "Adds the error `amqp:link:detach-forced` to a durable subscriber's detach. The "
-                  "broker then returns them, and counts a failed delivery for each.",
+        .behaviour = "A durable subscriber detaches without closing, to keep its subscription. The "
+                     "broker then keeps its unsettled messages locked until the session ends.",
+        .remedy = "Adds the error `amqp:link:detach-forced` to that detach. The broker then "
+                  "returns the messages, and counts a failed delivery for each.",
         .broker = "broker-j",
         .test = "BrokerJSubscription.AStopThatTimesOutReturnsTheMessageInHand",
     },
@@ -647,8 +689,9 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(withholds_rolled_back),
         .peers = classic,
-        .behaviour = "If a transaction of another session rolls back, it redelivers the message "
-                     "only with the receiver's next delivery, outcome or drain.",
+        .behaviour = "If a message arrives on one session and another session's transaction rolls "
+                     "it back, the redelivery is delayed. It comes only with the receiver's next "
+                     "delivery, outcome or drain.",
         .remedy = "A consumer drains the link to trigger the redelivery.",
         .broker = "activemq",
         .test = "AnyBrokerConsumer.KeepsTheOrderOfOneWorkerAcrossRollbacks",
@@ -665,18 +708,20 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(rolls_back_only_accepted),
         .peers = broker_j | artemis | classic,
-        .behaviour =
-            "A rollback returns only the messages that were accepted, and keeps the others locked.",
-        .remedy = "Delays the other outcomes. Before a rollback it accepts those messages too, so "
-                  "that the rollback returns them.",
+        .behaviour = "A rollback returns only the messages that the transaction accepted. A "
+                     "message that it released, for example, stays locked.",
+        .remedy = "Holds the other outcomes back until the transaction ends. If it rolls back, "
+                  "Sluice first writes `accepted` in their place, so that the rollback returns "
+                  "those messages too.",
         .broker = "broker-j",
         .test = "Transacted.EveryOutcomeTakesEffectWithTheCommitAndNoneWithARollback",
     },
     {
         SLUICE_SWITCH(keeps_transactions_after_end),
         .peers = artemis | classic,
-        .behaviour = "A transaction outlasts its session. Artemis keeps its messages locked, and "
-                     "Classic leaves accepts out of later commits, until the connection closes.",
+        .behaviour = "A transaction stays open after its session ends, until the connection "
+                     "closes. Meanwhile, Artemis keeps that transaction's messages locked. Classic "
+                     "omits accepts from the commits of later transactions.",
         .remedy = "Rolls open transactions back before it ends their session.",
         .broker = "artemis",
         .test = "OverlappingTransactions.TheEndOfASessionReturnsWhatItsTransactionAccepted",
@@ -693,12 +738,11 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(ties_session_to_coordinator),
         .peers = classic,
-        .behaviour = "Once a transaction has sent on a session, only transactions that share its "
-                     "control link [can apply that session's "
-                     "accepts](../guides/activemq-classic.md#transactions-of-several-sessions).",
-        .remedy =
-            "If a transaction with another control link settles a message of that session, Sluice "
-            "writes the outcome only after the commit or rollback, and logs a warning.",
+        .behaviour = "Suppose that transaction T1 has sent a message on a session, and T2 uses "
+                     "another control link. T2 then [cannot commit or roll back accepts on that "
+                     "session](../guides/activemq-classic.md#transactions-of-several-sessions).",
+        .remedy = "Writes T2's outcomes on that session only after T2 has ended, and logs a "
+                  "warning. Those outcomes are therefore not atomic with the commit.",
         .broker = "activemq",
         .test = "ActiveMqClassicTransactions.OfTwoSessionsStayApartOnTheLinksOfAThird",
     },
@@ -726,26 +770,27 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(attach_can_stall_session),
         .peers = rabbitmq4,
         .behaviour = "It serves nothing else on a session while an attach waits for a queue whose "
-                     "node is down.",
-        .remedy = "Attaches each receiver again on a session of its own.",
+                     "cluster node is down.",
+        .remedy = "When it restores receivers, gives each a session of its own.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Switch.AQueueThatDoesNotAnswerHoldsUpNoOtherReceiver",
     },
     {
         SLUICE_SWITCH(silence_needs_new_connection),
         .peers = broker_j,
-        .behaviour = "It never answers an attach that arrives while the link's previous connection "
-                     "is ending.",
-        .remedy = "Connects once more.",
+        .behaviour = "It never answers an attach that arrives while it is still ending the same "
+                     "link's previous connection.",
+        .remedy = "If an attach gets no answer after a reconnect, opens a new connection.",
         .test = "LinkRecovery.SilenceDoesNotCostLinksThatWork",
         .source = "It is a race, seen in random tests on Broker-J 10.1.",
     },
     {
         SLUICE_SWITCH(never_completes_links),
         .peers = broker_j | artemis | classic | rabbitmq | router,
-        .behaviour = "It never closes a link because the messages are used up, so a closing detach "
-                     "without an error is only an interruption.",
-        .remedy = "With `reconnect`, attaches again.",
+        .behaviour = "Some servers close a link without an error to say that no more messages will "
+                     "come. These brokers never do.",
+        .remedy =
+            "Treats such a close as an interruption, and attaches again if `reconnect` is set.",
         .test = "DetachWithoutError.IsRetriedOnAKnownBroker",
         .source = "Deleting a queue does not cause such a detach on the tested versions, but early "
                   "Artemis disconnected consumers in this way. The [recovery "
