@@ -9,9 +9,9 @@ from scoreboard_results import (CLIENT_SECONDS, CONNECTIONS, LARGE_LOAD, LONG_LO
 LEGEND = """\
 **MUST** and **SHOULD**: the implementation breaks that requirement of AMQP 1.0. **fails**: it stalls or ends on legal
 traffic, where the standard states no requirement. **affected**: a fault graded in another row also breaks this behaviour.
-**ok**: no fault was seen. **n/t**: not tested for clients.
-
-Each grade is one fault, however many tests it affects. Grades do not measure harm: Proton's MUST is harmless, and many
+**ok**: no fault was seen. **n/t**: not tested for clients."""
+CAVEATS = """\
+Each link in the table leads to one fault, however many tests found it. Grades do not measure harm: Proton's MUST is harmless, and many
 faults need settings that few peers use. The probe, the Sluice node and the Sluice client share one engine and were
 developed together, so Sluice's columns are not independent evidence."""
 METHOD = f"""\
@@ -25,7 +25,7 @@ current Rust and Go toolchains. To reproduce a fault, pass its "Replay" options 
   {LARGE_LOAD[1]:,} bytes with a prefetch of 10. A run that does not succeed within {CLIENT_SECONDS} s does not pass.
 - To expose races, seeds {LONG_SEEDS[0]} to {LONG_SEEDS[-1]} each carry {LONG_LOAD[0]:,} messages of {LONG_LOAD[1]} bytes, with `--zero-ids` and a limit of {LONG_SECONDS} s.
 - Each failure is attributed to a fault in `interop/probe/scoreboard.toml`. An unexplained failure stops the page's generation.
-- A fault links to its project's own report if we know of one. We did not search issue trackers exhaustively.
+- A fault links to the upstream issue or documentation if we know of one. We did not search issue trackers exhaustively.
 
 Some faults depend on timing, and a fault that ends a test can hide another. The counts below therefore vary between runs,
 and do not rank the implementations. "Runs finished" counts the tests in which the client program exited successfully.
@@ -117,7 +117,7 @@ def summary(board: Board) -> str:
     parts = ['# Flow-control scoreboard',
              f'Faults that [`sluice probe`](../guides/probe.md) finds in {len(board.catalogue["brokers"])} brokers (left) '
              f'and {len(board.catalogue["clients"])} clients (right).\nThe [versions](#method) are below.',
-             overview(board), LEGEND, '## Faults']
+             LEGEND, overview(board), CAVEATS, '## Faults']
     for engine in dict.fromkeys(fault['engine'] for fault in board.faults().values()):
         parts += [f'### {engine}', wrapped(board.catalogue['engines'].get(engine, ''))]
         parts += [entry(board, name, fault) for name, fault in board.faults().items() if fault['engine'] == engine]
