@@ -34,8 +34,8 @@ Numbers in brackets are sections of the AMQP 1.0 standard.
 Each machine describes one end. The event `send_X` writes the frame X, and `receive_X` is its
 arrival. A state change and the frame that announces it are one atomic step.
 
-In every interleaving of two ends, including crossing close, end and detach frames, each arriving
-frame is handled and both ends can finish. A close, end or detach needs nothing from the peer but its response.
+Whatever the order of frames, even if both peers close at once, each arriving
+frame is handled and both peers can finish. A close, end or detach needs nothing from the peer but its response.
 
 These rules apply to all machines:
 
@@ -45,8 +45,8 @@ These rules apply to all machines:
   the original reason, once.
 - **Numbers are freed by both ends.** A channel or handle can be reused only after both end frames,
   or both detach frames, have been exchanged.
-- **A refusal is one event.** On the wire it is open and close, begin and end, or attach and detach.
-  The user sees only the failure.
+- **A refusal is one event.** A peer refuses a link with an attach followed by a detach, and a session
+  or connection likewise. The user sees only the failure.
 
 )";
 
@@ -56,7 +56,8 @@ inline constexpr heading about_connection{
     "Connection [2.4.6]",
     "Each end sends its header, open and close in that order. It may pipeline all three before it "
     "has received anything.",
-    "close with `amqp:illegal-state`, or end the transport if the peer has not opened. In "
+    "an event without an arrow is an error, so close with `amqp:illegal-state`. If the peer has "
+    "not sent its open yet, end the transport instead. In "
     "`header_received`, input waits until our header is written. `close_sent` and `discarding` "
     "drop every frame except close; `ended` drops all.",
     "after an open times out, the peer's state is unknown, so close the connection. When the "
@@ -92,8 +93,8 @@ inline constexpr heading about_session{
     "Session [2.5.5]",
     "One end begins a session. The other accepts it with a begin, or refuses it with a begin and "
     "an end.",
-    "close the connection with `amqp:illegal-state`. `discarding` and `end_received` drop every "
-    "frame except end and a begin that was in flight.",
+    "close the connection with `amqp:illegal-state`. In `discarding` and `end_received`, frames "
+    "are dropped instead. Only the peer's end, or a begin that was in flight, is still processed.",
     "after a begin or end times out, the peer's state is unknown, so end the session. Its channel "
     "stays in use until the peer's end arrives."};
 inline constexpr named session_states[] = {
@@ -120,8 +121,10 @@ inline constexpr heading about_link{
     "Either end may attach, or both at once: attaches with the same name and opposite roles form "
     "one link. A link is refused by an attach with a null terminus, followed by a detach.",
     "end the session with `amqp:session:unattached-handle`. In `detach_sent`, flows and transfers "
-    "are dropped, though transfers still count, and dispositions are processed.",
-    "after an attach or detach times out, the peer's state is unknown, so detach with closed=true. "
+    "are dropped instead. A dropped transfer still uses a transfer-id. Dispositions are still "
+    "processed.",
+    "after an attach or detach times out, the peer's state is unknown. Detach with closed=true, "
+    "unless you have already sent a detach. "
     "The handle stays in use until the peer's detach arrives."};
 inline constexpr named link_states[] = {
     {"detached", "no attach was sent or received"},
@@ -172,8 +175,8 @@ inline constexpr heading about_incoming{
     "Incoming delivery [2.6.12 - 2.6.14]",
     "In settle mode `first`, the receiver settles with its outcome. In mode `second`, it states "
     "the outcome and keeps the delivery until the sender settles. An outcome for a partial "
-    "delivery applies to all of it, and the remaining frames are dropped. The state `received` is "
-    "not an outcome and causes no transition.",
+    "delivery applies to all of it, and the remaining frames are dropped. AMQP's delivery state "
+    "`received` only reports progress, and causes no transition.",
     "either the event cannot occur, or it concerns a settled delivery and is ignored.",
     "if the link is lost, the sender may not have settled an `answered` delivery, and may "
     "redeliver it."};
@@ -201,7 +204,7 @@ In addition:
 
 - A flow has no `next-incoming-id` before the peer's begin. A receiver's flow has no
   `delivery-count` before the sender's attach [2.7.4].
-- A detach with an error, or one that overtakes queued frames, aborts the delivery in progress and
+- A detach after an error or a timeout aborts the delivery in progress and
   withdraws the queued ones.
 - A disposition whose `last` serially precedes its `first` is an error. Unknown ids in a valid range
   are ignored [2.7.6].
