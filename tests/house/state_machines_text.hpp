@@ -56,7 +56,7 @@ inline constexpr heading about_connection{
     "Connection [2.4.6]",
     "Each end sends its header, open and close in that order. It may pipeline all three before it "
     "has received anything.",
-    "an event without an arrow is an error, so close with `amqp:illegal-state`. If the peer has "
+    "close with `amqp:illegal-state`. If the peer has "
     "not sent its open yet, end the transport instead. In "
     "`header_received`, input waits until our header is written. `close_sent` and `discarding` "
     "drop every frame except close; `ended` drops all.",

@@ -388,8 +388,8 @@ inline constexpr row table[] = {
                      "credit changes while messages are in flight.",
         .remedy = "Answers a message beyond the credit with a flow, which stops the broker. "
                   "Tolerates 1,024 such messages after each grant of credit, unless the session's "
-                  "`policy` is `strict`. While a receiver stops, late messages stay unsettled "
-                  "until its detach returns them.",
+                  "`policy` is `strict`. On Artemis and Classic, messages that arrive while a "
+                  "receiver stops stay unsettled until its detach returns them.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AReceiverOutlastsMessagesBeyondItsCredit",
     },
