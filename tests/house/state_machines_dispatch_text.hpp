@@ -33,11 +33,11 @@ inline constexpr heading about_service{
     "4.4",
     "Dispatcher: rollback, commit, close [2.6.7, 3.4, 4.3, 4.4]",
     "A rollback stops delivery, drains the links, and then returns all unacknowledged messages in "
-    "arrival order, including those of removed consumers. Buffered presettled messages stay "
-    "because they cannot be returned, and so do messages that are redelivered locally. The "
-    "messages of a browsing consumer are settled without an outcome. A close is a rollback that "
-    "does not resume delivery. Without a transaction, `discharging` and `declaring` complete "
-    "immediately.",
+    "arrival order, including those of unregistered consumers. Two kinds of message stay in the "
+    "dispatcher: presettled ones, which cannot be returned, and those that it will redeliver "
+    "itself. A consumer that only browses has its messages settled without an outcome. A close is "
+    "a rollback that does not resume delivery. Without a transaction, the states `discharging` and "
+    "`declaring` below complete immediately.",
     "the event is a late response, and is ignored.",
     "a commit whose response was lost is reported as `in doubt`. A rollback that times out may be "
     "incomplete, so the session ends and the peer redelivers everything. With `reconnect`, the "
