@@ -260,13 +260,14 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
         auto const pages = pick({0, 1, 2, 3, 6, 9, 30});
         q.backlog = pages * q.page + pick({0, 0, 1, q.page - 1});
         q.loops = random() % 4 == 0;
-        q.per_listing = q.loops ? 0 : pick({0, 0, 1, 2, q.page, q.backlog % 300, 300});
+        q.per_listing = q.loops ? 0 : pick({0, 0, 1, 2, q.page, q.backlog % 300, 300, 1000});
         // Within two pages, nothing shows that the listings are cut, so the command only warns.
         q.overtakes = pages >= 2 && q.per_listing < q.page && random() % 2 == 0;
         ASSERT_EQ(q.move(), kind::finished);
         EXPECT_EQ(std::ranges::distance(q.moves.begin(), q.moves.lower_bound(q.backlog)),
                   static_cast<std::ptrdiff_t>(q.backlog));
-        if (q.backlog <= 8 * q.page) {
+        EXPECT_LE(q.listings, 25U);
+        if (q.backlog <= 4 * q.page) {
             EXPECT_TRUE(std::ranges::all_of(q.moves, [](auto one) { return one.second == 1; }));
         }
         if (q.backlog != 0 && q.backlog < q.page && q.per_listing != q.backlog) {

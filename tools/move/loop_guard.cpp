@@ -74,14 +74,16 @@ bool loop_guard::count_pages(source_listing const& listing)
 }
 
 /// How many messages to take unlisted. A producer may refill a small page during each listing, and
-/// only a move that catches up sees a shorter one. This starts late and grows slowly, because in a
-/// loop those messages may have moved before.
+/// only a move that catches up sees a shorter one, so this doubles with each page. It does not
+/// start at once, because in a loop those messages may have moved before.
 std::uint64_t loop_guard::beyond_page() const
 {
-    constexpr std::uint64_t exact_pages = 8;
-    constexpr std::uint64_t steps_max = 20;
-    auto const steps = std::min(pages_ - std::min(pages_, exact_pages), steps_max);
-    return steps * steps;
+    constexpr std::uint64_t exact_pages = 4;
+    constexpr std::uint64_t doublings_max = 13;
+    if (pages_ <= exact_pages)
+        return 0;
+    return std::min(std::uint64_t{last_length_} << std::min(pages_ - exact_pages, doublings_max),
+                    std::uint64_t{1} << doublings_max);
 }
 
 /// Messages ahead of the first one that is back are taken too, in case the browser missed them.
