@@ -83,10 +83,13 @@ TEST_F(LargestValues, ADispatchersPrefetchBringsMessagesAlsoAfterARecover)
 TEST_F(LargestValues, OfAConnectionAndASessionAreUsable)
 {
     constexpr client::milliseconds longest{UINT32_MAX};
-    for (auto const& options : {client::connection_options{.max_frame_size = UINT32_MAX},
-                                {.channel_max = UINT16_MAX},
-                                {.idle_timeout = longest}})
+    int number = 0;
+    for (auto options : {client::connection_options{.max_frame_size = UINT32_MAX},
+                         {.channel_max = UINT16_MAX},
+                         {.idle_timeout = longest}}) {
+        options.container_id = name + std::to_string(++number);  // Classic allows each id once.
         expect_traffic(container.connect(url, options).begin());
+    }
     expect_traffic(connection.begin({.incoming_window = UINT32_MAX}));
     expect_traffic(connection.begin({.handle_max = UINT32_MAX}));
 }
