@@ -75,7 +75,8 @@ public:
         s_.fill();
         s_.close_in_outage([&] { close(consumer); }, prompt + (keeps_links() ? outage : 0ms));
         require(!is_in_request_, "A close waits for running handlers");
-        if (keeps_links() && chance("the connection closes next", 50))
+        // After drain_timeout, an unregistered receiver is no longer the dispatcher's to wait for.
+        if (keeps_links() && !has_unregistered_ && chance("the connection closes next", 50))
             return require_nothing_reserved();
         sleep(outage + 1s);
         require(!s_.session.error() && !in_.error() && !in_.try_receive(),
@@ -132,7 +133,8 @@ private:
         auto const before = pick("before the close", {"nothing", "nothing", "unregister",
                                                       "a late rollback", "a waiting rollback"});
         std::jthread other;
-        if (before == "unregister")
+        has_unregistered_ = before == "unregister";
+        if (has_unregistered_)
             (*d_)->unregister_consumer(consumer);
         if (before == "a late rollback")
             code_of([&] { (*d_)->rollback(20ms); });
@@ -148,6 +150,7 @@ private:
 
     scene s_;
     bool is_in_request_ = false;
+    bool has_unregistered_ = false;
     std::set<unsigned> may_be_committed_;
     client::sender out_ = s_.session.open_sender("out");
     client::receiver in_ = s_.session.open_receiver("in", without_credit());
