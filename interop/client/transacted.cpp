@@ -411,7 +411,9 @@ TEST_F(Transacted, ACloseBehindADischargeKeepsItsTimeoutOnAStalledLine)
         {.port = broker_port(), .on_connection = [&] { return relay::hooks{on_chunk}; }}};
     fill(in, 1);
     for (auto const commits : {true, false}) {
-        auto const connection = container.connect(url_at(line.port()), {.timeout = 3s});
+        auto const connection =
+            container.connect(url_at(line.port()),
+                              {.timeout = 3s, .container_id = in + (commits ? "commits" : "ends")});
         auto const from = connection.begin().open_receiver(in);
         auto const work = connection.begin({.timeout = client::no_timeout});
         auto const tx = work.begin_transaction();
