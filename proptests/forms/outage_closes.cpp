@@ -106,6 +106,8 @@ private:
     static dispatch::dispatcher_options options()
     {
         auto o = drawn_dispatcher(true);
+        if (keeps_links())  // The close then has to outlast the outage.
+            o.timeout = dispatch::dispatcher_options{}.timeout;
         if (chance("no transactions", 25))
             o.mode = dispatch::acknowledge::by_user;
         return o;
