@@ -90,7 +90,7 @@ public:
     /// Stops for good, and returns all unacknowledged messages in order. The receivers stay
     /// attached, without credit. During an outage, it waits for the reconnect only if the peer
     /// keeps links (see reconnect_options::keep_links). Calling it again is harmless.
-    /// @throws error::timed_out
+    /// @throws error::timed_out, or the session's error if that ends before the messages are back
     void close();
     void close(milliseconds timeout);
     bool closed() const;
