@@ -93,9 +93,9 @@ def many_sessions_and_links(port: int, address: str) -> str:
 def new_address(port: int, address: str) -> str:
     with connect(port) as connection:
         sender = connection.create_sender(address)
-        sender.send(Message('kept in a queue'))
+        sender.send(Message('kept in a new queue'))
         receiver = connection.create_receiver(address)
-        sender.send(Message('dropped by a topic'))
+        sender.send(Message('dropped, because Artemis creates a topic without subscribers'))
         return str(receiver.receive().body)
 
 
@@ -106,7 +106,7 @@ def same_link_twice(port: int, address: str) -> str:
             for sender in senders:
                 sender.send(Message('a'))
         except LinkException as error:
-            return 'the first is stolen' if 'stolen' in str(error) else str(error)
+            return 'the first is detached with `amqp:link:stolen`' if 'amqp:link:stolen' in str(error) else str(error)
     return 'both work'
 
 

@@ -15,7 +15,7 @@ import xml.etree.ElementTree as ET
 
 
 # What tells why: the project's own programs, GoogleTest, sanitizers, libFuzzer, Python.
-TELLING = re.compile(r'^WRONG |is not what was seen|ERROR: |SUMMARY: |WARNING: ThreadSanitizer|: Failure$|Falsifiable'
+TELLING = re.compile(r'^WRONG |^FAILED |is not what was seen|ERROR: |SUMMARY: |WARNING: ThreadSanitizer|: Failure$|Falsifiable'
                      r'|^C\+\+ exception |Error: |(?<!-)[Ee]rror: |^dev: |TimeoutExpired: ')
 
 
