@@ -369,6 +369,38 @@ TEST(ConsumerDefaults, ReturnARejectedMessageThatComesAgainWithABackoffAndWithou
     }
 }
 
+/// The waits before the next eight tries of a lone message that always fails.
+std::vector<long> backoffs(consumer_policy::custody after_a_try)
+{
+    consumer_policy policy{{}};
+    client::detail::message_identity same{.fingerprint = 1, .has_id = true};
+    std::vector<long> waits;
+    auto now = 0ms;
+    for (int tries = 0; tries <= 8; ++tries) {
+        auto const failed_at = now;
+        auto step = policy.next(now);
+        if (tries == 0 || after_a_try == consumer_policy::custody::returned)
+            step = policy.on_arrival({.identity = same}, now);
+        while (step.what != consumer_policy::action::run) {
+            now = policy.deadline(now).value();
+            step = policy.next(now);
+        }
+        if (tries > 0)
+            waits.push_back(static_cast<long>((now - failed_at).count()));
+        policy.on_failure(step.message, same, after_a_try, now, 0);
+        same.came_before = same.return_was_counted = true;
+    }
+    return waits;
+}
+
+TEST(ConsumerDefaults, DoubleTheBackoffOfARetryAndQuadrupleThatOfAReturn)
+{
+    EXPECT_EQ(backoffs(consumer_policy::custody::here),
+              (std::vector<long>{50, 100, 200, 400, 800, 1'600, 3'200, 5'000}));
+    EXPECT_EQ(backoffs(consumer_policy::custody::returned),
+              (std::vector<long>{50, 200, 800, 3'200, 12'800, 51'200, 204'800, 600'000}));
+}
+
 TEST(ConsumerDefaults, KeepToBackoffMaxIfAReturnUsesNoDelivery)
 {
     using action = consumer_policy::action;

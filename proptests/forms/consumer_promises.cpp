@@ -104,39 +104,33 @@ void consumer_promises::check_retry(job const& j, failed_job const& past,
                 "A message with a group or an expiry is never released, nor any with `never`",
                 j.id);
     }
+    check_backoff(j, past);
+}
+
+/// Only the bounds of a backoff. client/consumer.cpp checks how it grows.
+void consumer_promises::check_backoff(job const& j, failed_job const& past) const
+{
     // With several workers, a redelivery can arrive before the handler that has caused it returns.
     if ((past.returns > 0 && options_.concurrency > 1)
         || (may_have_set_aside_ && !options_.keep_failed))
         return;
-    auto const age_at_failure = past.first.idle() - past.latest.idle();
-    milliseconds least = std::min<milliseconds>(50ms * (1 << std::min(past.failures - 1, 10U)),
-                                                options_.backoff_max);
-    auto most = may_have_set_aside_ ? options_.backoff_max : least;
-    if (may_have_failed_elsewhere(j))  // The delay before its first try began the doubling.
-        most = std::min(2 * most, options_.backoff_max);
-    if (age_at_failure > options_.retry_for)
-        least = options_.backoff_max;
-    else if (may_be_past_retry_for(j))
-        least = 0ms;  // One try is due at the end of retry_for.
-    if (past.was_returned) {
-        least = 50ms * (1 << 2 * std::min(past.returns - 1, 6U));
-        if (past.prior_deliveries == 0)
-            least = std::min(least, options_.backoff_max);
-        most = std::max<milliseconds>(
-            most, past.was_ever_counted ? 50ms * (1 << 2 * std::min(past.returns, 6U)) : least);
-    }
-    require(past.latest.elapsed() >= least - 1ms, "A retry waits for its backoff", "message ", j.id,
-            ": ", past.latest.elapsed(), " of ", least);
+    // One try is due at the end of retry_for, however soon that is.
+    if (past.was_returned || !may_be_past_retry_for(j))
+        require(past.latest.elapsed() >= 50ms - 1ms, "A retry waits at least 50 ms", "message ",
+                j.id, ": ", past.latest.elapsed());
+    // backoff_max does not limit the wait after a counted return, nor that for another message.
+    if (past.was_ever_counted || failed_.size() > 1 || returns_ > past.returns || has_failed_slowly_
+        || !is_unhindered)
+        return;
     auto const intake_pause = past.was_returned && may_be_slowed()
                                   ? options_.probe_interval.value_or(options_.backoff_max)
                                   : 0ms;
     met("excused: a returned message may wait one intake pause", intake_pause > 0ms);
-    if (failed_.size() == 1 && !has_failed_slowly_ && is_unhindered)
-        require(world_.calm(past.latest) <= std::max(most, intake_pause) + world_.patience()
-                    || has_free_worker_.idle()
-                           <= intake_pause + world_.patience() + options_.backoff_max / 10,
-                "A retry starts when its backoff is over", "message ", j.id, ": ",
-                past.latest.idle(), " of ", most);
+    auto const most = std::max(options_.backoff_max, intake_pause);
+    require(world_.calm(past.latest) <= most + world_.patience()
+                || has_free_worker_.idle()
+                       <= intake_pause + world_.patience() + options_.backoff_max / 10,
+            "A retry waits at most backoff_max", "message ", j.id, ": ", past.latest.idle());
 }
 
 void consumer_promises::on_result(job& j, client::delivery const& d, std::string_view result,
@@ -168,6 +162,7 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
             past.first_start = began;
         past.was_returned = result != "throws";
         past.returns += past.was_returned;
+        returns_ += past.was_returned;
         if (past.was_returned && !first_return_)
             first_return_.emplace();
         past.was_ever_counted |= result == "modifies" || result == "rolls back";

@@ -58,6 +58,7 @@ private:
     std::size_t failed_elsewhere_max() const;
     void check_order(job const& j);
     void check_retry(job const& j, failed_job const& past, client::delivery const& d) const;
+    void check_backoff(job const& j, failed_job const& past) const;
 
     world& world_;
     application const& app_;
@@ -74,6 +75,7 @@ private:
     unsigned events_ = 0;
     unsigned failed_tries_ = 0;
     unsigned successes_ = 0;
+    unsigned returns_ = 0;            // and rollbacks, of all messages
     unsigned failures_in_a_row_ = 0;  // of different messages, at most
     stopwatch latest_failure_;
     stopwatch has_free_worker_;
