@@ -233,7 +233,7 @@ inline std::string smallest_failure(overlap::program const& program, unsigned se
     }();
     if (broken.empty())
         return {};
-    overlap::excuse_counts ignored;
+    auto ignored = counts;
     auto const smallest = overlap::shrink(program, [&](overlap::program const& simpler) {
         return promise_of(overlap_simulation{seed, simpler, ignored}.faults()) == broken;
     });

@@ -623,6 +623,8 @@ struct excuse {
     /// as it does, so that a changed generator passes, but a regression that makes it common fails.
     std::size_t ceiling;
     char const* source;  ///< in docs/
+
+    std::string full_name() const { return std::string{charge_name} + ": " + name; }
 };
 
 #define SLUICE_EXCUSE(against, name, ceiling, source) \
@@ -698,10 +700,14 @@ inline constexpr std::array excuse_table{
 /// Looks excuses up, and counts over many programs how often each has applied.
 class excuse_counts {
 public:
+    /// @param withheld a row that excuses nothing, as print() names it
+    explicit excuse_counts(std::string withheld = {}) : withheld_{std::move(withheld)} {}
+
     bool excuses(charge against, record const& r, suspect const& who)
     {
         for (std::size_t i = 0; i < excuse_table.size(); ++i)
-            if (excuse_table.at(i).against == against && excuse_table.at(i).applies(r, who)) {
+            if (auto const& row = excuse_table.at(i);
+                row.against == against && row.applies(r, who) && row.full_name() != withheld_) {
                 ++counts_.at(i);
                 return true;
             }
@@ -716,7 +722,7 @@ public:
         for (std::size_t i = 0; i < excuse_table.size(); ++i)
             if (auto const& row = excuse_table.at(i);
                 counts_.at(i) * base > row.ceiling * std::max(programs, base))
-                rows.append(row.charge_name).append(": ").append(row.name).append("\n");
+                rows += row.full_name() + '\n';
         return rows;
     }
     /// proptests/run.py shows these lines.
@@ -724,10 +730,11 @@ public:
     {
         for (std::size_t i = 0; i < excuse_table.size(); ++i)
             out << "excused " << std::setw(7) << counts_.at(i) << "  "
-                << excuse_table.at(i).charge_name << ": " << excuse_table.at(i).name << '\n';
+                << excuse_table.at(i).full_name() << '\n';
     }
 
 private:
+    std::string withheld_;
     std::array<std::size_t, excuse_table.size()> counts_{};
 };
 
