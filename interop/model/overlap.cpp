@@ -3,6 +3,7 @@
 #include "broker.hpp"
 #include "support/overlap/generator.hpp"
 #include "support/overlap/runner.hpp"
+#include "support/overlap/text.hpp"
 #include "support/relay.hpp"
 #include "support/seed_range.hpp"
 
@@ -94,6 +95,46 @@ TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
                           << overlap::history{run.log()}.text();
     }
     counts.print(std::cout);
+}
+
+/// Whether the program breaks a promise in one of so many tries, if the excuse `row` is withheld.
+bool fails_without(std::string const& row, std::string const& text, int tries)
+{
+    for (overlap::excuse_counts counts{row}; tries > 0; --tries) {
+        real_peer peer;
+        overlap::runner run{peer, peer.settings(), counts};
+        client::container container{quiet()};
+        run.run(container, overlap::parse_program(text));
+        if (!run.log().faults.empty())
+            return true;
+    }
+    return false;
+}
+
+TEST(BrokerJExcuses, ACommitFailsAfterItsSubscriptionHasEnded)
+{
+    auto const* const program = R"steps(
+task 0: from a plain subscription, to its source
+    open the receiver
+    begin
+    send in the transaction
+    close the receiver
+    commit
+)steps";
+    EXPECT_TRUE(fails_without("failure: subscription_ended_on_broker_j", program, 1));
+    EXPECT_FALSE(fails_without("", program, 1));
+}
+
+TEST(BrokerJExcuses, AnOpenCanMeetTheEndOfASharedSubscription)
+{
+    std::string first = "task 0: from a shared subscription\n";
+    std::string second = "task 1: connection 1, from a shared subscription\n";
+    for (int i = 0; i < 12; ++i) {
+        first += "    open the receiver\n    close the receiver\n";
+        second += "    open the receiver\n    close the receiver\n    pause, 1\n";
+    }
+    EXPECT_TRUE(fails_without("failure: shared_subscription_ending", first + second, 1'000));
+    EXPECT_FALSE(fails_without("", first + second, 20));
 }
 
 }  // namespace

@@ -38,6 +38,8 @@ if(TARGET sluice_command)
         set_property(TEST interop.soak.overlap.${broker} APPEND PROPERTY ENVIRONMENT SLUICE_RUNS=1000)
     endforeach()
 endif()
+sluice_add_interop_test(soak.overlap.excuses SOAK BROKER broker-j TIMEOUT 1800
+    COMMAND model --gtest_filter=BrokerJExcuses.*)
 sluice_add_interop_test(model.overlap_workarounds BROKER artemis COMMAND model --gtest_filter=ArtemisOverlap.*)
 sluice_add_interop_test(model.busy_drain BROKER artemis TIMEOUT 300 COMMAND model --gtest_filter=ArtemisDrain.*)
 sluice_add_interop_test(model.commits.broker-j BROKER broker-j TIMEOUT 300 COMMAND model --gtest_filter=BrokerJCommits.*)

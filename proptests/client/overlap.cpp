@@ -1,5 +1,6 @@
 // Programs whose calls overlap, against the simulated broker. proptests/README.md has the promises.
 // SLUICE_SEED=n replays a program, and SLUICE_TRACE=frames shows its frames.
+#include "overlap_rare_excuses.hpp"
 #include "overlap_regressions.hpp"
 #include "overlap_simulation.hpp"
 #include "support/overlap/generator.hpp"
@@ -49,6 +50,21 @@ TEST(OverlappingCalls, KeepTheirPromisesInProgramsThatOnceFailed)
                 smallest_failure(overlap::parse_program(text), seed, counts, hashes);
             ASSERT_TRUE(failure.empty()) << name << ", with the seed " << seed << ":\n" << failure;
         }
+}
+
+TEST(OverlappingCalls, NeedEachRareExcuse)
+{
+    for (auto const& [row, text] : overlap::rare_excuses) {
+        auto const fails = [program = overlap::parse_program(text)](unsigned seed,
+                                                                    std::string const& withheld) {
+            overlap::excuse_counts counts{withheld};
+            return !overlap_simulation{seed, program, counts}.faults().empty();
+        };
+        auto is_needed = false;
+        for (unsigned seed = 1; seed <= 100 && !is_needed; ++seed)
+            is_needed = fails(seed, row) && !fails(seed, {});
+        EXPECT_TRUE(is_needed) << "Its program passes without the excuse " << row;
+    }
 }
 
 }  // namespace

@@ -36,8 +36,7 @@ inline void check_link(trial& t, link_use const& link)
                   "truth", open, "succeeds before the peer's answer");
     auto const close = std::ranges::find(link.ends, operation::close_receiver, &call::what);
     for (auto const* const wire : incarnations) {
-        t.require(std::min(wire->left(), wire->over()) < (open.code ? t.r.checkpoint : t.r.cleared)
-                      || t.excuses(charge::left_attached, {.link = &link, .incarnation = wire}),
+        t.require(std::min(wire->left(), wire->over()) < (open.code ? t.r.checkpoint : t.r.cleared),
                   "truth", open, "leaves its link attached");
         if (wire->end_written < wire->over() && open.succeeded() && link.receives)
             t.require(is_ending_before(&link, wire->end_written), "isolation", open,

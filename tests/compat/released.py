@@ -92,7 +92,8 @@ def main() -> int:
     os.environ |= {'SLUICE': str(folder / 'prefix/bin/sluice'), 'SLUICE_FROZEN_PROGRAMS': options.programs}
     brokers = () if options.build_only else options.broker or BROKERS
     overlap = build_program(folder, 'overlap', OVERLAP, '-lgtest_main', '-lgmock', '-lgtest')
-    results = {f'overlapping calls on {broker}': succeeds(ROOT / 'interop/with-broker', broker, '--', overlap)
+    results = {f'overlapping calls on {broker}':
+               succeeds(ROOT / 'interop/with-broker', broker, '--', overlap, '--gtest_filter=OverlappingCalls.*')
                for broker in brokers}
     if not options.overlap_only:
         agent = build_program(folder, 'interruption_agent', AGENT.glob('*.cpp'))

@@ -26,7 +26,6 @@ enum class charge : std::uint8_t {
     needless_doubt,   ///< a begin or commit was not written, but reports an unknown result
     missed_message,   ///< a handler or receive has not got a message that had arrived
     long_wait,        ///< a call has ended by a timer
-    left_attached,    ///< a link has outlived its handles
 };
 
 /// What a charge is about. Each kind has the members that its excuses read.
@@ -334,12 +333,6 @@ inline bool queue_full(record const& r, suspect const& s)
     return is_send(c.what) && c.code == error::queue_full && c.link->plan->limits_sends
            && outstanding_before(r, c, c.started).second >= task::small_limit;
 }
-inline bool refused_by_real_peer(record const& r, suspect const& s)
-{
-    auto const& c = *s.c;
-    return !r.peer.is_simulated && is_send(c.what) && has_outcome(c)
-           && r.messages.at(c.message).address == r.topic;
-}
 inline bool unread_stream(record const& r, suspect const& s)
 {
     auto const& c = *s.c;
@@ -605,12 +598,6 @@ inline bool handler_skips_lost_link(record const&, suspect const& s)
                   return c->what == operation::set_handler && c->started < s.at;
               });
 }
-/// A dropped link comes back to hand over its outcomes, and can end only after the answer.
-inline bool coming_back(record const& r, suspect const& s)
-{
-    return s.incarnation != wire_links_of(r, *s.link).front()
-           && s.incarnation->open_read > r.cleared;
-}
 
 }  // namespace condition_of
 
@@ -642,7 +629,6 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, reattach_timed_out_on_classic, 50, "guides/activemq-classic.md#aborted-messages"),
     SLUICE_EXCUSE(failure, no_credit, 1'000, "guides/flow.md#backpressure"),
     SLUICE_EXCUSE(failure, queue_full, 1'000, "guides/flow.md#backpressure"),
-    SLUICE_EXCUSE(failure, refused_by_real_peer, 20, "reference/errors.md#sending"),
     SLUICE_EXCUSE(failure, unread_stream, 3'000, "reference/operations.md#receiving-and-waiting"),
     SLUICE_EXCUSE(failure, stream_lost, 200, "guides/recovery.md#what-is-not-restored"),
     SLUICE_EXCUSE(failure, send_of_transaction_lost, 2'000, "guides/recovery.md#what-is-not-restored"),
@@ -677,7 +663,6 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(not_released, detached_on_classic, 5'000, "reference/interop.md#what-happens-to-a-returned-message"),
     SLUICE_EXCUSE(not_released, crossed_end_on_unknown_peer, 5'000, "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(overtaking_open, receiver_lost, 100, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
-    SLUICE_EXCUSE(overtaking_open, ended_abruptly, 20, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(overtaking_open, short_open, 20, "reference/bounds.md#waits"),
     SLUICE_EXCUSE(overtaking_open, send_shortens_wait, 20, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(overtaking_open, commit_needs_send, 20, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
@@ -692,7 +677,6 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(needless_doubt, outcomes_written_on_broker_j, 20, "reference/operations.md#transactions"),
     SLUICE_EXCUSE(missed_message, handler_skips_lost_link, 500, "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(long_wait, stop_awaits_commit, 20, "guides/broker-j.md"),
-    SLUICE_EXCUSE(left_attached, coming_back, 20, "guides/recovery.md#guarantees"),
 };
 // clang-format on
 #undef SLUICE_EXCUSE
