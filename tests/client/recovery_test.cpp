@@ -822,5 +822,28 @@ TEST(Recovery, AReceiverThatWasDroppedAsksOnlyForWhatIsStillHeld)
     EXPECT_TRUE(rig.peer.skip_to<detach>()->closed);
 }
 
+TEST(Recovery, AStopLeavesCreditForTheDeliveriesThatThePeerHasYetToResume)
+{
+    recovery_rig rig;
+    auto const receiver = rig.receiver(with_credit(10));
+    rig.peer.deliver(0, data_message("x"));
+    auto const held = receiver.receive();
+    rig.peer.reset();
+    rig.come_back();
+    rig.peer.attach_link();
+    ASSERT_GT(rig.peer.skip_to<flow>()->link_credit, 1u);
+    held.accept();
+    auto stopped = receiver.async_stop(client::no_timeout, boost::asio::use_future);
+    ASSERT_EQ(rig.peer.skip_to<flow>()->link_credit, 1u);
+    rig.peer.send(transfer{.delivery_id = delivery_number{0},
+                           .delivery_tag = held.tag(),
+                           .message_format = 0,
+                           .resume = true});
+    EXPECT_EQ(engine::kind_of(rig.peer.skip_to<disposition>()->state),
+              engine::outcome_kind::accepted);
+    rig.peer.send(rig.peer.skip_to<detach>().value);
+    EXPECT_NO_THROW(stopped.get());
+}
+
 }  // namespace
 }  // namespace sluice::test::recovery_test

@@ -266,10 +266,14 @@ void receiver_credit::on_returned(std::size_t count)
         adaptive_->on_lost(count);
 }
 
+/// It leaves the credit with which the peer resumes the deliveries from before a loss. Their
+/// outcomes cannot be written until then, and a stop waits for those. [2.6.13]
 void receiver_credit::withdraw()
 {
     stop();
-    engine()->set_credit(0);
+    std::uint32_t to_resume = 0;
+    link_.unsettled().for_each([&](delivery_ref const& d) { to_resume += d->away ? 1U : 0U; });
+    engine()->set_credit(to_resume);
 }
 
 void receiver_credit::withdraw_with_answer(bool drains)
