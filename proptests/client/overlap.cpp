@@ -67,5 +67,15 @@ TEST(OverlappingCalls, NeedEachRareExcuse)
     }
 }
 
+TEST(OverlappingCalls, ExceedTheCeilingOfARareExcuseThatBecomesCommon)
+{
+    overlap::excuse_counts counts;
+    auto const program = overlap::parse_program(overlap::stop_before_commit);
+    for (unsigned seed = 1; seed <= 300 && counts.above_ceilings(seed).empty(); ++seed)
+        EXPECT_EQ(overlap_simulation(seed, program, counts).faults(), "");
+    EXPECT_EQ(counts.above_ceilings(300),
+              "failure: stop_awaits_commit\nlong_wait: stop_awaits_commit\n");
+}
+
 }  // namespace
 }  // namespace sluice::prop::client_simulation_test::overlapping

@@ -91,8 +91,7 @@ private:
         auto const excess = grant.credit + held(on, grant.at) - largest_window(grant.at);
         if (excess > 1
             || (excess == 1
-                && !t_.excuses(charge::over_prefetch,
-                               {.link = &link_, .incarnation = &on, .at = grant.at})))
+                && !t_.excuses(charge::over_prefetch, {.link = &link_, .at = grant.at})))
             t_.fail("prefetch", text_of(*link_.open) + " exceeds its prefetch at "
                                     + std::to_string(grant.at.time.count()) + " ms");
     }

@@ -11,6 +11,7 @@ struct rare_excuse {
 };
 
 inline constexpr auto stop_before_commit = R"steps(
+reconnects
 task 0: from a known queue, settles second
     open the receiver
     receive

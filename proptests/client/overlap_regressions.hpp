@@ -729,6 +729,17 @@ task 2: own session for links, from a known queue, prefetch 0
     send in the transaction, not awaited
     commit
 )steps", 1001516616},
+regression{"AnAttachRestoresTheCreditGrantedWhileAMessageWasArriving", R"steps(
+long messages, reconnects
+task 0: own session, from a known queue, without an address, adaptive
+    open the receiver
+    set a handler
+    pause, 10
+    remove the handler
+    pause, 4
+    (the line is cut)
+    receive
+)steps", 4241023177},
 };
 // clang-format on
 

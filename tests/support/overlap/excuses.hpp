@@ -33,7 +33,6 @@ struct suspect {
     call const* c = nullptr;
     link_use const* link = nullptr;  ///< a receiver that is not the call's
     endpoint_use const* connection = nullptr;
-    wire_link const* incarnation = nullptr;
     wire_delivery const* transfer = nullptr;
     moment at{};
 };
@@ -558,7 +557,7 @@ inline bool late_accept_on_classic(record const& r, suspect const& s)
 }
 
 /// An adaptive prefetch counts a message only from its last frame. The wire shows a grant a little
-/// after the client has encoded it.
+/// after the client has encoded it. If the link is lost first, the next attach restores that grant.
 inline bool message_still_arriving(record const& r, suspect const& s)
 {
     auto const was_arriving = [&](wire_delivery const* d) {
@@ -568,7 +567,9 @@ inline bool message_still_arriving(record const& r, suspect const& s)
                    || s.at.time - end.time <= r.lag() + r.stalled_between(end.time, s.at.time));
     };
     return s.link->plan->adapts && r.plan.has_long_messages
-           && std::ranges::any_of(s.incarnation->deliveries, was_arriving);
+           && std::ranges::any_of(wire_links_of(r, *s.link), [&](wire_link const* l) {
+                  return std::ranges::any_of(l->deliveries, was_arriving);
+              });
 }
 
 /// The client ignores input once it has encoded its end, which the wire shows a little later.
