@@ -461,9 +461,7 @@ private:
             for (int n = 0; n < s.count; ++n) async_use(h, s);
             return;
         case action::transact: return transact(h.sender, s);
-        case action::occupy:
-            return boost::asio::post(executor_of(h),
-                                     [time = s.time] { std::this_thread::sleep_for(time); });
+        case action::occupy: return occupy(executor_of(h), s.time, from);
         case action::close:
         case action::close_with_error:
         case action::stop: return close(h, s, from);
@@ -471,6 +469,15 @@ private:
         case action::async_stop: return async_close(h, s);
         default: return;
         }
+    }
+
+    /// Asio allows no post to a strand while its context shuts down. The container's destructor
+    /// waits for handlers before it shuts its own context down, but not for other threads.
+    void occupy(client::executor const& on, std::chrono::milliseconds time, caller from)
+    {
+        std::lock_guard const lock{mutex_};
+        if (container_ || from == caller::handler || program_.mode != threading::own_threads)
+            boost::asio::post(on, [time] { std::this_thread::sleep_for(time); });
     }
 
     static client::executor executor_of(handles const& h)
