@@ -1,6 +1,8 @@
 // What comes back by itself after a lost connection, and what does not: played by a peer.
 #include "support/recovery_rig.hpp"
 
+#include <sluice/codec/value.hpp>
+
 #include <gtest/gtest.h>
 
 namespace sluice::test::recovery_test {
@@ -843,6 +845,35 @@ TEST(Recovery, AStopLeavesCreditForTheDeliveriesThatThePeerHasYetToResume)
               engine::outcome_kind::accepted);
     rig.peer.send(rig.peer.skip_to<detach>().value);
     EXPECT_NO_THROW(stopped.get());
+}
+
+TEST(Recovery, ACloseDetachesAReceiverOnArtemisOnlyAfterItsReattachIsAnswered)
+{
+    using boost::asio::use_future;
+    auto const product = encoded(value{value_map{{symbol{"product"}, "apache-activemq-artemis"}}});
+    sluice::open const artemis{.container_id = "peer", .properties = {product}};
+    for (auto const closes_connection : {false, true}) {
+        client_rig rig{from_zero(), recovering(), artemis};
+        auto const receiver = rig.receiver(with_credit(0));
+        rig.peer.reset();
+        rig.peer.open_connection(artemis);
+        rig.peer.begin_session();
+        auto const asked = rig.peer.skip_to<attach>();
+        auto const closed = closes_connection ? rig.connection.async_close(use_future)
+                                              : receiver.async_close(use_future);
+        EXPECT_THROW(receiver.receive(client::no_timeout), boost::system::system_error);
+        rig.peer.send(flow{.next_incoming_id = transfer_id{0}, .incoming_window = 2048, .outgoing_window = 2048, .echo = true});
+        ASSERT_EQ(rig.peer.next().descriptor(), descriptor_of<flow>) << closes_connection;
+
+        auto answer = asked.value;
+        answer.role = role::sender;
+        answer.initial_delivery_count = sequence_number{0};
+        rig.peer.send(answer);
+        rig.peer.send(rig.peer.skip_to<detach>().value);
+        if (closes_connection)
+            rig.peer.send(rig.peer.skip_to<sluice::close>().value);
+        EXPECT_EQ(closed.wait_for(std::chrono::seconds{20}), std::future_status::ready);
+    }
 }
 
 }  // namespace

@@ -88,9 +88,17 @@ end_plan after_commit(end_plan plan, end_facts const& link, end_plan::result mea
 
 end_plan after_attach(end_plan plan, end_facts const& link, peer_profile const& peer) noexcept
 {
-    plan.detach_awaits_attach =
-        peer.fails_on_end_with_detach && link.is_receiver && link.awaits_attach;
+    plan.detach_awaits_attach = peer.fails_on_end_with_detach && link.is_receiver
+                                && link.awaits_attach && plan.link == end_plan::result::fails;
     return plan;
+}
+
+/// An orderly end also waits for a stop, a commit or the peer's attach, where that is needed.
+end_plan in_order(end_plan plan, end_facts const& link, peer_profile const& peer,
+                  end_plan::result during_commit) noexcept
+{
+    return after_attach(after_commit(after_stop(plan, link, peer), link, during_commit), link,
+                        peer);
 }
 
 }  // namespace
@@ -107,12 +115,11 @@ end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& pe
                 .pending = cause == end_cause::stop ? work::stopped : work::continues,
                 .detach = end_plan::frame::when_idle};
     case end_cause::close:
-        return after_commit(after_stop(plan_close(link, true), link, peer), link,
-                            end_plan::result::awaits_peer);
+        return in_order(plan_close(link, true), link, peer, end_plan::result::awaits_peer);
     case end_cause::close_with_error: return plan_close(link, false);
     case end_cause::session_end:
-        return after_commit(after_stop(plan_session_end(link, true, peer), link, peer), link,
-                            end_plan::result::unchanged);
+        return in_order(plan_session_end(link, true, peer), link, peer,
+                        end_plan::result::unchanged);
     case end_cause::session_abort: return plan_session_end(link, false, peer);
     case end_cause::attach_given_up: return after_attach(plan_withdrawal(link, false), link, peer);
     case end_cause::close_given_up: return plan_withdrawal(link, true);

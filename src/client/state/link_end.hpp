@@ -94,6 +94,7 @@ struct end_plan {
 ///  7. If the peer would count crossing messages as failed or keep them locked, an orderly end
 ///     first stops the receiver, unless its detach deletes the source. No other end has a stop.
 ///  8. An orderly end does not separate a commit from an accept that has to follow it.
+///  9. If the peer could hang, an orderly end detaches a receiver only after the peer's attach.
 end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept;
 
 /// Whether the orderly end of the link's session, or the close of its connection, has to wait.
