@@ -13,12 +13,15 @@ import os
 import pty
 import random
 import re
+import select
 import signal
 import socket
+import socketserver
 import struct
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
 import urllib.request
@@ -40,6 +43,25 @@ def described(code, *fields):
 def frame(code, *fields, payload=b""):
     body = described(code, *fields) + payload
     return struct.pack(">IBBH", len(body) + 8, 2, 0, 0) + body
+
+
+class Gateway(socketserver.BaseRequestHandler):
+    """Forwards a connection without SASL to the port that `server.ports` has for its hostname."""
+
+    def handle(self):
+        client = self.request
+        header = client.recv(8, socket.MSG_WAITALL)
+        client.sendall(header)
+        size = client.recv(4, socket.MSG_WAITALL)
+        opening = size + client.recv(int.from_bytes(size, "big") - 4, socket.MSG_WAITALL)
+        port = next(port for name, port in self.server.ports.items() if name in opening)
+        with socket.create_connection(("127.0.0.1", port)) as broker, contextlib.suppress(OSError):
+            broker.sendall(header + opening)
+            broker.recv(8, socket.MSG_WAITALL)
+            while ready := select.select([client, broker], [], [], PATIENCE)[0]:
+                if not (data := ready[0].recv(65536)):
+                    break
+                (broker if ready[0] is client else client).sendall(data)
 
 
 class RawSender:
@@ -619,6 +641,18 @@ class Embedded(Shell):
         self.check_hostnames_name_one_queue()
         self.assertEqual(self.length(), 20)
 
+    def test_a_gateway_can_choose_between_brokers_of_one_identity_by_the_hostname(self):
+        other = Node()
+        self.addCleanup(other.kill)
+        gateway = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Gateway)
+        gateway.ports = {b"east.invalid": self.node.port, b"west.invalid": other.port}
+        self.addCleanup(gateway.server_close)
+        self.addCleanup(gateway.shutdown)
+        threading.Thread(target=gateway.serve_forever).start()
+        queue = f"127.0.0.1:{gateway.server_address[1]}/q?sasl=none&hostname="
+        self.sh(f"seq 5 | sluice send $Q -; sluice move '{queue}east.invalid' '{queue}west.invalid'", says="moved 5")
+        self.assertEqual(self.sh(f"sluice recv 127.0.0.1:{other.port}/q --drain"), b"1\n2\n3\n4\n5\n")
+
     def test_a_move_to_a_full_queue_prints_no_advice_for_programmers(self):
         self.check_full_target_gets_no_advice_for_programmers("$H/full")
 
@@ -928,6 +962,10 @@ class ActiveMQ(Shell):
     def test_move_ends_beside_a_producer_that_refills_a_small_page(self):
         self.use_page(2)
         self.check_move_beside_a_producer("--rate 5", backlog=10)
+
+    def test_move_ends_beside_a_producer_that_keeps_every_page_full(self):
+        self.use_page(2)
+        self.check_move_beside_a_producer("--rate 100", "$Q --selector 'JMSPriority = 4 OR k = 1'", backlog=2)
 
     def test_move_says_that_a_page_may_hide_identical_messages(self):
         self.use_page(100)

@@ -212,6 +212,8 @@ struct paged_queue {
     std::size_t per_listing = 0;  // messages that a producer adds while the move browses
     bool overtakes = false;       // they have a higher priority
     bool loops = false;           // each moved message comes back
+    bool is_stamped = false;      // a listing tells whether it has a message of the backlog
+    bool is_never_short = false;  // the producer refills the page before each listing
 
     std::deque<std::uint64_t> ready{};  // the backlog has the numbers below `backlog`
     std::map<std::uint64_t, unsigned> moves{};
@@ -223,12 +225,17 @@ struct paged_queue {
         std::uint64_t ids = 0;
         while (ids < backlog) ready.push_back(ids++);
         loop_guard guard{{.drains_early = true}};
+        std::ptrdiff_t last_length = 0;
         while (++listings < 200) {
+            while (is_never_short && ready.size() < page) ready.push_back(ids++);
             auto const length = static_cast<std::ptrdiff_t>(std::min(page, ready.size()));
-            auto const ruling =
-                guard.on_listing({.fingerprints = {ready.begin(), ready.begin() + length},
-                                  .is_whole = true,
-                                  .may_be_page = true});
+            source_listing seen{.fingerprints = {ready.begin(), ready.begin() + length},
+                                .is_whole = true,
+                                .may_be_page = true};
+            auto const is_old = [&](std::uint64_t id) { return is_stamped && id < backlog; };
+            if (std::exchange(last_length, length) == length && length != 0)
+                seen.has_old = std::ranges::any_of(seen.fingerprints, is_old);
+            auto const ruling = guard.on_listing(seen);
             if (ruling.what != kind::take)
                 return ruling.what;
             for (std::size_t n = 0; n < per_listing; ++n)
@@ -250,6 +257,7 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
     auto const seeds = test::seeds_from_environment(400);
     unsigned multiples = 0;
     unsigned refilled = 0;
+    unsigned never_short = 0;
     for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
         SCOPED_TRACE("SLUICE_SEED=" + std::to_string(seed));
         std::mt19937_64 random{seed};
@@ -263,6 +271,8 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
         q.per_listing = q.loops ? 0 : pick({0, 0, 1, 2, q.page, q.backlog % 300, 300, 1000});
         // Within two pages, nothing shows that the listings are cut, so the command only warns.
         q.overtakes = pages >= 2 && q.per_listing < q.page && random() % 2 == 0;
+        q.is_stamped = random() % 4 != 0;
+        q.is_never_short = q.is_stamped && q.backlog > q.page && !q.loops && random() % 2 == 0;
         ASSERT_EQ(q.move(), kind::finished);
         EXPECT_EQ(std::ranges::distance(q.moves.begin(), q.moves.lower_bound(q.backlog)),
                   static_cast<std::ptrdiff_t>(q.backlog));
@@ -275,8 +285,10 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
         }
         multiples += pages > 2 && q.backlog % q.page == 0 ? 1U : 0U;
         refilled += pages != 0 && q.per_listing >= q.page ? 1U : 0U;
+        never_short += q.is_never_short ? 1U : 0U;
     }
-    EXPECT_TRUE(HasFailure() || seeds.count < 400 || (multiples > 50 && refilled > 50));
+    EXPECT_TRUE(HasFailure() || seeds.count < 400
+                || (multiples > 50 && refilled > 50 && never_short > 25));
 }
 
 TEST(MoveFromAQueueInUse, TakesNewMessagesOnceUnlessItHasACount)

@@ -160,7 +160,7 @@ private:
             || settlements_.held() != 0 || is_topic(address_, capabilities)
             || (!can_peek && !rabbitmq::is_supported(broker_)))
             return;
-        auto open_browser = [&](source_inspector::view) {
+        auto open_browser = [&](source_inspector::view, std::string const&) {
             auto browsing = s_.selection;
             browsing.browse = true;
             client::receiver_options o;

@@ -120,7 +120,7 @@ source_report source_inspector::ask(bool& is_stream) const
 /// A drain does not bring messages that wait for another consumer, such as those of its group.
 source_report source_inspector::peek() const
 try {
-    auto const browser = source_.open_browser(view::selected);
+    auto const browser = source_.open_browser(view::selected, {});
     std::uint64_t found = 0;
     auto const goes_on = [this, until = std::chrono::steady_clock::now() + closing_patience] {
         return !source_.is_interrupted() || std::chrono::steady_clock::now() < until;
@@ -169,9 +169,26 @@ source_report source_inspector::list()
         seen.is_whole = seen.is_whole && seen.fingerprints.size() != browser_page;
         seen.may_be_cut = seen.fingerprints.size() >= selector_page || size >= page_bytes_min;
         seen.may_be_page = true;
+        seen.has_old = has_old(seen);
     }
     auto const ready = seen.fingerprints.size();
     return {.ready = ready, .is_estimate = true, .listing = std::move(seen)};
+}
+
+/// ActiveMQ Classic stamps each message with its arrival, which only a selector can read.
+std::optional<bool> source_inspector::has_old(source_listing const& seen)
+{
+    if (old_selector_.empty())
+        old_selector_ = "JMSActiveMQBrokerInTime <= "
+                        + std::to_string(std::chrono::system_clock::now().time_since_epoch()
+                                         / std::chrono::milliseconds{1});
+    auto const length = seen.fingerprints.size();
+    if (std::exchange(last_length_, length) != length || length == 0 || seen.may_be_cut
+        || source_.wanted)
+        return std::nullopt;
+    auto is_found = false;
+    browse(view::old, {.messages = 1}, [&](client::delivery const&) { is_found = true; });
+    return is_found;
 }
 
 bool source_inspector::starts_with(rewind_check::queue_start start) const
@@ -192,7 +209,7 @@ bool source_inspector::browse(view which, extent limit,
     using clock = std::chrono::steady_clock;
     constexpr std::uint64_t round = 20'000;
     auto const& on = source_.connection;
-    auto const browser = source_.open_browser(which);
+    auto const browser = source_.open_browser(which, which == view::old ? old_selector_ : "");
     browse_check check{{.drains_early = drains_prematurely(on.remote()), .window = limit.window}};
     auto const traffic = [&] {
         auto const c = on.counters();

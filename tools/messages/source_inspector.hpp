@@ -22,7 +22,8 @@ std::uint64_t listing_fingerprint(bytes_view encoded_message);
 /// Its calls block. Not thread-safe.
 class source_inspector {
 public:
-    enum class view : std::uint8_t { selected, unfiltered, stream };
+    /// `old` has the selected messages that arrived before the first listing ended.
+    enum class view : std::uint8_t { selected, unfiltered, stream, old };
 
     struct source {
         client::connection connection;
@@ -34,8 +35,9 @@ public:
         bool is_filtered = false;
         std::optional<std::uint64_t> wanted{};  ///< messages in all
         std::uint32_t window = 0;               ///< of a browser's session, in frames
-        /// Opens a receiver without credit that leaves the messages in the source.
-        std::function<client::receiver(view)> open_browser;
+        /// Opens a receiver without credit that leaves the messages in the source. The second
+        /// argument is a further selector that they must match, or empty.
+        std::function<client::receiver(view, std::string const&)> open_browser;
         std::function<bool()> is_interrupted;
     };
 
@@ -61,12 +63,15 @@ private:
     source_report peek() const;
     source_report count(view which) const;
     source_report list();
+    std::optional<bool> has_old(source_listing const& seen);
     bool starts_with(rewind_check::queue_start start) const;
     bool browse(view which, extent limit,
                 std::function<void(client::delivery const&)> const& visit) const;
 
     source source_;
     rewind_check rewinds_;
+    std::string old_selector_;     // for view::old; the first listing sets it
+    std::size_t last_length_ = 0;  // of the previous listing
 };
 
 }  // namespace sluice::tools

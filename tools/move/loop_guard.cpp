@@ -64,6 +64,9 @@ bool loop_guard::count_pages(source_listing const& listing)
 {
     if (!listing.may_be_page || rules_.has_count)
         return false;
+    has_seen_old_ |= listing.has_old == true;
+    if (has_seen_old_ && listing.has_old == false)  // The backlog has ended before this page.
+        pages_ = 0;
     auto const length = listing.fingerprints.size();
     auto const before = pages_;
     if (std::exchange(last_length_, length) == length && pages_ != 0)
@@ -73,9 +76,9 @@ bool loop_guard::count_pages(source_listing const& listing)
     return std::max(before, pages_) > 1;
 }
 
-/// How many messages to take unlisted. A producer may refill a small page during each listing, and
-/// only a move that catches up sees a shorter one, so this doubles with each page. It does not
-/// start at once, because in a loop those messages may have moved before.
+/// How many messages to take unlisted. A listing takes a second or more, however small the page, so
+/// this doubles with each page. It does not start at once, because in a loop those messages may
+/// have moved before.
 std::uint64_t loop_guard::beyond_page() const
 {
     constexpr std::uint64_t exact_pages = 4;

@@ -18,7 +18,8 @@ namespace sluice::tools {
 ///  4. Beside a producer it ends if the listings are whole, whatever the priorities.
 ///  5. If the broker shows only a page of a fixed size, `finished` means that the whole backlog was
 ///     taken, unless its messages have duplicates, new ones overtake them, or they exceed
-///     remembered_max. Beside a producer it still ends.
+///     remembered_max, or the broker's clock is ahead and makes only the later pages look new.
+///  6. Beside a producer it ends at the first page that follows the old ones; see has_old.
 class loop_guard {
 public:
     static constexpr std::size_t remembered_max = 1 << 18;
@@ -72,6 +73,7 @@ private:
     // How many listings in a row had that length, so that each may have been a full page. It is 0
     // once another length has shown that one of them reached the end of the queue.
     std::uint64_t pages_ = 0;
+    bool has_seen_old_ = false;  // so the broker stamps messages, by a clock that is not far ahead
     std::uint64_t listings_ = 0;
     std::unordered_map<std::uint64_t, record> listed_;
 };

@@ -69,6 +69,24 @@ struct move_end {
     }
 };
 
+/// Whether the target is another broker than the source's, although both have one identity. A
+/// single broker without virtual hosts refuses this second connection with the source's id.
+/// @pre both ends have the same user
+bool is_another_broker(peer_options const& target, move_end const& source)
+try {
+    auto options = target.connection();
+    options.desired_capabilities = {"sole-connection-for-container"};
+    options.reconnect.reset();
+    client::container same_id{
+        {.id = source.container->id(), .log_threshold = client::log_level::off}};
+    auto const second = same_id.connect(target.endpoint(), std::move(options));
+    second.begin().end();  // A refusal follows the broker's open.
+    second.close();
+    return true;
+} catch (boost::system::system_error const&) {
+    return false;
+}
+
 /// @pre both ends have the same address
 /// @returns a warning, or an empty string
 std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
@@ -83,9 +101,11 @@ std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
     auto const to = y->option("hostname").value_or(y->host);
     auto const selected = virtual_host_for(source.broker, from);
     // A proxy can choose the broker by the hostname.
+    auto const can_test = selected == "" && x->user == y->user && s.source.user == s.target.user;
     if (from == to
         || (selected && selected == virtual_host_for(target.broker, to)
-            && source.identity() == target.identity()))
+            && source.identity() == target.identity()
+            && !(can_test && is_another_broker(s.target, source))))
         throw std::invalid_argument{"move: the source and the target are the same queue"};
     // A name of the machine selects the default virtual host, which the other end may name.
     auto const is_default = [&](auto const& name) {
@@ -264,9 +284,11 @@ private:
     source_inspector inspector()
     {
         using view = source_inspector::view;
-        auto open_browser = [this](view which) {
+        auto open_browser = [this](view which, std::string const& also) {
             auto browsing = which == view::unfiltered ? source_selection{} : s_.selection;
             browsing.browse = browsing.browse || which != view::stream;
+            if (auto& selector = browsing.selector; !also.empty())
+                selector = selector.empty() ? also : fmt::format("({}) AND {}", selector, also);
             return begin_session().open_receiver(source_.address, link_for(browsing));
         };
         auto const profile = client::detail::profile_of(source_.broker);
