@@ -13,6 +13,7 @@ import argparse
 import json
 import pathlib
 import random
+import runpy
 import sys
 import time
 
@@ -50,10 +51,17 @@ def keep_result(section, name, result):
     RESULTS.write_text(json.dumps(everything, indent=1, sort_keys=True))
 
 
+def cases_for(tests: str, asked: int | None) -> int:
+    """A property that must catch a mutant gets as many cases as ./dev proptest gives it."""
+    if asked or tests == ENGINE_PROPERTIES:
+        return asked or 300
+    return int(runpy.run_path(str(ROOT / 'proptests/run.py'))['usual_cases'](tests))
+
+
 def expect_clean(shop, runs, cases, seed):
     """Without a mutant nothing may fail, or a failure would prove nothing. This also times each run."""
     for program, tests in runs:
-        run = shop.run_clean(program, tests, seed, cases)
+        run = shop.run_clean(program, tests, seed, cases_for(tests, cases))
         if run.failed or run.ended != 'well':
             raise BuildFailed('without any mutant %s of %s fails (%s); see %s/%s.log'
                               % (', '.join(run.failed[:5]), program, run.ended, shop.build_folder, program))
@@ -77,15 +85,17 @@ def try_mutant(shop, mutant, further, cases, seed):
     try:
         shop.build(sorted({program for program, _ in required + further}))
         result = {'digest': mutant.digest, 'caught': {}, 'missed': [], 'also': {}, 'ended': {},
-                  'seed': seed, 'cases': cases}
+                  'seed': seed, 'cases': cases_for(ENGINE_PROPERTIES, cases)}
         for program, tests in required:
-            run = shop.run(program, tests, seed, cases)
+            run = shop.run(program, tests, seed, cases_for(tests, cases))
+            if program == 'property':
+                result['cases'] = run.cases
             result['ended'][program] = run.ended
             result['caught'].setdefault(program, []).extend(run.failed)
             if not run.failed:
                 result['missed'].append('%s %s' % (program, tests))
         for program, tests in further:
-            failed = shop.run(program, tests, seed, cases).failed
+            failed = shop.run(program, tests, seed, cases_for(tests, cases)).failed
             result['also'][program] = [one for one in failed if one not in result['caught'].get(program, [])]
         result['properties'] = result['caught'].get('property', []) + result['also'].pop('property', [])
         return result
@@ -147,7 +157,7 @@ def run_mechanical(files, cases, seed, jobs):
 
     def run(one, program, tests, seconds):
         shop.environment['SLUICE_MUTANT'] = str(one.number)
-        found = shop.run(program, tests, seed, cases, seconds)
+        found = shop.run(program, tests, seed, cases_for(tests, cases), seconds)
         keep_result('mechanical', one.key(), {'caught': found.failed[:3], 'program': program, 'ended': found.ended})
         if found.failed and one.key() in known:
             say('%s: is caught by %s now; take it off survivors.txt' % (one.key(), found.failed[0]))
@@ -196,7 +206,8 @@ def main():
     parser.add_argument('--mechanical', action='store_true', help='flipped comparisons and dropped increments')
     parser.add_argument('--probe', action='store_true', help='test mutated nodes and clients with `sluice probe`')
     parser.add_argument('--switches', action='store_true', help='turn off each switch for a broker, or those named')
-    parser.add_argument('--cases', type=int, default=300, help='cases of each property (default 300)')
+    parser.add_argument('--cases', type=int,
+                        help='cases of each property (default: proptests/cases.txt for those that a mutant names, else 300)')
     parser.add_argument('--seed', type=int, help='of the properties; otherwise one is picked and shown')
     parser.add_argument('--jobs', type=int, default=2, help='compile jobs')
     parser.add_argument('--check', action='store_true', help='only whether the mutants fit the sources')
