@@ -214,6 +214,7 @@ struct paged_queue {
     bool loops = false;           // each moved message comes back
     bool is_stamped = false;      // a listing tells whether it has a message of the backlog
     bool is_never_short = false;  // the producer refills the page before each listing
+    std::size_t look_old = 0;     // new messages that a slow clock stamps like the backlog
 
     std::deque<std::uint64_t> ready{};  // the backlog has the numbers below `backlog`
     std::map<std::uint64_t, unsigned> moves{};
@@ -232,7 +233,7 @@ struct paged_queue {
             source_listing seen{.fingerprints = {ready.begin(), ready.begin() + length},
                                 .is_whole = true,
                                 .may_be_page = true};
-            auto const is_old = [&](std::uint64_t id) { return is_stamped && id < backlog; };
+            auto const is_old = [&](auto id) { return is_stamped && id < backlog + look_old; };
             if (std::exchange(last_length, length) == length && length != 0)
                 seen.has_old = std::ranges::any_of(seen.fingerprints, is_old);
             auto const ruling = guard.on_listing(seen);
@@ -273,6 +274,7 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
         q.overtakes = pages >= 2 && q.per_listing < q.page && random() % 2 == 0;
         q.is_stamped = random() % 4 != 0;
         q.is_never_short = q.is_stamped && q.backlog > q.page && !q.loops && random() % 2 == 0;
+        q.look_old = q.overtakes ? 0 : pick({0, 0, 3, 1000});
         ASSERT_EQ(q.move(), kind::finished);
         EXPECT_EQ(std::ranges::distance(q.moves.begin(), q.moves.lower_bound(q.backlog)),
                   static_cast<std::ptrdiff_t>(q.backlog));
