@@ -45,19 +45,26 @@ def frame(code, *fields, payload=b""):
     return struct.pack(">IBBH", len(body) + 8, 2, 0, 0) + body
 
 
+def read_frame(connection):
+    size = connection.recv(4, socket.MSG_WAITALL)
+    return size + connection.recv(int.from_bytes(size, "big") - 4, socket.MSG_WAITALL)
+
+
 class Gateway(socketserver.BaseRequestHandler):
-    """Forwards a connection without SASL to the port that `server.ports` has for its hostname."""
+    """Forwards a connection with SASL PLAIN to the port that `server.ports` has for its hostname."""
 
     def handle(self):
         client = self.request
         header = client.recv(8, socket.MSG_WAITALL)
-        client.sendall(header)
-        size = client.recv(4, socket.MSG_WAITALL)
-        opening = size + client.recv(int.from_bytes(size, "big") - 4, socket.MSG_WAITALL)
-        port = next(port for name, port in self.server.ports.items() if name in opening)
+        mechanisms = described(0x40, b"\xa3\x05PLAIN")
+        client.sendall(header + struct.pack(">IBBH", len(mechanisms) + 8, 2, 1, 0) + mechanisms)
+        login = read_frame(client)
+        port = next(port for name, port in self.server.ports.items() if name in login)
         with socket.create_connection(("127.0.0.1", port)) as broker, contextlib.suppress(OSError):
-            broker.sendall(header + opening)
+            broker.sendall(header)
             broker.recv(8, socket.MSG_WAITALL)
+            read_frame(broker)
+            broker.sendall(login)
             while ready := select.select([client, broker], [], [], PATIENCE)[0]:
                 if not (data := ready[0].recv(65536)):
                     break
@@ -175,10 +182,11 @@ class Shell(unittest.TestCase):
         moved = self.sh("sluice recv $Q.to --drain --capability queue").split()
         self.assertEqual([int(body) for body in moved if body != b"new"], list(range(1, backlog + 1)))
 
-    def check_hostnames_name_one_queue(self, queue="$Q"):
+    def check_hostnames_name_one_queue(self):
         for options in "", "--copy", "--timeout 1", "--copy --follow":
-            self.sh(f"sluice move {queue}?hostname=a {queue}?hostname=b {options}", 2, "are the same queue")
-        self.sh(f"sluice move {queue} {queue}?hostname=b --copy -c 1", 2, "are the same queue")
+            self.sh(f"sluice move $Q?hostname=a $Q?hostname=b {options}", 2, "are the same queue")
+        self.sh("sluice move $Q $Q?hostname=b --copy -c 1", 2, "are the same queue")
+        self.sh("sluice move guest:guest@${Q#*@}?hostname=a ${Q#*@}?hostname=b --copy", 2, "are the same queue")
 
     def check_full_target_gets_no_advice_for_programmers(self, full):
         self.sh(f"seq 10 | sluice send $Q -; sluice move $Q {full} --timeout 2", 1, "no message was accepted")
@@ -649,9 +657,11 @@ class Embedded(Shell):
         self.addCleanup(gateway.server_close)
         self.addCleanup(gateway.shutdown)
         threading.Thread(target=gateway.serve_forever).start()
-        queue = f"127.0.0.1:{gateway.server_address[1]}/q?sasl=none&hostname="
-        self.sh(f"seq 5 | sluice send $Q -; sluice move '{queue}east.invalid' '{queue}west.invalid'", says="moved 5")
-        self.assertEqual(self.sh(f"sluice recv 127.0.0.1:{other.port}/q --drain"), b"1\n2\n3\n4\n5\n")
+        queue = f"secret@127.0.0.1:{gateway.server_address[1]}/q?hostname="
+        for user in "ann", "bob":
+            self.sh("seq 5 | sluice send $Q -")
+            self.sh(f"sluice move 'ann:{queue}east.invalid' '{user}:{queue}west.invalid'", says="moved 5")
+            self.assertEqual(self.sh(f"sluice recv 127.0.0.1:{other.port}/q --drain"), b"1\n2\n3\n4\n5\n")
 
     def test_a_move_to_a_full_queue_prints_no_advice_for_programmers(self):
         self.check_full_target_gets_no_advice_for_programmers("$H/full")

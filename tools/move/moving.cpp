@@ -69,17 +69,30 @@ struct move_end {
     }
 };
 
-/// Whether the target is another broker than the source's, although both have one identity. A
-/// single broker without virtual hosts refuses this second connection with the source's id.
-/// @pre both ends have the same user
-bool is_another_broker(peer_options const& target, move_end const& source)
+/// An embedded broker draws a random prefix for the names of its temporary queues.
+std::string temporary_prefix(client::connection const& on)
+{
+    client::receiver_options temporary;
+    temporary.source.dynamic = true;
+    auto const session = on.begin();
+    auto const name = session.open_receiver("", temporary).address();
+    session.end();
+    return name.substr(0, name.rfind('-'));
+}
+
+/// Whether the target is another broker than the source's, although both have one identity. Artemis
+/// and ActiveMQ Classic refuse a second connection with the source's id, whatever its user.
+/// @pre the brokers have no virtual hosts
+bool is_another_broker(peer_options const& to, move_end const& source, move_end const& target)
 try {
-    auto options = target.connection();
+    if (is_sluice_node(source.broker))
+        return temporary_prefix(source.connection) != temporary_prefix(target.connection);
+    auto options = to.connection();
     options.desired_capabilities = {"sole-connection-for-container"};
     options.reconnect.reset();
     client::container same_id{
         {.id = source.container->id(), .log_threshold = client::log_level::off}};
-    auto const second = same_id.connect(target.endpoint(), std::move(options));
+    auto const second = same_id.connect(to.endpoint(), std::move(options));
     second.begin().end();  // A refusal follows the broker's open.
     second.close();
     return true;
@@ -101,11 +114,10 @@ std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
     auto const to = y->option("hostname").value_or(y->host);
     auto const selected = virtual_host_for(source.broker, from);
     // A proxy can choose the broker by the hostname.
-    auto const can_test = selected == "" && x->user == y->user && s.source.user == s.target.user;
     if (from == to
         || (selected && selected == virtual_host_for(target.broker, to)
             && source.identity() == target.identity()
-            && !(can_test && is_another_broker(s.target, source))))
+            && !(selected->empty() && is_another_broker(s.target, source, target))))
         throw std::invalid_argument{"move: the source and the target are the same queue"};
     // A name of the machine selects the default virtual host, which the other end may name.
     auto const is_default = [&](auto const& name) {
