@@ -274,7 +274,8 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
         q.overtakes = pages >= 2 && q.per_listing < q.page && random() % 2 == 0;
         q.is_stamped = random() % 4 != 0;
         q.is_never_short = q.is_stamped && q.backlog > q.page && !q.loops && random() % 2 == 0;
-        q.look_old = q.overtakes ? 0 : pick({0, 0, 3, 1000});
+        auto const lag = q.overtakes ? 0 : pick({0, 0, 1, 5});  // of the clock, in listings
+        q.look_old = lag * std::max(q.page, q.per_listing);
         ASSERT_EQ(q.move(), kind::finished);
         EXPECT_EQ(std::ranges::distance(q.moves.begin(), q.moves.lower_bound(q.backlog)),
                   static_cast<std::ptrdiff_t>(q.backlog));
