@@ -649,8 +649,9 @@ class Embedded(Shell):
         self.check_hostnames_name_one_queue()
         self.assertEqual(self.length(), 20)
 
-    def test_a_gateway_can_choose_between_brokers_of_one_identity_by_the_hostname(self):
-        other = Node()
+    def move_through_gateway(self, user, *target_options):
+        """Moves five messages to a second broker that has this one's identity and port; returns the errors."""
+        other = Node(*target_options)
         self.addCleanup(other.kill)
         gateway = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Gateway)
         gateway.ports = {b"east.invalid": self.node.port, b"west.invalid": other.port}
@@ -658,13 +659,33 @@ class Embedded(Shell):
         self.addCleanup(gateway.shutdown)
         threading.Thread(target=gateway.serve_forever).start()
         queue = f"secret@127.0.0.1:{gateway.server_address[1]}/q?hostname="
+        self.sh("seq 5 | sluice send $Q -")
+        self.sh(f"sluice move 'ann:{queue}east.invalid' '{user}:{queue}west.invalid'", says="moved 5")
+        errors = self.errors
+        self.assertEqual(self.sh(f"sluice recv 127.0.0.1:{other.port}/q --drain"), b"1\n2\n3\n4\n5\n")
+        return errors
+
+    def test_a_gateway_can_choose_between_brokers_of_one_identity_by_the_hostname(self):
         for user in "ann", "bob":
-            self.sh("seq 5 | sluice send $Q -")
-            self.sh(f"sluice move 'ann:{queue}east.invalid' '{user}:{queue}west.invalid'", says="moved 5")
-            self.assertEqual(self.sh(f"sluice recv 127.0.0.1:{other.port}/q --drain"), b"1\n2\n3\n4\n5\n")
+            self.assertNotIn("same queue", self.move_through_gateway(user))
+
+    def test_a_gateway_move_only_warns_if_the_brokers_cannot_be_compared(self):
+        errors = self.move_through_gateway("ann", "--queue", "q", "--queues-max", "1")
+        self.assertIn("warning: the source and the target are the same queue, unless", errors)
 
     def test_a_move_to_a_full_queue_prints_no_advice_for_programmers(self):
         self.check_full_target_gets_no_advice_for_programmers("$H/full")
+
+    def test_a_failed_move_raises_no_delivery_count(self):
+        # Each target takes one message and rejects the next. A large one often arrives just as the move ends.
+        targets = [f"q{number}" for number in range(50)]
+        node = Node("--container-id", "other", *(f"--queue={name}:length_max=1" for name in targets))
+        self.addCleanup(node.kill)
+        self.sh("sluice send $Q -", stdin=(b"x" * 100_000 + b"\n") * 80)
+        for name in targets:
+            self.sh(f"sluice move $Q 127.0.0.1:{node.port}/{name}", 1, "is full")
+        *left, _summary = map(json.loads, self.sh("sluice recv $Q --drain --json").splitlines())
+        self.assertEqual([message["header"]["delivery_count"] for message in left], [0] * 30)
 
     def test_an_interrupted_send_prints_no_advice_for_programmers(self):
         self.check_interrupted_send_gets_no_advice_for_programmers("$H/full")

@@ -36,7 +36,10 @@ public:
     /// Checks that a source which ran dry has shown all its messages. Blocks.
     void confirm_end();
     /// Returns the deliveries that the target did not accept. Close the receiver next.
+    /// @pre !is_receiving(), or a delivery could stay unsettled and count as failed
     void release_source();
+    /// Whether a receive is pending. It completes within 25 ms.
+    bool is_receiving() const noexcept { return receiving_; }
 
     move_plan const& plan() const noexcept { return plan_; }
     /// The first failure, or empty.

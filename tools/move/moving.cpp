@@ -21,7 +21,9 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <stdexcept>
+#include <string_view>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -80,13 +82,15 @@ std::string temporary_prefix(client::connection const& on)
     return name.substr(0, name.rfind('-'));
 }
 
-/// Whether the target is another broker than the source's, although both have one identity. Artemis
-/// and ActiveMQ Classic refuse a second connection with the source's id, whatever its user.
+/// Whether two ends with one identity are on one broker. Artemis and ActiveMQ Classic refuse a
+/// second connection with the source's id, whatever its user.
 /// @pre the brokers have no virtual hosts
-bool is_another_broker(peer_options const& to, move_end const& source, move_end const& target)
+/// @returns nothing if the test failed for another reason, such as a limit of the broker
+std::optional<bool> is_one_broker(peer_options const& to, move_end const& source,
+                                  move_end const& target)
 try {
     if (is_sluice_node(source.broker))
-        return temporary_prefix(source.connection) != temporary_prefix(target.connection);
+        return temporary_prefix(source.connection) == temporary_prefix(target.connection);
     auto options = to.connection();
     options.desired_capabilities = {"sole-connection-for-container"};
     options.reconnect.reset();
@@ -95,9 +99,11 @@ try {
     auto const second = same_id.connect(to.endpoint(), std::move(options));
     second.begin().end();  // A refusal follows the broker's open.
     second.close();
-    return true;
-} catch (boost::system::system_error const&) {
     return false;
+} catch (boost::system::system_error const& e) {
+    if (std::string_view{e.what()}.find(condition::invalid_field) != std::string_view::npos)
+        return true;
+    return std::nullopt;
 }
 
 /// @pre both ends have the same address
@@ -113,11 +119,16 @@ std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
     auto const from = x->option("hostname").value_or(x->host);
     auto const to = y->option("hostname").value_or(y->host);
     auto const selected = virtual_host_for(source.broker, from);
+    std::optional<bool> is_same;
+    if (from == to)
+        is_same = true;
+    else if (selected)
+        is_same = selected == virtual_host_for(target.broker, to)
+                  && source.identity() == target.identity();
     // A proxy can choose the broker by the hostname.
-    if (from == to
-        || (selected && selected == virtual_host_for(target.broker, to)
-            && source.identity() == target.identity()
-            && !(selected->empty() && is_another_broker(s.target, source, target))))
+    if (from != to && is_same == true && selected == "")
+        is_same = is_one_broker(s.target, source, target);
+    if (is_same == true)
         throw std::invalid_argument{"move: the source and the target are the same queue"};
     // A name of the machine selects the default virtual host, which the other end may name.
     auto const is_default = [&](auto const& name) {
@@ -127,9 +138,9 @@ std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
     if (!s.limits.until_empty && !s.limits.count && (is_default(from) || is_default(to)))
         throw std::invalid_argument{"move: the source and the target may be the same queue; name "
                                     "both virtual hosts with ?hostname=, or give --count"};
-    return selected ? ""
-                    : "warning: the source and the target are the same queue, unless ?hostname= "
-                      "selects a virtual host on this broker";
+    return is_same.has_value() ? ""
+                               : "warning: the source and the target are the same queue, unless "
+                                 "?hostname= selects a virtual host or another broker";
 }
 
 /// Empty if the summary or the pipeline's problem says enough.
@@ -382,6 +393,7 @@ private:
             source_.connection.counters().reconnects + target_.connection.counters().reconnects;
         target_.container.reset();  // completes the remaining sends
         here_.poll();
+        while (pipeline_->is_receiving()) run_handlers();
         pipeline_->release_source();
         auto const answers = close(receiver_);
         if (answers && plan().totals().returned + plan().totals().unknown != 0)
