@@ -241,6 +241,10 @@ KNOWN_WORSE = {
     r'artemis/last-value/throw/(receive|on_message|dispatcher)/': {'lost: 1 against 0'},
 }
 
+# The entries whose harm occurs only in some runs: the queue keeps a returned message if credit arrives in time.
+RACES = {r'artemis/last-value/(roll back|recover)/dispatcher/',
+         r'artemis/last-value/throw/(receive|on_message|dispatcher)/'}
+
 
 def known_harms(cell: Cell) -> set[str]:
     return {harm for pattern, harms in KNOWN_WORSE.items() if re.match(pattern, str(cell)) for harm in harms}

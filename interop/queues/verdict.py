@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cells import KNOWN_WORSE, Cell, known_harms
+from cells import KNOWN_WORSE, RACES, Cell, known_harms
 
 Deliveries = list[tuple[int, int]]  # the number of each message, and its delivery-count
 
@@ -97,6 +97,6 @@ def grade(cell: Cell, findings: list[str]) -> str:
 
 
 def needless_allowances(grades: list[tuple[Cell, str]]) -> list[str]:
-    """The patterns of KNOWN_WORSE whose cells did no harm."""
+    """The patterns of KNOWN_WORSE whose cells did no harm, except those that depend on a race."""
     return [pattern for pattern in KNOWN_WORSE
-            if {given for cell, given in grades if re.match(pattern, str(cell))} == {'ok'}]
+            if pattern not in RACES and {given for cell, given in grades if re.match(pattern, str(cell))} == {'ok'}]

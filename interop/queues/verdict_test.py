@@ -60,9 +60,12 @@ class Verdict(unittest.TestCase):
             self.assertEqual(grade(cell, worse(cell, replace(GOOD, done=done), GOOD)), expected)
 
     def test_an_allowance_that_no_cell_needs_is_reported(self):
-        cell = CELLS['artemis/last-value/throw/receive/small']
+        cell = CELLS['artemis/last-value/close receiver last/dispatcher/small']
         self.assertEqual(len(needless_allowances([(cell, 'ok')])), 1)
         self.assertEqual(needless_allowances([(cell, 'ok'), (cell, 'KNOWN')]), [])
+
+    def test_an_allowance_for_a_race_is_kept_after_a_harmless_run(self):
+        self.assertEqual(needless_allowances([(CELLS['artemis/last-value/recover/dispatcher/small'], 'ok')]), [])
 
     def test_a_consumer_dead_letters_a_lasting_failure_unless_it_keeps_it(self):
         dead = replace(GOOD, done=[n for n in ALL if n != 2], dead=fresh([2]))
