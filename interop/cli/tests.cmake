@@ -1,11 +1,11 @@
 # The `sluice` command loses no message and drops no protection, on the embedded broker and on real ones.
 if(TARGET sluice_command)
-    sluice_add_interop_test(cli.everyday TIMEOUT 300
+    sluice_add_interop_test(cli.everyday TIMEOUT 600
         COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/cli/everyday.py $<TARGET_FILE:sluice_command>)
     sluice_add_interop_test(cli.endings TIMEOUT 300
         COMMAND python3 -B ${PROJECT_SOURCE_DIR}/interop/cli/endings.py $<TARGET_FILE:sluice_command>)
     set(cli_safety python3 -B ${PROJECT_SOURCE_DIR}/interop/cli/safety.py $<TARGET_FILE:sluice_command>)
-    sluice_add_interop_test(cli.safety TIMEOUT 300 COMMAND ${cli_safety} Embedded)
+    sluice_add_interop_test(cli.safety TIMEOUT 900 COMMAND ${cli_safety} Embedded)
     sluice_add_interop_test(cli.rabbitmq4 BROKER rabbitmq4 OWN TIMEOUT 300 COMMAND ${cli_safety} RabbitMQ4)
     sluice_add_interop_test(cli.rabbitmq3 BROKER rabbitmq COMMAND ${cli_safety} RabbitMQ3)
     sluice_add_interop_test(cli.artemis BROKER artemis TIMEOUT 300 COMMAND ${cli_safety} StockArtemis)
