@@ -740,6 +740,18 @@ task 0: own session, from a known queue, without an address, adaptive
     (the line is cut)
     receive
 )steps", 4241023177},
+regression{"AnAttachRestoresThatCreditAlsoIfTheMessageEndedJustBeforeTheLoss", R"steps(
+long messages, reconnects
+task 0: own session, from a plain name, to its source, adaptive
+    open the receiver
+    receive
+    receive
+    set a handler
+    pause, 2
+    (the peer closes the connection)
+    receive
+    settle
+)steps", 3623863024},
 };
 // clang-format on
 

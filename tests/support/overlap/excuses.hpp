@@ -557,17 +557,23 @@ inline bool late_accept_on_classic(record const& r, suspect const& s)
 }
 
 /// An adaptive prefetch counts a message only from its last frame. The wire shows a grant a little
-/// after the client has encoded it. If the link is lost first, the next attach restores that grant.
+/// after the client has encoded it. After a loss, the next link's first grant restores that credit.
 inline bool message_still_arriving(record const& r, suspect const& s)
 {
+    auto const is_first_grant = [&](wire_link const* l) {
+        auto const first = std::ranges::find(l->credits, true, &wire_link::credit_change::is_grant);
+        return first != l->credits.end() && first->at == s.at;
+    };
+    auto const links = wire_links_of(r, *s.link);
+    auto const is_restored = std::ranges::any_of(links, is_first_grant);
     auto const was_arriving = [&](wire_delivery const* d) {
         auto const end = std::min(d->whole, d->aborted);
         return d->begun < s.at && d->begun < end
-               && (s.at < end
+               && (is_restored || s.at < end
                    || s.at.time - end.time <= r.lag() + r.stalled_between(end.time, s.at.time));
     };
     return s.link->plan->adapts && r.plan.has_long_messages
-           && std::ranges::any_of(wire_links_of(r, *s.link), [&](wire_link const* l) {
+           && std::ranges::any_of(links, [&](wire_link const* l) {
                   return std::ranges::any_of(l->deliveries, was_arriving);
               });
 }
