@@ -998,6 +998,17 @@ class ActiveMQ(Shell):
         self.use_page(2)
         self.check_move_beside_a_producer("--rate 100", "$Q --selector 'JMSPriority = 4 OR k = 1'", backlog=2)
 
+    def test_move_takes_no_third_page_of_new_messages(self):
+        self.use_page(100)
+        self.sh("seq 100 | sluice send $Q -")
+        mover = self.start("exec sluice move $Q $Q.to")
+        self.sh("sluice recv $Q.to -c 1")
+        mover.send_signal(signal.SIGSTOP)
+        self.sh("seq 1001 1300 | sluice send $Q -")
+        mover.send_signal(signal.SIGCONT)
+        self.finish(mover, 0)
+        self.assertIn(1 + len(self.sh("sluice recv $Q.to --drain").split()), range(100, 201))
+
     def test_move_says_that_a_page_may_hide_identical_messages(self):
         self.use_page(100)
         self.sh("sluice send $Q -b same -c 300; sluice move $Q $Q.to", says="cannot tell")

@@ -212,9 +212,7 @@ struct paged_queue {
     std::size_t per_listing = 0;  // messages that a producer adds while the move browses
     bool overtakes = false;       // they have a higher priority
     bool loops = false;           // each moved message comes back
-    bool is_stamped = false;      // a listing tells whether it has a message of the backlog
     bool is_never_short = false;  // the producer refills the page before each listing
-    std::size_t look_old = 0;     // new messages that a slow clock stamps like the backlog
 
     std::deque<std::uint64_t> ready{};  // the backlog has the numbers below `backlog`
     std::map<std::uint64_t, unsigned> moves{};
@@ -226,16 +224,14 @@ struct paged_queue {
         std::uint64_t ids = 0;
         while (ids < backlog) ready.push_back(ids++);
         loop_guard guard{{.drains_early = true}};
-        std::ptrdiff_t last_length = 0;
         while (++listings < 200) {
             while (is_never_short && ready.size() < page) ready.push_back(ids++);
             auto const length = static_cast<std::ptrdiff_t>(std::min(page, ready.size()));
             source_listing seen{.fingerprints = {ready.begin(), ready.begin() + length},
                                 .is_whole = true,
                                 .may_be_page = true};
-            auto const is_old = [&](auto id) { return is_stamped && id < backlog + look_old; };
-            if (std::exchange(last_length, length) == length && length != 0)
-                seen.has_old = std::ranges::any_of(seen.fingerprints, is_old);
+            auto const is_old = [&](auto id) { return id < backlog && !moves.contains(id); };
+            seen.has_old = listings > 2 && std::ranges::any_of(seen.fingerprints, is_old);
             auto const ruling = guard.on_listing(seen);
             if (ruling.what != kind::take)
                 return ruling.what;
@@ -272,10 +268,7 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
         q.per_listing = q.loops ? 0 : pick({0, 0, 1, 2, q.page, q.backlog % 300, 300, 1000});
         // Within two pages, nothing shows that the listings are cut, so the command only warns.
         q.overtakes = pages >= 2 && q.per_listing < q.page && random() % 2 == 0;
-        q.is_stamped = random() % 4 != 0;
-        q.is_never_short = q.is_stamped && q.backlog > q.page && !q.loops && random() % 2 == 0;
-        auto const lag = q.overtakes ? 0 : pick({0, 0, 1, 5});  // of the clock, in listings
-        q.look_old = lag * std::max(q.page, q.per_listing);
+        q.is_never_short = !q.loops && random() % 2 == 0;
         ASSERT_EQ(q.move(), kind::finished);
         EXPECT_EQ(std::ranges::distance(q.moves.begin(), q.moves.lower_bound(q.backlog)),
                   static_cast<std::ptrdiff_t>(q.backlog));
@@ -283,8 +276,9 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
         if (q.backlog <= 4 * q.page) {
             EXPECT_TRUE(std::ranges::all_of(q.moves, [](auto one) { return one.second == 1; }));
         }
-        if (q.backlog != 0 && q.backlog < q.page && q.per_listing != q.backlog) {
+        if (q.backlog != 0 && q.backlog <= 2 * q.page && !q.overtakes) {
             EXPECT_LE(q.listings, 3U);
+            EXPECT_LE(q.moves.size(), 2 * q.page);
         }
         multiples += pages > 2 && q.backlog % q.page == 0 ? 1U : 0U;
         refilled += pages != 0 && q.per_listing >= q.page ? 1U : 0U;

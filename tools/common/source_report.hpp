@@ -15,9 +15,9 @@ struct source_listing {
     std::uint64_t allowance = 0;                ///< for messages that will overtake the listed ones
     bool is_outrun = false;                     ///< they come faster than they move
     bool may_be_page = false;  ///< the broker can be set to show only so many messages, however few
-    /// Whether it has a message that the broker stamped before the first listing ended. It is known
-    /// only for a listing that may be a page, and is as long as the previous one.
-    std::optional<bool> has_old{};
+    /// It has a message that was there at the first listing, but not in the previous one. This is
+    /// found out only from the third listing on, and only if the previous one may have been a page.
+    bool has_old = false;
 };
 
 /// What the broker says about the source.

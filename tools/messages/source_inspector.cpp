@@ -157,37 +157,49 @@ source_report source_inspector::list()
     auto const confirm = [this](rewind_check::queue_start start) {
         return !drains_prematurely(source_.connection.remote()) && starts_with(start);
     };
+    auto const began = std::chrono::steady_clock::now();
     rewinds_.begin_listing();
     extent limit{.messages = std::min(source_.wanted.value_or(listed_max), listed_max),
                  .window = source_.window,
                  .is_rewound = [&] { return rewinds_.is_rewound(confirm); }};
     if (!source_.may_be_target)
-        limit.deadline = std::chrono::steady_clock::now() + listing_time_max;
+        limit.deadline = began + listing_time_max;
     seen.is_whole = browse(view::selected, limit, visit);
     rewinds_.cut(seen, confirm);
     if (reads_only_first_page(source_.connection)) {
         seen.is_whole = seen.is_whole && seen.fingerprints.size() != browser_page;
         seen.may_be_cut = seen.fingerprints.size() >= selector_page || size >= page_bytes_min;
         seen.may_be_page = true;
-        seen.has_old = has_old(seen);
+        // A listing that is shorter than another one was no full page.
+        longest_ = std::max(longest_, seen.fingerprints.size());
+        seen.has_old = !previous_page_.empty() && previous_page_.size() == longest_
+                       && has_old(seen, began - *first_listing_);
+        previous_page_.clear();
+        if (!first_listing_)
+            first_listing_ = began;
+        else if (!seen.may_be_cut && !source_.wanted)
+            previous_page_.insert(seen.fingerprints.begin(), seen.fingerprints.end());
     }
     auto const ready = seen.fingerprints.size();
     return {.ready = ready, .is_estimate = true, .listing = std::move(seen)};
 }
 
-/// ActiveMQ Classic stamps each message with its arrival, which only a selector can read.
-std::optional<bool> source_inspector::has_old(source_listing const& seen)
+/// ActiveMQ Classic stamps a message when it arrives and whenever a browser gets it. Only a
+/// selector can read the stamps. Their difference is the message's age, whatever this machine's
+/// clock says.
+bool source_inspector::has_old(source_listing const& seen,
+                               std::chrono::steady_clock::duration since_first)
 {
-    if (old_selector_.empty())
-        old_selector_ = "JMSActiveMQBrokerInTime <= "
-                        + std::to_string(std::chrono::system_clock::now().time_since_epoch()
-                                         / std::chrono::milliseconds{1});
-    auto const length = seen.fingerprints.size();
-    if (std::exchange(last_length_, length) != length || length == 0 || seen.may_be_cut
-        || source_.wanted)
-        return std::nullopt;
+    auto const repeated = static_cast<std::uint64_t>(std::ranges::count_if(
+        seen.fingerprints, [this](std::uint64_t one) { return previous_page_.contains(one); }));
+    if (repeated == seen.fingerprints.size())
+        return false;
+    old_selector_ = "JMSActiveMQBrokerOutTime - JMSActiveMQBrokerInTime >= "
+                    + std::to_string(since_first / std::chrono::milliseconds{1});
     auto is_found = false;
-    browse(view::old, {.messages = 1}, [&](client::delivery const&) { is_found = true; });
+    browse(view::old, {.messages = repeated + 1}, [&](client::delivery const& d) {
+        is_found = is_found || !previous_page_.contains(listing_fingerprint(d.body()));
+    });
     return is_found;
 }
 

@@ -10,6 +10,7 @@
 #include <chrono>
 #include <functional>
 #include <string>
+#include <unordered_set>
 #include <vector>
 
 namespace sluice::tools {
@@ -22,7 +23,7 @@ std::uint64_t listing_fingerprint(bytes_view encoded_message);
 /// Its calls block. Not thread-safe.
 class source_inspector {
 public:
-    /// `old` has the selected messages that arrived before the first listing ended.
+    /// `old` has the selected messages of the latest listing that arrived before the first.
     enum class view : std::uint8_t { selected, unfiltered, stream, old };
 
     struct source {
@@ -63,15 +64,18 @@ private:
     source_report peek() const;
     source_report count(view which) const;
     source_report list();
-    std::optional<bool> has_old(source_listing const& seen);
+    bool has_old(source_listing const& seen, std::chrono::steady_clock::duration since_first);
     bool starts_with(rewind_check::queue_start start) const;
     bool browse(view which, extent limit,
                 std::function<void(client::delivery const&)> const& visit) const;
 
     source source_;
     rewind_check rewinds_;
-    std::string old_selector_;     // for view::old; the first listing sets it
-    std::size_t last_length_ = 0;  // of the previous listing
+    std::optional<std::chrono::steady_clock::time_point> first_listing_;
+    std::unordered_multiset<std::uint64_t>
+        previous_page_;         // empty after the first or a cut listing
+    std::size_t longest_ = 0;   // of the listings
+    std::string old_selector_;  // for view::old
 };
 
 }  // namespace sluice::tools

@@ -5,6 +5,12 @@
 #include <utility>
 
 namespace sluice::tools {
+namespace {
+
+/// How many old pages are taken without any message beyond them.
+constexpr std::uint64_t exact_pages = 2;
+
+}  // namespace
 
 loop_guard::ruling loop_guard::on_listing(source_listing const& listing)
 {
@@ -14,8 +20,8 @@ loop_guard::ruling loop_guard::on_listing(source_listing const& listing)
     auto const is_empty = listing.is_whole && listing.fingerprints.empty();
     if (std::exchange(was_empty_, is_empty) && is_empty && !rules_.has_count)
         return {ruling::kind::finished};
-    auto const is_next_page = count_pages(listing);
-    auto const out = has_taken_whole_ ? after_whole(listing, is_next_page) : before_whole(listing);
+    old_pages_ = listing.has_old ? old_pages_ + 1 : 0;
+    auto const out = has_taken_whole_ ? after_whole(listing) : before_whole(listing);
     may_be_cut_ = listing.may_be_cut;
     if (!has_taken_whole_ && listing.is_whole && out.count == listing.fingerprints.size()
         && out.count != 0) {
@@ -35,7 +41,7 @@ void loop_guard::on_taken(std::uint64_t fingerprint)
 {
     if (auto const found = listed_.find(fingerprint); found != listed_.end())
         found->second.is_taken = true;
-    else if (beyond_page() != 0 && listed_.size() < remembered_max)
+    else if (old_pages_ > exact_pages && listed_.size() < remembered_max)
         listed_[fingerprint].is_taken = true;
     if (auto const found = backlog_.find(fingerprint); found != backlog_.end()) {
         pursuits_ = 0;
@@ -48,7 +54,7 @@ void loop_guard::forget_taken()
 {
     has_taken_whole_ = has_looked_again_ = was_empty_ = false;
     pursuits_ = 0;
-    pages_ = 0;
+    old_pages_ = 0;
     backlog_.clear();
     std::erase_if(listed_, [](auto const& entry) { return entry.second.is_taken; });
 }
@@ -58,40 +64,21 @@ bool loop_guard::has_untaken() const
     return std::ranges::any_of(listed_, [](auto const& entry) { return !entry.second.is_taken; });
 }
 
-/// The broker does not tell the size of its page, but full pages have equal lengths.
-/// @returns whether this listing or the previous one is as long as the one before it
-bool loop_guard::count_pages(source_listing const& listing)
-{
-    if (!listing.may_be_page || rules_.has_count)
-        return false;
-    has_seen_old_ |= listing.has_old == true;
-    if (has_seen_old_ && listing.has_old == false)  // The backlog has ended before this page.
-        pages_ = 0;
-    auto const length = listing.fingerprints.size();
-    auto const before = pages_;
-    if (std::exchange(last_length_, length) == length && pages_ != 0)
-        ++pages_;
-    else
-        pages_ = !has_taken_whole_ || may_be_cut_ ? 1 : 0;
-    return std::max(before, pages_) > 1;
-}
-
 /// How many messages to take unlisted. A listing takes a second or more, however small the page, so
 /// this doubles with each page. It does not start at once, because in a loop those messages may
 /// have moved before.
-std::uint64_t loop_guard::beyond_page() const
+std::uint64_t loop_guard::beyond_page(std::uint64_t length) const
 {
-    constexpr std::uint64_t exact_pages = 4;
     constexpr std::uint64_t doublings_max = 13;
-    if (pages_ <= exact_pages)
+    if (old_pages_ <= exact_pages)
         return 0;
-    return std::min(std::uint64_t{last_length_} << std::min(pages_ - exact_pages, doublings_max),
+    return std::min(length << std::min(old_pages_ - exact_pages, doublings_max),
                     std::uint64_t{1} << doublings_max);
 }
 
 /// Messages ahead of the first one that is back are taken too, in case the browser missed them.
-/// That happens once, unless a listing may have been cut.
-loop_guard::ruling loop_guard::after_whole(source_listing const& listing, bool is_next_page)
+/// That happens once, unless a listing may have been cut or has more of the backlog.
+loop_guard::ruling loop_guard::after_whole(source_listing const& listing)
 {
     auto const is_taken = [this](std::uint64_t fingerprint) {
         auto const found = listed_.find(fingerprint);
@@ -101,12 +88,12 @@ loop_guard::ruling loop_guard::after_whole(source_listing const& listing, bool i
     auto const ahead =
         static_cast<std::uint64_t>(std::ranges::find_if(all, is_taken) - all.begin());
     if (ahead != 0 && listed_.size() < remembered_max
-        && (!has_looked_again_ || may_be_cut_ || is_next_page || rules_.has_count)) {
+        && (!has_looked_again_ || may_be_cut_ || listing.has_old || rules_.has_count)) {
         has_looked_again_ = listing.is_whole || !rules_.drains_early;
-        if (!is_next_page || listing.may_be_cut || ahead != all.size())
+        if (!listing.has_old || listing.may_be_cut || ahead != all.size())
             return {.count = ahead};
         set_backlog(listing);
-        return {.count = ahead + beyond_page()};
+        return {.count = ahead + beyond_page(ahead)};
     }
     if (auto const out = pursue_backlog(listing); out.what != ruling::kind::finished)
         return out;

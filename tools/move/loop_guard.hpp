@@ -18,8 +18,8 @@ namespace sluice::tools {
 ///  4. Beside a producer it ends if the listings are whole, whatever the priorities.
 ///  5. If the broker shows only a page of a fixed size, `finished` means that the whole backlog was
 ///     taken, unless its messages have duplicates, new ones overtake them, or they exceed
-///     remembered_max, or the broker's clock is ahead and makes only the later pages look new.
-///  6. Beside a producer it ends at the first page that follows the old ones; see has_old.
+///     remembered_max.
+///  6. Beside a producer it takes no page after the second that has only new messages.
 class loop_guard {
 public:
     static constexpr std::size_t remembered_max = 1 << 18;
@@ -53,9 +53,8 @@ private:
         bool has_twin = false;  // so seeing it again proves nothing
     };
 
-    bool count_pages(source_listing const& listing);
-    std::uint64_t beyond_page() const;
-    ruling after_whole(source_listing const& listing, bool is_next_page);
+    std::uint64_t beyond_page(std::uint64_t length) const;
+    ruling after_whole(source_listing const& listing);
     ruling pursue_backlog(source_listing const& listing);
     void set_backlog(source_listing const& listing);
     ruling before_whole(source_listing const& listing) const;
@@ -69,11 +68,7 @@ private:
     unsigned pursuits_ = 0;          // since then, or since one of its messages was taken
     std::unordered_map<std::uint64_t, std::uint64_t> backlog_;  // how many are yet to be taken
     bool may_be_cut_ = false;
-    std::size_t last_length_ = 0;  // of the previous listing
-    // How many listings in a row had that length, so that each may have been a full page. It is 0
-    // once another length has shown that one of them reached the end of the queue.
-    std::uint64_t pages_ = 0;
-    bool has_seen_old_ = false;  // so the broker stamps messages, by a clock that is not far ahead
+    std::uint64_t old_pages_ = 0;  // listings in a row with has_old
     std::uint64_t listings_ = 0;
     std::unordered_map<std::uint64_t, record> listed_;
 };
