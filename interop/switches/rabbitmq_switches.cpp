@@ -93,31 +93,35 @@ TEST_F(RabbitMq3Switch, AReceiverOutlastsMessagesBeyondItsCredit)
 
 TEST_F(RabbitMq3Switch, AdaptivePrefetchGetsNothingBeyondItsCredit)
 {
-    fill(name, 3'000);
-    delay_relay const distant{broker_port(), 20ms};
-    auto const overruns = std::make_shared<std::atomic<int>>(0);
-    client::connection_options audited{.audit = client::audit_mode::on};
-    audited.on_finding = [overruns](audit::finding const& f) {
-        *overruns += f.rule_name() == "link-credit" ? 1 : 0;
-    };
-    client::receiver_options adaptive;
-    adaptive.adaptive_prefetch = true;
-    auto const own = container.connect(url_at(distant.port()), audited);
-    auto const receiver = own.open_receiver(name, adaptive);
-    // After a stall, the prefetch shrinks and credit is withdrawn. The broker can overrun the next
-    // grant in spite of the switch, so only the overruns until then count.
-    std::uint32_t largest = 0;
-    int until_shrunk = 0;
-    auto has_shrunk = false;
-    for (int n = 0; n < 3'000 && !HasFailure(); ++n) {
-        expect_numbers(receiver, n, n + 1);
-        auto const seen = overruns->load();
-        auto const prefetch = receiver.counters().prefetch;
-        largest = std::max(largest, prefetch);
-        has_shrunk = has_shrunk || 4 * prefetch < largest;
-        until_shrunk = has_shrunk ? until_shrunk : seen;
+    // Without the switch, only some rounds have an overrun.
+    for (int round = 0; round < 10 && !HasFailure(); ++round) {
+        fill(name, 3'000);
+        delay_relay const distant{broker_port(), 20ms};
+        auto const overruns = std::make_shared<std::atomic<int>>(0);
+        client::connection_options audited{.audit = client::audit_mode::on};
+        audited.on_finding = [overruns](audit::finding const& f) {
+            *overruns += f.rule_name() == "link-credit" ? 1 : 0;
+        };
+        client::receiver_options adaptive;
+        adaptive.adaptive_prefetch = true;
+        auto const own = container.connect(url_at(distant.port()), audited);
+        auto const receiver = own.open_receiver(name, adaptive);
+        // After a stall, the prefetch shrinks and credit is withdrawn. The broker can overrun the
+        // next grant in spite of the switch, so only the overruns until then count.
+        std::uint32_t largest = 0;
+        int until_shrunk = 0;
+        auto has_shrunk = false;
+        for (int n = 0; n < 3'000 && !HasFailure(); ++n) {
+            expect_numbers(receiver, n, n + 1);
+            auto const seen = overruns->load();
+            auto const prefetch = receiver.counters().prefetch;
+            largest = std::max(largest, prefetch);
+            has_shrunk = has_shrunk || 4 * prefetch < largest;
+            until_shrunk = has_shrunk ? until_shrunk : seen;
+        }
+        EXPECT_EQ(until_shrunk, 0);
+        own.close();
     }
-    EXPECT_EQ(until_shrunk, 0);
 }
 
 TEST_F(RabbitMq3Switch, AConsumerDoesNotUseUpAHiddenDeliveryLimit)
