@@ -5,10 +5,14 @@
 #include <sluice/engine/detail/put.hpp>
 
 #include <algorithm>
+#include <cassert>
 
 namespace sluice::engine::detail {
 
 namespace {
+
+/// Enough for put_frame() to write a flow that has every field except its properties.
+constexpr std::size_t flow_room_max = 80;
 
 /// Capabilities of an options struct as the codec takes them; lives as long as the frame is being
 /// encoded.
@@ -310,6 +314,9 @@ write_result control_writer::write_disposition(control& c, std::span<std::byte> 
 write_result control_writer::write_flow(link* l, transfer_id next_outgoing_id, bool echo,
                                         std::span<std::byte> out)
 {
+    // Reading the fields records the credit and the window as granted, so the flow has to fit.
+    if (out.size() < flow_room_max)
+        return {.status = write_status::no_room};
     auto& inbox = session_.inbox_;
     flow f{.next_incoming_id = inbox.next_incoming_id(),
            .next_outgoing_id = next_outgoing_id,
@@ -328,8 +335,8 @@ write_result control_writer::write_flow(link* l, transfer_id next_outgoing_id, b
     f.incoming_window =
         inbox.window_for_flow(l, f.handle.has_value());  // It depends on the credit.
     auto const written = put(f, out);
-    if (written.status == write_status::wrote)
-        ++session_.counters_.flows_written;
+    assert(written.status == write_status::wrote);
+    ++session_.counters_.flows_written;
     return written;
 }
 

@@ -6,6 +6,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 namespace sluice::test::write_queue_flows_test {
 namespace {
 
@@ -190,6 +192,25 @@ TEST_F(Flows, AskedForByARoundAreWrittenAtOnceIfNoTransferMayGo)
     many[0]->request_flow();
     auto const rest = peer.wire();
     EXPECT_NE(rest.find("h1 "), std::string::npos) << rest;
+}
+
+TEST(FlowsWithoutRoom, GrantNothing)
+{
+    for (std::size_t room = 512; room < 576; ++room) {
+        engine_peer peer{{.outgoing_frame_max = 512}};
+        peer.open_session();
+        std::vector<e::receiver*> receivers(30);
+        for (auto name = 'A'; auto*& each : receivers)
+            each = &peer.open_receiver(link_named(std::string{name++}));
+        peer.forget_so_far();
+        for (auto* const each : receivers) each->set_credit(5);
+
+        auto const written = std::ranges::count(peer.wire_once(room), '(');
+        auto& next = *receivers.at(static_cast<std::size_t>(written));
+        next.set_credit(0);
+        next.drain();
+        ASSERT_EQ(peer.events(), "drained(" + next.name() + ")") << "with a room of " << room;
+    }
 }
 
 TEST(FlowsBeforeTheirTime, LeaveOutWhatThePeersBeginAndAttachWillTell)
