@@ -752,6 +752,16 @@ task 0: own session, from a plain name, to its source, adaptive
     receive
     settle
 )steps", 3623863024},
+regression{"AFlowWithoutCreditIsNoGrantEvenIfADeliveryHasPassedTheLimit", R"steps(
+long messages
+task 0: connection 1, own session, from a known queue, adaptive
+    open the receiver
+    set a handler
+    pause, 14
+    set a handler
+    receive
+    open the receiver
+)steps", 1344252982},
 };
 // clang-format on
 

@@ -164,7 +164,8 @@ private:
         }
         if (change < 0)
             l.facts->withdrawals.push_back(now_);
-        note_credit(l, change > 0);
+        // A flow without credit also raises the limit, if a delivery has crossed a withdrawal.
+        note_credit(l, change > 0 && f.link_credit > 0U);
     }
 
     wire_transaction* transaction(bytes_view id) const
