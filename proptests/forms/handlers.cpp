@@ -130,11 +130,11 @@ private:
         }
     }
 
-    void set_handler(link_state& link)
+    void set_handler(link_state& link, client::receiver const& through)
     {
         link.has_handler = true;
         review();
-        link.handle.on_message(
+        through.on_message(
             [this, &link, own = ++link.handler, captured = captured_](client::delivery const& d) {
                 require(link.has_handler && own == link.handler, "Only the current handler runs");
                 handle(link, d);
@@ -144,7 +144,7 @@ private:
     {
         for (auto& link : links_)
             if (!link.has_handler && !link.closed)
-                set_handler(link);
+                set_handler(link, link.handle);
     }
     bool is_done()
     {
@@ -172,6 +172,9 @@ private:
         auto const id = id_of(d.message());
         auto const name = text(link.queue, " message ", id);
         auto const action = id < link.seen || !link.handle ? "accepts" : drawn_action(name);
+        // The program's end can empty link.handle at any moment. Other actions take no copy, so
+        // that they can meet the drop of the last handle.
+        auto const own = uses_receiver(action) ? link.handle : client::receiver{};
         note(name, ": ", action);
         check_start(link, id, d);
         link.session.serving.on_progress();
@@ -180,12 +183,12 @@ private:
         if (action == "throws" || action == "drops") {
             link.returned[id] = {{}, action == "throws", link.returned.empty()};
         } else {
-            act(link, action, id);
+            act(link, own, action, id);
             auto const code = d.try_accept();
             require(!code || world_.cuts() > 0, "A running handler can settle", code);
             link.accepted.insert(id);
             ++accepted_;
-            act_after_accept(link, action);
+            act_after_accept(link, own, action);
         }
         link.session.is_running = false;
         review();
@@ -205,6 +208,11 @@ private:
                          "awaits its outcome", "forwards and awaits the arrival", "closes"});
         return pick(name, {"throws", "throws", "drops", "forwards", "replaces itself",
                            "removes itself", "starts a stop"});
+    }
+
+    static bool uses_receiver(std::string_view action)
+    {
+        return action.ends_with("itself") || action == "closes" || action == "starts a stop";
     }
 
     void check_start(link_state& link, unsigned id, client::delivery const& d)
@@ -245,7 +253,7 @@ private:
         ++forwarded_;
     }
 
-    void act(link_state& link, std::string_view action, unsigned id)
+    void act(link_state& link, client::receiver const& own, std::string_view action, unsigned id)
     {
         met("a handler blocks after many quick ones",
             id > 128 && (action == "sleeps" || action.starts_with("awaits")));
@@ -265,15 +273,15 @@ private:
         } else if (action.starts_with("forwards")) {
             forward(link);
         } else if (action == "replaces itself") {
-            set_handler(link);
-            require(!link.handle.try_receive(), "While a handler is set, it gets every delivery");
+            set_handler(link, own);
+            require(!own.try_receive(), "While a handler is set, it gets every delivery");
         } else if (action == "removes itself") {
-            link.handle.on_message({});
+            own.on_message({});
             link.has_handler = false;
         }
     }
 
-    void act_after_accept(link_state& link, std::string_view action)
+    void act_after_accept(link_state& link, client::receiver const& own, std::string_view action)
     {
         auto& broker = world_.broker();
         if (action == "awaits its outcome" && !app_.line_fails()) {
@@ -288,9 +296,9 @@ private:
             link.starts_after_close = 1;
             stopwatch const closing;
             if (action == "closes")
-                code_of([own = link.handle] { own.close(); });
+                code_of([&] { own.close(); });
             else
-                link.handle.async_stop(10s, [](client::error_code) {});
+                own.async_stop(10s, [](client::error_code) {});
             require(world_.calm(closing) <= world_.patience(),
                     "A handler does not wait for itself");
         }
@@ -301,8 +309,6 @@ private:
         auto const how = end_;
         // A close gives up on a handler that a long stall blocks.
         while (world_.is_disturbed()) sleep(20ms);
-        if (how == "last handle")
-            rest(1ms);  // for a handler that is using it
         note("ends by ", how);
         met("the end meets a running handler",
             std::ranges::any_of(sessions_, &session_state::is_running));
