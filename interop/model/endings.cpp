@@ -85,7 +85,8 @@ TEST_F(AnyBrokerEnding, AHandlerThatDoesNotSettleIsSlowedDownAndReported)
     connection.open_receiver(queue).on_message([&](client::delivery const&) { ++calls; });
     EXPECT_NE(log.wait_for("without settling").find(queue.name), std::string::npos);
     ASSERT_TRUE(eventually([&] { return calls >= 12; }));
-    EXPECT_GE(std::chrono::steady_clock::now() - began, 70ms);
+    // The backoffs take 10, 20 and 40 ms, on a clock that rounds down to milliseconds.
+    EXPECT_GT(std::chrono::steady_clock::now() - began, 69ms);
     connection.close();
 }
 
