@@ -998,6 +998,15 @@ class ActiveMQ(Shell):
         self.use_page(2)
         self.check_move_beside_a_producer("--rate 100", "$Q --selector 'JMSPriority = 4 OR k = 1'", backlog=2)
 
+    def test_move_ends_beside_a_producer_if_the_selector_has_a_prefix(self):
+        self.use_page(2)
+        self.check_move_beside_a_producer("--rate 20", "$Q --selector 'convert_string_expressions:JMSPriority = 4'", backlog=10)
+
+    def test_a_looping_move_takes_each_message_of_many_pages_once(self):
+        self.use_page(2)
+        self.sh('seq 13 | sluice send $Q -; sluice move $Q "$Q,${Q##*.}"', says="moved 13 to")
+        self.assertEqual(self.sh("sluice recv $H/${Q##*.} --drain").split(), [b"%d" % n for n in range(1, 14)])
+
     def test_move_takes_no_third_page_of_new_messages(self):
         self.use_page(100)
         self.sh("seq 100 | sluice send $Q -")

@@ -10,6 +10,7 @@
 #include <deque>
 #include <map>
 #include <random>
+#include <set>
 
 namespace sluice::tools::queue_in_use_test {
 namespace {
@@ -224,14 +225,18 @@ struct paged_queue {
         std::uint64_t ids = 0;
         while (ids < backlog) ready.push_back(ids++);
         loop_guard guard{{.drains_early = true}};
-        while (++listings < 200) {
+        std::set<std::uint64_t> previous;
+        while (++listings < 6 * backlog + 10) {  // The move tries five times to get any further.
             while (is_never_short && ready.size() < page) ready.push_back(ids++);
             auto const length = static_cast<std::ptrdiff_t>(std::min(page, ready.size()));
             source_listing seen{.fingerprints = {ready.begin(), ready.begin() + length},
                                 .is_whole = true,
                                 .may_be_page = true};
-            auto const is_old = [&](auto id) { return id < backlog && !moves.contains(id); };
+            auto const is_old = [&](auto id) {
+                return id < backlog && !moves.contains(id) && !previous.contains(id);
+            };
             seen.has_old = listings > 2 && std::ranges::any_of(seen.fingerprints, is_old);
+            previous = {seen.fingerprints.begin(), seen.fingerprints.end()};
             auto const ruling = guard.on_listing(seen);
             if (ruling.what != kind::take)
                 return ruling.what;
@@ -272,13 +277,11 @@ TEST(MoveFromAQueueInUse, TakesTheWholeBacklogAndEndsWhateverTheSizeOfAListing)
         ASSERT_EQ(q.move(), kind::finished);
         EXPECT_EQ(std::ranges::distance(q.moves.begin(), q.moves.lower_bound(q.backlog)),
                   static_cast<std::ptrdiff_t>(q.backlog));
-        EXPECT_LE(q.listings, 25U);
-        if (q.backlog <= 4 * q.page) {
-            EXPECT_TRUE(std::ranges::all_of(q.moves, [](auto one) { return one.second == 1; }));
-        }
-        if (q.backlog != 0 && q.backlog <= 2 * q.page && !q.overtakes) {
-            EXPECT_LE(q.listings, 3U);
-            EXPECT_LE(q.moves.size(), 2 * q.page);
+        EXPECT_TRUE(std::ranges::all_of(q.moves, [](auto one) { return one.second == 1; }));
+        if (q.backlog != 0 && !q.overtakes) {
+            auto const taken = std::max<std::size_t>((q.backlog + q.page - 1) / q.page, 2);
+            EXPECT_LE(q.listings, taken + 1);
+            EXPECT_LE(q.moves.size(), taken * q.page);
         }
         multiples += pages > 2 && q.backlog % q.page == 0 ? 1U : 0U;
         refilled += pages != 0 && q.per_listing >= q.page ? 1U : 0U;

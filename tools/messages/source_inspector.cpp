@@ -186,10 +186,10 @@ source_report source_inspector::list()
 
 /// ActiveMQ Classic stamps a message when it arrives and whenever a browser gets it. Only a
 /// selector can read the stamps. Their difference is the message's age, whatever this machine's
-/// clock says.
+/// clock says. A refusal of that selector leaves the listing valid.
 bool source_inspector::has_old(source_listing const& seen,
                                std::chrono::steady_clock::duration since_first)
-{
+try {
     auto const repeated = static_cast<std::uint64_t>(std::ranges::count_if(
         seen.fingerprints, [this](std::uint64_t one) { return previous_page_.contains(one); }));
     if (repeated == seen.fingerprints.size())
@@ -201,6 +201,10 @@ bool source_inspector::has_old(source_listing const& seen,
         is_found = is_found || !previous_page_.contains(listing_fingerprint(d.body()));
     });
     return is_found;
+} catch (boost::system::system_error const& e) {
+    if (!is_refusal(e))
+        throw;
+    return false;
 }
 
 bool source_inspector::starts_with(rewind_check::queue_start start) const

@@ -69,6 +69,15 @@ void source_selection::check()
     check_string("--sql", sql.value_or(""));
 }
 
+void source_selection::narrow(std::string const& condition)
+{
+    // ActiveMQ Classic allows this only at the very start.
+    constexpr std::string_view prefix = "convert_string_expressions:";
+    if (!selector.empty())
+        selector.insert(selector.starts_with(prefix) ? prefix.size() : 0, "(").append(") AND ");
+    selector += condition;
+}
+
 std::uint32_t source_selection::frame_size(std::uint32_t usual) const
 {
     constexpr std::size_t other_fields_bytes = 8192;

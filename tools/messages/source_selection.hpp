@@ -29,6 +29,8 @@ struct source_selection {
     void add_to(CLI::App& app);
     /// Call after parsing. @throws std::invalid_argument for a value that cannot be used
     void check();
+    /// Adds a condition to the selector. @pre `condition` has no OR outside parentheses
+    void narrow(std::string const& condition);
     /// A frame size of at least `usual` that holds an attach with the filters, which the broker
     /// repeats in its answer.
     std::uint32_t frame_size(std::uint32_t usual) const;

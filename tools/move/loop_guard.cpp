@@ -5,12 +5,6 @@
 #include <utility>
 
 namespace sluice::tools {
-namespace {
-
-/// How many old pages are taken without any message beyond them.
-constexpr std::uint64_t exact_pages = 2;
-
-}  // namespace
 
 loop_guard::ruling loop_guard::on_listing(source_listing const& listing)
 {
@@ -20,7 +14,6 @@ loop_guard::ruling loop_guard::on_listing(source_listing const& listing)
     auto const is_empty = listing.is_whole && listing.fingerprints.empty();
     if (std::exchange(was_empty_, is_empty) && is_empty && !rules_.has_count)
         return {ruling::kind::finished};
-    old_pages_ = listing.has_old ? old_pages_ + 1 : 0;
     auto const out = has_taken_whole_ ? after_whole(listing) : before_whole(listing);
     may_be_cut_ = listing.may_be_cut;
     if (!has_taken_whole_ && listing.is_whole && out.count == listing.fingerprints.size()
@@ -41,8 +34,6 @@ void loop_guard::on_taken(std::uint64_t fingerprint)
 {
     if (auto const found = listed_.find(fingerprint); found != listed_.end())
         found->second.is_taken = true;
-    else if (old_pages_ > exact_pages && listed_.size() < remembered_max)
-        listed_[fingerprint].is_taken = true;
     if (auto const found = backlog_.find(fingerprint); found != backlog_.end()) {
         pursuits_ = 0;
         if (--found->second == 0)
@@ -54,7 +45,6 @@ void loop_guard::forget_taken()
 {
     has_taken_whole_ = has_looked_again_ = was_empty_ = false;
     pursuits_ = 0;
-    old_pages_ = 0;
     backlog_.clear();
     std::erase_if(listed_, [](auto const& entry) { return entry.second.is_taken; });
 }
@@ -62,18 +52,6 @@ void loop_guard::forget_taken()
 bool loop_guard::has_untaken() const
 {
     return std::ranges::any_of(listed_, [](auto const& entry) { return !entry.second.is_taken; });
-}
-
-/// How many messages to take unlisted. A listing takes a second or more, however small the page, so
-/// this doubles with each page. It does not start at once, because in a loop those messages may
-/// have moved before.
-std::uint64_t loop_guard::beyond_page(std::uint64_t length) const
-{
-    constexpr std::uint64_t doublings_max = 13;
-    if (old_pages_ <= exact_pages)
-        return 0;
-    return std::min(length << std::min(old_pages_ - exact_pages, doublings_max),
-                    std::uint64_t{1} << doublings_max);
 }
 
 /// Messages ahead of the first one that is back are taken too, in case the browser missed them.
@@ -90,10 +68,9 @@ loop_guard::ruling loop_guard::after_whole(source_listing const& listing)
     if (ahead != 0 && listed_.size() < remembered_max
         && (!has_looked_again_ || may_be_cut_ || listing.has_old || rules_.has_count)) {
         has_looked_again_ = listing.is_whole || !rules_.drains_early;
-        if (!listing.has_old || listing.may_be_cut || ahead != all.size())
-            return {.count = ahead};
-        set_backlog(listing);
-        return {.count = ahead + beyond_page(ahead)};
+        if (listing.has_old && !listing.may_be_cut && ahead == all.size())
+            set_backlog(listing);
+        return {.count = ahead};
     }
     if (auto const out = pursue_backlog(listing); out.what != ruling::kind::finished)
         return out;

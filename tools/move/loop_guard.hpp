@@ -53,7 +53,6 @@ private:
         bool has_twin = false;  // so seeing it again proves nothing
     };
 
-    std::uint64_t beyond_page(std::uint64_t length) const;
     ruling after_whole(source_listing const& listing);
     ruling pursue_backlog(source_listing const& listing);
     void set_backlog(source_listing const& listing);
@@ -68,7 +67,6 @@ private:
     unsigned pursuits_ = 0;          // since then, or since one of its messages was taken
     std::unordered_map<std::uint64_t, std::uint64_t> backlog_;  // how many are yet to be taken
     bool may_be_cut_ = false;
-    std::uint64_t old_pages_ = 0;  // listings in a row with has_old
     std::uint64_t listings_ = 0;
     std::unordered_map<std::uint64_t, record> listed_;
 };

@@ -310,8 +310,8 @@ private:
         auto open_browser = [this](view which, std::string const& also) {
             auto browsing = which == view::unfiltered ? source_selection{} : s_.selection;
             browsing.browse = browsing.browse || which != view::stream;
-            if (auto& selector = browsing.selector; !also.empty())
-                selector = selector.empty() ? also : fmt::format("({}) AND {}", selector, also);
+            if (!also.empty())
+                browsing.narrow(also);
             return begin_session().open_receiver(source_.address, link_for(browsing));
         };
         auto const profile = client::detail::profile_of(source_.broker);
