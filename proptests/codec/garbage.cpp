@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <optional>
 
 namespace sluice::prop::codec_garbage_test {
 namespace {
@@ -34,11 +35,16 @@ constexpr difference differences[] = {
     {verdict::ours_refuses, error::nested_too_deep, "Proton has no limit of depth"},
     {verdict::ours_refuses, error::too_many_elements,
      "Proton does not hold a compound's count against its octets"},
-    {verdict::theirs_refuses, {}, "Proton cannot hold a descriptor that is described itself"},
+    {verdict::theirs_refuses, {}, "Proton refuses a descriptor that is compound or described"},
     {verdict::other_value,
      {},
      "Proton loses what follows a described value whose content, or descriptor, is described"},
 };
+
+bool is_compound(value const& v)
+{
+    return v.get_if<value_list>() || v.get_if<value_map>() || v.get_if<value_array>();
+}
 
 bool has_nested_descriptor(value const& v)
 {
@@ -50,7 +56,7 @@ bool has_nested_descriptor(value const& v)
     };
     if (auto const* const d = v.get_if<described_value>())
         return d->descriptor.get_if<described_value>() || d->content.get_if<described_value>()
-               || has_nested_descriptor(d->descriptor) || has_nested_descriptor(d->content);
+               || is_compound(d->descriptor) || has_nested_descriptor(d->content);
     if (auto const* const list = v.get_if<value_list>())
         return any(*list);
     if (auto const* const map = v.get_if<value_map>()) {
@@ -61,6 +67,7 @@ bool has_nested_descriptor(value const& v)
     }
     if (auto const* const array = v.get_if<value_array>())
         return any(array->items) || any(array->descriptors) || array->descriptors.size() > 1
+               || std::ranges::any_of(array->descriptors, is_compound)
                || array->element == value_type::array || array->element == value_type::list
                || array->element == value_type::map;
     return false;
@@ -74,6 +81,36 @@ bool has_untyped_array(value const& v)
     return !std::ranges::search(octets, of_nulls).empty();
 }
 
+/// What the two codecs make of `wire`. @returns nothing for a difference that is not listed
+std::optional<std::string> compare(bytes const& wire)
+{
+    bytes_view in{wire};
+    value ours;
+    auto const code = decode(in, ours);
+    auto const data = test::codec_make_pn_data();
+    auto const size =
+        pn_data_decode(data.get(), reinterpret_cast<char const*>(wire.data()), wire.size());
+    if (code && size < 0)
+        return "both refuse";
+    auto says = code ? verdict::ours_refuses : verdict::theirs_refuses;
+    if (!code && size >= 0) {
+        pn_data_rewind(data.get());
+        if (!pn_data_next(data.get()))
+            return std::nullopt;
+        auto const same_size = wire.size() - in.size() == static_cast<std::size_t>(size);
+        if (same_size && encoded(test::codec_get(data.get())) == encoded(ours))
+            return "both accept the same";
+        says = verdict::other_value;
+    }
+    for (auto const& d : differences) {
+        if (d.says == says && (code ? code == make_error_code(d.code) : has_nested_descriptor(ours)))
+            return d.reason;
+    }
+    if (!code && has_untyped_array(ours))
+        return "Proton looks for the type of an empty array beyond the array's end";
+    return std::nullopt;
+}
+
 TEST(CodecGarbage, IsRefusedByBothOrTheDifferenceIsListed)
 {
     std::map<std::string, std::size_t> met;
@@ -81,46 +118,25 @@ TEST(CodecGarbage, IsRefusedByBothOrTheDifferenceIsListed)
     for_all(none, [&] {
         auto const wire = codec_mutated(encoded(codec_value(3)));
         codec_show("input", wire);
-        bytes_view in{wire};
-        value ours;
-        auto const code = decode(in, ours);
-        auto const data = test::codec_make_pn_data();
-        auto const size =
-            pn_data_decode(data.get(), reinterpret_cast<char const*>(wire.data()), wire.size());
-        if (code && size < 0) {
-            ++met["both refuse"];
-            return;
-        }
-        auto says = code ? verdict::ours_refuses : verdict::theirs_refuses;
-        if (!code && size >= 0) {
-            pn_data_rewind(data.get());
-            RC_ASSERT(pn_data_next(data.get()));
-            auto const same_size = wire.size() - in.size() == static_cast<std::size_t>(size);
-            says = same_size && encoded(test::codec_get(data.get())) == encoded(ours)
-                       ? verdict::same
-                       : verdict::other_value;
-        }
-        if (says == verdict::same) {
-            ++met["both accept the same"];
-            return;
-        }
-        for (auto const& d : differences) {
-            if (d.says != says || (code && code != make_error_code(d.code)))
-                continue;
-            if (!code && !has_nested_descriptor(ours))
-                continue;
-            ++met[d.reason];
-            return;
-        }
-        if (!code && has_untyped_array(ours)) {
-            ++met["Proton looks for the type of an empty array beyond the array's end"];
-            return;
-        }
-        RC_FAIL("a difference that is not listed: " + (code ? code.message() : to_string(ours)));
+        auto const result = compare(wire);
+        if (!result)
+            RC_FAIL("a difference that is not listed");
+        ++met[*result];
     });
     for (auto const& [what, count] : met) std::printf("    %6zu  %s\n", count, what.c_str());
     EXPECT_GT(met["both refuse"], 0u);
     EXPECT_GT(met["both accept the same"], 0u);
+}
+
+TEST(CodecGarbage, ACompoundDescriptorIsAListedDifference)
+{
+    value_array const array{.element = value_type::null};
+    for (auto const& descriptor : {value{value_map{}}, value{value_list{1U}}, value{array}}) {
+        value_array described{.element = value_type::null};
+        described.descriptors.push_back(descriptor);
+        EXPECT_TRUE(compare(encoded(value{described_value{descriptor, nullptr}})));
+        EXPECT_TRUE(compare(encoded(value{described})));
+    }
 }
 
 }  // namespace
