@@ -762,6 +762,19 @@ task 0: connection 1, own session, from a known queue, adaptive
     receive
     open the receiver
 )steps", 1344252982},
+regression{"ACommitHasItsAcceptEvenIfAnErrorEndsTheReceiversSession", R"steps(
+long messages
+task 0: from a plain name with a link name, to its source, prefetch 6
+    begin
+    send in the transaction
+task 1: own session for links, from a plain name, prefetch 6
+    open the receiver
+    begin
+    receive
+    settle in the transaction
+    end the session, with an error
+    commit
+)steps", 39060556},
 };
 // clang-format on
 

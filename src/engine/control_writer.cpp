@@ -133,10 +133,22 @@ bool control_writer::end_is_due() const noexcept
 {
     if (!end_queued_)
         return false;
+    // Another session may commit a transaction of which an outcome waits here. If this session has
+    // a coordinator, the transaction may be its own, and without a rollback the outcome could leave
+    // its message locked.
+    auto const serves_other_session = [this] {
+        constexpr std::uint64_t coordinator_code = 0x30;  // [4.5.1]
+        auto is_transacted = false;
+        for (auto i = control_.size(); i != 0 && !is_transacted; --i)
+            is_transacted = kind_of({control_[i - 1].state}) == outcome_kind::transactional;
+        return is_transacted && std::ranges::none_of(session_.links_, [](auto const& l) {
+                   return peek_descriptor(l->options_.target) == coordinator_code;
+               });
+    };
     // Dispositions need no credit or window, so only an error is a reason to drop them. [rule W4]
     if (end_overtakes_)
         return control_.empty() || session_.state_ != session_state::mapped
-               || !session_.end_error_.empty();
+               || (!session_.end_error_.empty() && !serves_other_session());
     if (!control_.empty() || !detaching_.empty())
         return false;
     // Deliveries that have begun are finished first. [rule W4]

@@ -178,6 +178,52 @@ TEST_F(Order, AnEndThatOvertakesWaitsForNothing)
     EXPECT_EQ(peer.wire(), "end()");
 }
 
+bytes accepted_in_transaction()
+{
+    auto const id = octets_of("t");
+    return encoded(delivery_state{transactional_state{.txn_id = id, .outcome = {encoded_accepted}}});
+}
+
+TEST(EndWithAnError, FollowsTheLastOutcomeInATransactionOfAnotherSession)
+{
+    auto const state = accepted_in_transaction();
+    for (auto const is_peers_fault : {false, true}) {
+        engine_peer peer;
+        peer.open_session();
+        auto& r = peer.open_receiver(link_named("R", 10));
+        for (auto const n : {0U, 1U, 2U}) peer.send(engine_peer::first_frame(n), "x");
+        peer.forget_so_far();
+        std::ignore = r.settle(*peer.deliveries.at(0));
+        std::ignore = peer.session->attach_sender(link_named("S"));
+        std::ignore = r.settle(*peer.deliveries.at(1), {state});
+        std::ignore = r.settle(*peer.deliveries.at(2));
+        if (is_peers_fault)
+            peer.send(detach{.handle = handle{4}});
+        else
+            EXPECT_FALSE(peer.session->end({.condition = condition::internal_error}));
+        EXPECT_EQ(peer.wire(),
+                  "disposition(receiver 0 settled accepted) attach(S h1 sender) "
+                  "disposition(receiver 1 settled transactional) "
+                      + std::string{is_peers_fault ? "end(amqp:session:unattached-handle)"
+                                                   : "end(amqp:internal-error)"});
+    }
+}
+
+// Artemis would keep the message locked, because the end also overtakes the rollback.
+TEST_F(Order, AnEndWithAnErrorOvertakesOutcomesOfTheSessionsOwnTransactions)
+{
+    auto& r = peer.open_receiver(link_named("R", 10));
+    auto control = link_named("C");
+    control.target = encoded(coordinator{});
+    peer.open_sender(control);
+    peer.send(engine_peer::first_frame(0), "x");
+    peer.forget_so_far();
+    auto const state = accepted_in_transaction();
+    std::ignore = r.settle(*peer.deliveries.at(0), {state});
+    EXPECT_FALSE(peer.session->end({.condition = condition::internal_error}));
+    EXPECT_EQ(peer.wire(), "end(amqp:internal-error)");
+}
+
 TEST_F(Order, AnEndThatOvertakesStillFollowsDispositions)
 {
     auto& r = peer.open_receiver(link_named("R", 10));
