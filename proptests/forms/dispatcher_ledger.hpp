@@ -228,7 +228,7 @@ private:
     void on_exception()
     {
         if (options.rollback_on_exception)
-            return has_work() ? on_rollback() : void();
+            return has_work() || is_lost ? on_rollback() : void();
         if (!call.message)
             return;
         auto const is_only_message = unacknowledged() == 1;
