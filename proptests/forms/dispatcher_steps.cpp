@@ -381,6 +381,15 @@ private:
         if (std::ranges::any_of(book_.sources,
                                 [](source const& s) { return s.listens && s.waiting > 0; }))
             return require_timeout(60ms, [&] { dispatcher_->barrier(60ms); });
+        // A kept message waits for a returned one, for which a full transaction grants no credit.
+        auto const awaits_commit = [&](node::queue_info const& queue) {
+            return std::ranges::any_of(book_.sources, [&](source const& s) {
+                return s.queue == queue.name && s.listens && s.may_hold_back() && queue.ready > 0
+                       && book_.count(stage::due, &s) > queue.ready;
+            });
+        };
+        if (book_.may_be_full() && std::ranges::any_of(world_.broker().list(), awaits_commit))
+            return require_timeout(60ms, [&] { dispatcher_->barrier(60ms); });
         require(!(in_listener() ? behind_listener(wait) : code_of(wait)),
                 "A barrier ends once the listeners have seen its messages");
     }
