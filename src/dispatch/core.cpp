@@ -107,6 +107,8 @@ void core::adopt(consumer_id id, consumer_id removed)
             s.last_arrival = std::max(s.last_arrival, it->arrival);
             s.has_retired |= it->retired;
             world_.reassign(*it);
+            // Without a seat, it has missed review_order().
+            it->superseded |= !detaches && world_.validity_of(*it) == validity::stale;
         }
     if (!detaches)
         return;

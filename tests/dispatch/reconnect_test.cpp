@@ -26,12 +26,13 @@ struct rig {
     client::session session;
     client::notifications<client::state_change> changes;
 
-    rig()
+    explicit rig(std::chrono::seconds keep_links = client::reconnect_options{}.keep_links)
     {
         client::connection_options o;
         o.audit = client::audit_mode::off;
         o.reconnect = client::reconnect_options{.initial_delay = milliseconds{2},
                                                 .max_delay = milliseconds{20}};
+        o.reconnect->keep_links = keep_links;
         connection = container.connect("amqp://127.0.0.1:" + std::to_string(proxy.port()), o);
         session = connection.begin();
         changes = connection.state_changes();
@@ -178,6 +179,28 @@ TEST(DispatcherReconnect, ATransactionThatWasLostIsRolledBackAndTheNextOneCommit
     work.commit();
     work.incoming().close();
     EXPECT_EQ(r.content(), numbers{});
+}
+
+TEST(DispatcherReconnect, AConsumerThatWasUnregisteredInTheOutageKeepsTheOrderOfALaterRollback)
+{
+    rig r{std::chrono::seconds{0}};
+    r.send(1, 6);
+    dispatch::transacted_session work{r.session};
+    auto& d = work.incoming();
+    auto const c = d.register_consumer(r.receiver(),
+                                       {.prefetch = 10, .redeliver = dispatch::redelivery::local});
+    d.start();
+    EXPECT_EQ(take(c, 6), from_to(1, 6));
+    d.unregister_consumer(c);
+    r.lose();
+    r.expect(connection_state::open);
+    r.connection.begin().end();  // The receiver is attached again.
+    d.register_consumer(c);
+    EXPECT_EQ(take(c, 1), numbers{1});
+    work.transaction().accept(c.receive(patience));
+    work.rollback();
+    EXPECT_EQ(take(c, 6), from_to(1, 6));
+    work.commit();
 }
 
 TEST(DispatcherReconnect, NothingIsPostedInATransactionThatWasLost)
