@@ -775,6 +775,23 @@ task 1: own session for links, from a plain name, prefetch 6
     end the session, with an error
     commit
 )steps", 39060556},
+regression{"ABeginGetsItsFullTimeoutAfterACancelledOpen", R"steps(
+hasty sessions
+task 0: connection 1, from a plain name with a link name, to its source, prefetch 2
+task 1: from a plain name with a link name, without an address, prefetch 3
+    (another client publishes)
+    begin, cancelled, 5, not awaited
+    (the line stalls), 2
+task 2: connection 1, own session, from a plain name with a link name, without an address, prefetch 2
+    begin
+    send in the transaction
+    send in the transaction
+    send in the transaction
+task 3: from a durable subscription, to its source, prefetch 2
+    begin, not awaited
+    send
+    (the line stalls)
+)steps", 579761832},
 };
 // clang-format on
 

@@ -136,6 +136,18 @@ inline void check_result(trial& t, call const& c)
                   "succeeds without room");
 }
 
+/// A begin has two steps, each with the full timeout. It starts again if the begin that was opening
+/// the control link is cancelled.
+inline milliseconds deadline_of_begin(record const& r, call const& c, milliseconds timeout)
+{
+    auto start = c.started;
+    for (auto const& other : r.calls)
+        if (other.what == operation::begin && other.session == c.session && other.cancelled
+            && other.started < c.started && other.ended < c.ended)
+            start = std::max(start, other.ended);
+    return start.time + 2 * timeout;
+}
+
 inline void check_duration(trial& t, call const& c)
 {
     auto const took = c.ended.time - c.started.time;
@@ -144,10 +156,11 @@ inline void check_duration(trial& t, call const& c)
               "progress", c, "waits for a timer");
     if (c.gives_up != giving_up::cancels_if_harmless)
         t.require(!t.is_late(c, c.cancelled), "progress", c, "outlasts its cancellation");
-    // A send's link has a timeout from getting credit, and a begin may need two.
+    // A send's link has a timeout from getting credit.
     if (c.timeout && (!is_send(c.what) || c.gives_up == giving_up::times_out)
         && c.what != operation::read) {
-        auto const due = c.started.time + *c.timeout * (c.what == operation::begin ? 2 : 1);
+        auto const due = c.what == operation::begin ? deadline_of_begin(t.r, c, *c.timeout)
+                                                    : c.started.time + *c.timeout;
         t.require(!t.is_late(c, {0, due}), "progress", c, "outlasts its timeout");
     }
 }
