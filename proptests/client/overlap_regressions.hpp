@@ -792,6 +792,29 @@ task 3: from a durable subscription, to its source, prefetch 2
     send
     (the line stalls)
 )steps", 579761832},
+regression{"ACommitIsInDoubtIfItsAnswerFollowsTheEncodedClose", R"steps(
+long messages
+task 0: own session, from a durable subscription, prefetch 3
+    begin
+    send in the transaction
+    send in the transaction, with a short timeout, not awaited
+    pause, 4
+    commit, not awaited
+    send, pipelined
+task 1: from a plain name, to its source, prefetch 2
+    begin
+    send in the transaction
+    send in the transaction, not awaited
+    pause, 3
+    (the peer ends the session)
+task 2: from a plain name, without an address, prefetch 2, settles second
+    open the receiver
+    receive
+    settle
+    receive
+    receive
+    close the connection
+)steps", 4203098881},
 };
 // clang-format on
 

@@ -9,6 +9,11 @@ inline void check_commit(trial& t, call const& c, wire_transaction const& wire)
 {
     auto const* const sent = wire.commit;
     auto const answer = sent && sent->answered < c.ended ? sent->answer.kind : outcome_kind::none;
+    auto const may_ignore_answer = [&] {
+        return c.code == error::transaction_in_doubt
+               && t.excuses(charge::ignored_answer,
+                            {.c = &c, .transfer = sent, .at = sent->answered});
+    };
     if (!c.code) {
         t.require(answer == outcome_kind::accepted, "truth", c,
                   "succeeds without the peer's consent");
@@ -28,10 +33,12 @@ inline void check_commit(trial& t, call const& c, wire_transaction const& wire)
         auto const was_answered =
             sent && answer != outcome_kind::modified && sent->answered.time < c.ended.time
             && sent->answered < c.cancelled && sent->answered < sent->on->left();
-        t.require(!was_answered, "truth", c, "is in doubt, although the peer has answered");
+        t.require(!was_answered || may_ignore_answer(), "truth", c,
+                  "is in doubt, although the peer has answered");
     }
     if (sent && sent->answered < sent->on->left())
-        t.require(!t.is_late(c, sent->answered), "progress", c, "completes late");
+        t.require(!t.is_late(c, sent->answered) || may_ignore_answer(), "progress", c,
+                  "completes late");
 }
 
 inline void check_transaction(trial& t, transaction_use const& use)

@@ -22,7 +22,7 @@ enum class charge : std::uint8_t {
     overtaking_send,  ///< a send has passed the attach of an earlier subscriber
     lost_message,     ///< a message is neither accepted nor in its queue
     locks,            ///< a connection has to close before its messages return
-    ignored_answer,   ///< a send has not completed with its last frame or its outcome
+    ignored_answer,   ///< a send or commit has not completed with its last frame or its outcome
     needless_doubt,   ///< a begin or commit was not written, but reports an unknown result
     missed_message,   ///< a handler or receive has not got a message that had arrived
     long_wait,        ///< a call has ended by a timer
@@ -583,7 +583,7 @@ inline bool follows_end(record const& r, suspect const& s)
 {
     auto const left = s.transfer->on->left();
     return s.at > left
-           || (left && is_closed_before(s.c->link, s.at)
+           || (left && is_closed_before(s.c->link ? s.c->link : s.c->session, s.at)
                && left.time - s.at.time <= r.lag() + r.stalled_between(s.at.time, left.time));
 }
 inline bool session_cut_off(record const& r, suspect const& s)
