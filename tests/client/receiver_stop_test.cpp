@@ -58,11 +58,14 @@ TEST(ReceiverStop, FinishesOnlyAfterTheEchoOrWithAWarningAndTimersAloneFinishIt)
     for (int run = 0; run < 2'000; ++run) {
         receiver_stop stop;
         auto has_echo = false;
+        auto is_confirmed = false;
         for (auto steps = random() % 20; steps > 0; --steps) {
             auto const event = static_cast<stop_event>(random() % events);
             auto const was_stopping = stop.is_stopping();
             auto const action = stop.on(event);
             has_echo = was_stopping && (has_echo || event == stop_event::echo);
+            is_confirmed = (is_confirmed || has_echo) && event != stop_event::link_gone;
+            ASSERT_EQ(stop.is_confirmed(), is_confirmed);
             ASSERT_EQ(action.finishes,
                       was_stopping && !stop.is_stopping() && event != stop_event::link_gone);
             ASSERT_TRUE(!action.finishes || action.warns

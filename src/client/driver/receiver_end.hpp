@@ -26,6 +26,7 @@ public:
     /// See is_plain_subscription().
     bool owns_source() const noexcept { return owns_source_; }
     bool is_stopping() const noexcept { return stop_.is_stopping(); }
+    bool is_confirmed() const noexcept { return stop_.is_confirmed(); }
     /// See end_facts::awaits_commit.
     bool must_await_commit() const { return receiver_.has_accept_behind_commit(); }
     /// Whether its end has begun, and waits for that reason.

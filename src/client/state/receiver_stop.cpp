@@ -17,6 +17,7 @@ stop_action receiver_stop::on(stop_event event) noexcept
         return awaits_peer ? enter(state_, {.reviews = state_ == finishing_delivery})
                            : stop_action{};
     case stop_event::echo:
+        is_confirmed_ = is_confirmed_ || is_stopping();
         return is_stopping() ? enter(finishing_delivery, {.reviews = true}) : stop_action{};
     case stop_event::nothing_partial:
         return state_ == finishing_delivery ? enter(stopped, {.finishes = true}) : stop_action{};
@@ -25,7 +26,7 @@ stop_action receiver_stop::on(stop_event event) noexcept
             return {.restarts_timer = true};
         [[fallthrough]];
     case stop_event::silent_period: return awaits_peer ? give_up() : stop_action{};
-    case stop_event::link_gone: state_ = running; return {};
+    case stop_event::link_gone: *this = {}; return {};
     }
     std::abort();
 }

@@ -52,6 +52,8 @@ public:
     {
         return state_ == stop_state::awaiting_echo || state_ == stop_state::finishing_delivery;
     }
+    /// Whether the echo has come, so that the peer has no credit.
+    bool is_confirmed() const noexcept { return is_confirmed_; }
     [[nodiscard]] stop_action on(stop_event event) noexcept;
 
 private:
@@ -59,6 +61,8 @@ private:
     stop_action give_up() noexcept;
 
     stop_state state_ = stop_state::running;
+    /// Set by the echo of a stop, until the link is gone.
+    bool is_confirmed_ = false;
     /// How many periods in a row the connection was busy while nothing came for this link. An
     /// arrival or a further step of the stop sets it to 0.
     std::uint8_t busy_periods_ = 0;

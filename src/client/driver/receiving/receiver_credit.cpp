@@ -184,6 +184,9 @@ void receiver_credit::begin_drain(drain_call c)
                 link_.refers_to()
                     + ": this version of RabbitMQ ends the session for the "
                       "drain of a classic queue; receive with a timeout, or upgrade the broker"));
+    // A drain offers withdrawn credit again, and the stop would not wait for what that brings.
+    if (link_.end().is_confirmed())
+        return link_.complete(std::move(c.reply), std::error_code{}, nullptr);
     if (adaptive_ && adaptive_->unsettled_max() != 0)  // The caller wants all that the peer has.
         apply(window | adaptive_->unsettled_max());
     if (adaptive_)
