@@ -68,7 +68,7 @@ public:
     void on(event e)
     {
         switch (e) {
-        case event::send: sends_ += why_closed() ? 0 : 1; break;
+        case event::send: sends_ += state_.closed_to_sends() ? 0 : 1; break;
         case event::send_succeeds: end_send(false); break;
         case event::send_fails: end_send(true); break;
         case event::accept: settle(true); break;
@@ -86,6 +86,7 @@ public:
         case event::lose: lose(); break;
         }
         RC_ASSERT(state_.closed() == why_closed());
+        RC_ASSERT(bool{state_.closed_to_sends()} == (why_closed() || has_begun_writing_));
         RC_ASSERT(state_.result() == result_);
         RC_ASSERT(state_.has_begun_writing() == has_begun_writing_);
         if (pending_)
@@ -133,7 +134,7 @@ private:
         if (sends_ == 0)
             return;
         --sends_;
-        has_failed_ = has_failed_ || (fails && !state_.is_irrevocable());
+        has_failed_ = has_failed_ || (fails && !state_.has_begun_commit());
     }
 
     void settle(bool is_accept)

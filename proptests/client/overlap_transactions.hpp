@@ -5,6 +5,19 @@
 
 namespace sluice::test::overlap {
 
+/// A peer ends the control link, and so all its transactions, if a commit finds a part of a
+/// message [4.4.1]. ActiveMQ Classic does not, and is never sent an abort.
+inline void check_no_partial_send(trial& t, call const& c, wire_transaction const& wire)
+{
+    if (t.r.peer.kind == engine::known_peer::activemq_classic)
+        return;
+    for (auto const& d : t.r.wire.deliveries)
+        if (wire.commit && d.posted_in == &wire && d.begun < wire.commit->whole)
+            t.require(std::min({d.whole, d.aborted, d.on->left(), d.on->over()})
+                          < wire.commit->whole,
+                      "order", c, "overtakes the end of a partly written message");
+}
+
 inline void check_commit(trial& t, call const& c, wire_transaction const& wire)
 {
     auto const* const sent = wire.commit;
@@ -14,6 +27,7 @@ inline void check_commit(trial& t, call const& c, wire_transaction const& wire)
                && t.excuses(charge::ignored_answer,
                             {.c = &c, .transfer = sent, .at = sent->answered});
     };
+    check_no_partial_send(t, c, wire);
     if (!c.code) {
         t.require(answer == outcome_kind::accepted, "truth", c,
                   "succeeds without the peer's consent");

@@ -1,4 +1,5 @@
 // A transaction takes effect whole or not at all.
+#include "support/held_thread.hpp"
 #include "support/latch.hpp"
 #include "support/node_rig.hpp"
 
@@ -115,6 +116,25 @@ TEST_F(WholeTransaction, CommitsAfterTheApplicationHasSeenEachFailure)
     auto const aborted = to.stream(tx.posting());
     aborted.abort();
     expect_commit();
+}
+
+// Sessions take turns to write, and the attach uses up the turn of the stream's session.
+TEST_F(WholeTransaction, CommitsAfterTheAbortOfAStreamOnAnotherSession)
+{
+    auto const bystander = session.begin_transaction();
+    auto const other = connection.begin();
+    auto const stream = other.open_sender("q").stream(tx.posting());
+    stream.write(octets("the first half"));
+    for (int i = 0; i < 2; ++i) connection.begin().end();
+    std::future<void> commit;
+    all_at_once(*container, [&] {
+        stream.abort();
+        other.async_open_sender("q", asio::detached);
+        commit = tx.async_commit(asio::use_future);
+    });
+    EXPECT_NO_THROW(commit.get());
+    EXPECT_EQ(length("q"), 1u);
+    EXPECT_NO_THROW(bystander.commit());
 }
 
 TEST_F(WholeTransaction, KeepsTheLinkOfAReceiverWhoseLastHandleIsGone)

@@ -38,7 +38,7 @@ public:
             return;
         auto const& first = results_.failures.front().why;
         if (options_.send.posts)
-            options_.send.posts->doom(first);
+            options_.send.posts->doom_for_send(first);
         session_->connection()->container().log()->write(
             log_level::warning, "unflushed pipelines",
             std::to_string(results_.failures.size())

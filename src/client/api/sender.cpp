@@ -82,7 +82,7 @@ bool changes_messages(sender_options const& options) noexcept
     if (r->is_detached())
         link.note_unseen_failure(m.refusal->text);
     if (options.posts && (r->is_detached() || r->is_future()))  // The caller may never look.
-        options.posts->doom(m.refusal);
+        options.posts->doom_for_send(m.refusal);
     else if (options.posts)
         m.refusal = options.posts->note_failure(m.refusal);
     detail::refuse(*link.completions(), std::move(r), m.refusal);

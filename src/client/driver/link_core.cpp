@@ -189,7 +189,7 @@ try {
         return on_ended(unfit_);
     if (end_)
         core().watchers().on_receiver_opening(asked_source());
-    core().order().write_receiver_frames();
+    core().order().write_leading_frames();
     if (!session_->ended()
         && (core().away() || session_->is_backing_off() || waits_for_steps()
             || (!closes() && waits_for_others()))) {

@@ -164,6 +164,9 @@ public:
     virtual void on_events_done() {}
     /// Takes back the sends of a transaction that has ended, as far as they have not begun.
     virtual void withdraw(transaction_posts const&) {}
+    /// Whether a send of that transaction has failed when it was partly written, and neither its
+    /// abort nor the link's end is written yet.
+    virtual bool is_aborting(transaction_posts const&) { return false; }
 
 protected:
     link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,

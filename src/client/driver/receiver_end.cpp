@@ -82,7 +82,7 @@ void receiver_end::on_transaction_over()
     if (action.finishes)
         link_.session()->resume_close();
     if (action.withdraws_credit || action.finishes || event == stop_event::detach)
-        on.order().on_receiver_frame_queued();
+        on.order().on_leading_frame_queued();
     if (stop_.state() != before)
         place_.publish_stage();
 }

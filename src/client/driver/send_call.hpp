@@ -70,6 +70,12 @@ struct send_call {
     {
         return delivery && (delivery->sent_bytes() > 0 || is_written());
     }
+    /// The peer has a part of it, and neither its last frame nor its abort has been written.
+    bool is_partial() const noexcept
+    {
+        using at = engine::outgoing_state;
+        return delivery && (delivery->state() == at::begun || delivery->state() == at::aborting);
+    }
     /// Its last frame has been written on the current link.
     bool is_written() const noexcept
     {

@@ -58,7 +58,7 @@ failure_ptr end_post(send_call const& call, std::error_code code, failure_ptr co
     // A send that reports a rollback fails the commit, even if the control link is still open.
     if (code == error::transaction_rolled_back
         || (call.reply && call.reply->is_detached() && (code || o.code())))
-        posts.doom(why ? why : make_failure(code ? code : o.code(), "a send failed"));
+        posts.doom_for_send(why ? why : make_failure(code ? code : o.code(), "a send failed"));
     return posts.end(code, why, o);
 }
 
@@ -248,6 +248,10 @@ void sender_core::refuse_as_full(send_call& call, send_limits::excess what)
     }
     if ((code || o.code()) && call.reply && call.reply->is_detached() && !results_.wanted())
         note_unseen_failure(why ? why->text : code ? code.message() : o.to_string());
+    if (call.posts() && call.is_partial()) {
+        call.posts()->on_partial_send();
+        core().order().on_leading_frame_queued();
+    }
     auto unseen = call.posts() ? end_post(call, code, why, o) : nullptr;
     if (auto* const stream = call.stream())
         stream->on_done(code, std::move(why), std::move(o), std::move(unseen));
@@ -362,7 +366,7 @@ failure_ptr sender_core::why_refused(send_call const& call) const
     if (core().away() || session()->is_backing_off())
         return make_failure(error::transaction_rolled_back,
                             refers_to() + ": " + lost_with_transaction());
-    auto const over = call.posts() ? call.posts()->state().closed() : std::error_code{};
+    auto const over = call.posts() ? call.posts()->state().closed_to_sends() : std::error_code{};
     auto const* const how = over == error::transaction_rolled_back ? "rolled back" : "committed";
     return over ? make_failure(over,
                                refers_to() + ": the transaction was " + how + " before this send")
@@ -394,7 +398,7 @@ void sender_core::queue(send_call&& call)
 {
     send* added = nullptr;
     try {
-        core().order().write_receiver_frames();
+        core().order().write_leading_frames();
         added = &sends_.add(std::move(call));
     } catch (std::bad_alloc const&) {
         // NOLINTNEXTLINE(bugprone-use-after-move): a failure leaves it
@@ -854,7 +858,7 @@ bool sender_core::take_back(key id)
 /// A send that the peer has whole keeps its outcome.
 void sender_core::withdraw(transaction_posts const& of)
 {
-    auto const why = of.state().closed();
+    auto const why = of.state().closed_to_sends();
     sends_.for_each([&](send& s) {
         if (s.call.posts() == &of && s.is_pending() && !s.was_whole()
             && !(s.call.delivery && engine()->cancel(*s.call.delivery)))
@@ -863,6 +867,17 @@ void sender_core::withdraw(transaction_posts const& of)
                      + (why == error::invalid_state ? "committed" : "rolled back")
                      + " before the message was sent");
     });
+}
+
+bool sender_core::is_aborting(transaction_posts const& of)
+{
+    auto found = false;
+    if (engine() && engine()->state() == engine::link_state::attached
+        && engine()->session().state() == engine::session_state::mapped)
+        sends_.for_each([&](send const& s) {
+            found |= s.call.posts() == &of && !s.is_pending() && s.call.is_partial();
+        });
+    return found;
 }
 
 // ---- recovery [2.6.13]

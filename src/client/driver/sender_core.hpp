@@ -81,6 +81,7 @@ public:
     void retract_unwritten();
     void publish() noexcept override;
     void withdraw(transaction_posts const& of) override;
+    bool is_aborting(transaction_posts const& of) override;
     void on_events_done() override;
     void on_dependency_changed() override;
     in_flight messages_in_flight() override;

@@ -21,10 +21,17 @@ void transaction_posts::doom(failure_ptr const& why) noexcept
         failed_ = why;
 }
 
+void transaction_posts::doom_for_send(failure_ptr const& why) noexcept
+{
+    std::lock_guard const lock{mutex_};
+    if (!state().has_begun_commit() && !failed_)
+        failed_ = why;
+}
+
 failure_ptr transaction_posts::note_failure(failure_ptr const& why)
 {
     std::unique_lock lock{mutex_};
-    if (state().is_sealed() && !failed_)
+    if (state().is_sealed() && !state().has_begun_commit() && !failed_)
         failed_ = why;
     auto const place = unseen_.insert(unseen_.end(), why);
     lock.unlock();

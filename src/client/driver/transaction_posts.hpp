@@ -31,6 +31,8 @@ public:
     void begin() noexcept;
     /// A send or settlement never reached the peer, so a commit must roll back.
     void doom(failure_ptr const& why) noexcept;
+    /// As doom(), for a send whose failure the application will not see.
+    void doom_for_send(failure_ptr const& why) noexcept;
     /// A send is over. @returns as note_failure() if it failed, else null
     failure_ptr end(std::error_code code, failure_ptr const& why, outcome const& o);
     /// @returns a copy of `why`, to be released when the application sees the failure. A commit
@@ -69,6 +71,9 @@ public:
         return spans_sessions_ || (session_ && session_ != session);
     }
     bool has_settlements() const noexcept { return session_ != nullptr; }
+    /// Records that one of its sends has failed when it was partly written. Strand only.
+    void on_partial_send() noexcept { has_partial_send_ = true; }
+    bool has_partial_send() const noexcept { return has_partial_send_; }
     /// Strand only.
     unconfirmed_accepts& accepts() noexcept { return accepts_; }
 
@@ -119,6 +124,7 @@ private:
     unconfirmed_accepts accepts_;
     void const* session_ = nullptr;
     bool spans_sessions_ = false;
+    bool has_partial_send_ = false;
     std::atomic<discharge_state> state_{discharge_state{}};  // changed under the lock
 };
 

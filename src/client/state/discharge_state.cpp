@@ -88,6 +88,12 @@ std::error_code discharge_state::closed() const noexcept
     return {};
 }
 
+std::error_code discharge_state::closed_to_sends() const noexcept
+{
+    auto const why = closed();
+    return !why && has_begun_commit() ? make_error_code(error::invalid_state) : why;
+}
+
 /// Defers an outcome that the peer would ignore, or apply with another transaction.
 outcome_action discharge_state::at_settlement(peer_profile const& peer, bool is_accept,
                                               bool can_defer) const noexcept

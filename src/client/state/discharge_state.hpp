@@ -75,6 +75,9 @@ public:
 
     bool holds(bool commit) const noexcept;
     bool has_begun_writing() const noexcept;
+    /// A commit or its outcomes are being written. A send is then too late to be part of the
+    /// commit, and its failure cannot prevent the commit.
+    bool has_begun_commit() const noexcept { return has_begun_writing() && !rolls_back(); }
     /// A commit is with the engine or the peer, and its caller still waits.
     bool is_committing() const noexcept
     {
@@ -85,9 +88,11 @@ public:
 
     // ---- sends and deliveries
 
-    /// Why nothing more can be sent in it; none while something can. To the peer, a send behind
+    /// Why nothing more can be added to it; none while something can. To the peer, a send behind
     /// the discharge is in no transaction, or in one that has got the same id since.
     std::error_code closed() const noexcept;
+    /// As closed(), and also if has_begun_commit().
+    std::error_code closed_to_sends() const noexcept;
     outcome_action at_settlement(peer_profile const& peer, bool is_accept,
                                  bool can_defer) const noexcept;
     /// These two are for deferred outcomes.

@@ -37,22 +37,23 @@ public:
     /// What a receiver holds for its connection, whose close may follow the receiver's end.
     std::vector<order_key> keys_for_receiver() const;
 
-    /// A receiver has queued its first credit, the withdrawal of its credit, or its detach.
-    void on_receiver_frame_queued() noexcept { has_receiver_frame_ = true; }
+    /// A leading frame goes ahead of later attaches and sends. It is a receiver's first credit, the
+    /// withdrawal of its credit, its detach, or the abort of a transaction's send.
+    void on_leading_frame_queued() noexcept { has_leading_frame_ = true; }
     /// Others wait until its queued attach or detach is written; see receiver_place::on_write().
     void await_write(std::weak_ptr<receiver_place> receiver);
     /// Call after a write, which may have left frames queued.
     void on_write()
     {
-        has_receiver_frame_ = false;
+        has_leading_frame_ = false;
         if (!unwritten_.empty()) [[unlikely]]
             review_unwritten();
     }
     /// Call before an attach or a send, which the engine could write first. This can write, and so
     /// lose the connection.
-    void write_receiver_frames()
+    void write_leading_frames()
     {
-        if (has_receiver_frame_) [[unlikely]]
+        if (has_leading_frame_) [[unlikely]]
             write_now();
     }
 
@@ -93,7 +94,7 @@ private:
     std::string peer_;
     std::map<std::uint64_t, send_hold> holds_;
     std::uint64_t latest_hold_ = 0;
-    bool has_receiver_frame_ = false;
+    bool has_leading_frame_ = false;
     std::vector<std::weak_ptr<receiver_place>> unwritten_;
     io::timer patience_{[this] { ask_to_connect(false); }};
 };

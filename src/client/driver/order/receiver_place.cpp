@@ -102,7 +102,7 @@ void receiver_place::on_commit_held()
 
 void receiver_place::resume()
 {
-    link_.core().order().write_receiver_frames();
+    link_.core().order().write_leading_frames();
     if (standing_ != standing::waiting)
         return;
     standing_ = standing::outside;

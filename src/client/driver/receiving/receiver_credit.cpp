@@ -90,7 +90,7 @@ void receiver_credit::apply(std::uint64_t what)
     // No later attach or send overtakes a link's first credit.
     auto const first = engine()->remote_attach().initial_delivery_count.value_or(sequence_number{});
     if (engine()->delivery_count() == first && !engine()->may_receive())
-        core().order().on_receiver_frame_queued();
+        core().order().on_leading_frame_queued();
     switch (order.what) {
     case credit_order::kind::none: return;
     case credit_order::kind::add: return engine()->add_credit(order.value);

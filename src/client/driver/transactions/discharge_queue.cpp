@@ -34,11 +34,13 @@ public:
         if (!withdraws || !commits() || !is_held())
             return withdraws;
         auto& link = queue_->link_;
-        link.fail_send(*id, make_failure(error::transaction_rolled_back,
-                                         link.refers_to() + ": given up while "
-                                             + std::to_string(posts->count())
-                                             + " sends in it waited for their outcome"
-                                             + link.core().why_late(why)));
+        auto const sends = posts->count();
+        auto const when =
+            sends == 0 ? "before it could be written"
+                       : "while " + std::to_string(sends) + " sends in it waited for their outcome";
+        link.fail_send(
+            *id, make_failure(error::transaction_rolled_back,
+                              link.refers_to() + ": given up " + when + link.core().why_late(why)));
         return false;
     }
     void on_refused() override { transaction.lose(); }
@@ -123,16 +125,18 @@ void discharge_queue::review()
 }
 
 /// Sessions take turns to write, so a discharge could overtake the transaction's dispositions on
-/// another session. The peer would then commit without them.
+/// another session. The peer would then commit without them. A commit could likewise overtake the
+/// abort of a send, for which the peer ends the control link with all its transactions. [4.4.1]
 bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
 {
     auto& on = link_.core();
     if (link_.engine() && step == discharge_step::write) {
         of.begin_writing();
+        all_.withdraw_sends(of);
         all_.before_discharge(*link_.session(), of);
     }
     if (link_.engine()
-        && (step != discharge_step::write
+        && (step != discharge_step::write || (of.state().holds(true) && all_.is_aborting(of))
             || (of.settles_outside(&*link_.session()) && on.engine().answers_waiting() > 0))) {
         on.arm(retry_, milliseconds{1});
         return false;
