@@ -81,8 +81,13 @@ private:
                 freed = e.wire->settled;
             if (e.use && (e.wire->is_presettled || link_.plan->adapts))
                 freed = std::min(freed, e.use->read ? e.use->read->ended : e.use->got);
-            return (e.wire->on == &on || e.wire->is_presettled) && e.wire->begun < at
-                   && at.time < freed.time + r_.peer.slow / 10;
+            // An aborted stream outlives a loss too, until the application takes it.
+            auto const is_unread_abort = link_.plan->reads_streams && e.wire->aborted
+                                         && e.wire->on != &on && !(e.use && e.use->got < at);
+            return e.wire->begun < at
+                   && (is_unread_abort
+                       || ((e.wire->on == &on || e.wire->is_presettled)
+                           && at.time < freed.time + r_.peer.slow / 10));
         }));
     }
 

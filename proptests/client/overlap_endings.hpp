@@ -109,7 +109,8 @@ inline void check_later_sends(trial& t, link_use const& subscriber, wire_link co
 {
     auto const& open = *subscriber.open;
     auto const has_predecessor = std::ranges::any_of(t.r.links, [&](link_use const& l) {
-        return l.receives && l.number < subscriber.number && share_a_source(l, subscriber);
+        return l.receives && l.number < subscriber.number && share_a_source(l, subscriber)
+               && (l.open->code || is_ending_before(&l, attach.open_written));
     });
     if (!has_predecessor || attach.open_written.time <= open.started.time + t.r.lag())
         return;

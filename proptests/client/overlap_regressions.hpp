@@ -815,6 +815,115 @@ task 2: from a plain name, without an address, prefetch 2, settles second
     receive
     close the connection
 )steps", 4203098881},
+regression{"ACommitFollowsTheAbortOfAStreamOnAnotherSession", R"steps(
+task 0: own session for links, from a plain subscription
+    begin
+    send in the transaction, streamed and dropped, 2
+    open the receiver, not awaited
+    commit
+)steps", 5006355},
+regression{"ACommitFollowsAnAbortThatWaitsForTheWindow", R"steps(
+long messages, small windows
+task 0: connection 1, own session for links, from a known queue, prefetch 3
+    begin
+    send in the transaction, cancelled, 2
+    commit
+)steps", 12001532},
+regression{"ADrainAfterAConfirmedStopGrantsNothing", R"steps(
+long messages, small windows
+task 0: own session for links, from a plain name, prefetch 2
+    open the receiver
+    set the prefetch
+    begin
+task 1: own session, from a plain name, prefetch 3
+    open the receiver
+    pause, 7
+    drain
+task 2: from a plain name with a link name, without an address
+    open the receiver
+    close the connection
+)steps", 8002310},
+regression{"ALateSendDoesNotRollBackACommitThatHasWrittenARejection", R"steps(
+task 0: own session for links, from a durable subscription, prefetch 6
+    open the receiver
+    (another client publishes)
+    receive
+    begin
+    settle in the transaction, rejected
+    commit, not awaited
+    begin, with a short timeout
+    send in the transaction, oversized
+)steps", 4006356},
+regression{"ACommitFindsNoPartOfALateSend", R"steps(
+long messages
+task 0: own session for links, from a plain subscription, to its source, prefetch 2
+    open the receiver
+    (another client publishes)
+    begin
+    receive
+    settle in the transaction
+    receive, not awaited
+    commit, not awaited
+    settle in the transaction
+    send in the transaction
+    open the receiver
+task 1: own session for links, from a plain subscription, to its source, prefetch 3
+    (another client publishes)
+    begin
+    send in the transaction
+)steps", 11018118},
+regression{"ACommitRollsBackIfTheSenderOfADroppedStreamHasTimedOut", R"steps(
+task 0: own session for links, from a plain name with a link name, without an address, prefetch 3, hasty sender
+    begin
+    send in the transaction, streamed and dropped, 5
+    (the line stalls)
+    begin
+    send in the transaction, streamed and dropped, 2, not awaited
+    commit
+)steps", 19012834},
+regression{"ASendMayPassASubscriberThatWaitsForNoOther", R"steps(
+long messages
+task 0: own session for links, from a plain name with a link name, prefetch 0
+    open the receiver
+task 1: from a shared subscription, to its source, prefetch 3
+    send, not awaited
+    open the receiver, not awaited
+    (another client publishes)
+    begin
+task 2: from a shared subscription, without an address
+    open the receiver
+task 3: own session, from a shared subscription, to its source, prefetch 6
+    send
+)steps", 10010557},
+regression{"AnUnreadAbortedStreamUsesThePrefetchAfterALoss", R"steps(
+long messages, reconnects
+task 0: own session for links, from a shared subscription, without an address, prefetch 0, reads streams
+    open the receiver
+    (the peer aborts the next delivery)
+    (another client publishes)
+    set the prefetch
+task 1: own session, from a plain name, to its source, prefetch 2
+    begin
+    send in the transaction
+    (the line is cut)
+)steps", 20015246},
+regression{"TakingAnAbortedStreamRenewsThePrefetchAfterALoss", R"steps(
+long messages, reconnects
+task 0: own session for links, from a shared subscription, without an address, prefetch 0, reads streams
+    open the receiver
+    (the peer aborts the next delivery)
+    (another client publishes)
+    set the prefetch
+    pause, 40
+    receive
+    settle
+    receive
+    settle
+task 1: own session, from a plain name, to its source, prefetch 2
+    begin
+    send in the transaction
+    (the line is cut)
+)steps", 20015246},
 };
 // clang-format on
 

@@ -77,6 +77,17 @@ inline bool has_ended_subscription(record const& r, moment before, source_kind l
     });
 }
 
+/// ActiveMQ Classic's sender is detached in place of an abort, and has its own timeout to come
+/// back.
+inline bool may_time_out_at_reattach(record const& r, link_use const& sender, moment by)
+{
+    return r.peer.kind == known_peer::activemq_classic && sender.timeout != r.peer.timeout
+           && std::ranges::any_of(r.wire.deliveries, [&](wire_delivery const& d) {
+                  return d.on->use == sender.number && !d.on->receives && !d.whole
+                         && d.begun.time + sender.timeout <= by.time;
+              });
+}
+
 // ---- failure
 
 inline bool cancelled(record const&, suspect const& s)
@@ -227,6 +238,7 @@ inline bool dropped_stream_failed(record const& r, suspect const& s)
     return any_part(*s.c, [&](call const& part) {
         return part.how == form::stream_dropped
                && (has_timed_out(part) || is_closed_before(part.link, part.ended)
+                   || may_time_out_at_reattach(r, *part.link, part.ended)
                    || is_lost_before(r, part.link, part.ended));
     });
 }
@@ -374,16 +386,11 @@ inline bool aborted_by_close(record const&, suspect const& s)
               });
 }
 
-/// It is detached in place of an abort, and has its own timeout to come back.
 inline bool reattach_timed_out_on_classic(record const& r, suspect const& s)
 {
     auto const& c = *s.c;
-    return r.peer.kind == known_peer::activemq_classic && c.link
-           && c.link->timeout != r.peer.timeout && (c.code == error::timed_out || is_unanswered(c))
-           && std::ranges::any_of(r.wire.deliveries, [&](wire_delivery const& d) {
-                  return d.on->use == c.link->number && !d.on->receives && !d.whole
-                         && d.begun.time + c.link->timeout <= c.ended.time;
-              });
+    return c.link && (c.code == error::timed_out || is_unanswered(c))
+           && may_time_out_at_reattach(r, *c.link, c.ended);
 }
 
 // ---- the others
