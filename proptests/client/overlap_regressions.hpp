@@ -924,6 +924,34 @@ task 1: own session, from a plain name, to its source, prefetch 2
     send in the transaction
     (the line is cut)
 )steps", 20015246},
+regression{"ADrainOnArtemisCanAlsoAskForTheWindow", R"steps(
+long messages, small windows, reconnects
+task 0: own session, from a plain name with a link name, without an address, prefetch 3
+    pause, 5
+    (the line is cut)
+    begin
+    begin
+    send in the transaction
+task 1: own session, from a plain name with a link name, without an address
+    open the receiver
+    drop the receiver
+    begin
+    send in the transaction, not awaited
+    open the receiver
+    send, not awaited
+    drain
+task 2: own session, from a plain name with a link name, without an address, receives presettled
+    send, not awaited
+    send, not awaited
+    send, only with credit
+    send, only with credit
+    send, not awaited
+    open the receiver
+    receive
+task 3: own session, from a shared subscription, without an address, prefetch 2
+    (another client publishes)
+    (another client publishes)
+)steps", 2446428387},
 };
 // clang-format on
 

@@ -30,6 +30,7 @@ struct broker_manners {
     bool ends_drain_at_closed_window = false;
     bool overruns_window = false;  ///< to finish the message that it has begun
     bool asks_for_window = true;   ///< with an echo, when the client's session window runs low
+    bool answers_echo = true;
     /// It closes the connection for a delivery of more frames. 0: no limit.
     std::size_t delivery_frames_max = 0;
     std::uint64_t max_message_size = 0;  ///< 0: no limit
@@ -83,12 +84,14 @@ inline broker_manners stock_broker(engine::known_peer kind)
         break;
     case engine::known_peer::artemis:
         m.product = "apache-activemq-artemis";
+        m.answers_echo = false;
         m.delivery_frames_max = 65'535;
         m.rolls_back_with_link = false;
         m.transacts_only_accepted = true;
         break;
     case engine::known_peer::activemq_classic:
         m.product = "ActiveMQ";
+        m.answers_echo = false;
         m.delivery_frames_max = 65'535;
         m.stalls_after_abort = true;
         m.rolls_back_with_link = false;

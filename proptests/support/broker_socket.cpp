@@ -27,7 +27,7 @@ std::size_t size_of_frame(bytes_view start)
     return start[0] == std::byte{'A'} ? frame_header_bytes : big_endian(start.first(4));
 }
 
-/// The engine asks for a window with an echo, which is then the last field of its flow.
+/// The echo flag is the last field of a flow in which the engine sets it.
 void clear_echoes(std::span<std::byte> frames)
 {
     constexpr std::byte encoded_false{0x42};
@@ -48,6 +48,7 @@ broker_socket::broker_socket(std::unique_ptr<net::byte_stream> stream,
     : stream_{std::move(stream)},
       queues_ahead_{manners.queues_ahead},
       asks_for_window_{manners.asks_for_window},
+      answers_echo_{manners.answers_echo},
       input_(std::max(2'048U, manners.frame_size)),
       scratch_(input_.size())
 {
@@ -63,9 +64,9 @@ bool broker_socket::read(engine::connection& to, engine::time_point now,
     }
     net::error_code code;
     while (!code) {
-        bytes_view in{input_.data(), stream_->read_some(boost::asio::buffer(input_), code)};
+        std::span in{input_.data(), stream_->read_some(boost::asio::buffer(input_), code)};
         while (!in.empty()) {
-            auto part = in.first(scan(in));
+            bytes_view part = in.first(scan(in));
             in = in.subspan(part.size());
             while (!part.empty()) {
                 part = part.subspan(to.receive(part, now));
@@ -76,7 +77,7 @@ bool broker_socket::read(engine::connection& to, engine::time_point now,
     return code == boost::asio::error::would_block;
 }
 
-std::size_t broker_socket::scan(bytes_view in)
+std::size_t broker_socket::scan(std::span<std::byte> in)
 {
     constexpr std::size_t kept_max = 512;
     auto const end =
@@ -87,6 +88,10 @@ std::size_t broker_socket::scan(bytes_view in)
     scanned_ += size;
     if (scanned_ >= frame_header_bytes && scanned_ >= size_of_frame(frame_start_)) {
         count_frame();
+        if (!answers_echo_ && frame_start_.size() == scanned_) {
+            clear_echoes(frame_start_);
+            in[size - 1] = frame_start_.back();
+        }
         frame_start_.clear();
         scanned_ = 0;
     }

@@ -39,8 +39,9 @@ public:
     std::size_t delivery_frames_max() const noexcept { return delivery_frames_max_; }
 
 private:
-    /// Takes bytes up to the end of the current frame. @returns how many
-    std::size_t scan(bytes_view in);
+    /// Takes bytes up to the end of the current frame, and clears its echo flag if the broker
+    /// ignores that. @returns how many
+    std::size_t scan(std::span<std::byte> in);
     void count_frame();
     bool pull(engine::connection& from, engine::time_point now);
     void flush();
@@ -48,6 +49,7 @@ private:
     std::unique_ptr<net::byte_stream> stream_;
     bool queues_ahead_;
     bool asks_for_window_;
+    bool answers_echo_;
     bool is_broken_ = false;
     bytes input_;
     bytes scratch_;
