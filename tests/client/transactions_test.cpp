@@ -268,6 +268,28 @@ TEST(Transactions, ACommitThatIsGivenUpTakesBackWhatItWaitedFor)
     rig.peer.shut();
 }
 
+TEST(Transactions, ASessionsEndWaitsForACommitThatWaitsForAnAbort)
+{
+    client_rig rig{from_zero()};
+    auto const sender = rig.sender(10);
+    auto const in = begin_transaction(rig, 0);
+    auto const stream = sender.stream(in.posting());
+    stream.write(octets("the first half"));
+    rig.peer.skip_to<transfer>();
+    rig.peer.grant(10, 2, 0);  // closes the session window
+    let_it_take_all(rig);
+    all_at_once(rig.container, [&] {
+        stream.abort();
+        in.async_commit(asio::detached);
+        rig.session.async_end(asio::detached);
+    });
+    EXPECT_TRUE(rig.peer.skip_to<flow>()->echo);  // asks for the window
+    rig.peer.grant(10, 2);
+    EXPECT_TRUE(rig.peer.skip_to<transfer>()->aborted);
+    EXPECT_EQ(rig.peer.skip_to<transfer>()->handle, handle{1});  // the commit
+    rig.peer.shut();
+}
+
 TEST(Transactions, ThatAreOverTakeNoSendsThatWereMadeReadyBefore)
 {
     client_rig rig{from_zero()};

@@ -246,6 +246,7 @@ void transaction_controller::before_end()
 }
 
 /// An irrevocable commit delays the end too, because a rollback would leave a message locked.
+/// So does a commit behind an abort, which would otherwise have been written before the end.
 bool transaction_controller::delays_end()
 {
     std::lock_guard const lock{mutex_};
@@ -253,7 +254,9 @@ bool transaction_controller::delays_end()
     return (discharges_before_end_ && has_unwritten)
            || std::ranges::any_of(posts_, [&](auto const& entry) {
                   auto const state = entry.second->state();
-                  return state.is_irrevocable() && !state.is_lost()
+                  auto const follows_abort =
+                      state.has_begun_commit() && entry.second->has_partial_send();
+                  return (state.is_irrevocable() || follows_abort) && !state.is_lost()
                          && (state.holds(true) || has_unwritten);
               });
 }
