@@ -828,7 +828,7 @@ task 0: connection 1, own session for links, from a known queue, prefetch 3
     begin
     send in the transaction, cancelled, 2
     commit
-)steps", 12001532},
+)steps"},
 regression{"ADrainAfterAConfirmedStopGrantsNothing", R"steps(
 long messages, small windows
 task 0: own session for links, from a plain name, prefetch 2

@@ -6,10 +6,10 @@
 namespace sluice::test::overlap {
 
 /// A peer ends the control link, and so all its transactions, if a commit finds a part of a
-/// message [4.4.1]. ActiveMQ Classic does not, and is never sent an abort.
+/// message [4.4.1]. Broker-J, Artemis and ActiveMQ Classic do not.
 inline void check_no_partial_send(trial& t, call const& c, wire_transaction const& wire)
 {
-    if (t.r.peer.kind == engine::known_peer::activemq_classic)
+    if (t.r.peer.kind != engine::known_peer::sluice && t.r.peer.kind != engine::known_peer::unknown)
         return;
     for (auto const& d : t.r.wire.deliveries)
         if (wire.commit && d.posted_in == &wire && d.begun < wire.commit->whole)

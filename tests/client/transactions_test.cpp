@@ -268,15 +268,17 @@ TEST(Transactions, ACommitThatIsGivenUpTakesBackWhatItWaitedFor)
     rig.peer.shut();
 }
 
-TEST(Transactions, ASessionsEndWaitsForACommitThatWaitsForAnAbort)
+/// The program aborts a stream, commits and ends the session, while the session window is closed.
+void expect_commit_before_end(std::string_view product)
 {
-    client_rig rig{from_zero()};
+    auto const properties = encoded(value{value_map{{symbol{"product"}, product}}});
+    client_rig rig{from_zero(), strict(), {.container_id = "peer", .properties = {properties}}};
     auto const sender = rig.sender(10);
     auto const in = begin_transaction(rig, 0);
     auto const stream = sender.stream(in.posting());
     stream.write(octets("the first half"));
     rig.peer.skip_to<transfer>();
-    rig.peer.grant(10, 2, 0);  // closes the session window
+    rig.peer.grant(10, 2, 0);
     let_it_take_all(rig);
     all_at_once(rig.container, [&] {
         stream.abort();
@@ -286,8 +288,24 @@ TEST(Transactions, ASessionsEndWaitsForACommitThatWaitsForAnAbort)
     EXPECT_TRUE(rig.peer.skip_to<flow>()->echo);  // asks for the window
     rig.peer.grant(10, 2);
     EXPECT_TRUE(rig.peer.skip_to<transfer>()->aborted);
-    EXPECT_EQ(rig.peer.skip_to<transfer>()->handle, handle{1});  // the commit
+    auto const request = rig.peer.skip_to<transfer>();
+    message_view m;
+    ASSERT_FALSE(decode(request.payload, m));
+    auto body = m.value().encoded;
+    discharge ending;
+    ASSERT_FALSE(decode(body, ending));
+    EXPECT_NE(ending.fail, true);
     rig.peer.shut();
+}
+
+TEST(Transactions, ASessionsEndWaitsForACommitThatWaitsForAnAbort)
+{
+    expect_commit_before_end("another broker");
+}
+
+TEST(Transactions, ACommitDoesNotWaitForAnAbortOnArtemis)
+{
+    expect_commit_before_end("apache-activemq-artemis");
 }
 
 TEST(Transactions, ThatAreOverTakeNoSendsThatWereMadeReadyBefore)

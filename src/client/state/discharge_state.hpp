@@ -78,6 +78,12 @@ public:
     /// A commit or its outcomes are being written. A send is then too late to be part of the
     /// commit, and its failure cannot prevent the commit.
     bool has_begun_commit() const noexcept { return has_begun_writing() && !rolls_back(); }
+    /// Whether the discharge has to follow the aborts of partly written sends. A peer ends the
+    /// control link, with all its transactions, if a commit finds such a part. [4.4.1]
+    bool follows_aborts(peer_profile const& peer) const noexcept
+    {
+        return has_begun_commit() && !peer.commits_despite_partial_send;
+    }
     /// A commit is with the engine or the peer, and its caller still waits.
     bool is_committing() const noexcept
     {

@@ -102,6 +102,7 @@ struct peer_profile {
     bool transacts_only_accepted = false;
     bool rolls_back_only_accepted = false;
     bool keeps_transactions_after_end = false;
+    bool commits_despite_partial_send = false;
     bool mixes_transactions = false;
     bool ties_session_to_coordinator = false;
 

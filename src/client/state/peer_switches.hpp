@@ -727,6 +727,16 @@ inline constexpr row table[] = {
         .test = "OverlappingTransactions.TheEndOfASessionReturnsWhatItsTransactionAccepted",
     },
     {
+        SLUICE_SWITCH(commits_despite_partial_send),
+        .peers = broker_j | artemis | classic,
+        .behaviour =
+            "It commits a transaction of which one message is incomplete, without that message.",
+        .remedy = "Does not hold a commit back until that message's abort is written.",
+        .test = "Transactions.ACommitDoesNotWaitForAnAbortOnArtemis",
+        .source = "The test has to keep the session window closed. Seen on all three, with a "
+                  "stream that was aborted just before the commit.",
+    },
+    {
         SLUICE_SWITCH(mixes_transactions),
         .peers = classic,
         .behaviour = "It applies a commit or rollback to the outcomes of all open transactions.",

@@ -126,7 +126,7 @@ void discharge_queue::review()
 
 /// Sessions take turns to write, so a discharge could overtake the transaction's dispositions on
 /// another session. The peer would then commit without them. A commit could likewise overtake the
-/// abort of a send, for which the peer ends the control link with all its transactions. [4.4.1]
+/// abort of a send.
 bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
 {
     auto& on = link_.core();
@@ -136,7 +136,8 @@ bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
         all_.before_discharge(*link_.session(), of);
     }
     if (link_.engine()
-        && (step != discharge_step::write || (of.state().holds(true) && all_.is_aborting(of))
+        && (step != discharge_step::write
+            || (of.state().follows_aborts(on.profile()) && all_.is_aborting(of))
             || (of.settles_outside(&*link_.session()) && on.engine().answers_waiting() > 0))) {
         on.arm(retry_, milliseconds{1});
         return false;

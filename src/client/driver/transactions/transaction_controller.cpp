@@ -255,7 +255,7 @@ bool transaction_controller::delays_end()
            || std::ranges::any_of(posts_, [&](auto const& entry) {
                   auto const state = entry.second->state();
                   auto const follows_abort =
-                      state.has_begun_commit() && entry.second->has_partial_send();
+                      state.follows_aborts(on_.profile()) && entry.second->has_partial_send();
                   return (state.is_irrevocable() || follows_abort) && !state.is_lost()
                          && (state.holds(true) || has_unwritten);
               });
