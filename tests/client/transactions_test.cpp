@@ -268,44 +268,72 @@ TEST(Transactions, ACommitThatIsGivenUpTakesBackWhatItWaitedFor)
     rig.peer.shut();
 }
 
-/// The program aborts a stream, commits and ends the session, while the session window is closed.
-void expect_commit_before_end(std::string_view product)
-{
-    auto const properties = encoded(value{value_map{{symbol{"product"}, product}}});
+/// A stream of the transaction has used up the window of another session. The program then aborts
+/// it, commits, and ends the transaction's session.
+struct blocked_abort {
+    explicit blocked_abort(std::string_view product)
+        : properties{encoded(value{value_map{{symbol{"product"}, product}}})}
+    {
+        auto beginning = in_background([&] { return rig.connection.begin(from_zero()); });
+        rig.peer.begin_session(0, 1);
+        auto const other = get(beginning).value.value();
+        auto opening = in_background([&] { return other.open_sender("q"); });
+        rig.peer.attach_link();
+        allow_frame(0);
+        sender = get(opening).value.value();
+        auto const stream = sender.stream(in.posting());
+        stream.write(octets("the first half"));
+        rig.peer.skip_to<transfer>();
+        all_at_once(rig.container, [&] {
+            stream.abort();
+            commit = in.async_commit(asio::use_future);
+            rig.session.async_end(asio::detached);
+        });
+    }
+    void allow_frame(std::uint32_t number)
+    {
+        rig.peer.send(flow{.next_incoming_id = transfer_id{number},
+                           .incoming_window = 1,
+                           .outgoing_window = 1,
+                           .handle = handle{0},
+                           .delivery_count = sequence_number{0},
+                           .link_credit = 1},
+                      1);
+    }
+    void expect_commit_request()
+    {
+        auto const request = rig.peer.skip_to<transfer>();
+        message_view m;
+        ASSERT_FALSE(decode(request.payload, m));
+        auto body = m.value().encoded;
+        discharge ending;
+        ASSERT_FALSE(decode(body, ending));
+        EXPECT_NE(ending.fail, true);
+    }
+
+    bytes properties;
     client_rig rig{from_zero(), strict(), {.container_id = "peer", .properties = {properties}}};
-    auto const sender = rig.sender(10);
-    auto const in = begin_transaction(rig, 0);
-    auto const stream = sender.stream(in.posting());
-    stream.write(octets("the first half"));
-    rig.peer.skip_to<transfer>();
-    rig.peer.grant(10, 2, 0);
-    let_it_take_all(rig);
-    all_at_once(rig.container, [&] {
-        stream.abort();
-        in.async_commit(asio::detached);
-        rig.session.async_end(asio::detached);
-    });
-    EXPECT_TRUE(rig.peer.skip_to<flow>()->echo);  // asks for the window
-    rig.peer.grant(10, 2);
-    EXPECT_TRUE(rig.peer.skip_to<transfer>()->aborted);
-    auto const request = rig.peer.skip_to<transfer>();
-    message_view m;
-    ASSERT_FALSE(decode(request.payload, m));
-    auto body = m.value().encoded;
-    discharge ending;
-    ASSERT_FALSE(decode(body, ending));
-    EXPECT_NE(ending.fail, true);
-    rig.peer.shut();
-}
+    client::transaction in = begin_transaction(rig, 0);
+    client::sender sender;
+    std::future<void> commit;
+};
 
 TEST(Transactions, ASessionsEndWaitsForACommitThatWaitsForAnAbort)
 {
-    expect_commit_before_end("another broker");
+    blocked_abort program{"another broker"};
+    EXPECT_TRUE(program.rig.peer.expect<flow>()->echo);  // asks for the window
+    program.allow_frame(1);
+    EXPECT_TRUE(program.rig.peer.skip_to<transfer>()->aborted);
+    program.expect_commit_request();
+    program.rig.connection.async_begin(asio::detached);
+    program.rig.peer.expect<begin>();  // and not the end
+    program.rig.peer.settle(1, 1);
+    EXPECT_NO_THROW(program.commit.get());
 }
 
 TEST(Transactions, ACommitDoesNotWaitForAnAbortOnArtemis)
 {
-    expect_commit_before_end("apache-activemq-artemis");
+    blocked_abort{"apache-activemq-artemis"}.expect_commit_request();
 }
 
 TEST(Transactions, ThatAreOverTakeNoSendsThatWereMadeReadyBefore)

@@ -74,6 +74,9 @@ public:
     /// Records that one of its sends has failed when it was partly written. Strand only.
     void on_partial_send() noexcept { has_partial_send_ = true; }
     bool has_partial_send() const noexcept { return has_partial_send_; }
+    /// Records that its commit has to wait for the abort of such a send. Strand only.
+    void on_held_for_abort() noexcept { was_held_for_abort_ = true; }
+    bool was_held_for_abort() const noexcept { return was_held_for_abort_; }
     /// Strand only.
     unconfirmed_accepts& accepts() noexcept { return accepts_; }
 
@@ -125,6 +128,7 @@ private:
     void const* session_ = nullptr;
     bool spans_sessions_ = false;
     bool has_partial_send_ = false;
+    bool was_held_for_abort_ = false;
     std::atomic<discharge_state> state_{discharge_state{}};  // changed under the lock
 };
 

@@ -102,12 +102,15 @@ void connection_transactions::withdraw_sends(transaction_posts const& of) const
             for (auto const& link : session->links().snapshot()) link->withdraw(of);
 }
 
-bool connection_transactions::is_aborting(transaction_posts const& of) const
+bool connection_transactions::is_aborting(session_core const& owner,
+                                          transaction_posts const& of) const
 {
-    return of.has_partial_send() && std::ranges::any_of(on_.sessions(), [&](auto const& session) {
-               return std::ranges::any_of(session->links(),
-                                          [&](auto const& link) { return link->is_aborting(of); });
-           });
+    auto const has_abort = [&](auto const& session) {
+        return session.get() != &owner
+               && std::ranges::any_of(session->links(),
+                                      [&](auto const& link) { return link->is_aborting(of); });
+    };
+    return of.has_partial_send() && std::ranges::any_of(on_.sessions(), has_abort);
 }
 
 bool connection_transactions::can_withdraw_commit(transaction_posts const& of) const

@@ -135,9 +135,12 @@ bool discharge_queue::try_release(transaction_posts& of, discharge_step step)
         all_.withdraw_sends(of);
         all_.before_discharge(*link_.session(), of);
     }
+    auto const awaits_abort = link_.engine() && of.state().follows_aborts(on.profile())
+                              && all_.is_aborting(*link_.session(), of);
+    if (awaits_abort)
+        of.on_held_for_abort();
     if (link_.engine()
-        && (step != discharge_step::write
-            || (of.state().follows_aborts(on.profile()) && all_.is_aborting(of))
+        && (step != discharge_step::write || awaits_abort
             || (of.settles_outside(&*link_.session()) && on.engine().answers_waiting() > 0))) {
         on.arm(retry_, milliseconds{1});
         return false;

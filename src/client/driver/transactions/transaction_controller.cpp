@@ -246,18 +246,20 @@ void transaction_controller::before_end()
 }
 
 /// An irrevocable commit delays the end too, because a rollback would leave a message locked.
-/// So does a commit behind an abort, which would otherwise have been written before the end.
+/// A commit that was held for an abort delays it until its answer, so that the wait does not change
+/// its result.
 bool transaction_controller::delays_end()
 {
     std::lock_guard const lock{mutex_};
     auto const has_unwritten = link_.sender && link_.sender.core_->has_unwritten();
+    auto const has_unanswered = link_.sender && link_.sender.core_->outstanding() > 0;
     return (discharges_before_end_ && has_unwritten)
            || std::ranges::any_of(posts_, [&](auto const& entry) {
                   auto const state = entry.second->state();
-                  auto const follows_abort =
-                      state.follows_aborts(on_.profile()) && entry.second->has_partial_send();
-                  return (state.is_irrevocable() || follows_abort) && !state.is_lost()
-                         && (state.holds(true) || has_unwritten);
+                  return !state.is_lost()
+                         && ((state.is_irrevocable() && (state.holds(true) || has_unwritten))
+                             || (entry.second->was_held_for_abort() && state.has_begun_commit()
+                                 && !state.is_over() && has_unanswered));
               });
 }
 
