@@ -33,6 +33,10 @@ function(sluice_add_precompiled target)
     target_link_libraries(${target} PRIVATE Boost::headers)
     sluice_set_warnings(${target})
     sluice_precompile(${target} ${ARGN})
+    # Clang's precompiled header names its sources by absolute path, so ccache must not hand it to another checkout.
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+        set_target_properties(${target} PROPERTIES CXX_COMPILER_LAUNCHER "")
+    endif()
 endfunction()
 
 # Reading Asio is two thirds of the compile time of an example. These are only other people's headers, so that no change
