@@ -195,6 +195,13 @@ auto f(sluice::client::connection const& c) { return c.consume("q", [](sluice::m
         PASS_REGULAR_EXPRESSION "takes a client::delivery const&" FAIL_REGULAR_EXPRESSION "invoke_result")
 endif()
 
+if(TARGET sluice_client AND NOT MSVC)
+    add_test(NAME house.foreign_macros COMMAND_EXPAND_LISTS
+        COMMAND Python3::Interpreter -B ${house}/foreign_macros.py ${CMAKE_CXX_COMPILER}
+            "-I$<JOIN:$<TARGET_PROPERTY:sluice_client,INCLUDE_DIRECTORIES>,;-I>")
+    set_tests_properties(house.foreign_macros PROPERTIES LABELS install TIMEOUT 240)
+endif()
+
 # Clang warns of a pointer into a temporary message, and not of a copy.
 find_program(SLUICE_CLANG_FOR_WARNINGS NAMES clang++-16 clang++)
 mark_as_advanced(SLUICE_CLANG_FOR_WARNINGS)

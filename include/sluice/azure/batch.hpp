@@ -46,7 +46,7 @@ public:
 
 private:
     std::size_t size_max_;
-    std::size_t count_max_ = std::numeric_limits<std::size_t>::max();
+    std::size_t count_max_ = (std::numeric_limits<std::size_t>::max)();
     std::size_t count_ = 0;
     value partition_key_;
     bytes encoded_;

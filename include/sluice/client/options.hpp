@@ -30,7 +30,7 @@ namespace sluice::client {
 using std::chrono::milliseconds;
 
 /// As a time-out: wait as long as it takes.
-inline constexpr milliseconds no_timeout = milliseconds::max();
+inline constexpr milliseconds no_timeout = (milliseconds::max)();
 inline constexpr milliseconds default_timeout{30'000};
 
 class observer;         // <sluice/client/observer.hpp>

@@ -86,7 +86,8 @@ struct header {
     std::optional<bool> first_acquirer{};
     std::optional<std::uint32_t> delivery_count{};
 
-    /// Sets `ttl`. @throws std::out_of_range if `lifetime` is negative or exceeds 49.7 days.
+    /// Sets `ttl`. With 0 the message expires at once; one whose `ttl` is unset never expires.
+    /// @throws std::out_of_range if `lifetime` is negative or exceeds 49.7 days.
     void set_ttl(std::chrono::milliseconds lifetime)
     {
         if (!std::in_range<std::uint32_t>(lifetime.count()))

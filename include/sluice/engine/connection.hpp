@@ -9,6 +9,10 @@
 #include <sluice/engine/session.hpp>
 #include <sluice/export.hpp>
 
+// Qt defines `emit` as a macro.
+#pragma push_macro("emit")
+#undef emit
+
 namespace sluice::engine {
 
 /// A delivery state that arrived after its link had ended, so that no event reports it.
@@ -159,16 +163,16 @@ public:
     /// `size` bytes and the peer's limit. @pre has_remote_open()
     void allow_attach_size(std::uint32_t size) noexcept
     {
-        attach_size_max_ = std::min(size, remote_.max_frame_size);
+        attach_size_max_ = (std::min)(size, remote_.max_frame_size);
     }
     std::uint32_t attach_size_max() const noexcept
     {
-        return std::max(frame_size_max(), attach_size_max_);
+        return (std::max)(frame_size_max(), attach_size_max_);
     }
     /// The room that write() needs. Only allow_attach_size() lets it exceed outgoing_frame_max().
     std::uint32_t write_size_min() const noexcept
     {
-        return std::max(outgoing_frame_max_, largest_attach_);
+        return (std::max)(outgoing_frame_max_, largest_attach_);
     }
 
     template <class F>
@@ -270,7 +274,7 @@ private:
         if (size > attach_size_max())
             return false;
         if (size > frame_size_max())
-            largest_attach_ = std::max(largest_attach_, static_cast<std::uint32_t>(size));
+            largest_attach_ = (std::max)(largest_attach_, static_cast<std::uint32_t>(size));
         return true;
     }
     void end_output(sluice::error code, std::string text,
@@ -429,3 +433,5 @@ inline void receiver::discard_body(incoming_delivery& d)
 }
 
 }  // namespace sluice::engine
+
+#pragma pop_macro("emit")

@@ -12,6 +12,10 @@
 #include <set>
 #include <vector>
 
+// Qt defines `emit` as a macro.
+#pragma push_macro("emit")
+#undef emit
+
 namespace sluice::engine {
 
 class connection;
@@ -217,3 +221,5 @@ public:
 };
 
 }  // namespace sluice::engine
+
+#pragma pop_macro("emit")

@@ -12,7 +12,7 @@ inline constexpr std::chrono::milliseconds never = std::chrono::hours{24 * 36'50
 /// `time` as far as it can be added to now.
 constexpr std::chrono::milliseconds at_most_never(std::chrono::milliseconds time) noexcept
 {
-    return std::min(time, never);
+    return (std::min)(time, never);
 }
 
 }  // namespace sluice::net

@@ -15,7 +15,7 @@ namespace protocol = channel_protocol;
 
 /// The time goes in as an argument; nothing here reads a clock.
 using time_point = std::chrono::steady_clock::time_point;
-inline constexpr time_point never = time_point::max();
+inline constexpr time_point never = (time_point::max)();
 
 using handle_key = std::uint64_t;
 using operation_id = protocol::request_id;

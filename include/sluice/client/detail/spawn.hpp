@@ -17,6 +17,10 @@
 #error "sluice::rabbitmq and sluice::azure need coroutines: remove BOOST_ASIO_DISABLE_CO_AWAIT"
 #endif
 
+// Qt defines `emit` as a macro.
+#pragma push_macro("emit")
+#undef emit
+
 namespace sluice::client::detail {
 
 template <class T = void>
@@ -245,3 +249,5 @@ T spawn(executor const&, composed<T> work, until_stopped token)
 #endif
 
 }  // namespace sluice::client::detail
+
+#pragma pop_macro("emit")

@@ -31,9 +31,9 @@ public:
     void merge(drain_answers const& other) noexcept
     {
         if (other.returns_ > 0)
-            lowest_ = returns_ > 0 ? std::min(lowest_, other.lowest_) : other.lowest_;
-        returns_ += std::min(other.returns_, UINT32_MAX - returns_);
-        end_at(std::max(highest_, other.highest_));
+            lowest_ = returns_ > 0 ? (std::min)(lowest_, other.lowest_) : other.lowest_;
+        returns_ += (std::min)(other.returns_, UINT32_MAX - returns_);
+        end_at((std::max)(highest_, other.highest_));
     }
     /// Counts an answer that returns `credit`. @returns false if it is none of these
     bool take(std::uint32_t credit) noexcept

@@ -47,7 +47,7 @@ private:
     [[gnu::cold]] void grow()
     {
         // Small at first: an idle connection should stay small.
-        auto const size = slabs_.empty() ? std::size_t{4} : std::min(total_, slab_size_max);
+        auto const size = slabs_.empty() ? std::size_t{4} : (std::min)(total_, slab_size_max);
         slabs_.push_back(std::make_unique<T[]>(size));
         total_ += size;
         for (std::size_t i = size; i-- > 0;) release(slabs_.back()[i]);
