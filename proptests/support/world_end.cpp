@@ -383,7 +383,7 @@ void world_end::tune(unsigned n)
     case 0: r->reserve(amount, 600); break;
     case 1: r->stop_drain(); break;
     case 2: r->repeat_drain(); break;
-    case 3: r->expect_overruns(); break;
+    case 3: amount < 3 ? r->expect_overruns() : r->round_renewals_up(); break;
     case 4: r->session().separate_session_flows(); break;
     case 5: s->set_available(amount); break;
     case 6: engine.free_spare(); break;

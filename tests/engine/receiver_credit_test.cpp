@@ -147,6 +147,27 @@ TEST_F(ReceiverCredit, CountsDeliveriesThatItsOwnerHolds)
     EXPECT_EQ(r->held() + r->credit(), 10u);
 }
 
+TEST_F(ReceiverCredit, OfAnOddWindowIsRenewedAtItsSmallerHalfUnlessItIsRoundedUp)
+{
+    attached(5);
+    std::uint32_t count = 0;
+    auto const deliveries_until_renewal = [&] {
+        auto const first = count;
+        do {
+            deliver(count, 1);
+            std::ignore = r->settle(*peer.deliveries[count++]);
+            peer.wire();
+        } while (r->credit() < 5);
+        return count - first;
+    };
+    EXPECT_EQ(deliveries_until_renewal(), 2u);
+    r->round_renewals_up();
+    EXPECT_EQ(deliveries_until_renewal(), 3u);
+    EXPECT_EQ(deliveries_until_renewal(), 3u);
+    r->set_credit_window(5);
+    EXPECT_EQ(deliveries_until_renewal(), 2u);
+}
+
 TEST_F(ReceiverCredit, OfAWindowNeverExceedsItTogetherWithWhatIsHeld)
 {
     attached(10);
