@@ -22,7 +22,7 @@ MAIN_ROWS = {
 """The README's label for a row, by the row's name on the benchmark pages."""
 OTHER_LABELS = {
     broker_j.FROM_THE_START: "Broker-J with a slow disk: `consume()`, with its start-up",
-    f"{cases.STREAM_READER.name}, {READ_LOOP.name.removeprefix('Sluice client, ')}": "Reading 100 MiB bodies with blocking calls",
+    f"{cases.STREAM_READER.name}, {READ_LOOP.name.removeprefix('Sluice client, ')}": "Blocking reads of 100 MiB bodies beside busy handlers",
     cases.STREAMED.name: "Streaming 100 MiB bodies",
     cases.BESIDE_BODIES.name: "Streaming 100 MiB bodies beside small messages",
     f"{cases.BESIDE_BODIES.name}, p50": "Delay of a small message beside 100 MiB bodies, p50",
