@@ -622,7 +622,7 @@ void core::complete(std::error_code why)
 {
     advance(service_event::declared);
     review_all();
-    for (auto& [id, s] : seats_) grant(s, true);
+    for (auto& [id, s] : seats_) grant(s, false);
     if (running_)
         done(*std::exchange(running_, nullptr), why);
 }

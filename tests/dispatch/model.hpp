@@ -127,7 +127,11 @@ public:
     {
         if (registered_.empty() || core_.closed())
             return false;
-        core_.ready(registered_[which % consumers()]);
+        auto const id = registered_[which % consumers()];
+        links_[id].how.waits = false;
+        gets_ready_ = true;
+        core_.ready(id);
+        gets_ready_ = false;
         return checked();
     }
 
@@ -421,6 +425,8 @@ private:
     void add_credit(consumer_id of, std::uint32_t more) override
     {
         expect(!is_full(), "credit is issued beyond delivered_max");
+        expect(gets_ready_ || 2 * more >= links_[of].how.prefetch,
+               "credit is renewed before half of the prefetch is free");
         limit(of, links_[of].limit + more);
     }
     void drain(consumer_id of, std::uint64_t round) override
@@ -657,8 +663,12 @@ private:
             expect(core_.credit(id) + core_.waiting(id)
                        <= l.how.prefetch + (l.how.settled ? 99 : 0),
                    "more than the prefetch is granted");
-            if (core_.at() == service::idle)
-                expect(core_.credit(id) == l.limit - l.received, "the credit is miscounted");
+            if (core_.at() != service::idle)
+                continue;
+            expect(core_.credit(id) == l.limit - l.received, "the credit is miscounted");
+            expect(l.how.waits || is_full()
+                       || 2 * (core_.credit(id) + core_.waiting(id)) > l.how.prefetch,
+                   "credit is not renewed although half of the prefetch is free");
         }
         std::size_t in_stage = 0;
         for (auto* const m : live_)
@@ -712,6 +722,7 @@ private:
     dispatch::detail::time_point now_{};
     dispatch_counts counts_;
     bool in_order_ = true;
+    bool gets_ready_ = false;
     bool refuse_ = false;
     bool declared_ = true;
     bool ended_ = false;

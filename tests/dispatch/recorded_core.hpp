@@ -1,0 +1,195 @@
+// The dispatcher's core with a world that only records what it is told, for tests of single
+// decisions. Each message's content is one letter.
+#pragma once
+
+#include <sluice/dispatch/detail/core.hpp>
+#include <sluice/error.hpp>
+
+#include <array>
+#include <list>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace sluice::test::recorded {
+
+using namespace dispatch::detail;
+
+struct letter final : item {
+    char content = 0;
+    bool is_answered = false;
+    bool is_in_transaction = false;
+    validity is = validity::valid;
+};
+
+class recorded_core final : links {
+public:
+    static constexpr core::options transacted{.automatic = false, .transacted = true};
+
+    explicit recorded_core(core::options how = transacted) : core_{*this, how}
+    {
+        core_.change(dispatch::lifecycle_event::start);
+    }
+    core* operator->() { return &core_; }
+
+    /// What the core has told the world since the last call, such as "drain 1; release a".
+    std::string said() { return std::exchange(said_, {}); }
+    /// The latest arrival with this content. @pre the core still holds it
+    letter& operator[](char content) { return *letters_.at(content); }
+
+    void add(consumer_id id, settings how)
+    {
+        is_local_[id] = how.local;
+        core_.add(id, how);
+    }
+    void arrive(std::string_view contents, consumer_id to = 1)
+    {
+        for (auto const content : contents) {
+            auto m = std::make_unique<letter>();
+            m->content = content;
+            m->arrival = ++arrivals_;
+            letters_[content] = m.get();
+            core_.arrived(std::move(m), to);
+        }
+    }
+    /// Takes messages as receive() does, until none is left or it has `count_max`.
+    std::string receive(consumer_id id = 1, std::size_t count_max = 100)
+    {
+        std::string out;
+        for (; out.size() < count_max; core_.take(id)) {
+            core_.skip_obsolete(id);
+            if (!core_.peek(id))
+                break;
+            out += content_of(*core_.peek(id));
+        }
+        return out;
+    }
+    /// Hands the next message to its listener. @returns "" if there is none
+    std::string call_listener()
+    {
+        auto const* const it = core_.next();
+        return it ? content_of(*it) : "";
+    }
+    request& begin(request_kind kind)
+    {
+        auto& r = requests_.emplace_back(kind);
+        core_.ask(r);
+        core_.serve_now(r);
+        return r;
+    }
+    /// Answers as a healthy peer would until the latest request is done, and leaves it.
+    std::error_code finish(std::error_code discharge_result = {})
+    {
+        auto& r = requests_.back();
+        for (auto turns = 0; turns < 4 && r.at != request::phase::done; ++turns) {
+            complete_drains();
+            for (auto const id : std::exchange(stand_ins_, {})) core_.stand_in_opened(id, true);
+            if (core_.transaction().at() == current_transaction::state::discharging)
+                core_.discharged(discharge_result);
+            if (core_.transaction().at() == current_transaction::state::declaring)
+                core_.declared({});
+        }
+        if (r.at != request::phase::done)
+            return std::make_error_code(std::errc::operation_in_progress);
+        core_.leave(r);
+        return r.result;
+    }
+    std::error_code run(request_kind kind)
+    {
+        begin(kind);
+        return finish();
+    }
+    void complete_drains()
+    {
+        for (auto const& [id, round] : std::exchange(drains_, {})) core_.drained(id, round, true);
+    }
+    void pass(std::chrono::milliseconds time)
+    {
+        now_ += time;
+        core_.tick();
+    }
+
+    bool can_detach = false;
+    bool can_open_stand_in = true;
+    bool has_failed_send = false;
+    char cannot_retire = 0;
+
+private:
+    static letter const& of(item const& it) { return static_cast<letter const&>(it); }
+    static std::string content_of(item const& it) { return {of(it).content}; }
+    void say(std::string const& what) { said_ += (said_.empty() ? "" : "; ") + what; }
+    void say(char const* what, consumer_id id) { say(what + (' ' + std::to_string(id))); }
+
+    void set_credit(consumer_id id, std::uint32_t credit) override
+    {
+        say("credit", id);
+        said_ += '=' + std::to_string(credit);
+    }
+    void add_credit(consumer_id id, std::uint32_t more) override
+    {
+        say("credit", id);
+        said_ += '+' + std::to_string(more);
+    }
+    void drain(consumer_id id, std::uint64_t round) override
+    {
+        say("drain", id);
+        drains_[id] = round;
+    }
+    void ask_for_echo(consumer_id id) override { say("echo", id); }
+    bool returns_by_detach(consumer_id) const override { return can_detach; }
+    bool open_stand_in(consumer_id id) override
+    {
+        if (!can_detach || !can_open_stand_in)
+            return false;
+        say("stand-in", id);
+        stand_ins_.push_back(id);
+        return true;
+    }
+    void reattach(consumer_id id) override { say("reattach", id); }
+    void hand_back(consumer_id id) override { say("hand back", id); }
+    void forget(consumer_id id) override { say("forget", id); }
+    bool prepare_commit() override { return !has_failed_send; }
+    bool retire(item& it) override
+    {
+        if (of(it).content == cannot_retire)
+            return false;
+        say("retire " + content_of(it));
+        return static_cast<letter&>(it).is_answered = true;
+    }
+    void doom() override { say("doom"); }
+    void discharge(current_transaction::ending how) override
+    {
+        say(how == current_transaction::ending::commit ? "commit" : "roll back");
+    }
+    void declare() override { say("declare"); }
+    void tell(item& it, answer a) override
+    {
+        constexpr std::array names{"accept ", "release ", "fail ", "clear ", "leave "};
+        if (!it.settled && !std::exchange(static_cast<letter&>(it).is_answered, true))
+            say(names.at(static_cast<std::size_t>(a)) + content_of(it));
+    }
+    bool answered(item const& it) const override { return of(it).is_answered; }
+    bool answered_in_transaction(item const& it) const override { return of(it).is_in_transaction; }
+    validity validity_of(item const& it) const override { return of(it).is; }
+    std::uint64_t fingerprint(item const& it) const override
+    {
+        return static_cast<unsigned char>(of(it).content);
+    }
+    time_point now() const override { return now_; }
+    void end_session() override { say("end"); }
+    bool keeps_after_rollback(item const& it) const override { return is_local_.at(it.to); }
+    bool keeps_after_failure(item const& it) const override { return is_local_.at(it.to); }
+
+    std::string said_;
+    std::map<char, letter*> letters_;
+    std::map<consumer_id, bool> is_local_;
+    std::map<consumer_id, std::uint64_t> drains_;
+    std::list<consumer_id> stand_ins_;
+    std::list<request> requests_;
+    std::uint64_t arrivals_ = 0;
+    time_point now_{};
+    core core_;
+};
+
+}  // namespace sluice::test::recorded
