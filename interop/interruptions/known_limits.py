@@ -26,11 +26,15 @@ def is_excepted(cell: object, harms: Sequence[str]) -> bool:
 def overused_exceptions(run: Mapping[str, Sequence[str]]) -> list[str]:
     """`run` has the harms of each cell that has run."""
     found = []
-    for entry in TABLES['exception']:
-        matching = [harms for cell, harms in run.items() if re.fullmatch(entry['cell'], cell)]
-        used = sum(bool(forgiven_by(entry, harms)) for harms in matching)
-        if used > CELLS_BY_CHANCE and 100 * used > entry.get('percent_max', 100) * len(matching):
-            found.append(f'"{entry["harm"]}" in {used} of {len(matching)} cells; exceptions.toml allows {entry["percent_max"]} %')
+    limited = [entry for entry in TABLES['exception'] if 'percent_max' in entry]
+    for pattern in dict.fromkeys(entry['cell'] for entry in limited):
+        group = [entry for entry in limited if entry['cell'] == pattern]
+        percent_max = min(entry['percent_max'] for entry in group)
+        matching = [harms for cell, harms in run.items() if re.fullmatch(pattern, cell)]
+        used = sum(any(forgiven_by(entry, harms) for entry in group) for harms in matching)
+        if used > CELLS_BY_CHANCE and 100 * used > percent_max * len(matching):
+            names = ' or '.join(f'"{entry["harm"]}"' for entry in group)
+            found.append(f'{names} in {used} of {len(matching)} cells; exceptions.toml allows {percent_max} %')
     return found
 
 

@@ -99,6 +99,14 @@ class ExceptionsTest(unittest.TestCase):
             run = {f'{self.CLASSIC}{n}': self.ONE_EARLY if n < used else [] for n in range(cells)}
             self.assertEqual(len(overused_exceptions(run)), overused, (used, cells))
 
+    def test_exceptions_for_the_same_cells_share_their_limit(self):
+        starved = ['does not get the messages of the reopened source']
+        refused = ['does not open the source again', 'consumer 1 fails: AMQ119010: source address does not exist']
+        for working, overused in (2, 0), (1, 1), (0, 1):
+            harms = [[]] * working + [refused] * 2 + [starved] * (6 - working)
+            run = {f'{self.ARTEMIS}{n}': each for n, each in enumerate(harms)}
+            self.assertEqual(len(overused_exceptions(run)), overused, working)
+
 
 if __name__ == '__main__':
     unittest.main()
