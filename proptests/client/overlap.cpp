@@ -13,7 +13,7 @@
 namespace sluice::prop::client_simulation_test::overlapping {
 namespace {
 
-#ifdef NDEBUG
+#ifdef __OPTIMIZE__
 constexpr unsigned programs_in_ci = 10'000;
 #else
 constexpr unsigned programs_in_ci = 200;

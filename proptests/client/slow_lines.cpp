@@ -151,7 +151,7 @@ private:
 /// `faults_of` runs one case.
 void for_each_case(unsigned cases_in_ci, std::function<std::string(dice&)> const& faults_of)
 {
-#ifndef NDEBUG
+#ifndef __OPTIMIZE__
     cases_in_ci /= 10;
 #endif
     auto const seeds = test::seeds_from_environment(cases_in_ci);

@@ -499,7 +499,7 @@ int depth()
     if (auto const* const text =
             std::getenv("SLUICE_CHECK_DEPTH"))  // NOLINT(concurrency-mt-unsafe)
         return std::stoi(text);
-#ifdef NDEBUG
+#ifdef __OPTIMIZE__
     return 3;
 #else
     return 2;

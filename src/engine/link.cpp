@@ -22,8 +22,28 @@ link::link(engine::session& s, sluice::role r, link_options options)
 bool link::step(link_event on) noexcept
 {
     auto const next = link_table.next(state_, on);
+    assert(next || (state_ == link_state::ended && on == link_event::session_lost));
     if (next)
         state_ = *next;
+
+    // The invariants that tie the flags to the state and to the session's tables.
+    [[maybe_unused]] auto const ended = state_ == link_state::ended;
+    [[maybe_unused]] auto const peer_has_left = ended || state_ == link_state::detach_received;
+    [[maybe_unused]] auto const attach_is_written = state_ == link_state::attach_sent
+                                                    || state_ == link_state::attached
+                                                    || state_ == link_state::detach_sent;
+    assert(!has_local_handle_ || session_->local_handles_[local_handle_.value] == this);
+    assert(!has_remote_handle_ || session_->find_remote(remote_handle_) == this);
+    assert(!has_remote_handle_ || state_ != link_state::detach_received);
+    assert(!attach_is_written || (has_local_handle_ && !attach_queued_));
+    assert(!attach_queued_ || has_local_handle_ || ended);
+    assert(on != link_event::send_detach || (detach_queued_ && !attach_queued_));
+    assert(!(overtake_ || detach_closed_) || detach_queued_ || peer_has_left);
+    assert(!closed_by_peer_ || peer_has_left);
+    assert(!refused_ || has_remote_attach());
+    assert(!half_attached_ || !has_remote_attach());
+    assert(!forgotten_ || reported_ || session_->reported_);
+    assert(!gone_ || (forgotten_ && ended));
     return next.has_value();
 }
 

@@ -1,4 +1,4 @@
-// The only place in the library that recognises a broker by name.
+// Recognises the brokers for which the engine has workarounds, by the properties of their open.
 #include "detail/workaround_switches.hpp"
 
 #include <sluice/codec/reader.hpp>
