@@ -102,6 +102,14 @@ if(SLUICE_EDITING)
     endforeach()
 endif()
 
+# For ./dev reach: counts the branch outcomes of one layer, without those of its assertions. With relocated counters, a
+# process counts straight into its profile, so a forked one that ends with _exit() loses nothing.
+if(SLUICE_REACH)
+    target_compile_options(sluice_${SLUICE_REACH} PRIVATE -DNDEBUG -fprofile-instr-generate -fcoverage-mapping
+        "SHELL:-mllvm -runtime-counter-relocation" $<$<NOT:$<STREQUAL:${SLUICE_REACH},engine>>:-fprofile-update=atomic>)
+    target_link_options(sluice_${SLUICE_REACH} INTERFACE -fprofile-instr-generate)
+endif()
+
 # Optimising CLI11 and Beast takes minutes, for code that parses arguments and serves metrics. A build with tests
 # leaves that out. The code that handles messages stays optimised, and is linked first so that its templates are used.
 if(SLUICE_TESTS AND TARGET sluice_command AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
@@ -266,7 +274,7 @@ set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/dispatch/interleavings_t
 
 if(SLUICE_PROPTESTS AND layers)
     add_custom_target(property_tests)
-    if(SLUICE_PROPTEST_FOLDER MATCHES "^(forms)?$")
+    if(NOT SLUICE_PROPTEST_FOLDER OR "forms" IN_LIST SLUICE_PROPTEST_FOLDER)
         include(${PROJECT_SOURCE_DIR}/proptests/forms/tests.cmake)
     endif()
     include(${PROJECT_SOURCE_DIR}/proptests/folders.cmake)
@@ -304,6 +312,9 @@ if(SLUICE_PROPTESTS AND layers)
             sluice_compile_quickly(sluice_proptests codec engine audit ${node})
         else()
             target_compile_options(sluice_proptests PRIVATE -O1)
+            set(has_case_counts ON)
+        endif()
+        if(has_case_counts OR SLUICE_REACH)
             set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${PROJECT_SOURCE_DIR}/proptests/cases.cmake)
         endif()
         find_package(Python3 COMPONENTS Interpreter REQUIRED)

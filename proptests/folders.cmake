@@ -7,6 +7,7 @@ function(sluice_property_folders folders sources libraries)
     set(support_client broker broker_coordinator broker_socket network virtual_time)
     set(layers_codec engine)  # for the transcript
     set(layers_engine engine audit)
+    set(layers_forms dispatch)
     set(layers_channels channel node test)
 
     set(here ${CMAKE_CURRENT_FUNCTION_LIST_DIR})
