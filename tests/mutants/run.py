@@ -2,7 +2,7 @@
 """Proves that the tests can fail: builds the library with a fault in it and expects them to notice.
 
     run.py [NAME...] [--cases N] [--seed S] [--write-docs]     the seeded mutants (*.mutant), or those named
-    run.py --mechanical [FILE...] [--cases N] [--write-docs]   flipped comparisons, dropped increments
+    run.py --mechanical [PLACE...] [--sample N] [--seed S]     changed operators and deleted statements
     run.py --probe [NAME...]                                   does `sluice probe` find those in on_the_wire.txt?
     run.py --switches [NAME...]                                does a test need each switch? uses build/quick
     run.py --check                                             do all mutants still apply? builds nothing
@@ -10,6 +10,7 @@
 Works on a copy in build/mutants/. Exit status: 0 if each was caught, 1 if one survived, 2 if it could not run.
 """
 import argparse
+import collections
 import json
 import pathlib
 import random
@@ -21,16 +22,19 @@ sys.dont_write_bytecode = True
 
 import docs
 import mechanical
+import mechanical_trials
 import mutant as mutants_of
 import on_the_wire
 import switch_trials
 import switches as switch_table
-from mutant import PROGRAMS, Unusable
+from mutant import Unusable
 from workshop import BuildFailed, Workshop
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 RESULTS = ROOT / 'build' / 'mutants' / 'results.json'
+# The share of a sample that may survive. survivors.txt explains only some of the mutants that have no effect.
+SAMPLE_SURVIVORS_MAX = 0.25
 # The properties that drive an engine directly.
 ENGINE_PROPERTIES = ('*-Codec*:Channel*:Dispatcher*:ClientSimulation*:Consumer*:HandlerOrder*:Objections*:OtherHosts*'
                      ':DischargeState*:ReconnectSteps*:SendStalls*:WorkSharing*')
@@ -103,12 +107,14 @@ def try_mutant(shop, mutant, further, cases, seed):
         shop.restore()
 
 
-def run_seeded(names, cases, seed, jobs, for_report):
+def run_seeded(names, cases, seed, jobs, sample, for_report):
     all_mutants = mutants_of.load(HERE)
     for name in names:
         if name not in all_mutants:
             raise Unusable('no mutant is called %s; there are: %s' % (name, ' '.join(all_mutants)))
     chosen = [all_mutants[name] for name in names or all_mutants]
+    if sample:
+        chosen = random.Random(seed).sample(chosen, min(sample, len(chosen)))
     wrong = mutants_of.check(ROOT, {one.name: one for one in chosen})
     if wrong:
         raise Unusable('\n'.join(wrong))
@@ -142,45 +148,41 @@ def run_seeded(names, cases, seed, jobs, for_report):
     return 1 if survivors else 0
 
 
-def run_mechanical(files, cases, seed, jobs):
-    """All mutants of all files are in one program; a number in its environment picks one."""
-    shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'mechanical', jobs)
-    say('building the copy')
-    shop.prepare(mechanical.FILES)
-    shop.environment['GTEST_FAIL_FAST'] = '1'
-    switches = mechanical.plant(shop.tree, files or mechanical.FILES)
-    shop.build(['engine'])
-    say('%d mutants; testing without one first' % len(switches))
-    expect_clean(shop, [('engine', '*')], cases, seed)
+def run_mechanical(names: list[str], cases: int | None, seed: int, jobs: int, sample: int | None) -> int:
+    layers = {layer: mechanical.planted(ROOT, layer) for layer in mechanical.LAYERS}
+    chosen = [one for switches, _ in layers.values() for one in switches if not names or any(map(one.is_named, names))]
+    for name in names:
+        if not any(one.is_named(name) for one in chosen):
+            raise Unusable('%s has no mechanical mutant; name a folder, FILE or FILE:LINE in src/engine or src/dispatch' % name)
+    if sample:
+        say('drawing %d of %d mutants' % (min(sample, len(chosen)), len(chosen)))
+        chosen = random.Random(seed).sample(chosen, min(sample, len(chosen)))
     known = mechanical.read_survivors(HERE / 'survivors.txt')
-    begin = time.monotonic()
-
-    def run(one, program, tests, seconds):
-        shop.environment['SLUICE_MUTANT'] = str(one.number)
-        found = shop.run(program, tests, seed, cases_for(tests, cases), seconds)
-        keep_result('mechanical', one.key(), {'caught': found.failed[:3], 'program': program, 'ended': found.ended})
-        if found.failed and one.key() in known:
-            say('%s: is caught by %s now; take it off survivors.txt' % (one.key(), found.failed[0]))
-        return found.failed
-
-    left = [one for one in switches if not run(one, 'engine', '*', 30)]
-    counts = {'engine': len(switches) - len(left), 'property': 0}
-    if [one for one in left if one.key() not in known]:
-        say('%d left for the property tests' % len(left))
-        del shop.environment['SLUICE_MUTANT']
-        shop.build(['property'])
-        expect_clean(shop, [('property', ENGINE_PROPERTIES)], cases, seed)
-        after = [one for one in left if one.key() in known or not run(one, 'property', ENGINE_PROPERTIES, 120)]
-        counts['property'] = len(left) - len(after)
-        left = after
-    unexplained = [one for one in left if one.key() not in known]
-    counts['known'] = len(left) - len(unexplained)
-    for one in unexplained:
-        say('SURVIVED: ' + one.key())
-    say('%d mutants in %.0f s: %d caught by unit tests, %d by properties, %d survive and are explained, %d survive'
-        % (len(switches), time.monotonic() - begin, counts['engine'], counts['property'], counts['known'],
-           len(unexplained)))
-    return 1 if unexplained else 0
+    verdicts: collections.Counter[str] = collections.Counter()
+    for layer, (_, texts) in layers.items():
+        if not (of_layer := [one for one in chosen if mutants_of.layer_of(one.file) == layer]):
+            continue
+        say('building a copy with the mutants of %s, and testing it without one; seed %d' % (layer, seed))
+        shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / layer, jobs, 'quick')
+        trials = mechanical_trials.Trials(shop, layer, texts, seed, cases or 300)
+        for one in of_layer:
+            begin = time.monotonic()
+            run = trials.first_failure(one, units_only=one.key() in known)
+            keep_result('mechanical', one.key(), {'caught': run.failed[:3] if run else [], 'program': run and run.program})
+            if run:
+                verdicts['caught by unit tests' if run.program == layer else 'caught by properties'] += 1
+                text = 'caught by %s%s' % (run.failed[0], '' if run.ended == 'well' else ' (%s)' % run.ended)
+                text += '; take it off survivors.txt' if one.key() in known else ''
+            else:
+                verdicts['explained' if one.key() in known else 'survived'] += 1
+                text = 'has no effect' if one.key() in known else 'SURVIVED%s: %s' % (
+                    '' if trials.is_reached(one) else ', and no test reaches it', one.key())
+            say('[%d/%d] %s:%d [%s] %s  (%.0f s)' % (verdicts.total(), len(chosen), one.file, one.line_number, one.what, text,
+                                                     time.monotonic() - begin))
+    say('%d mutants: %d caught by unit tests, %d by properties, %d survive and are explained, %d survive'
+        % (len(chosen), verdicts['caught by unit tests'], verdicts['caught by properties'], verdicts['explained'],
+           verdicts['survived']))
+    return 1 if verdicts['survived'] > (len(chosen) * SAMPLE_SURVIVORS_MAX if sample else 0) else 0
 
 
 def run_switches(names: list[str]) -> int:
@@ -202,17 +204,20 @@ def run_check():
 
 def main():
     parser = argparse.ArgumentParser(prog='./dev mutants', description='The tests against a library with faults.')
-    parser.add_argument('names', nargs='*', help='mutants (or, with --mechanical, files); all of them if none is named')
-    parser.add_argument('--mechanical', action='store_true', help='flipped comparisons and dropped increments')
+    parser.add_argument('names', nargs='*', help='mutants (with --mechanical: folders, files or FILE:LINE); all of them if none is named')
+    parser.add_argument('--mechanical', action='store_true', help='changed operators and deleted statements')
+    parser.add_argument('--sample', metavar='N', type=int, help='try only N of the mutants, which the seed chooses')
     parser.add_argument('--probe', action='store_true', help='test mutated nodes and clients with `sluice probe`')
     parser.add_argument('--switches', action='store_true', help='turn off each switch for a broker, or those named')
     parser.add_argument('--cases', type=int,
                         help='cases of each property (default: proptests/cases.txt for those that a mutant names, else 300)')
-    parser.add_argument('--seed', type=int, help='of the properties; otherwise one is picked and shown')
+    parser.add_argument('--seed', type=int, help='of the sample and the properties; otherwise one is picked and shown')
     parser.add_argument('--jobs', type=int, default=2, help='compile jobs')
     parser.add_argument('--check', action='store_true', help='only whether the mutants fit the sources')
     parser.add_argument('--write-docs', action='store_true', help='write build/mutants/report.md from the results so far')
     options = parser.parse_args()
+    if options.sample is not None and (options.sample < 1 or options.switches or options.probe):
+        parser.error('--sample takes a positive number, and applies to seeded and mechanical mutants')
     seed = options.seed if options.seed is not None else random.randrange(1, 1 << 31)
     try:
         if options.check:
@@ -226,7 +231,7 @@ def main():
                 parser.error('--probe takes only names and --jobs')
             shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'probe', options.jobs)
             return on_the_wire.run(shop, mutants_of.load(HERE), options.names)
-        settings = (options.names, options.cases, seed, options.jobs)
+        settings = (options.names, options.cases, seed, options.jobs, options.sample)
         status = run_mechanical(*settings) if options.mechanical else run_seeded(*settings, options.write_docs)
         if options.write_docs:
             docs.write(ROOT, HERE, read_results())

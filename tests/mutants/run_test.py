@@ -5,6 +5,7 @@ import unittest
 from unittest import mock
 
 import mechanical
+import mechanical_trials
 import mutant
 import run
 from mutant import Unusable
@@ -99,15 +100,23 @@ class Mechanical(unittest.TestCase):
         found, planted = mechanical.switches_of('x.cpp', text, 1)
         return [one.what for one in found], planted
 
-    def test_each_comparison_of_a_line_is_a_switch(self):
-        found, planted = self.switches('    if (a < b && c == d)  // e < f\n')
-        self.assertEqual(found, ['< -> <=', '== -> !='])
-        self.assertIn('a < sluice::mutation::at<1> < b && c == sluice::mutation::at<2> == d)  // e < f', planted)
+    def test_each_operator_is_a_switch_that_chooses_the_whole_condition(self):
+        found, planted = self.switches('if (f<x, y>(a) < b && c)  // e < f\n')
+        self.assertEqual(found, ['< -> <=', '&& -> ||'])
+        self.assertIn('on(1) ? (f<x, y>(a) <= b && c) : (', planted)
+        self.assertIn('on(2) ? (f<x, y>(a) < b || c) : (', planted)
+        self.assertIn('(f<x, y>(a) < b && c)))))  // e < f', planted)
 
-    def test_each_step_is_a_switch(self):
-        found, planted = self.switches('    ++a->b;\n    if (c)\n        --d;  // why\n    e += f - g;\n')
-        self.assertEqual(found, ['without ++a->b', 'without --d', 'without e += f - g'])
-        self.assertIn('sluice::mutation::on(2) ? void() : void(--d);  // why', planted)
+    def test_a_condition_ends_at_an_assignment_a_comma_or_a_question_mark(self):
+        self.assertIn('x = (::sluice::mutation::on(1) ? ( a != b ) : ( a == b ))? c : d,', self.switches('int x = a == b ? c : d, y;')[1])
+
+    def test_each_assignment_increment_and_call_is_a_switch(self):
+        found, planted = self.switches('{\n    ++a->b;\n    if (c) --d;  // why\n    else\n        e += f;\n    g.h({1},\n i);\n}')
+        self.assertEqual(found, ['without ++a->b', 'without --d', 'without e += f', 'without g.h({1},'])
+        self.assertIn('on(2) ? void() : static_cast<void>(--d));  // why', planted)
+
+    def test_declarations_and_returns_are_not_deleted(self):
+        self.assertEqual(self.switches('class c {\n    c(int a);\n    void f();\n    int g() { int h = 1; return i(h); }\n};')[0], [])
 
     def test_assertions_texts_and_templates_are_left_alone(self):
         self.assertEqual(self.switches('    assert(a == b\n           || c == d);\n    say("a < b");\n    std::max<int>(a, b);\n')[0], [])
@@ -115,11 +124,22 @@ class Mechanical(unittest.TestCase):
     def test_a_survivor_whose_line_is_gone_is_told(self):
         with tempfile.TemporaryDirectory() as folder:
             root = pathlib.Path(folder)
-            for file in mechanical.FILES:
-                (root / file).parent.mkdir(parents=True, exist_ok=True)
-                (root / file).write_text('')
             (root / 'survivors.txt').write_text('src/engine/sender.cpp: if (a < b) [< -> <=]\n  never equal\n')
             self.assertIn('no mechanical mutant is', mechanical.check(root, root / 'survivors.txt')[0])
+
+    def test_only_tests_that_reach_a_mutant_run_and_the_cheapest_come_first(self):
+        def reach(program, tests, *_):
+            shop.clean_seconds[program, tests] = {'Slow.*': 9, 'Other.*': 1, 'Medium.*': 2}.get(tests, 0)
+            pathlib.Path(shop.environment['SLUICE_MUTANTS_REACHED']).write_text('2' if tests == 'Other.*' else '1')
+            return Run(program, [], 'well')
+        with tempfile.TemporaryDirectory() as folder:
+            shop = mock.Mock(build_folder=pathlib.Path(folder), environment={}, clean_seconds={})
+            shop.list_tests.return_value = ['Slow.A', 'Other.A', 'Medium.A', 'Quick.A', 'Quick.B', 'Short.A']
+            shop.run_clean.side_effect = reach
+            shop.run.side_effect = lambda program, tests, *_, **__: Run(program, ['Medium.A'] * (tests == 'Medium.*'), 'well')
+            run = mechanical_trials.Trials(shop, 'engine', {}, 1, 1).first_failure(mock.Mock(number=1), units_only=False)
+        self.assertEqual(run.failed, ['Medium.A'])
+        self.assertEqual([call.args[1] for call in shop.run.call_args_list], ['Quick.*:Short.*', 'Medium.*'])
 
 
 if __name__ == '__main__':

@@ -34,43 +34,43 @@ class Run:
         self.cases = cases
 
 
-def limit():
+def limit(cpu_seconds: int | None = None) -> None:
+    if cpu_seconds:
+        resource.setrlimit(resource.RLIMIT_CPU, (cpu_seconds, cpu_seconds))
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY_MAX, MEMORY_MAX))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
 
 class Workshop:
-    def __init__(self, root, folder, jobs):
+    def __init__(self, root, folder, jobs, preset='release'):
         self.root = pathlib.Path(root)
         self.tree = pathlib.Path(folder)
-        self.build_folder = self.tree / 'build' / 'release'
+        self.build_folder = self.tree / 'build' / preset
         self.jobs = jobs
         self.changed = []
         self.clean_seconds: dict[tuple[str, str], float] = {}
         # Objects are found again in other copies, and in the next run.
         self.environment = dict(os.environ, CCACHE_BASEDIR=str(self.tree), CCACHE_NOHASHDIR='1')
 
-    def copy_sources(self) -> None:
-        """Updates the copy, and touches only the files that differ."""
+    def copy_sources(self, texts: dict[str, str] | None = None) -> None:
+        """Updates the copy, and touches only the files that differ. `texts` replaces or adds files."""
         self.tree.mkdir(parents=True, exist_ok=True)
         try:  # Held until the process ends. Two runs would see each other's mutants.
             fcntl.flock(os.open(self.tree, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise BuildFailed('another run is using %s' % self.tree) from None
-        wanted = set()
+        wanted = {}
         for name in COPIED:
             top = self.root / name
-            if not top.exists():
-                continue
             for path in [top] if top.is_file() else sorted(top.rglob('*')):
-                if not path.is_file() or '__pycache__' in path.parts:
-                    continue
-                below = path.relative_to(self.root)
-                wanted.add(below)
-                copy = self.tree / below
-                if not copy.is_file() or copy.read_bytes() != path.read_bytes():
-                    copy.parent.mkdir(parents=True, exist_ok=True)
-                    shutil.copyfile(path, copy)
+                if path.is_file() and '__pycache__' not in path.parts:
+                    wanted[path.relative_to(self.root)] = path.read_bytes()
+        wanted.update({pathlib.Path(file): text.encode() for file, text in (texts or {}).items()})
+        for below, content in wanted.items():
+            copy = self.tree / below
+            if not copy.is_file() or copy.read_bytes() != content:
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                copy.write_bytes(content)
         for name in COPIED:
             for path in [p for p in (self.tree / name).rglob('*') if p.is_file()]:
                 if path.relative_to(self.tree) not in wanted:
@@ -93,6 +93,19 @@ class Workshop:
         if shutil.which('ld.gold'):
             flags.append('-DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=gold')
         self.call(['cmake', '-S', self.tree] + flags, 'configuring failed')
+
+    def prepare_layer(self, layer: str, texts: dict[str, str], property_folders: str) -> None:
+        """Configures a copy with `texts` as ./dev test does, so that ccache has the rest. The layer has no assertions."""
+        self.copy_sources(texts)
+        options = self.tree / 'mutated.cmake'
+        options.write_text(f'cmake_language(DEFER CALL target_compile_options sluice_{layer} PRIVATE -DNDEBUG -w)\n')
+        self.environment.update(SLUICE_PROPTEST_FOLDER=property_folders, SLUICE_TEST_NAME='', SLUICE_REACH='')
+        self.call(['cmake', '-S', self.tree, '--preset', 'quick', f'-DCMAKE_PROJECT_INCLUDE={options}'], 'configuring failed')
+
+    def list_tests(self, program: str) -> list[str]:
+        listing = subprocess.check_output([self.build_folder / PROGRAMS[program][1], '--gtest_list_tests'], text=True)
+        return [suite + test for suite, tests in re.findall(r'^(\S+\.).*\n((?:  .*\n)+)', listing, re.M)
+                for test in re.findall(r'^  (\S+)', tests, re.M)]
 
     def call(self, command, failed):
         done = subprocess.run([str(one) for one in command], env=self.environment, text=True,
@@ -123,7 +136,7 @@ class Workshop:
         self.clean_seconds[program, tests] = time.monotonic() - began
         return run
 
-    def run(self, program, tests='*', seed=None, cases=None, seconds=TEST_SECONDS_MAX):
+    def run(self, program, tests='*', seed=None, cases=None, seconds=TEST_SECONDS_MAX, cpu_seconds=None):
         seconds += SLOWDOWN_MAX * self.clean_seconds.get((program, tests), 0)
         binary = self.build_folder / PROGRAMS[program][1]
         report = self.build_folder / ('%s.json' % program)
@@ -138,11 +151,11 @@ class Workshop:
         ended = 'well'
         with open(log, 'wb') as out:
             process = subprocess.Popen([str(binary), '--gtest_filter=' + tests], cwd=self.tree, env=environment,
-                                       stdout=out, stderr=subprocess.DEVNULL, preexec_fn=limit)
+                                       stdout=out, stderr=subprocess.DEVNULL, preexec_fn=lambda: limit(cpu_seconds))
             began = time.monotonic()
             while process.poll() is None:
                 try:
-                    process.wait(0.5)
+                    process.wait(0.05)
                 except subprocess.TimeoutExpired:
                     pass
                 if process.poll() is None and (time.monotonic() - began > seconds or log.stat().st_size > 1 << 28):
