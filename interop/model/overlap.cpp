@@ -111,6 +111,21 @@ bool fails_without(std::string const& row, std::string const& text, int tries)
     return false;
 }
 
+/// In mode second, Broker-J omits the accept if the detach precedes the commit.
+TEST(OverlappingCommits, AreWholeOrFailAfterACancelledClose)
+{
+    auto const* const program = R"steps(
+task 0: own session, from a known queue, to its source, prefetch 6, settles second
+    open the receiver
+    receive
+    begin
+    close the receiver, cancelled, not awaited
+    settle in the transaction
+    commit
+)steps";
+    EXPECT_FALSE(fails_without("", program, 20));
+}
+
 TEST(BrokerJExcuses, ACommitFailsAfterItsSubscriptionHasEnded)
 {
     auto const* const program = R"steps(

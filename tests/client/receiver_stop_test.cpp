@@ -52,6 +52,18 @@ TEST(ReceiverStop, EveryStateMeetsEveryEvent)
         }
 }
 
+TEST(ReceiverStop, HasStoppedAfterADetachInEveryState)
+{
+    for (unsigned at = 0; at < states; ++at) {
+        auto stop = stop_in(static_cast<stop_state>(at));
+        EXPECT_EQ(stop.has_stopped(), stop.state() >= stop_state::stopped) << at;
+        std::ignore = stop.on(stop_event::detach);
+        EXPECT_TRUE(stop.has_stopped()) << at;
+        std::ignore = stop.on(stop_event::link_gone);
+        EXPECT_FALSE(stop.has_stopped()) << at;
+    }
+}
+
 TEST(ReceiverStop, FinishesOnlyAfterTheEchoOrWithAWarningAndTimersAloneFinishIt)
 {
     std::mt19937 random{test::test_seed()};

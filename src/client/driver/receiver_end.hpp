@@ -35,7 +35,7 @@ public:
     /// Whether the stop is a drain, whose end then counts as the echo.
     bool drains() const;
     bool has_begun() const noexcept { return stop_.state() != stop_state::running; }
-    bool has_stopped() const noexcept { return has_begun() && !is_stopping(); }
+    bool has_stopped() const noexcept { return stop_.has_stopped(); }
     /// The link has carried out everything in `plan` but the stop.
     void after(end_plan const& plan);
     void on(stop_event event);

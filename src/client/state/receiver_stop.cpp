@@ -12,7 +12,9 @@ stop_action receiver_stop::on(stop_event event) noexcept
     switch (event) {
     case stop_event::stop:
         return is_stopping() ? stop_action{} : enter(awaiting_echo, {.withdraws_credit = true});
-    case stop_event::detach: return state_ == running ? enter(stopped, {}) : stop_action{};
+    case stop_event::detach:
+        is_cut_short_ = is_cut_short_ || is_stopping();
+        return state_ == running ? enter(stopped, {}) : stop_action{};
     case stop_event::arrival:
         return awaits_peer ? enter(state_, {.reviews = state_ == finishing_delivery})
                            : stop_action{};

@@ -54,6 +54,8 @@ public:
     }
     /// Whether the echo has come, so that the peer has no credit.
     bool is_confirmed() const noexcept { return is_confirmed_; }
+    /// Whether the link's detach, or the end of its session, is the next frame or is written.
+    bool has_stopped() const noexcept { return state_ >= stop_state::stopped || is_cut_short_; }
     [[nodiscard]] stop_action on(stop_event event) noexcept;
 
 private:
@@ -63,6 +65,8 @@ private:
     stop_state state_ = stop_state::running;
     /// Set by the echo of a stop, until the link is gone.
     bool is_confirmed_ = false;
+    /// Set by a detach during a stop, as after a cancelled close, until the link is gone.
+    bool is_cut_short_ = false;
     /// How many periods in a row the connection was busy while nothing came for this link. An
     /// arrival or a further step of the stop sets it to 0.
     std::uint8_t busy_periods_ = 0;
