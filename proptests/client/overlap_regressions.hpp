@@ -952,6 +952,30 @@ task 3: own session, from a shared subscription, without an address, prefetch 2
     (another client publishes)
     (another client publishes)
 )steps", 2446428387},
+regression{"ACommitIsWholeOrFailsAfterACancelledCloseHasCutAStopShort", R"steps(
+task 0: connection 1, own session, from a known queue, to its source, prefetch 6, settles second
+    open the receiver
+    receive
+    open the receiver
+    receive
+    begin
+    settle in the transaction
+    close the receiver, cancelled, not awaited
+    settle in the transaction
+    commit
+)steps", 1003369091},
+regression{"TheAnswerToASendersOwnDetachIsNoDetachByThePeer", R"steps(
+task 0: own session for links, from a known queue, without an address
+    open the receiver, with a short timeout
+    send, streamed and dropped, 6
+    open the receiver, cancelled
+    end the session
+task 1: from a plain name, to its source, prefetch 2
+    open the receiver
+    receive
+    begin
+    (the line stalls)
+)steps", 1500273394},
 };
 // clang-format on
 

@@ -345,7 +345,8 @@ void link_core::on_detach(std::error_code code)
         return;
     // Without a code, the error is that of a session which has ended since.
     close_is_confirmed_ = phase() == detail::phase::closing && (error.empty() || !code);
-    if (close_is_confirmed_)
+    // A detach for a reattach is also answered without a code.
+    if (close_is_confirmed_ || (!code && closes()))
         return on_ended(closed_locally());
     auto text = code == sluice::error::link_refused || !attaching_.empty()
                     ? refers_to() + " refused by the peer"
