@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import os
+import signal
 import tempfile
 import time
 import uuid
@@ -18,6 +20,12 @@ from .rounds import Context, Results, Rounds, interleave
 from .tuning import tune
 
 WARM_UP_SECONDS = 12
+
+
+def result_of(process: Process) -> Sample:
+    while (line := process.line()).startswith("port"):
+        pass
+    return dict(json.loads(line))
 
 
 @dataclass(frozen=True)
@@ -43,9 +51,7 @@ class Broker:
         """Runs one process. `whole_rate` includes its start, its login and its warm-up."""
         started = time.monotonic()
         with Process(peer.command(self.context, role, {**options, "count": count}), 120) as process:
-            while (line := process.line()).startswith("port"):
-                pass
-        sample = json.loads(line)
+            sample = result_of(process)
         return {
             "rate": sample["messages"] / (sample["ended"] - sample["began"]),
             "whole_rate": count / (sample["ended"] - started),
@@ -86,6 +92,20 @@ def durable_backlog(job_us: int, broker: Broker, peer: Peer, count: int) -> Samp
         return broker.play(peer, "receive", {**queue, "job_us": job_us}, count)
 
 
+def backlog_after_light_traffic(broker: Broker, peer: Peer, count: int) -> Sample:
+    """The receiver is suspended while the backlog is sent, so that all of it is there at once."""
+    queue = {**broker.new_queue(), "durable": True}
+    light = count // 5
+    receive = peer.command(broker.context, "receive", {**queue, "job_us": 100, "count": light + count})
+    with broker.slow_syncs(2000), Process(receive, 120) as receiver:
+        broker.play(CLIENT, "send", {**queue, "in_flight": 1}, light)
+        os.kill(receiver.pid, signal.SIGSTOP)
+        broker.play(CLIENT, "send", queue, count)
+        resumed = time.monotonic()
+        os.kill(receiver.pid, signal.SIGCONT)
+        return {"rate": count / (result_of(receiver)["ended"] - resumed)}
+
+
 @dataclass(frozen=True)
 class Case:
     """Each side is compared at the fastest of its settings."""
@@ -123,10 +143,14 @@ QUICK_JOBS = Case(
 )
 FROM_THE_START = "The same, from the start"
 """A second row for QUICK_JOBS, which also counts the login and the warm-up."""
+AFTER_LIGHT_TRAFFIC = replace(
+    QUICK_JOBS, name="`consume()`, the same jobs after light traffic", run=backlog_after_light_traffic
+)
 CASES = (
     NOT_DURABLE,
     DURABLE,
     QUICK_JOBS,
+    AFTER_LIGHT_TRAFFIC,
     Case("Sender and receiver on one session", one_session, (CLIENT,), POLL_LOOPS),
     Case("`receive()` and `accept()` loop", receive_loop, (BLOCKING,), POLL_LOOPS),
 )

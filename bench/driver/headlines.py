@@ -21,6 +21,7 @@ MAIN_ROWS = {
 }
 """The README's label for a row, by the row's name on the benchmark pages."""
 OTHER_LABELS = {
+    broker_j.AFTER_LIGHT_TRAFFIC.name: "Broker-J with a slow disk: `consume()`, a backlog after light traffic",
     broker_j.FROM_THE_START: "Broker-J with a slow disk: `consume()`, with its start-up",
     f"{cases.STREAM_READER.name}, {READ_LOOP.name.removeprefix('Sluice client, ')}": "Blocking reads of 100 MiB bodies beside busy handlers",
     cases.STREAMED.name: "Streaming 100 MiB bodies",

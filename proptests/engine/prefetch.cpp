@@ -220,6 +220,22 @@ TEST(Prefetch, LeavesAWindowOfOneWhenTheBrokerHasANetworkDisk)
     }
 }
 
+// The share depends on how long ago the last trial was, so the backlog comes at many moments.
+TEST(Prefetch, SpeedsUpForABacklogAfterLongLightTraffic)
+{
+    conditions const backlog{
+        .round_trip = 150, .job = 100, .send = 10, .sync = 2'000, .syncs_outcomes = true};
+    auto light = backlog;
+    light.interval = 50'000;
+    line quiet{light};
+    auto const share_of_a_backlog = [&](std::uint64_t after_more_jobs) {
+        quiet.run(light, after_more_jobs, 0);
+        return line{quiet}.run(backlog, 6'000, 0).share_of_ideal;
+    };
+    EXPECT_GE(share_of_a_backlog(20'000), 0.55);
+    for (auto moment = 0; moment < 10; ++moment) EXPECT_GE(share_of_a_backlog(37), 0.45) << moment;
+}
+
 TEST(Prefetch, LeavesSlowJobsInTheQueue)
 {
     conditions const given{.round_trip = 1'000, .job = 200'000};

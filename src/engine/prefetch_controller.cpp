@@ -35,7 +35,9 @@ constexpr double trial_growth = 4;
 constexpr std::chrono::microseconds quick_job_max{20'000};
 constexpr std::uint64_t trial_messages_min = 32;
 constexpr double trial_trips_min = 4;
-constexpr unsigned trial_patience_max = 256;
+/// Light traffic fails every trial, and a later backlog runs at the small window until the next.
+/// With this limit, that is at most 256 messages away.
+constexpr unsigned trial_patience_max = 8;
 
 double as_number(std::chrono::microseconds time) noexcept
 {
