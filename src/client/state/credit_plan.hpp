@@ -1,6 +1,8 @@
 // The credit that the application wants a receiver to have, across drains and losses.
 #pragma once
 
+#include "client/state/peer_profile.hpp"
+
 #include <cstddef>
 #include <cstdint>
 
@@ -16,6 +18,13 @@ struct credit_order {
     credit_order then(credit_order next) const noexcept;
     bool operator==(credit_order const&) const = default;
 };
+
+/// Whether an odd prefetch is renewed at its larger half. Other peers get the smaller half, which
+/// keeps more credit on the line.
+inline bool rounds_renewals_up(peer_profile const& peer) noexcept
+{
+    return peer.miscounts_small_renewals;
+}
 
 enum class credit_state : std::uint8_t {
     detached,  ///< the link is not attached

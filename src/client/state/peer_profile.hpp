@@ -63,6 +63,7 @@ struct peer_profile {
     bool answers_drain_after_end = false;
     bool overruns_credit = false;
     bool ignores_delivery_count = false;
+    bool miscounts_small_renewals = false;
     bool limits_unsettled_bytes = false;
     bool needs_session_flow_to_resume = false;
     bool fails_on_mixed_settlement = false;

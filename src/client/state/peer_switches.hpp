@@ -404,6 +404,15 @@ inline constexpr row table[] = {
         .test = "RabbitMq3Switch.AdaptivePrefetchGetsNothingBeyondItsCredit",
     },
     {
+        SLUICE_SWITCH(miscounts_small_renewals),
+        .peers = classic,
+        .behaviour = "If credit is renewed in steps of less than half of the prefetch, it reserves "
+                     "more and more messages for the link, which other workers then cannot get.",
+        .remedy = "Renews an odd prefetch when its larger half is free: 3 of 5, instead of 2.",
+        .broker = "activemq",
+        .test = "ActiveMqClassicWorkers.AReceiverKeepsOnlyItsPrefetch",
+    },
+    {
         SLUICE_SWITCH(limits_unsettled_bytes),
         .peers = artemis,
         .behaviour = "It stops reading a queue's messages from disk while the unsettled ones "
