@@ -20,6 +20,8 @@ namespace {
 
 constexpr unsigned own_threads_max = 16;
 constexpr milliseconds settlement_grace{1'000};
+/// A handler that has used up the destructor's time may have waited for a call that the abort ends.
+constexpr milliseconds aborted_handler_grace{1'000};
 
 /// Holds the log weakly, because the log holds the pool that holds this function.
 std::function<void(std::exception_ptr)> exceptions_to(std::weak_ptr<logger> to)
@@ -230,11 +232,10 @@ void container_core::stop()
     gate_->close();
     handler_wait::settings how{
         .timeout = default_timeout, .except = std::this_thread::get_id(), .counts_queued = false};
-    auto first = how;
-    first.counts_replies =
-        !options_.io_executor;               // In direct mode, nothing may be running the I/O.
-    handler_wait{gate_, first}.wait_here();  // Running handlers can still settle.
-    for (auto const& hook : stop_hooks_)     // The lists no longer change.
+    how.counts_replies = !options_.io_executor;  // In direct mode, nothing may be running the I/O.
+    handler_wait settling{gate_, how};
+    settling.wait_here();                 // Running handlers can still settle.
+    for (auto const& hook : stop_hooks_)  // The lists no longer change.
         if (auto const live = hook.lock())
             (*live)();
     for (auto const& l : listeners_)
@@ -248,7 +249,9 @@ void container_core::stop()
     if (pool_) {
         pool_->stop();
     } else {
+        how.timeout = std::max(settling.time_left(), aborted_handler_grace);
         how.up_to = gate::code::completion;
+        how.counts_replies = false;
         handler_wait running{gate_, how};
         running.wait_here();
         running.report(*log_, "container");

@@ -38,6 +38,10 @@ public:
     std::optional<duration> poll();
     /// A whole round on this thread.
     void wait_here();
+    std::chrono::milliseconds time_left() const noexcept
+    {
+        return how_.timeout - std::chrono::floor<std::chrono::milliseconds>(spent_);
+    }
     /// Later rounds look once and do not wait.
     void expire() noexcept { how_.timeout = {}; }
     /// Whether the last round timed out, and a handler other than the caller is still running.
