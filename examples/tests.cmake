@@ -29,6 +29,12 @@ if(TARGET example_recovery)
     set_tests_properties(example.recovery PROPERTIES LABELS example TIMEOUT 60
         PASS_REGULAR_EXPRESSION "worker 7 is back")
 endif()
+if(TARGET example_coroutine_consumer AND TARGET sluice_command)
+    add_test(NAME example.coroutine_consumer WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tests/compat
+        COMMAND python3 -B -c "import examples, sys; examples.run_example(sys.argv[1], 'coroutine_consumer', sys.argv[2])"
+            $<TARGET_FILE:example_coroutine_consumer> $<TARGET_FILE:sluice_command>)
+    set_tests_properties(example.coroutine_consumer PROPERTIES LABELS example TIMEOUT 60)
+endif()
 if(TARGET example_libuv_loop)
     add_test(NAME example.libuv_loop COMMAND example_libuv_loop)
     set_tests_properties(example.libuv_loop PROPERTIES LABELS example TIMEOUT 60)

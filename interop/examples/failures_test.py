@@ -18,8 +18,8 @@ PATIENCE = 50
 ARGUMENTS = {
     **dict.fromkeys(('activemq_classic', 'artemis', 'at_least_once', 'broker_j', 'channel_graceful_drain',
                      'channel_load_shedding', 'channel_pipeline', 'channel_select', 'channel_work_queue', 'connecting',
-                     'coroutine_service', 'hello', 'prometheus', 'rabbitmq', 'send_receive_awaitable', 'service',
-                     'ten_lines', 'transacted_consumer'), 'amqp://guest:guest@{}'),
+                     'coroutine_consumer', 'coroutine_service', 'hello', 'prometheus', 'rabbitmq',
+                     'send_receive_awaitable', 'service', 'ten_lines', 'transacted_consumer'), 'amqp://guest:guest@{}'),
     'azure': f'Endpoint=sb://{{}};SharedAccessKeyName={KEY_NAME};SharedAccessKey={KEY};UseDevelopmentEmulator=true',
     'broker_features': 'amqp://{} news q',
     'channel_produce_consume': 'produce amqp://{}',
@@ -30,7 +30,7 @@ ARGUMENTS = {
 EXEMPT = {'flow_order', 'graceful_stop', 'guide_frame', 'guides', 'libuv_loop', 'logging_spdlog', 'poll_loop', 'recovery',
           'transacted_service'}
 # examples/README.md says that they wait for a lost broker.
-RECONNECTING = {'at_least_once', 'azure', 'coroutine_service', 'rabbitmq', 'service'}
+RECONNECTING = {'at_least_once', 'azure', 'coroutine_consumer', 'coroutine_service', 'rabbitmq', 'service'}
 NAMES = [name for name in ARGUMENTS if (name == 'rabbitmq') == (len(sys.argv) > 3)]
 
 
@@ -42,7 +42,7 @@ def broker_for(name):
         yield Service().listener.getsockname()[1]
     else:
         with running_node(amqp.SLUICE) as (port, _):
-            if name.endswith('service'):
+            if name.endswith('service') or name == 'coroutine_consumer':
                 subprocess.run([amqp.SLUICE, 'send', f'amqp://127.0.0.1:{port}/in', '--body', 'job'], check=True,
                                capture_output=True)
             yield port
@@ -88,8 +88,8 @@ class Failures(unittest.TestCase):
                 self.assert_fails(program, 'not for you|refused')
 
     def test_a_rejected_message(self):
-        # The service retries a rejected result, and RabbitMQ's example would change the shared broker's queues.
-        for name in sorted(set(NAMES) - {'service', 'rabbitmq'}):
+        # A consumer retries a rejected result, and RabbitMQ's example would change the shared broker's queues.
+        for name in sorted(set(NAMES) - {'coroutine_consumer', 'service', 'rabbitmq'}):
             if not name.startswith('channel'):
                 with self.subTest(name), behind(name, reject_messages) as program:
                     self.assert_fails(program, 'reject')

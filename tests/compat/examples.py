@@ -146,7 +146,7 @@ def run_example(program, example, sluice):
     arguments, expected = RUNS.get(example, ('', ''))
     with node(sluice) as server:
         os.environ['NODE_URL'] = f'amqp://guest:guest@127.0.0.1:{server.port()}'
-        if example in ('service', 'coroutine_service'):
+        if example in ('service', 'coroutine_service', 'coroutine_consumer'):
             run_service(program, sluice, os.environ['NODE_URL'])
         elif example == 'graceful_stop':
             run_graceful_stop(program, sluice, os.environ['NODE_URL'])
