@@ -376,13 +376,18 @@ TEST(Failover, AnAdvertisedHostStaysInTheListIfItAdvertisesOnlyItsPartner)
 
 TEST(Failover, AHangUpBeforeTheFirstByteSuggestsAProxyWithoutABackEnd)
 {
-    scripted_peer peer;
-    client::container container;
-    auto call = in_background([&] { return container.connect(peer.url("", "")); });
-    peer.accept();
-    peer.expect_header(protocol_id::sasl);
-    peer.shut();
-    EXPECT_THAT(get(call).what, HasSubstr("proxy whose back end is down"));
+    for (auto const resets : {false, true}) {
+        scripted_peer peer;
+        client::container container;
+        auto call = in_background([&] { return container.connect(peer.url("", "")); });
+        peer.accept();
+        peer.expect_header(protocol_id::sasl);
+        resets ? peer.reset() : peer.shut();
+        auto const result = get(call);
+        EXPECT_EQ(result.code, error::connection_lost);
+        EXPECT_THAT(result.what, HasSubstr("without sending anything"));
+        EXPECT_THAT(result.what, HasSubstr("proxy whose back end is down"));
+    }
 }
 
 TEST(Failover, AConnectionMayHaveItsOwnContainerId)

@@ -173,6 +173,27 @@ TEST(LoginChoice, ThePasswordIsTheTokenOfAMechanismThatIsSelectedByName)
     EXPECT_EQ(s.choose().secret, login_secret::password);
 }
 
+TEST(LoginChoice, NamesALineBreakThatRulesOutScram)
+{
+    for (std::string const end : {"\n", "\r\n", "\r"}) {
+        situation s{.who = {"ann", "secret" + end}, .transport = {}, .offered = {"SCRAM-SHA-256"}};
+        EXPECT_EQ(s.choose().code, error::sasl_no_common_mechanism);
+        EXPECT_THAT(s.choose().fault, AllOf(HasSubstr("the password contains a line break"),
+                                            Not(HasSubstr("amqps://")), Not(HasSubstr("secret"))));
+        s.who = {"ann" + end, "secret"};
+        EXPECT_THAT(s.choose().fault, HasSubstr("the user name contains a line break"));
+    }
+}
+
+TEST(LoginChoice, SendsAPasswordWithALineBreakWhereItCan)
+{
+    situation s{.who = {"ann", "secret\n"}, .offered = {"SCRAM-SHA-256", "PLAIN"}};
+    EXPECT_EQ(s.choose().mechanism, "PLAIN");
+    s.transport = {};
+    EXPECT_EQ(s.choose().code, error::sasl_unencrypted);
+    EXPECT_THAT(s.choose().fault, HasSubstr("the password contains a line break"));
+}
+
 TEST(LoginChoice, SuggestsTlsOnlyWithoutIt)
 {
     situation s{.who = {"ann", "secret"}, .offered = {"GSSAPI"}};

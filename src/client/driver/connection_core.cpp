@@ -459,15 +459,18 @@ void connection_core::on_stream_error(error_code ec, net::readiness during)
         return end_stream();
     auto const lost = "connection to " + where() + " lost";
     auto const at_end = ec == boost::asio::error::eof;
-    if (during == net::readiness::write)
+    auto const was_silent =
+        dialer_ && !dialer_->url().tls && engine().counters().bytes_received == 0;
+    if (during == net::readiness::write && !was_silent)
         lose(net::why_lost(ec), lost + " while writing: " + ec.message());
     else if (auto const reason = pump_->stream()->close_reason(); !reason.empty())
         lose(net::why_lost(ec), lost + ": " + reason);
     else if (auto const mechanism = login_.mechanism(); !mechanism.empty())
         lose(make_error_code(error::connection_lost),  // Some brokers refuse a user in this way.
              "the peer at " + where() + " hung up during SASL " + mechanism
-                 + "; it may have refused the login: check user and password, or see its log");
-    else if (at_end && dialer_ && !dialer_->url().tls && engine().counters().bytes_received == 0)
+                 + "; it may have refused the login: check user and password, or see its log"
+                 + login_.line_break_remark());
+    else if (was_silent)
         lose(net::why_lost(ec), lost
                                     + ": the peer closed the transport without sending anything; "
                                       "does it want TLS (amqps://) on this port, or is it a proxy "
@@ -778,13 +781,13 @@ void connection_core::begin_close(amqp_error why, bool overtake)
 void connection_core::advance_close(close_event event, amqp_error why, milliseconds grace)
 {
     using manner = close_action::manner;
-    auto const action = close_.on(
-        event, {.is_connected = is_connected(),
-                .has_transport = has_transport(),
-                .awaits_detach = closing() && close_.waits_for_links()
-                                 && (sessions_.any(std::mem_fn(&session_core::delays_end))
-                                     || close_hooks_.have_output()),
-                .grace = grace});
+    auto const action =
+        close_.on(event, {.is_connected = is_connected(),
+                          .has_transport = has_transport(),
+                          .awaits_detach = closing() && close_.waits_for_links()
+                                           && (sessions_.any(std::mem_fn(&session_core::delays_end))
+                                               || close_hooks_.have_output()),
+                          .grace = grace});
     if (action.timer)
         arm(close_timer_, *action.timer);
     if (action.links != manner::none) {

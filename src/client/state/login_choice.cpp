@@ -99,6 +99,16 @@ private:
     login_choice refusal(net::sasl_preference const& ours) const
     {
         auto fault = net::detail::describe_sasl_mismatch(ours, offered_, encrypted_);
+        auto if_printable = means_;
+        if_printable.scram_possible = means_.token_user;
+        auto const line_break = name_line_break(
+            {.user = who_.user.value_or(""), .password = who_.password.value_or("")},
+            login_secret::password);
+        auto const with_scram = prefer(if_printable);
+        if (auto const name = net::sasl_choose(with_scram, offered_);
+            !name.empty() && !line_break.empty())
+            fault = "the peer's SASL mechanism " + std::string{name} + " cannot be used, because "
+                    + line_break;
         if (has_password_ && !who_.user && order_.empty())
             fault += "; the password is not sent, because it needs a user";
         return {.code = make_error_code(net::sasl_is_insecure_only(ours, offered_)
@@ -142,6 +152,19 @@ login_choice choose_login(connection_options const& options, login_credentials c
                           std::span<std::string const> offered)
 {
     return login_chooser{options, who, transport, offered}.choose();
+}
+
+std::string name_line_break(net::credentials const& who, login_secret secret)
+{
+    auto const has_break = [](std::string const& text) {
+        return text.find_first_of("\r\n") != std::string::npos;
+    };
+    if (secret == login_secret::none || !(has_break(who.user) || has_break(who.password)))
+        return {};
+    std::string const part = !has_break(who.password)        ? "user name"
+                             : secret == login_secret::token ? "token"
+                                                             : "password";
+    return "the " + part + " contains a line break; remove it if `echo` or a file has added it";
 }
 
 result<std::unique_ptr<net::sasl_client>> make_sasl_client(std::string_view mechanism,

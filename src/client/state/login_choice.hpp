@@ -40,6 +40,10 @@ login_choice choose_login(connection_options const& options, login_credentials c
                           net::stream_security const& transport,
                           std::span<std::string const> offered);
 
+/// Says which part of `who` contains a line break, as a secret that was made with `echo` does.
+/// @returns an empty string if none does, or if the mechanism carries no secret
+std::string name_line_break(net::credentials const& who, login_secret secret);
+
 /// @param who its password is the token, if the mechanism takes one
 /// @returns error::invalid_argument if the mechanism cannot carry a character of `who`
 result<std::unique_ptr<net::sasl_client>> make_sasl_client(std::string_view mechanism,

@@ -114,12 +114,13 @@ void login::fetch_token()
 void login::start(std::string const& secret)
 {
     has_sent_token_ = choice_.secret == login_secret::token;
-    auto made = make_sasl_client(
-        choice_.mechanism, {.user = used_.user.value_or(""), .password = secret}, host_->url());
+    net::credentials const who{.user = used_.user.value_or(""), .password = secret};
+    line_break_ = name_line_break(who, choice_.secret);
+    auto made = make_sasl_client(choice_.mechanism, who, host_->url());
     if (!made)
         return owner_.lose(made.error(), "the user, password or token has a character that cannot "
                                          "be sent with SASL "
-                                             + choice_.mechanism);
+                                             + choice_.mechanism + line_break_remark());
     exchange_ = std::move(*made);
     auto const first = exchange_->initial_response();
     std::ignore = engine_->sasl_init(exchange_->mechanism(),
@@ -194,6 +195,8 @@ std::string login::describe_refusal(std::error_code code) const
                   "authentication backend may be down; reconnect_options::policy can retry";
     else
         text += " refused the user or password" + sasl + "); check both, or ask its operator";
+    if (exchange_ && code == error::sasl_auth_failed)
+        text += line_break_remark();
     if (exchange_ && !exchange_->fault().empty())
         text += "; " + exchange_->fault();
     if (exchange_ && !choice_.unused.empty())

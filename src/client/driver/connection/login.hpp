@@ -36,6 +36,8 @@ public:
     std::string describe_refusal(std::error_code code) const;
     /// The mechanism of an exchange that has no outcome yet, or empty.
     std::string mechanism() const;
+    /// A clause for an error text if the latest exchange carried a line break; otherwise empty.
+    std::string line_break_remark() const { return line_break_.empty() ? "" : "; " + line_break_; }
     /// Whether the next exchange would use other credentials than the last one did.
     bool has_new_credentials() const;
     bool has_sent_token() const noexcept { return has_sent_token_; }
@@ -60,6 +62,7 @@ private:
     std::optional<login_credentials> accepted_;  // at the last successful login
     login_choice choice_;
     std::shared_ptr<net::sasl_client> exchange_;
+    std::string line_break_;  // see name_line_break()
     std::uint64_t round_ = 0;
     net::stream_security transport_;
     bool has_sent_token_ = false;  // in this attempt
