@@ -45,6 +45,34 @@ struct rig {
 };
 // NOLINTEND(concurrency-mt-unsafe)
 
+struct JmsBodies : rig, testing::Test {};
+
+TEST_F(JmsBodies, AnAnnotationMakesAMapMessageOrAStreamMessage)
+{
+    auto const seen = connection.open_receiver(client::queue_address(queue.name + ".seen"));
+    auto const to = connection.open_sender(queue);
+    auto const send = [&](message m, std::optional<std::int8_t> type, value const& n) {
+        if (type)
+            m.message_annotations["x-opt-jms-msg-type"] = *type;
+        m.application_properties["n"] = n;
+        to.send(m).or_throw();
+    };
+    send(message{value_map{{"cups", 2}}}, std::nullopt, std::uint64_t{7});
+    send(message{value_map{{"cups", 2}}}, std::int8_t{2}, std::int64_t{7});
+    send(message{value_list{"tea", 2}}, std::int8_t{4}, std::int64_t{7});
+    ASSERT_EQ(run_peer("java", "bodies"), 0);
+    for (auto const& expected :
+         {value_list{"ObjectMessage {cups=2}", "n is unreadable"},
+          value_list{"MapMessage 2", "n=7"}, value_list{"StreamMessage tea 2", "n=7"}}) {
+        auto const reply = seen.receive(30s);
+        reply.accept();
+        auto const content = reply.message();
+        auto const* const sections = std::get_if<sequence_body>(&content.body);
+        ASSERT_NE(sections, nullptr);
+        EXPECT_THAT(sections->sections, testing::ElementsAre(expected));
+    }
+}
+
 struct RequestReply : rig, testing::TestWithParam<char const*> {};
 INSTANTIATE_TEST_SUITE_P(With, RequestReply, testing::Values("python", "javascript", "java"),
                          [](auto const& each) { return std::string{each.param}; });

@@ -79,7 +79,7 @@ if(TARGET sluice_command)
     set_property(TEST interop.requests.build_jms PROPERTY FIXTURES_SETUP jms_client)
     foreach(broker IN ITEMS artemis broker-j activemq)
         sluice_add_interop_test(requests.${broker} BROKER ${broker} TIMEOUT 400
-            COMMAND client --gtest_filter=With/RequestReply.*)
+            COMMAND client --gtest_filter=With/RequestReply.*:JmsBodies.*)
         set_property(TEST interop.requests.${broker} APPEND PROPERTY FIXTURES_REQUIRED
             pairing_proton-python pairing_rhea jms_client)
         set_property(TEST interop.requests.${broker} APPEND PROPERTY ENVIRONMENT

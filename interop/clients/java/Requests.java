@@ -1,7 +1,7 @@
 import jakarta.jms.*;
 import org.apache.qpid.jms.JmsConnectionFactory;
 
-/** Request-reply as JMS programs write it: Requests HOST:PORT server|client QUEUE COUNT */
+/** Request-reply as JMS programs write it: Requests HOST:PORT server|client|bodies QUEUE COUNT */
 public final class Requests {
     private static final long PATIENCE_MS = 120_000;
 
@@ -14,6 +14,8 @@ public final class Requests {
             int count = Integer.parseInt(arguments[3]);
             if (arguments[1].equals("server"))
                 serve(session, queue, count);
+            else if (arguments[1].equals("bodies"))
+                describeBodies(session, queue, count);
             else
                 ask(session, queue, count);
         }
@@ -33,6 +35,27 @@ public final class Requests {
             else if (text.equals("correlation-id"))
                 reply.setJMSCorrelationID(request.getJMSCorrelationID());
             replies.send(request.getJMSReplyTo(), reply);
+        }
+    }
+
+    /** Replies to each message with a StreamMessage: its class, its body, and its property "n" as a long. */
+    private static void describeBodies(Session session, Queue queue, int count) throws JMSException {
+        MessageConsumer requests = session.createConsumer(queue);
+        for (int i = 0; i < count; i++) {
+            Message request = requests.receive(PATIENCE_MS);
+            StreamMessage reply = session.createStreamMessage();
+            if (request instanceof MapMessage map)
+                reply.writeString("MapMessage " + map.getInt("cups"));
+            else if (request instanceof StreamMessage stream)
+                reply.writeString("StreamMessage " + stream.readString() + " " + stream.readInt());
+            else
+                reply.writeString("ObjectMessage " + ((ObjectMessage) request).getObject());
+            try {
+                reply.writeString("n=" + request.getLongProperty("n"));
+            } catch (MessageFormatException e) {
+                reply.writeString("n is unreadable");
+            }
+            session.createProducer(session.createQueue(queue.getQueueName() + ".seen")).send(reply);
         }
     }
 
