@@ -228,6 +228,10 @@ class Shell(unittest.TestCase):
     def check_small_parts_are_joined(self):
         self.assertEqual(self.sections_of_small_parts(12_000), [10] * 1000 + [110_000])
 
+    def check_line_break_in_the_password_is_named(self):
+        self.environment["SLUICE_PASSWORD"] = "guest\n"
+        self.sh("sluice send ${Q#*@} --user guest -b x", 2, "the password contains a line break")
+
     def check_long_selector(self):
         self.environment["S"] = "tile IN ('x'," + ",".join(f"'{n:097}'" for n in range(1000)) + ")"
         self.sh("for tile in y x; do sluice send $Q.from -b $tile -P tile=$tile; done")
@@ -343,6 +347,61 @@ class Embedded(Shell):
         self.sh("sluice send $Q -", 1, "UTF-16", stdin="a\nb\n".encode("utf-16-le"))
         self.sh("sluice send $Q - --raw-lines", stdin="\ufeffa\r\n".encode())
         self.assertEqual(self.values(), ["\ufeffa\r"])
+
+    def test_a_ttl_of_zero_is_sent_with_a_warning(self):
+        self.sh("sluice send $Q -b x --ttl 0", says="--ttl 0 makes the message expire at once")
+        self.sh("sluice send $Q -b y --ttl 1h")
+        self.assertNotIn("warning", self.errors)
+        self.assertEqual(self.values(), ["y"])
+
+    def absent_broker(self):
+        """Sets $L to a queue on a port that refuses connections. Returns a function that starts a broker there."""
+        holder = self.enterContext(socket.socket())
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        host = "127.0.0.1:%d" % holder.getsockname()[1]
+        self.environment["L"] = f"{host}/q"
+        return lambda options="": self.start(f"exec sluice node --listen {host} {options}")
+
+    def waiting(self, line):
+        process = self.start(f"exec sluice {line} --wait-for-broker")
+        self.assertIn(b"waiting for the broker", process.stderr.readline())
+        return process
+
+    def test_commands_wait_for_a_broker_that_starts_late(self):
+        start_broker = self.absent_broker()
+        self.sh("sluice send $Q -b moved")
+        receiver = self.waiting("recv $L -c 2")
+        others = [self.waiting(line) for line in ("send $L -b sent --reconnect", "move $Q $L", "move $L.empty $Q")]
+        start_broker()
+        for process in others:
+            self.finish(process)
+        self.assertEqual(sorted(self.finish(receiver).split()), [b"moved", b"sent"])
+
+    def test_only_the_flag_waits_for_a_first_connection_and_it_does_not_reconnect(self):
+        self.absent_broker()
+        self.sh("sluice send $L -b x --reconnect --timeout 1h", 2, "refused")
+        receiver = self.start("exec sluice recv $Q --wait-for-broker")
+        self.sh("sluice send $Q -b x")
+        self.assertEqual(receiver.stdout.readline(), b"x\n")
+        self.node.kill()
+        self.finish(receiver, 1)
+
+    def test_the_wait_for_a_broker_ends_at_the_timeout_or_a_signal(self):
+        self.absent_broker()
+        for line in "send $L -b x", "recv $L", "move $Q $L":
+            self.sh(f"sluice {line} --wait-for-broker --timeout 0.3", 2, "no connection within --timeout")
+            process = self.waiting(line)
+            process.send_signal(signal.SIGTERM)
+            self.finish(process, 2, "interrupted")
+
+    def test_the_wait_for_a_broker_ends_at_a_refused_login(self):
+        start_broker = self.absent_broker()
+        self.sh("echo right | sluice passwd users me --stdin")
+        sender = self.waiting("send me:wrong@$L -b x")
+        start_broker("--users users")
+        self.finish(sender, 2, "refused the user or password")
+        self.sh("SLUICE_PASSWORD=$'right\\n' sluice send $L --user me -b x", 2, "the password contains a line break")
 
     def test_passwd_reads_files_as_editors_save_them(self):
         self.sh("echo old | sluice passwd users me --stdin")
@@ -870,6 +929,27 @@ class RabbitMQ3(Shell):
     def test_move_empties_a_queue_that_cannot_be_drained(self):
         self.sh("seq 5 | sluice send $H/$NAME -; sluice move $H/$NAME $Q", says="moved 5")
 
+    def test_a_line_break_in_the_password_is_named(self):
+        self.environment["Q"] = f"{self.environment['H']}/{self.environment['NAME']}"
+        self.check_line_break_in_the_password_is_named()
+
+    def test_move_takes_a_queue_to_its_namesake_in_another_virtual_host(self):
+        self.environment["RABBITMQ"] = str(Path(__file__).resolve().parents[1] / "brokers/rabbitmq/rabbitmq")
+        self.sh('for words in "add_vhost $NAME" "set_permissions -p $NAME guest .* .* .*"; do set -f; '
+                '"$RABBITMQ" ctl --dir "$BROKER_DIR" -- $words; done')
+        self.sh("seq 5 | sluice send $H/$NAME -")
+        self.sh("sluice move $H/$NAME $H/$NAME?vhost=$NAME", says="moved 5")
+        self.sh("sluice move $H/$NAME?vhost=$NAME $H/$NAME?vhost=/ --count 3", says="moved 3")
+        self.sh("sluice move $H/$NAME $H/$NAME --from-vhost $NAME", says="moved 2")
+        self.assertEqual(self.sh("sluice recv $H/$NAME -c 5").split(), [b"%d" % n for n in range(1, 6)])
+
+    def test_move_advises_a_timeout_if_the_target_may_be_the_source(self):
+        self.environment["Q"] = f"{self.environment['H']}/{self.environment['NAME']}"
+        self.relay("R")
+        self.sh("sluice send $Q -b x; sluice move $Q $R", 1, "if they are different queues, use --timeout")
+        self.sh("sluice move $Q?vhost=/ $Q", 1, "if they are different queues, use --timeout")
+        self.assertEqual(self.sh("sluice recv $Q -c 1"), b"x\n")
+
     def test_move_warns_of_a_target_that_it_cannot_check(self):
         for address in ("/exchange/amq.direct/$NAME", "/topic/$NAME"):
             self.sh(f"sluice move $Q $H --to-address {address} -c 1", says="cannot route")
@@ -1074,6 +1154,9 @@ class BrokerJ(Shell):
         request = urllib.request.Request(url, json.dumps(settings).encode(), headers, method="PUT")
         urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE).close()
         return name
+
+    def test_a_line_break_in_the_password_is_named(self):
+        self.check_line_break_in_the_password_is_named()
 
     def test_move_into_a_full_queue_leaves_each_message_in_one_queue(self):
         self.declare()

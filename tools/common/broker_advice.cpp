@@ -31,6 +31,12 @@ bool may_forward_to_consumers(client::remote_open const& broker)
     return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis;
 }
 
+bool is_rabbitmq(client::remote_open const& broker)
+{
+    auto const kind = engine::identify_peer(broker.product, broker.version);
+    return kind == engine::known_peer::rabbitmq3 || kind == engine::known_peer::rabbitmq4;
+}
+
 std::optional<std::string_view> virtual_host_for(client::remote_open const& broker,
                                                  std::string_view hostname)
 {
@@ -39,7 +45,7 @@ std::optional<std::string_view> virtual_host_for(client::remote_open const& brok
     auto const kind = engine::identify_peer(broker.product, broker.version);
     if (kind == peer::broker_j)
         return hostname;
-    if (kind == peer::rabbitmq3 || kind == peer::rabbitmq4)
+    if (is_rabbitmq(broker))
         return hostname.starts_with(prefix) ? hostname.substr(prefix.size()) : "/";
     if (kind == peer::artemis || kind == peer::activemq_classic || is_sluice_node(broker))
         return "";

@@ -26,6 +26,8 @@ bool has_core_consumers(client::remote_open const& broker);
 /// Whether it can be a node of a cluster that forwards messages to the nodes with consumers.
 bool may_forward_to_consumers(client::remote_open const& broker);
 
+bool is_rabbitmq(client::remote_open const& broker);
+
 /// The virtual host that `hostname` in an open frame selects. It is empty if the broker has none,
 /// and unset if the broker is unknown.
 std::optional<std::string_view> virtual_host_for(client::remote_open const& broker,

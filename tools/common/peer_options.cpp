@@ -2,6 +2,7 @@
 #include "tools/common/peer_options.hpp"
 
 #include "net/tls_source.hpp"
+#include "tools/common/broker_wait.hpp"
 #include "tools/common/option_text.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/queue_lookup.hpp"
@@ -88,7 +89,30 @@ net::tls_client_options with_pipes_read(net::tls_client_options tls, bool reconn
     return tls;
 }
 
+/// @pre `e`, the failure of a connect, is being handled
+[[noreturn]] void rethrow_for_command_line(boost::system::system_error const& e,
+                                           peer_options const& o)
+{
+    auto text = plain_text(e);
+    constexpr std::string_view field = "reconnect_options::urls";
+    if (auto const at = text.find(field); at != text.npos)
+        throw std::invalid_argument{text.replace(at, field.size(), o.option_prefix + "failover")};
+    // RabbitMQ drops the connection without a close frame if the virtual host is unknown.
+    if (e.code() != make_error_code(error::connection_lost) || o.virtual_host().empty()
+        || text.find("virtual host") != std::string::npos)
+        throw;
+    throw std::runtime_error{fmt::format("{}; check that the virtual host '{}' exists",
+                                         text.substr(0, text.find("; check")), o.virtual_host())};
+}
+
 }  // namespace
+
+void add_wait_flag(CLI::App& app, bool& waits)
+{
+    app.add_flag("--wait-for-broker", waits,
+                 "retry the first connection until the broker has started, or until --timeout; "
+                 "without this flag it is tried once, also with --reconnect");
+}
 
 void peer_options::add_to(CLI::App& app)
 {
@@ -315,17 +339,22 @@ client::connection peer_options::connect(client::container& in, client::millisec
     try {
         return in.connect(endpoint(), std::move(options));
     } catch (boost::system::system_error const& e) {
-        auto text = plain_text(e);
-        constexpr std::string_view field = "reconnect_options::urls";
-        if (auto const at = text.find(field); at != text.npos)
-            throw std::invalid_argument{text.replace(at, field.size(), option_prefix + "failover")};
-        // RabbitMQ drops the connection without a close frame if the virtual host is unknown.
-        if (e.code() != make_error_code(error::connection_lost) || virtual_host().empty()
-            || text.find("virtual host") != std::string::npos)
-            throw;
-        throw std::runtime_error{fmt::format("{}; check that the virtual host '{}' exists",
-                                             text.substr(0, text.find("; check")), virtual_host())};
+        rethrow_for_command_line(e, *this);
     }
+}
+
+void peer_options::await_broker(std::optional<double> timeout,
+                                std::chrono::steady_clock::time_point began) const
+try {
+    auto const is_late = [&] {
+        return timeout
+               && std::chrono::steady_clock::now() - began
+                      >= std::chrono::duration<double>{*timeout};
+    };
+    if (waits_for_broker)
+        wait_for_broker(container_id, endpoint(), connection(), is_late);
+} catch (boost::system::system_error const& e) {
+    rethrow_for_command_line(e, *this);
 }
 
 std::unique_ptr<client::container> peer_options::container(bool reports_sends) const

@@ -3,7 +3,9 @@
 
 #include <sluice/client/client.hpp>
 
+#include <chrono>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -13,6 +15,9 @@ class Option;
 }  // namespace CLI
 
 namespace sluice::tools {
+
+/// Adds --wait-for-broker.
+void add_wait_flag(CLI::App& app, bool& waits);
 
 /// As it stands on the command line.
 struct peer_options {
@@ -31,6 +36,7 @@ struct peer_options {
     std::vector<std::string> capabilities;  ///< of the source or target
     std::string vhost;
     bool reconnect = false;
+    bool waits_for_broker = false;
     std::vector<std::string> failover;  ///< further hosts
     bool advertised_hosts = false;
     std::uint32_t frame_size = 65'536;  ///< the largest incoming frame, unless the URL sets it
@@ -71,6 +77,12 @@ struct peer_options {
     /// Connects to endpoint() with connection(). @param timeout 0: the default
     /// @throws std::exception that names the cause
     client::connection connect(client::container& in, client::milliseconds timeout = {}) const;
+    /// With `waits_for_broker`, returns when the broker has accepted a trial connection. Call it
+    /// after container().
+    /// @param timeout in seconds from `began`
+    /// @throws std::exception that names the cause
+    void await_broker(std::optional<double> timeout, std::chrono::steady_clock::time_point began =
+                                                         std::chrono::steady_clock::now()) const;
 
 private:
     void add_connection_options(CLI::App& app, std::string const& group);

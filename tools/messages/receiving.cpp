@@ -49,6 +49,7 @@ public:
         container_ = s_.peer.container();
         auto peer = s_.peer;
         peer.frame_size = s_.selection.frame_size(peer.frame_size);
+        peer.await_broker(s_.timeout);
         connection_ = peer.connect(*container_);
         broker_ = connection_.remote();
         address_ = s_.peer.address_on(connection_, address);

@@ -119,7 +119,9 @@ void add_recv(CLI::App& program, action& chosen)
         ->check(above_zero());
     app.add_flag("--drain", s->drain, "stop when the queue is empty");
     app.add_flag("--reconnect", s->peer.reconnect,
-                 "reconnect without a time limit; a RabbitMQ stream resumes where it stopped");
+                 "after a lost connection, reconnect without a time limit; a RabbitMQ stream "
+                 "resumes where it stopped");
+    add_wait_flag(app, s->peer.waits_for_broker);
     s->peer.add_failover_to(app, "Connection");
     app.add_flag("--browse", s->selection.browse,
                  "leave the messages in the queue; fails if the broker cannot browse");

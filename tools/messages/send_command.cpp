@@ -180,7 +180,7 @@ void add_message_options(CLI::App& app, send_arguments& s)
         ->allow_extra_args(false);
     app.add_flag("--durable", s.durable, "ask the broker to keep the message across a restart")
         ->group(group);
-    add("--ttl", s.ttl, "time to live in milliseconds, or with a unit: 30s");
+    add("--ttl", s.ttl, "time to live in milliseconds, or with a unit: 30s; 0 expires at once");
     add("--priority", s.priority, "0 (lowest) to 255; brokers assume 4");
     add("--subject", s.subject, "subject (JMSType in JMS)");
     add("--message-id", s.sections.message_id, "message id; {} becomes the message's number");
@@ -218,7 +218,9 @@ void add_send(CLI::App& program, action& chosen)
                    "give up if connecting, or sending one message, takes longer: 5, 5s, 500ms")
         ->check(above_zero());
     app.add_flag("--reconnect", s->peer.reconnect,
-                 "reconnect and resend unconfirmed messages, which the broker may then have twice");
+                 "after a lost connection, reconnect and resend unconfirmed messages, which the "
+                 "broker may then have twice");
+    add_wait_flag(app, s->peer.waits_for_broker);
     s->peer.add_failover_to(app, "Connection");
     app.add_flag("--settled", s->settled, "send presettled (at-most-once, no confirmation)");
     app.add_flag("--json", s->json, "print the summary as JSON on standard output");
@@ -230,6 +232,10 @@ void add_send(CLI::App& program, action& chosen)
             fill_sections(*s, s->sections);
             warn_of_misspelt_types(s->sections);
             choose_body(*s);
+            if (s->ttl == 0U)
+                fmt::print(stderr,
+                           "sluice send: warning: --ttl 0 makes the message expire at once; "
+                           "omit --ttl for one that never expires\n");
             return run_send(*s);
         };
     });

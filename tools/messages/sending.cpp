@@ -88,6 +88,7 @@ public:
         auto peer = s_.peer;
         if (s_.origin == body_origin::file)
             peer.frame_size = file_frame_size;
+        peer.await_broker(s_.timeout);
         connection_ = peer.connect(*container_, timeout());
         outages_.emplace(connection_);
         blocked_changes_.emplace(connection_.blocked());

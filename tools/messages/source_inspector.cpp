@@ -3,6 +3,7 @@
 
 #include "client/state/returned_messages.hpp"
 #include "tools/common/closing.hpp"
+#include "tools/common/plain_text.hpp"
 #include "tools/common/queue_lookup.hpp"
 #include "tools/messages/browse_check.hpp"
 #include "tools/messages/source_selection.hpp"
@@ -81,8 +82,13 @@ source_report source_inspector::report(bool must_count)
                : source_.is_browsed ? count(view::selected)
                                     : list();
     } catch (boost::system::system_error const& e) {
-        if (is_refusal(e) && is_required)
+        if (is_refusal(e) && is_stream)
             throw;
+        if (is_refusal(e) && is_required)
+            throw std::runtime_error{"the source and the target may be one queue, which has to be "
+                                     "browsed for the move to end; if they are different queues, "
+                                     "use --timeout ("
+                                     + plain_text(e) + ")"};
         return {.answered = is_refusal(e)};
     }
 }

@@ -15,6 +15,7 @@ struct move_arguments : move_settings {
     std::string ids = "check";
     bool follow = false;
     bool reconnect = false;
+    bool waits_for_broker = false;
     bool trace = false;
 };
 
@@ -32,6 +33,7 @@ int start_move(move_arguments& s)
         if (peer->capabilities.empty())
             peer->capabilities = s.capabilities;
         peer->reconnect = s.reconnect;
+        peer->waits_for_broker = s.waits_for_broker;
         peer->trace = s.trace;
     }
     return run_move(s);
@@ -65,7 +67,9 @@ void add_move(CLI::App& program, action& chosen)
         ->description("stop when the source is empty (the default)")
         ->excludes(follow)
         ->excludes(timeout);
-    app.add_flag("--reconnect", s->reconnect, "reconnect to either broker without a time limit");
+    app.add_flag("--reconnect", s->reconnect,
+                 "after a lost connection, reconnect to either broker without a time limit");
+    add_wait_flag(app, s->waits_for_broker);
     app.add_option("--window", s->limits.window,
                    "maximum number of messages in flight; receiving also pauses at 32 MiB")
         ->check(CLI::Range(1, 1'000'000))

@@ -41,6 +41,8 @@ struct move_end {
     client::remote_open broker;
     std::string address;
     std::vector<std::string> capabilities;
+    /// Empty on other brokers: on Broker-J, different names can select one virtual host.
+    std::string rabbitmq_virtual_host;
 
     void open(peer_options const& peer)
     {
@@ -50,6 +52,12 @@ struct move_end {
         capabilities = peer.capabilities;
         if (capabilities.empty() && client::detail::profile_of(broker).creates_topics_by_default)
             capabilities = {"queue"};
+        if (!is_rabbitmq(broker))
+            return;
+        auto const url = net::parse_url(peer.url).value();
+        rabbitmq_virtual_host = peer.virtual_host();
+        if (rabbitmq_virtual_host.empty())
+            rabbitmq_virtual_host = *virtual_host_for(broker, url.option("hostname").value_or(""));
     }
 
     /// Equal for two connections to one broker or cluster, but sometimes also for different ones.
@@ -222,6 +230,7 @@ private:
     {
         source_.container = s_.source.container();
         target_.container = s_.target.container(true);
+        await_brokers();
         auto reading = s_.source;
         reading.frame_size = frame_size_;
         source_.open(reading);
@@ -252,8 +261,22 @@ private:
         pipeline_.emplace(here_, open_source(), inspector(), *writer_, s_.limits);
     }
 
+    void await_brokers() const
+    {
+        auto const began = clock::now();
+        std::optional<double> timeout;
+        if (s_.limits.timeout)
+            timeout = std::chrono::duration<double>{*s_.limits.timeout}.count();
+        for (auto const* const peer : {&s_.source, &s_.target}) peer->await_broker(timeout, began);
+    }
+
     bool may_be_one_broker() const { return source_.identity() == target_.identity(); }
     bool has_one_name() const { return source_.queue_name() == target_.queue_name(); }
+    bool may_be_one_queue() const
+    {
+        return may_be_one_broker() && has_one_name()
+               && source_.rabbitmq_virtual_host == target_.rabbitmq_virtual_host;
+    }
 
     /// The nodes of an Artemis cluster look like separate brokers, and share queues by name.
     bool may_cross_cluster() const
@@ -285,7 +308,7 @@ private:
         auto const& chosen = s_.selection;
         auto const profile = client::detail::profile_of(source_.broker);
         source_traits traits{.may_loop = may_be_one_broker() || may_cross_cluster(),
-                             .has_target_name = may_be_one_broker() && has_one_name(),
+                             .has_target_name = may_be_one_queue(),
                              .may_route_back = may_cross_cluster(),
                              .keeps_messages = chosen.browse || chosen.offset || chosen.sql,
                              .is_filtered = !chosen.selector.empty(),
@@ -319,7 +342,7 @@ private:
         return source_inspector{{.connection = source_.connection,
                                  .address = source_.address,
                                  .is_browsed = s_.selection.browse,
-                                 .may_be_target = may_be_one_broker() && has_one_name(),
+                                 .may_be_target = may_be_one_queue(),
                                  .can_peek = empties_queue && profile.answers_drain_early,
                                  .can_list = empties_queue && profile.completes_drains
                                              && !profile.consumes_when_browsing,
