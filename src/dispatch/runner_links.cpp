@@ -83,7 +83,8 @@ void runner::drain(consumer_id of, std::uint64_t round)
     auto done = event([of, round](runner& r, client::error_code why) {
         if (!r.core_.is_stopping(of))
             return;
-        if (why == error::timed_out && !r.link_of(of).error() && needs_repeated_drains(r.link_of(of)))
+        if (why == error::timed_out && !r.link_of(of).error()
+            && needs_repeated_drains(r.link_of(of)))
             return r.drain(of, round);
         r.collect(of);
         r.core_.drained(of, round, !why || r.link_of(of).error());
@@ -110,8 +111,8 @@ void runner::ask_for_echo(consumer_id of)
 
 bool runner::returns_by_detach(consumer_id of) const
 {
-    auto const& link = receiver_core::of(link_of(of));
-    return link.reattaches_alone() || link.stand_in_options().has_value();
+    auto const& end = receiver_core::of(link_of(of)).end();
+    return end.reattaches_alone() || end.stand_in_options().has_value();
 }
 
 /// An application that keeps the receiver may rely on its link, as the owner of an exclusive queue
@@ -125,12 +126,12 @@ bool runner::open_stand_in(consumer_id of)
             r.stand_ins_[of] = opened;
         r.core_.stand_in_opened(of, !why);
     });
-    if (choice == redelivery::local && receiver_core::of(link).reattaches_alone()) {
+    if (choice == redelivery::local && receiver_core::of(link).end().reattaches_alone()) {
         boost::asio::post(session_.get_executor(),
                           [done] { done(client::error_code{}, client::receiver{}); });
         return true;
     }
-    auto const options = receiver_core::of(link).stand_in_options();
+    auto const options = receiver_core::of(link).end().stand_in_options();
     if (!options || choice == redelivery::by_peer || link.error())
         return false;
     if (choice == redelivery::automatic && !receiver_core::is_only_handle(link)) {
@@ -147,7 +148,7 @@ bool runner::open_stand_in(consumer_id of)
 
 void runner::reattach(consumer_id of)
 {
-    receiver_core::of(link_of(of)).reattach_beside(stand_ins_.at(of));
+    receiver_core::of(link_of(of)).end().reattach_beside(stand_ins_.at(of));
     stand_ins_.erase(of);
 }
 

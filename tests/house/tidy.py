@@ -44,8 +44,9 @@ CLIENT_FOLDERS = ('composed', 'api', 'server', 'driver', 'threads', 'state')
 # its own part and those below it.
 DRIVER_PARTS = {
     'transactions': ('transactions', 'transaction_core'),
-    'senders and receivers': ('sending', 'sender_core', 'stream_core', 'receiving', 'receiver_core', 'delivery_core'),
-    'endpoints': ('connection_core', 'session_core', 'link_core', 'receiver_end', 'connection_order', 'receiver_place',
+    'senders and receivers': ('sending', 'sender_core', 'stream_core', 'receiving', 'receiver_core', 'receiver_end',
+                              'delivery_core'),
+    'endpoints': ('connection_core', 'session_core', 'link_core', 'connection_order', 'receiver_place',
                   'subscription_guard', 'blame', 'call', 'send_call', 'command', 'command_loop', 'session_handlers'),
     'the foundation': (),
 }
@@ -80,7 +81,7 @@ PURE_TOKENS = [(re.compile(pattern), what) for pattern, what in (
 )]
 FUNCTION_LINES_MAX = 60
 # A switch for a broker is read in src/client/state/, away from I/O. This many other lines name one. Lower the figures when they fall.
-SWITCH_LINES_MAX = {'the client': 51, 'the layers above the client': 23}
+SWITCH_LINES_MAX = {'the client': 24, 'the layers above the client': 23}
 # How often a folder includes the private headers of src/client/. Lower the figures when they fall. rabbitmq and azure may use them.
 CLIENT_INCLUDES_MAX = {'src/dispatch': 11, 'src/node': 0, 'src/channel': 2, 'src/test': 0, 'src/redis': 1, 'tools': 16}
 CODE_FOLDERS = ('include', 'src', 'tests', 'proptests', 'interop', 'examples', 'bench', 'fuzz', 'tools')

@@ -10,9 +10,6 @@
 namespace sluice::client::detail {
 namespace {
 
-/// Tells a successor that the message has failed before, without counting a delivery.
-constexpr char const* handover_annotation = "x-opt-sluice-tried";
-
 raw_value annotation_of(message_view const& sections, std::string_view name)
 {
     return map_reader{sections.message_annotations}.find(name);
@@ -25,12 +22,6 @@ raw_value encoded_outcome_given(delivery const& d)
     if (core.is_transactional() && !decode(core.encoded_outcome(), state))
         return std::get<transactional_state>(state).outcome;
     return core.encoded_outcome();
-}
-
-/// Of RabbitMQ's queues, only a quorum queue has a delivery limit, and only it adds this count.
-bool has_quorum_count(message_view const& sections)
-{
-    return as_integer(annotation_of(sections, "x-delivery-count")).value_or(0) > 0;
 }
 
 /// For any other source, RabbitMQ 3 declares a transient queue, which fails for a quorum queue.
@@ -152,18 +143,7 @@ consumer_source::consumer_source(receiver_core& link, consumer_options const& op
 
 message_identity consumer_source::identify(delivery const& d, message_view const& sections) const
 {
-    message_identity out{.fingerprint = fingerprint_of(d.body(), false),
-                         .has_id = !is_null(sections.properties.message_id),
-                         .delivery_count = sections.header.prior_deliveries()};
-    // Other brokers pass on the producer's value, and a stream does not know.
-    if (peer_.sets_first_acquirer && is_null(annotation_of(sections, "x-stream-offset")))
-        out.redelivered = !sections.header.is_first_acquirer();
-    out.came_before = out.delivery_count > 0
-                      || (peer_.counts_returned_messages && !sections.header.is_first_acquirer())
-                      || (peer_.keeps_modified_annotations
-                          && !is_null(annotation_of(sections, handover_annotation)));
-    out.return_was_counted = out.came_before && (may_count_unseen_ || has_quorum_count(sections));
-    return out;
+    return identity_of(d.body(), sections, peer_, may_count_unseen_);
 }
 
 bool consumer_source::is_releasable(delivery const& d) const

@@ -42,9 +42,7 @@ public:
     /// Whether it may go to another instance, as a surplus would. One that can expire stays,
     /// because the broker would delete it.
     bool is_releasable(delivery const& d) const;
-    bool redelivers_rejected() const noexcept { return peer_.redelivers_rejected; }
-    bool withholds_rolled_back() const noexcept { return peer_.withholds_rolled_back; }
-    bool limits_unsettled_bytes() const noexcept { return peer_.limits_unsettled_bytes; }
+    peer_profile const& peer() const noexcept { return peer_; }
     /// See consumer_rules.
     bool handover_is_unmarked() const noexcept;
     /// Returns a failed message at the consumer's end.

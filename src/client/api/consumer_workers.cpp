@@ -27,7 +27,7 @@ consumer_rules rules_of(consumer_options const& o, consumer_source const& source
             .held_bytes_max = std::min(o.receiver.prefetch_bytes_max, process_memory_limit() / 8),
             .handover_is_unmarked = source.handover_is_unmarked(),
             .prefetches_one = !o.adaptive_prefetch && o.receiver.credit_window == 1,
-            .broker_limits_unsettled_bytes = source.limits_unsettled_bytes()};
+            .broker_limits_unsettled_bytes = source.peer().limits_unsettled_bytes};
 }
 
 }  // namespace
@@ -236,7 +236,7 @@ void consumer_workers::review_transactions(clock_time now)
         log_.on_failure(each.label, after_rollback,
                         {.what = failure_verdict::gone, .is_first = each.past.failures == 0},
                         consumer_policy::custody::rolled_back, now);
-        redelivery_is_withheld_ = source_.withholds_rolled_back();
+        redelivery_is_withheld_ = source_.peer().withholds_rolled_back;
     });
 }
 
@@ -589,7 +589,7 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
     identity.is_releasable = identity.is_releasable && !stopped_;
     auto const ruling = policy_.on_failure(message, identity, where, now, prefetched());
     log_.on_failure(label, cause, ruling, where, now);
-    if (where == custody::rolled_back && source_.withholds_rolled_back())
+    if (where == custody::rolled_back && source_.peer().withholds_rolled_back)
         redelivery_is_withheld_ = true;
     if (where == custody::consumed && handling_of(d) == handling::rejected)
         note_rejection(d, 0, rejection_by_handler(d));
@@ -634,7 +634,7 @@ void consumer_workers::send_back(guard& lock, slot message, return_cause cause)
 void consumer_workers::note_rejection(delivery const& d, std::uint64_t attempts,
                                       std::string const& cause)
 {
-    auto const is_redelivered = source_.redelivers_rejected();
+    auto const is_redelivered = source_.peer().redelivers_rejected;
     log_.on_rejection(message_label(d), cause, is_redelivered, read_clock());
     if (is_redelivered)
         policy_.expect_rejected(source_.identify(d, sections_of(d)), attempts);

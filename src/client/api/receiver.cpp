@@ -140,12 +140,12 @@ void receiver::start_batch(std::size_t count_max, milliseconds timeout,
     if (r->blocks())
         core_->core().expect_reply();
     auto cancelling = detail::step_canceller::of(r.get(), true);
-    auto fill = [link = core_->shared_from_this(), count_max,
+    auto fill = [link = core_->self(), count_max,
                  r = std::move(r)](std::error_code code, failure_ptr why, delivery next) mutable {
         std::vector<delivery> batch;
         while (next) {
             net::detail::retry_allocation([&] { batch.push_back(std::move(next)); });
-            next = batch.size() < count_max ? link->as_receiver()->try_receive(true) : delivery{};
+            next = batch.size() < count_max ? link->try_receive(true) : delivery{};
         }
         link->connection()->answer(*link->completions(), std::move(r), code, std::move(why),
                                    std::move(batch));

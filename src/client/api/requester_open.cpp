@@ -3,9 +3,7 @@
 #include "client/driver/management_link.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
-
-#include <sluice/codec/codec.hpp>
-#include <sluice/codec/writer.hpp>
+#include "client/state/subscription_rules.hpp"
 
 namespace sluice::client {
 
@@ -41,14 +39,8 @@ void choose_reply_route(requester_options& o, std::string const& address, connec
         source.address = o.reply_to;
     else if (o.receiver.target.address.empty())
         o.receiver.target.address = o.reply_to;
-    if (source.dynamic && peer.needs_temporary_queue_capability && source.capabilities.empty())
-        source.capabilities.emplace_back("temporary-queue");
-    if (source.dynamic && peer.keeps_dynamic_nodes && source.dynamic_node_properties.empty()) {
-        auto const policy = encoded(delete_on_close{});
-        map_writer{source.dynamic_node_properties}
-            .add(symbol{"lifetime-policy"}, raw_value{policy})
-            .finish();
-    }
+    if (source.dynamic)
+        make_temporary(source, peer);
 }
 
 }  // namespace

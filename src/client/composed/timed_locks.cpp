@@ -41,11 +41,6 @@ held_deliveries::arrival arrival_of(delivery_core const& d)
     return out;
 }
 
-void warn_about(receiver_core const& link, char const* topic, std::string const& text)
-{
-    link.core().container().log()->write(log_level::warning, topic, link.refers_to() + ": " + text);
-}
-
 }  // namespace
 
 void expect_azure(connection const& on)
@@ -89,13 +84,13 @@ void held_deliveries::drop(key id, std::string warning) const
             return;
         self.link_->unsettled().on_withdrawn(d);
         self.link_->on_traffic();
-        warn_about(*self.link_, "lost locks", warning);
+        self.link_->warn("lost locks", ": " + warning);
     });
 }
 
 void held_deliveries::warn(std::string const& text) const
 {
-    warn_about(*link_, "lock renewals", text);
+    link_->warn("lock renewals", ": " + text);
 }
 
 remote_attach held_deliveries::remote() const { return link_->remote(); }

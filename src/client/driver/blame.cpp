@@ -23,7 +23,8 @@ bool blame_a_call(std::span<std::shared_ptr<link_core> const> links, failure_ptr
     }
     what.is_shared = involved > 1;
     return std::ranges::any_of(links, [&](auto const& l) {
-        return l->blame_open(what, why) || l->on_objection(what, why);
+        auto* const sends = l->sender_recovery();
+        return l->blame_open(what, why) || (sends && sends->on_objection(what, why));
     });
 }
 

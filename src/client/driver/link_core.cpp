@@ -3,7 +3,6 @@
 
 #include "client/driver/blame.hpp"
 #include "client/driver/management_link.hpp"
-#include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -55,16 +54,17 @@ std::string half_refusal_text(std::string const& link, role side)
 
 link_core::link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                      std::shared_ptr<connection_core> connection_user, link_options const& options,
-                     terminus const& target, link_kind kind)
+                     terminus const& target, sluice::role side, bool may_come_back)
     : tally_{&session->counted()},
       session_{std::move(session)},
       session_user_{std::move(user)},
       connection_user_{std::move(connection_user)},
       name_{options.name.empty() ? session_->connection()->container().unique_name(
-                kind.side == role::sender ? "sender" : "receiver")
+                side == role::sender ? "sender" : "receiver")
                                  : options.name},
       timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout},
-      kind_{kind},
+      side_{side},
+      may_come_back_{may_come_back},
       attach_first_{options.attach_first},
       for_management_{target.address == management_address}
 {
@@ -89,15 +89,13 @@ void link_core::submit_close(reply_ptr<> r, bool unsubscribes, std::function<voi
     auto const self = shared_from_this();
     auto const too_late = [self, unsubscribes](call<> c) {
         if (unsubscribes)
-            self->warn_if_subscribed();
+            self->on_step(link_step::close_too_late, nullptr);
         self->complete(std::move(c), nullptr);
     };
-    if (end_)
-        end_->place().announce_end();
     core().submit(
         core().make_call(std::move(r)),
         [self, too_late, start = std::move(start)](connection_core& on, call<> c) {
-            if (self->kind_.side == role::sender)
+            if (self->side_ == role::sender)
                 on.write_held_back();
             self->ended() ? too_late(std::move(c)) : start(std::move(c));
         },
@@ -112,21 +110,15 @@ void link_core::start_close(amqp_error why, reply_ptr<> r)
     });
 }
 
-void link_core::start_stop(milliseconds timeout, reply_ptr<> r)
+void link_core::begin_stop(call<> c, milliseconds timeout)
 {
-    submit_close(std::move(r), false, [this, timeout](call<> c) {
-        abandoned_ = true;
-        if (end_)
-            end_->expect_end_within(timeout);
-        if (closing_.add(std::move(c), timeout, core().now()))
-            end_for(end_cause::stop);
-    });
+    abandoned_ = true;
+    if (closing_.add(std::move(c), timeout, core().now()))
+        end_for(end_cause::stop);
 }
 
 void link_core::abandon(std::shared_ptr<link_core> self)
 {
-    if (end_)
-        end_->place().announce_end();
     core().submit(
         self,
         [](connection_core&, std::shared_ptr<link_core> const& link) {
@@ -146,9 +138,6 @@ void link_core::end_unattached() noexcept
     detaches_.close(failure());
     end_orphaned();
 }
-
-/// This may run off the strand, so the plan gets no facts.
-void link_core::end_orphaned() { wind_down(plan_end(end_cause::orphaned, {}, {}), visible_end()); }
 
 std::shared_ptr<notice_channel<detach_notice>> link_core::detaches()
 {
@@ -187,12 +176,11 @@ try {
         return;
     if (unfit_)
         return on_ended(unfit_);
-    if (end_)
-        core().watchers().on_receiver_opening(asked_source());
+    on_step(link_step::opening, nullptr);
     core().order().write_leading_frames();
     if (!session_->ended()
         && (core().away() || session_->is_backing_off() || waits_for_steps()
-            || (!closes() && waits_for_others()))) {
+            || (!closes() && prepare_attach() == attach_place::none))) {
         advance(life_event::lost);  // It attaches with the others when the connection is back.
         return session_->add(shared_from_this());
     }
@@ -204,8 +192,7 @@ try {
     // If the session is not open, the event that says why comes next.
     if (!made
         && (made.error() == error::session_not_open || session_->awaits_handle(made.error()))) {
-        if (end_)
-            end_->leave();
+        on_step(link_step::unattached, nullptr);
         advance(life_event::lost);
         return session_->add(shared_from_this());
     }
@@ -236,7 +223,7 @@ void link_core::give_up_attach(call<> c, std::error_code why)
     if (why == error::timed_out && recovery_.last_refusal())
         end_for(end_cause::attach_given_up, recovery_.last_refusal());
     else if (why == error::timed_out && awaits_detach_of_refusal(engine_link_))
-        give_up(why, half_refusal_text(refers_to(), kind_.side));
+        give_up(why, half_refusal_text(refers_to(), side_));
     else
         give_up(why, why == error::timed_out
                          ? "no answer to the attach of the " + refers_to()
@@ -260,10 +247,8 @@ link_facts link_core::facts() const
     auto known = shared(facts_);
     if (known)
         return known;
-    return std::make_shared<observed_link const>(observed_link{.name = name(),
-                                                               .address = address(),
-                                                               .role = kind_.side,
-                                                               .connection = connection().get()});
+    return std::make_shared<observed_link const>(observed_link{
+        .name = name(), .address = address(), .role = side_, .connection = connection().get()});
 }
 
 void link_core::tell_attached()
@@ -281,11 +266,15 @@ void link_core::tell_detached(detach_notice what)
         o->tell(observed_detach{facts(), std::move(what)});
 }
 
+void link_core::warn(std::string_view topic, std::string const& text) const
+{
+    core().container().log()->write(log_level::warning, topic, refers_to() + text);
+}
+
 void link_core::warn_of_grant(std::string const& text) const
 {
     if (!text.empty() && !core().is_server())
-        core().container().log()->write(log_level::warning, "topics and filters",
-                                        refers_to() + ": " + text);
+        warn("topics and filters", ": " + text);
 }
 
 failure_ptr link_core::closed_locally() const
@@ -306,16 +295,17 @@ void link_core::handle(engine::event const& e)
         if (ended())
             return;
         set_shared(remote_attach_, without_unsettled(e.link->remote_attach()));
-        if (auto const lacking = left_out(*e.link); !lacking.empty())
+        if (auto answer = read_answer(*e.link); answer.lacks.empty())
+            set_text(address_, std::move(answer.address));
+        else
             return give_up(make_error_code(sluice::error::precondition_failed),
-                           refers_to() + ": " + lacking);
-        set_text(address_, remote_address(*e.link));
+                           refers_to() + ": " + answer.lacks);
         if (core().observed())
             tell_attached();
         core().disarm(again_);
         advance(life_event::opened);
         if (!e.link->over())  // else the next event says why, and what waits is its matter
-            on_attached();
+            on_step(link_step::attached, nullptr);
         recovery_.on_attached(core().now());
         tell_dependent();
         if (auto c = attaching_.pop())
@@ -324,7 +314,7 @@ void link_core::handle(engine::event const& e)
             session_->resume_close();
         return;
     case engine::event_kind::link_detached:
-        if (end_)
+        if (is_receiver())
             on_event(e);
         return on_detach(e.code);
     default: return on_event(e);
@@ -391,42 +381,28 @@ void link_core::adopt(engine::link& l)
 
 void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
 {
+    on_end(cause,
+           {.phase = phase(),
+            .is_receiver = is_receiver(),
+            .has_engine_link = engine_link_ != nullptr,
+            .is_detached = engine_link_ && engine_link_->over(),
+            .reason_is_late = reason_is_late(),
+            .is_abandoned = abandoned(),
+            .is_server = core().is_server(),
+            .reconnects = core().recovers(),
+            .awaits_attach = engine_link_ && !engine_link_->has_remote_attach()},
+           why, std::move(error));
+}
+
+void link_core::detach_as_planned(end_plan const& plan, failure_ptr const& why, amqp_error error)
+{
     using frame = end_plan::frame;
-    auto const plan = plan_end(cause,
-                               {.phase = phase(),
-                                .is_receiver = kind_.side == role::receiver,
-                                .has_engine_link = engine_link_ != nullptr,
-                                .is_detached = engine_link_ && engine_link_->over(),
-                                .reason_is_late = reason_is_late(),
-                                .is_abandoned = abandoned(),
-                                .is_durable = engine_link_ && is_durable(),
-                                .is_reserving = engine_link_ && is_reserving(),
-                                .is_server = core().is_server(),
-                                .reconnects = core().recovers(),
-                                .is_dynamic = kind_.is_dynamic || (end_ && end_->owns_source()),
-                                .is_stopping = end_ && end_->is_stopping(),
-                                .awaits_attach = engine_link_ && !engine_link_->has_remote_attach(),
-                                .stops_by_drain = end_ && end_->drains(),
-                                .awaits_commit = end_ && end_->must_await_commit()},
-                               core().profile());
-    wind_down(plan, why);
-    if (plan.detach == frame::non_closing && error.empty() && kind_.never_expires
-        && core().profile().locks_messages_after_detach)
-        error = {.condition = condition::detach_forced,
-                 .description = "the receiver has stopped and returns its unsettled messages"};
     if (plan.detach_awaits_attach && plan.detach != frame::none)
         late_detach_ = plan.detach;
     else if (plan.detach == frame::closing || plan.detach == frame::non_closing)
         std::ignore =
             engine_link_->detach(plan.detach == frame::closing, std::move(error), plan.overtakes);
-    follow(plan.link, why);
-    if (end_)
-        end_->after(plan);
-}
-
-void link_core::follow(end_plan::result what, failure_ptr const& why)
-{
-    switch (what) {
+    switch (plan.link) {
     case end_plan::result::unchanged: return;
     case end_plan::result::awaits_peer: return advance(life_event::close_requested);
     case end_plan::result::fails: return fail(why ? why : closed_locally());
@@ -459,8 +435,7 @@ void link_core::fail(failure_ptr why)
     if (!is_orderly_end_by_peer(why))  // Before a handler can see the error.
         end_for(end_cause::cut_off);
     set_ended(why);
-    if (end_ && !core().ended())
-        core().watchers().on_receiver_ended(*this, core().sessions());
+    on_step(link_step::ended, why);
     // A failed open, and the end of a session with its links, are reported elsewhere.
     if (comes_back() && may_come_back() && !for_management_ && !session_->ended())
         core().reports().on_end(why);
@@ -495,23 +470,8 @@ void link_core::settle_calls(failure_ptr const& why)
 {
     if (auto c = attaching_.pop())
         complete(std::move(c->reply), code_of(why, error::link_not_attached), why);
-    auto const was_closed = unsubscribes();
-    stays_subscribed_ = comes_back() && is_durable() && !(was_closed && close_is_confirmed_);
-    if (was_closed)
-        warn_if_subscribed(why);
+    on_step(link_step::closed, why);
     while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
-}
-
-void link_core::warn_if_subscribed(failure_ptr const& answer)
-{
-    if (!stays_subscribed_.exchange(false))
-        return;
-    auto const subscription = "the durable subscription '" + name_ + "' may still collect messages";
-    if (answer && answer->code == error::link_detached_by_peer && is_refusal(answer->error))
-        return warn_of_grant("the broker has refused the close, so " + subscription + ": "
-                             + answer->error.to_string());
-    warn_of_grant("the broker has not confirmed the close, so " + subscription
-                  + "; open and close it again to unsubscribe");
 }
 
 // ---- recovery
@@ -522,7 +482,7 @@ bool link_core::recover_from_detach(std::error_code code)
     using kind = recovery_action::kind;
     auto const renewing = recovery_.state() == recovery_state::renewing;
     // A sender without handles stays until its sends have their outcomes.
-    auto const is_unwanted = abandoned() && kind_.side == role::receiver;
+    auto const is_unwanted = abandoned() && is_receiver();
     if (!may_come_back() || closing() || is_stopping() || (renewing ? closes() : is_unwanted)
         || session_->ended()
         || (session_->engine() && session_->engine()->state() != engine::session_state::mapped))
@@ -542,13 +502,13 @@ bool link_core::recover_from_detach(std::error_code code)
                             ? recovery_.on_message_refused(attempt_that_failed(why), core().now())
                             : recovery_.on_detached(attempt_that_failed(why), core().now(), closed);
     if (is_named && action.what == kind::retry)
-        on_objection({.ends_session = code == error::session_ended_by_peer}, why);
+        sender_recovery()->on_objection({.ends_session = code == error::session_ended_by_peer},
+                                        why);
     if (renewing && action.what == kind::attach)
         why = make_failure(error::delivery_aborted,
                            refers_to()
-                               + (kind_.side == role::sender
-                                      ? " detached to discard an aborted message"
-                                      : " detached to return its messages"));
+                               + (side_ == role::sender ? " detached to discard an aborted message"
+                                                        : " detached to return its messages"));
     if (action.what == kind::attach || action.what == kind::retry)
         tell_detached({.why = why, .comes_back = true});
     carry_out(action, why);
@@ -565,9 +525,7 @@ bool link_core::is_message_refused(std::error_code code)
     auto const& why = engine_link_->error();
     if (why.condition == condition::not_found)  // Otherwise it is the link's own node that is gone.
         return address().empty();
-    return is_refusal(why)
-           || (with_session && core().profile().ends_session_to_refuse
-               && why.condition == condition::internal_error);
+    return is_refusal(why) || (with_session && recovery_.is_refusal_by_end(why));
 }
 
 std::optional<std::uint64_t> link_core::unanswered_attach() const noexcept
@@ -582,7 +540,7 @@ link_evidence link_core::evidence(std::error_code code)
     return {.unanswered_attach = unanswered_attach(),
             .has_undecided_messages = messages_in_flight() != in_flight::nothing,
             .message_is_refused = is_message_refused(code),
-            .was_suspect = is_suspect(),
+            .was_suspect = recovery_.is_suspect(core().now()),
             .has_private_session = is_on_private_session()};
 }
 
@@ -640,11 +598,11 @@ void link_core::suspend()
         std::ignore = engine_link_->detach(false);
 }
 
-void link_core::renew()
+void link_core::renew(bool is_closing)
 {
     if (!recovery_.on_interrupt(recovery_state::renewing))
         return;
-    std::ignore = engine_link_->detach(!is_durable());
+    std::ignore = engine_link_->detach(is_closing);
     core().arm(again_, timeout_);
 }
 
@@ -719,17 +677,16 @@ void link_core::lose(loss what)
         if (what == loss::link)
             release_engine_link(*gone);
     }
-    if (end_)
-        end_->leave();
+    on_step(link_step::unattached, nullptr);
     advance(life_event::lost);
     if (abandoned())
         end_for(end_cause::last_handle);
 }
 
 /// Leaves half of the channels to the application's sessions. @returns null to wait for one
-engine::session* link_core::session_for_reattach()
+engine::session* link_core::session_for_reattach(attach_place wanted)
 {
-    if (!needs_private_session() && !(is_suspect() && core().profile().ends_session_to_refuse))
+    if (wanted == attach_place::shared_session && !recovery_.endangers_session(core().now()))
         return session_->engine();
     if (uses_at_most_one_channel_in(2, core()))
         if (auto const made = core().engine().begin(session_->to_engine()))
@@ -739,8 +696,8 @@ engine::session* link_core::session_for_reattach()
 
 bool link_core::waits_for_steps() const noexcept
 {
-    auto const released = kind_.side == role::receiver && core().steps().receivers_released()
-                          && comes_back() && !recovery_.was_early();
+    auto const released = is_receiver() && core().steps().receivers_released() && comes_back()
+                          && !recovery_.was_early();
     return is_ahead_of_steps() && !released;
 }
 
@@ -769,16 +726,16 @@ void link_core::back_off(failure_ptr const& why)
 void link_core::attach_if_waiting()
 {
     if (ended() || recovery_.state() != recovery_state::waiting || !session_->engine()
-        || waits_for_steps() || waits_for_others())
+        || waits_for_steps())
         return;
-    if (auto const failed = comes_back() ? prepare_reattach() : nullptr)
-        return on_ended(failed);
-    auto* const on = session_for_reattach();
+    auto const wanted = prepare_attach();
+    if (wanted == attach_place::none)
+        return;
+    auto* const on = session_for_reattach(wanted);
     auto const is_private = on && on != session_->engine();
     auto made = on ? attach(*on) : unexpected{sluice::error::channel_max_exceeded};
     if (!made) {
-        if (end_)
-            end_->leave();
+        on_step(link_step::unattached, nullptr);
         if (is_private)
             std::ignore = on->end();
         if (made.error() == sluice::error::session_not_open)
@@ -797,9 +754,7 @@ void link_core::attach_if_waiting()
                      .followed_timeout = core().followed_timeout(),
                      .early = is_ahead_of_steps(),
                      .has_spare_channels = is_private && uses_at_most_one_channel_in(4, core())});
-    // An open has its own deadline, but must not spend it on an attach that is never answered.
-    if (attaching_.empty()
-        || (core().profile().silence_needs_new_connection && patience < timeout_))
+    if (attaching_.empty() || recovery_.limits_open(patience))
         core().arm(again_, patience);
 }
 
@@ -808,7 +763,7 @@ void link_core::on_timer()
     if (ended())  // It was closed meanwhile, and only a private session is left to free.
         return recovery_.has_private_session() ? on_ended(failure()) : void();
     auto const why = make_failure(error::timed_out, awaits_detach_of_refusal(engine_link_)
-                                                        ? half_refusal_text(refers_to(), kind_.side)
+                                                        ? half_refusal_text(refers_to(), side_)
                                                         : "no answer when the " + refers_to()
                                                               + " was attached again");
     auto const others_work = engine_link_ && core().has_attached_link();

@@ -2,11 +2,11 @@
 // late.
 #pragma once
 
-#include "client/driver/receiver_end.hpp"
 #include "client/driver/session_core.hpp"
 #include "client/driver/termini.hpp"
 #include "client/state/link_end.hpp"
 #include "client/state/link_recovery.hpp"
+#include "client/state/send_recovery.hpp"
 
 namespace sluice::client::detail {
 
@@ -16,14 +16,6 @@ enum class loss : std::uint8_t { link, session, connection };
 /// The messages of a link that the peer may be objecting to.
 enum class in_flight : std::uint8_t { nothing, messages, suspects };
 
-/// What a link's options fix for its whole life.
-struct link_kind {
-    sluice::role side;
-    bool may_come_back;  ///< false for a transaction coordinator's link
-    bool is_dynamic = false;
-    bool never_expires = false;  ///< a receiver whose source has the expiry policy `never`
-};
-
 /// What a receiver has that the application has not taken.
 struct unread_messages {
     std::size_t inbox_bytes = 0;
@@ -31,6 +23,49 @@ struct unread_messages {
     bool is_starved = false;     ///< it has none, and a call or a handler is ready for one
 };
 
+/// What other links and the connection need of a sender. Strand only.
+class recovering_sender {
+public:
+    virtual in_flight messages_in_flight() = 0;
+    /// @returns true if a send has failed with `why`
+    virtual bool on_objection(objection const& what, failure_ptr const& why) = 0;
+    /// A receiver for which its sends have waited is attached, or has ended.
+    virtual void on_dependency_changed() = 0;
+
+protected:
+    ~recovering_sender() = default;
+};
+
+/// What link_core tells its subclass, besides the causes of its end.
+enum class link_step : std::uint8_t {
+    opening,         ///< the strand has the open
+    attached,        ///< the peer's attach is usable, and no detach has been read behind it
+    unattached,      ///< the engine's link is lost, or could not be made
+    ended,           ///< the application can see the end, but has not been notified
+    closed,          ///< the pending closes and stops complete next
+    close_too_late,  ///< a close finds the link or its connection ended; on any thread
+};
+
+/// On which session the next attach goes out.
+enum class attach_place : std::uint8_t { none, shared_session, private_session };
+
+struct attach_answer {
+    std::string address{};
+    std::string lacks{};  ///< what the link is no good without, as a sentence; empty: nothing
+};
+
+/// A link's life calls the virtual functions in this order, on the strand:
+///  - Attach: on_step(opening), prepare_attach() and attach(). The peer's answer brings
+///    read_answer() and on_step(attached). A link that a peer attaches begins with to_engine().
+///  - Traffic: on_event() for each event, on_events_done() after schedule_flush(), and publish() at
+///    the end of a turn.
+///  - Loss: on_end(loss) and on_step(unattached). link_recovery decides what follows.
+///  - Reattach: as the attach, from prepare_attach() on, whenever attach_if_waiting() allows it.
+///  - End: on_end() for each cause that the link meets, such as `close`. fail() then calls
+///    on_end(cut_off) unless the peer's end was orderly, on_step(ended), on_end(over) and
+///    on_step(closed). on_ended() adds on_end(released).
+/// The end can begin at any point. If the connection ends before the strand learns of an open or a
+/// drop, on_end(orphaned) runs on any thread.
 class link_core : public endpoint, public std::enable_shared_from_this<link_core> {
 public:
     virtual ~link_core();
@@ -64,15 +99,14 @@ public:
     std::string const& name() const noexcept { return name_; }
     std::string address() const { return text(address_); }
     remote_attach remote() const { return read_attach(shared(remote_attach_)); }
-    void start_close(amqp_error why, reply_ptr<> r);
-    /// Ends the link as the loss of its last handle does, and reports when that is done.
-    void start_stop(milliseconds timeout, reply_ptr<> r);
-    void abandon(std::shared_ptr<link_core> self);
+    bool is_receiver() const noexcept { return side_ == role::receiver; }
     std::shared_ptr<notice_channel<detach_notice>> detaches();
     /// Why the link has ended, or else the session or connection that is about to end it.
     failure_ptr visible_end() const;
     /// For a call that finds the connection ended.
     failure_ptr why_disconnected() const;
+    /// Logs refers_to(), followed by `text`.
+    void warn(std::string_view topic, std::string const& text) const;
     /// What the observer is told of it.
     link_facts facts() const;
 
@@ -102,11 +136,15 @@ public:
     }
     /// The position of its unanswered attach among those of its session.
     std::optional<std::uint64_t> unanswered_attach() const noexcept;
-    virtual in_flight messages_in_flight() { return in_flight::nothing; }
+    /// Null for a receiver.
+    virtual recovering_sender* sender_recovery() noexcept { return nullptr; }
+    in_flight messages_in_flight()
+    {
+        return sender_recovery() ? sender_recovery()->messages_in_flight() : in_flight::nothing;
+    }
     /// @param code with which its session has ended
     link_evidence evidence(std::error_code code);
-    /// These three serve blame_a_call(). @returns true if a send or the open has failed with `why`
-    virtual bool on_objection(objection const&, failure_ptr const& /*why*/) { return false; }
+    /// These two serve blame_a_call(). @returns true if the open has failed with `why`
     bool blame_open(objection const& what, failure_ptr const& why);
     bool blame_long_attach(failure_ptr const& why);
     /// RabbitMQ refuses a management request by ending the session. The request is presettled, so
@@ -121,26 +159,19 @@ public:
     /// @returns false if the session ended with its connection, which the link learns separately
     bool on_private_session_ended(std::error_code code);
     /// `sender` waits while this link is away.
-    void set_dependent(std::weak_ptr<link_core> sender) noexcept { dependent_ = std::move(sender); }
-    /// A receiver for which its sends have waited is attached, or has ended.
-    virtual void on_dependency_changed() {}
+    void set_dependent(std::weak_ptr<recovering_sender> sender) { dependent_ = std::move(sender); }
     /// Carries out what plan_end() says for `cause`.
     /// @param why for the calls that fail; null: closed by this side
     /// @param error for the detach
     void end_for(end_cause cause, failure_ptr why = nullptr, amqp_error error = {});
     /// See end_plan::awaits_stop and awaits_commit.
-    bool is_stopping() const noexcept
-    {
-        return end_ && (end_->is_stopping() || end_->awaits_commit());
-    }
+    bool is_stopping() const noexcept { return is_stopping_; }
     /// Whether a close() is pending, which also deletes a durable subscription.
     bool unsubscribes() const noexcept { return !closing_.empty() && !abandoned(); }
     /// See end_plan::detach_awaits_attach.
     bool has_late_detach() const noexcept { return late_detach_ != end_plan::frame::none; }
     /// True on a reattach, which may carry the unsettled map.
     bool comes_back() const noexcept { return recovery_.attaches() > 0; }
-    /// @pre it is a receiver
-    std::string const& asked_source() const noexcept { return end_->asked_source(); }
     /// Whether it has been attached more than once.
     bool reattached() const noexcept { return recovery_.attaches() > 1; }
     /// A link that the peer attached is this one's from here on.
@@ -157,42 +188,52 @@ public:
     bool is_idle = false;  ///< see active_links
     std::size_t marked_at = 0;
     list_place<link_core> place;
-    virtual receiver_core* as_receiver() noexcept { return nullptr; }
     virtual unread_messages unread() const { return {}; }
     tally& counted() noexcept { return tally_; }
     /// After the events at hand: see command_loop::schedule_flush().
-    virtual void on_events_done() {}
-    /// Takes back the sends of a transaction that has ended, as far as they have not begun.
-    virtual void withdraw(transaction_posts const&) {}
-    /// Whether a send of that transaction has failed when it was partly written, and neither its
-    /// abort nor the link's end is written yet.
-    virtual bool is_aborting(transaction_posts const&) { return false; }
+    virtual void on_events_done() = 0;
 
-protected:
-    link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
-              std::shared_ptr<connection_core> connection_user, link_options const& options,
-              terminus const& target, link_kind kind);
+    // ---- strand, for the parts of a sender or receiver
 
-    /// @param c from connection_core::make_opening_call()
-    void start_attach(call<> c);
+    /// Sends the plan's detach, and then ends the link or lets it wait, as the plan says.
+    void detach_as_planned(end_plan const& plan, failure_ptr const& why, amqp_error error);
     /// Nobody holds the link and nothing waits on it.
     void close_abandoned();
-    void give_up(std::error_code why, std::string what);
+    void set_stopping(bool is_stopping) noexcept { is_stopping_ = is_stopping; }
+    /// Gives later calls their error before the link has ended.
+    void refuse_calls() { set_failure(closed_locally()); }
     failure_ptr closed_locally() const;
-    bool is_unfit() const noexcept { return unfit_ != nullptr; }
     /// Why there can be nothing new on this link: this side is closing it, or what it is in.
     bool closes() const noexcept { return closing() || session_->closing() || core().closing(); }
-    /// Still to be told why it ended.
-    bool reason_is_late() const noexcept { return late_.armed(); }
-    bool has_sent_attach() const noexcept { return attach_number_ > 0; }
+    bool close_is_confirmed() const noexcept { return close_is_confirmed_; }
     /// With what this side has not settled; a peer that cannot resume is asked without.
     bool tells_unsettled() const noexcept { return recovery_.sends_unsettled_map(); }
     /// Detaches without closing and attaches again, to exchange unsettled maps anew. [2.6.13]
     void suspend();
     /// Detaches and attaches again at once without its deliveries, with or without `reconnect`.
-    void renew();
+    void renew(bool is_closing);
     /// Asks the peer to remember the link while it is away.
     terminus kept(terminus t) const;
+    /// Logs how the peer departs from what the link asked for, unless `text` is empty.
+    void warn_of_grant(std::string const& text) const;
+
+protected:
+    link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
+              std::shared_ptr<connection_core> connection_user, link_options const& options,
+              terminus const& target, sluice::role side, bool may_come_back);
+
+    /// @param c from connection_core::make_opening_call()
+    void start_attach(call<> c);
+    void start_close(amqp_error why, reply_ptr<> r);
+    /// Runs `start` on the strand, unless the link has ended.
+    void submit_close(reply_ptr<> r, bool unsubscribes, std::function<void(call<>)> start);
+    /// Ends the link as the loss of its last handle does, and completes `c` when that is done.
+    void begin_stop(call<> c, milliseconds timeout);
+    void abandon(std::shared_ptr<link_core> self);
+    bool is_unfit() const noexcept { return unfit_ != nullptr; }
+    /// Still to be told why it ended.
+    bool reason_is_late() const noexcept { return late_.armed(); }
+    bool has_sent_attach() const noexcept { return attach_number_ > 0; }
     /// What the attaches of senders and receivers have in common.
     template <class Options>
     engine::link_options engine_options(Options const& from, terminus const& source) const
@@ -212,29 +253,21 @@ protected:
     }
     /// Octets that an attach's unsettled map may have.
     std::size_t unsettled_room() const;
-    bool may_come_back() const noexcept { return kind_.may_come_back; }
-    /// Logs how the peer departs from what the link asked for, unless `text` is empty.
-    void warn_of_grant(std::string const& text) const;
+    bool may_come_back() const noexcept { return may_come_back_; }
 
     // What the two ends do differently.
+    /// @returns attach_place::none if the link has ended, or waits and then calls again
+    virtual attach_place prepare_attach() = 0;
     virtual result<engine::link*> attach(engine::session& on) = 0;
     virtual engine::link_options to_engine() = 0;
-    virtual std::string remote_address(engine::link const& l) const = 0;
-    /// Before each attach but the first. @returns why the link cannot go on, or null
-    virtual failure_ptr prepare_reattach() { return nullptr; }
-    virtual bool needs_private_session() const { return false; }
-    virtual void on_attached() {}
-    /// What the peer's attach lacks and the link is no good without, as a sentence; empty: nothing.
-    virtual std::string left_out(engine::link const&) const { return {}; }
-    /// See end_facts::is_durable.
-    virtual bool is_durable() const { return false; }
-    /// See end_facts::is_reserving.
-    virtual bool is_reserving() const { return false; }
-    /// Carries out the parts of `plan` that concern messages and calls, and a detach when idle.
-    virtual void wind_down(end_plan const& plan, failure_ptr const& why) = 0;
+    virtual attach_answer read_answer(engine::link const& l) const = 0;
+    /// @param why the link has ended, for link_step::closed
+    virtual void on_step(link_step step, failure_ptr const& why) = 0;
+    /// Completes `facts`, and carries out what plan_end() says. See end_for().
+    virtual void on_end(end_cause cause, end_facts facts, failure_ptr const& why,
+                        amqp_error error) = 0;
 
     engine::link* engine_link_ = nullptr;
-    receiver_end* end_ = nullptr;  ///< null for a sender
     /// Of a message, which counts as a detach by the peer. With `reconnect`, renew() follows.
     failure_ptr refusal_;
     tally tally_;
@@ -242,28 +275,25 @@ protected:
 
 private:
     void begin_attach(call<> c);
-    void submit_close(reply_ptr<> r, bool unsubscribes, std::function<void(call<>)> start);
+    void give_up(std::error_code why, std::string what);
     void give_up_attach(call<> c, std::error_code why);
     void give_up_close(call<> c, std::error_code why);
-    void end_orphaned();
+    /// This may run off the strand, so the plan gets no facts.
+    void end_orphaned() { on_end(end_cause::orphaned, {}, visible_end(), {}); }
     void on_detach(std::error_code code);
     void on_no_late_reason();
     bool is_message_refused(std::error_code code);
-    bool is_suspect() const noexcept { return recovery_.is_suspect(core().now()); }
     bool recover_from_detach(std::error_code code);
     failed_attempt attempt_that_failed(failure_ptr why) const;
     void carry_out(recovery_action const& action, failure_ptr const& why);
     milliseconds use(engine::link& l, link_recovery::attach_facts facts);
     bool is_ahead_of_steps() const noexcept { return core().steps().running() && !attach_first_; }
     bool waits_for_steps() const noexcept;
-    bool waits_for_others() { return end_ && !end_->place().ask_to_attach(); }
-    void follow(end_plan::result what, failure_ptr const& why);
-    engine::session* session_for_reattach();
+    engine::session* session_for_reattach(attach_place wanted);
     void release_engine_link(engine::link& gone);
     void on_timer();
     void tell_dependent();
     void settle_calls(failure_ptr const& why);
-    void warn_if_subscribed(failure_ptr const& answer = nullptr);
     void tell_attached();
     void tell_detached(detach_notice what);
 
@@ -286,14 +316,15 @@ private:
     /// sends both.
     timer late_{[this] { on_no_late_reason(); }};
     std::atomic<bool> abandoned_{false};
-    std::atomic<bool> stays_subscribed_{false};  // after its end
-    link_kind const kind_;
+    sluice::role const side_;
+    bool const may_come_back_;  // false for a transaction coordinator's link
     bool const attach_first_;
     bool const for_management_;
     bool close_is_confirmed_ = false;
+    bool is_stopping_ = false;
     end_plan::frame late_detach_ = end_plan::frame::none;
     std::uint64_t attach_number_ = 0;
-    std::weak_ptr<link_core> dependent_;
+    std::weak_ptr<recovering_sender> dependent_;
     link_recovery recovery_{core().reconnect(), core().profile(), timeout_};
     timer again_{[this] { on_timer(); }};
     notice_board<detach_notice> detaches_;

@@ -4,11 +4,8 @@
 #include "client/driver/management_link.hpp"
 #include "client/driver/receiving/stream_probe.hpp"
 #include "client/state/subscription_rules.hpp"
-#include "client/state/unseen_messages.hpp"
 #include "codec/flatten.hpp"
 #include "io/memory_limit.hpp"
-
-#include <sluice/codec/reader.hpp>
 
 #include <boost/asio/post.hpp>
 
@@ -32,18 +29,10 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
                              std::shared_ptr<session_core> user,
                              std::shared_ptr<connection_core> connection_user,
                              receiver_options options)
-    : link_core{std::move(session),
-                std::move(user),
-                std::move(connection_user),
-                options,
-                options.target,
-                link_kind{.side = role::receiver,
-                          .may_come_back = options.encoded_target.empty(),
-                          .is_dynamic = options.source.dynamic,
-                          .never_expires = options.source.expiry_policy == "never"}},
+    : link_core{std::move(session), std::move(user), std::move(connection_user),    options,
+                options.target,     role::receiver,  options.encoded_target.empty()},
       options_{std::move(options)}
 {
-    end_ = &ending_;
     if (options_.max_message_size == 0 && !options_.streamed)
         options_.max_message_size = std::min(std::size_t{1} << 30, process_memory_limit() / 4);
 }
@@ -77,7 +66,7 @@ unread_messages receiver_core::unread() const
 void receiver_core::start_open(std::shared_ptr<receiver_core> user, reply_ptr<client::receiver> r)
 {
     if (is_durable_subscription(options_, {}, {}))
-        warn_of_generated_names();
+        source_.warn_of_generated_names();
     client::receiver handle{std::move(user)};
     if (is_unfit() || !source_.needs_probe())
         return start_attach(
@@ -103,26 +92,17 @@ void receiver_core::start_open(std::shared_ptr<receiver_core> user, reply_ptr<cl
                      continue_with<bool>(std::move(probed)));
 }
 
-/// A broker identifies a durable subscription by link name and, unless it is global, container-id.
-void receiver_core::warn_of_generated_names() const
+attach_place receiver_core::prepare_attach()
 {
-    auto const& container = core().container();
-    auto const global = std::ranges::count(options_.source.capabilities, "global") > 0;
-    auto const warn = [&](char const* cause) {
-        container.log()->write(log_level::warning, "durable subscriptions",
-                               "the durable subscription to " + quoted_address(options_.source)
-                                   + " will not be found after a restart, because " + cause);
-    };
-    if (container.has_generated_id() && core().options().container_id.empty() && !global)
-        warn("the container-id is generated; set a fixed container_options::id");
-    if (options_.name.empty())
-        warn("its name is generated; set subscription::name");
-}
-
-bool receiver_core::needs_private_session() const
-{
-    return core().profile().attach_can_stall_session && !options_.source.dynamic
-           && options_.source.address != management_address;
+    if (!ending_.place().ask_to_attach())
+        return attach_place::none;
+    if (auto const failed = comes_back() ? source_.prepare_reattach() : nullptr) {
+        on_ended(failed);
+        return attach_place::none;
+    }
+    auto const stalls = can_stall_session(options_.source, core().profile())
+                        && options_.source.address != management_address;
+    return stalls ? attach_place::private_session : attach_place::shared_session;
 }
 
 engine::link_options receiver_core::to_engine()
@@ -130,17 +110,9 @@ engine::link_options receiver_core::to_engine()
     auto const& peer = core().profile();
     auto const source = source_for(peer, source_.current());
     auto o = engine_options(options_, source);
-    // If a link with a temporary queue of its own steals the previous link, Broker-J creates that
-    // queue twice and never deletes the unused one. A new name steals nothing.
-    auto const has_own_queue = [&] {
-        if (source.dynamic)
-            return peer.keeps_dynamic_nodes && options_.name.empty();
-        return peer.expires_subscription_queues && source.expiry_policy == "link-detach"
-               && !has_capability(source, "shared")
-               && has_capability(comes_back() ? remote().source : source, "topic");
-    };
-    if (has_sent_attach() && has_own_queue())
-        o.name = core().container().unique_name("receiver");
+    if (has_sent_attach() && may_double_queue(source, !options_.name.empty(), peer)
+        && (source.dynamic || has_capability(comes_back() ? remote().source : source, "topic")))
+        o.name = core().container().unique_name("receiver");  // A new name steals nothing.
     o.streamed = options_.streamed;
     o.streams_in_parts = options_.streamed;
     o.stream_buffer_max = options_.stream_buffer_max;
@@ -166,33 +138,24 @@ result<engine::link*> receiver_core::attach(engine::session& on)
     return *made;
 }
 
-/// [3.5.8] The filters in force are those of the sender's attach. Without one of them messages
-/// would come that were not asked for.
-std::string receiver_core::left_out(engine::link const& l) const
+attach_answer receiver_core::read_answer(engine::link const& l) const
 {
-    if (!options_.source.capabilities.empty()
-        && core().profile().ignores_subscription(options_.source, source_of(l.remote_attach())))
-        return "the peer did not grant the subscription; it would treat the topic as a queue";
-    if (!options_.source.distribution_mode.empty() && !source_.is_rabbitmq_stream())
-        if (auto why = core().profile().why_browsing_consumes(options_.source,
-                                                              source_of(l.remote_attach()));
-            !why.empty())
-            return why;
-    auto in = l.remote_attach().source.encoded;
-    sluice::source theirs;
-    if (source_.current().filter.empty() || in.empty() || decode(in, theirs))
-        return {};
-    map_reader const in_force{theirs.filter};
-    for (map_reader asked{raw_value{source_.current().filter}}; auto const entry = asked.next();)
-        if (is_null(in_force.find(entry->name())))
-            return "the peer does not apply the filter '" + std::string{entry->name()}
-                   + "'; check its syntax and whether the peer supports it";
-    return {};
+    return {.address = source_of(l.remote_attach()).address, .lacks = source_.left_out(l)};
 }
 
-std::string receiver_core::remote_address(engine::link const& l) const
+void receiver_core::on_step(link_step step, failure_ptr const& why)
 {
-    return source_of(l.remote_attach()).address;
+    switch (step) {
+    case link_step::opening: return core().watchers().on_receiver_opening(asked_source());
+    case link_step::attached: return on_attached();
+    case link_step::unattached: return ending_.leave();
+    case link_step::ended:
+        if (!core().ended())
+            core().watchers().on_receiver_ended(*this, core().sessions());
+        return;
+    case link_step::closed: return ending_.on_closed(why);
+    case link_step::close_too_late: return ending_.warn_if_subscribed(nullptr);
+    }
 }
 
 /// Credit waits for the attach, because a flow that crosses a refusal ends the whole session on
@@ -205,9 +168,8 @@ void receiver_core::on_attached()
     if (!comes_back()
         && (!asked.capabilities.empty() || !asked.filter.empty() || asks_to_be_kept(asked)))
         warn_of_grant(source_warning(asked, remote(), core().remote()));
-    stand_in_ = {};
-    if (core().profile().fails_on_end_with_detach && closes())
-        return end_for(end_cause::session_end);  // The end has waited for this attach.
+    if (ending_.resume_after_attach())
+        return;
     auto const& a = engine()->remote_attach();
     auto const resumed =
         comes_back() ? unsettled_.reconcile(unsettled_reader{a.unsettled, a.incomplete_unsettled})
@@ -343,10 +305,10 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     }
     if (d.resumed() && !ended())
         return unsettled_.on_resumed(d);
-    if (ending_.has_begun()) [[unlikely]]
+    if (ending_.stop().state() != stop_state::running) [[unlikely]]
         ending_.on(stop_event::arrival);
-    if (abandoned() || ended() || (ending_.is_stopping() && !d.settled()))
-        return turn_away(d);
+    if (abandoned() || ended() || (ending_.stop().is_stopping() && !d.settled()))
+        return ending_.turn_away(d);
     if (backlog_.empty())
         flush_after_events();
     backlog_.push_back({&d, core().now()});
@@ -384,10 +346,9 @@ void receiver_core::on_withdrawn(engine::incoming_delivery& d)
     auto unread = inbox_.extract_if([](delivery_core const& d) { return d.stale.load(); });
     for (; !unread.empty(); unread.pop(), in_use -= std::min<std::size_t>(in_use, 1))
         credit_.refund();
-    core().container().log()->write(
-        log_level::warning, "withdrawn deliveries",
-        refers_to() + ": the peer took back unsettled deliveries, " + std::to_string(in_use)
-            + " of them in use and now stale; check its consumer timeout");
+    warn("withdrawn deliveries", ": the peer took back unsettled deliveries, "
+                                     + std::to_string(in_use)
+                                     + " of them in use and now stale; check its consumer timeout");
 }
 
 [[gnu::noinline]] void receiver_core::flush_after_events()
@@ -406,7 +367,7 @@ void receiver_core::on_events_done()
         adapt_credit();
     credit_.renew_early();
     if (abandoned()) [[unlikely]] {
-        close_if_done();
+        ending_.close_if_done();
         ending_.place().publish_stage();
     }
 }
@@ -758,11 +719,27 @@ SLUICE_FLATTEN std::optional<delivery_number> receiver_core::dispatch(
     return std::nullopt;
 }
 
-// ---- loss and end
+// ---- the end; receiver_end has its steps
+
+void receiver_core::start_close(amqp_error why, reply_ptr<> r)
+{
+    ending_.place().announce_end();
+    link_core::start_close(std::move(why), std::move(r));
+}
+
+void receiver_core::start_stop(milliseconds timeout, reply_ptr<> r)
+{
+    ending_.place().announce_end();
+    submit_close(std::move(r), false, [this, timeout](call<> c) {
+        ending_.expect_end_within(timeout);
+        begin_stop(std::move(c), timeout);
+    });
+}
 
 void receiver_core::abandon(std::shared_ptr<link_core> self)
 {
     gate_->close();
+    ending_.place().announce_end();
     link_core::abandon(std::move(self));
 }
 
@@ -771,93 +748,6 @@ void receiver_core::hand_out_presettled_batch()
     if (demand() && !receiving_.empty() && demand()->hands_out_at_end(inbox_.filled().count)
         && std::exchange(receiving_.front().batch, 1) > 1)
         serve();
-}
-
-void receiver_core::wind_down(end_plan const& plan, failure_ptr const& why)
-{
-    if (plan.unseen != end_plan::messages::drop)  // Only that plan runs off the strand.
-        hand_out_presettled_batch();
-    switch (plan.unseen) {
-    case end_plan::messages::keep: break;
-    case end_plan::messages::release: release_unseen(); break;
-    case end_plan::messages::release_and_drop: release_and_drop_unseen(); break;
-    case end_plan::messages::skip_handler: drop_stale_for_handler(); break;
-    case end_plan::messages::drop:
-        completions()->let_go(inbox_.close());  // A later handler could keep the link for ever.
-        drop_inbox();
-        break;
-    }
-    switch (plan.pending) {
-    case end_plan::work::continues:
-    case end_plan::work::unsubscribed: break;
-    case end_plan::work::suspended: suspend_deliveries(); break;
-    case end_plan::work::stopped:
-        set_failure(closed_locally());
-        close_inbox(failure());
-        break;
-    case end_plan::work::closing:
-        unsettled_.flush_for_end();
-        unsettled_.transacted().on_link_ending();
-        break;
-    case end_plan::work::failed:
-        stand_in_ = {};
-        fail_calls(why);
-        break;
-    case end_plan::work::freed: free_deliveries(); break;
-    }
-    if (plan.detach == end_plan::frame::when_idle)
-        close_if_done();
-}
-
-way_back receiver_core::way_at_end() const
-{
-    return plan_return(end_cause_, source_.profile(), {});
-}
-
-[[gnu::noinline]] void receiver_core::turn_away(engine::incoming_delivery& d)
-{
-    ++dropped_unseen_;
-    // Such a peer would send a released message straight back, until the link fails for overruns.
-    auto const& peer = core().profile();
-    auto const waits_for_detach = peer.overruns_credit && peer.hides_redelivery;
-    if (d.settled() || (way_at_end() == way_back::release && !waits_for_detach))
-        std::ignore = engine()->settle(d, {encoded_released});
-    else
-        engine()->consume(d, SIZE_MAX);
-}
-
-/// With the capability `queue`, Artemis refuses the stand-in for a multicast address, where a
-/// detach would delete the link's subscription. ADDRESS::QUEUE names a queue in any case.
-std::optional<receiver_options> receiver_core::stand_in_options() const
-{
-    if (is_durable_subscription(options_, {}, {}) || gate_->is_closed()
-        || plan_return(return_cause::reader_end, source_.profile(), {}) != way_back::reattach)
-        return std::nullopt;
-    receiver_options out;
-    out.source = options_.source;
-    out.credit_window = 0;
-    if (out.source.address.find("::") == std::string::npos)
-        out.source.capabilities = {"queue"};
-    return out;
-}
-
-bool receiver_core::reattaches_alone() const
-{
-    auto const profile = source_.profile();
-    return profile.release_can_lose && profile.returns_by_detach && !gate_->is_closed() && !ended()
-           && has_own_durable_queue(options_);
-}
-
-void receiver_core::reattach_beside(client::receiver stand_in)
-{
-    core().post(
-        [this, kept = std::move(stand_in), order = credit_.keep_in_order()](connection_core&) {
-            if (phase() != detail::phase::open || !engine()->attached() || closes() || abandoned())
-                return;
-            stand_in_ = kept;
-            credit_.on_lost();
-            renew();
-        });
 }
 
 void receiver_core::watch(std::function<void(link_news)> watcher)
@@ -872,29 +762,6 @@ void receiver_core::watch(std::function<void(link_news)> watcher)
         boost::asio::post(completions()->get_executor(), std::bind_front(watcher_, what));
 }
 
-/// Most brokers count an unsettled message as a failed delivery, although the application never saw
-/// it. The messages stay in the inbox, stale, as after any other end.
-void receiver_core::release_unseen()
-{
-    fill_inbox(true);
-    auto unseen = unsettled_.claim_unseen();
-    inbox_.extract_if([&](delivery_core& d) {
-        if (d.incoming && !d.incoming->settled() && !d.claim()) {
-            d.stale = true;
-            unseen.emplace_back(&d);
-        }
-        return false;
-    });
-    unsettled_.flush_for_end();
-    if (unseen.empty())
-        return;
-    credit_.stop();
-    auto const how = way_at_end();
-    if (how == way_back::release)
-        credit_.withdraw();
-    for (auto const& d : unseen) unsettled_.give_back(d, how);
-}
-
 /// The peer redelivers what is unsettled, so a handler would do that work twice.
 void receiver_core::drop_stale_for_handler()
 {
@@ -906,139 +773,11 @@ void receiver_core::drop_stale_for_handler()
     taken_back_ = true;
 }
 
-/// A settlement in a transaction counts only with the commit, which some brokers cannot complete
-/// after the link has gone. stop() does not wait for it, because its caller may be the committer.
-void receiver_core::close_if_done()
-{
-    // Such a peer also hangs if a detach or an end arrives together with the attach.
-    if (core().profile().fails_on_end_with_detach && phase() == detail::phase::recovering
-        && unanswered_attach())
-        return;
-    auto const was_stopped = failure() != nullptr;
-    auto const cannot_send_outcomes = was_stopped && away() && unsettled_.all_have_outcomes();
-    if (cannot_send_outcomes
-        || (unsettled_.count() <= unsettled_.transacted().deferred()
-            && (was_stopped || transactions().empty())))
-        close_abandoned();
-}
-
-/// The peer sends the untaken deliveries again, unless it sent them settled.
-void receiver_core::suspend_deliveries()
-{
-    auto returned = std::erase_if(backlog_, [](arrival const& a) {
-        return !a.delivery->complete() || !a.delivery->settled();
-    });
-    credit_.on_lost();
-    fill_inbox(true);
-    auto untaken = inbox_.extract_if([](delivery_core& d) {
-        if (d.incoming)  // It may have been settled since its first frame, or lack its last.
-            d.settled = d.incoming->settled() && d.incoming->complete();
-        return !d.settled;
-    });
-    for (; !untaken.empty(); ++returned) unsettled_.forget(untaken.pop());
-    credit_.on_returned(returned);
-    inbox_.forget_backlog();
-    unsettled_.on_lost();
-    link_state_.set({});
-}
-
 /// A handler is destroyed where handlers run, because its captures are the application's.
 void receiver_core::close_inbox(failure_ptr const& why)
 {
     completions()->let_go(inbox_.close());
     while (auto c = receiving_.pop()) fail_receive(std::move(c->reply), why);
-}
-
-handover_list<delivery_ref> receiver_core::drop_inbox()
-{
-    inbox::handler handler;
-    auto untaken = inbox_.clear(handler);
-    completions()->let_go(std::move(handler));
-    return untaken;
-}
-
-void receiver_core::fail_calls(failure_ptr const& why)
-{
-    if (engine() && !abandoned())
-        fill_inbox(true);  // What came before the end can still be received.
-    hand_out_presettled_batch();
-    unsettled_.transacted().on_link_ending();
-    close_inbox(why);
-    credit_.complete_drains(why ? why : make_failure(error::link_not_attached, refers_to()));
-    unsettled_.end_reads();
-    link_state_.close(why);
-    tell_watcher(link_news::ended);
-    warn_of_unseen();
-}
-
-void receiver_core::warn_of_unseen()
-{
-    auto const handler_goes_on = inbox_.has_handler() && !gate_->is_closed();
-    auto const text =
-        warning_for({.count = dropped_unseen_ + (handler_goes_on ? 0 : inbox_.filled().count),
-                     .is_presettled = is_presettled(),
-                     .is_on_demand = demand() != nullptr},
-                    core().profile());
-    if (!text.empty())
-        core().container().log()->write(log_level::warning, "unseen messages", refers_to() + text);
-}
-
-bool receiver_core::is_durable() const
-{
-    return asks_to_be_kept(options_.source)
-           && is_durable_subscription(options_, remote().source, core().profile());
-}
-
-/// A peer that honours `keep_links` would reserve the unsettled messages for a link that never
-/// resumes. Closing it returns them at once. It also ends a subscription that asks to be kept.
-bool receiver_core::is_reserving() const
-{
-    auto const& asked = options_.source;
-    if (asks_to_be_kept(asked) && has_capability(remote().source, "topic"))
-        return true;
-    auto const may_hold = phase() == detail::phase::open
-                              ? engine()->held() > 0 || engine()->may_receive()
-                              : phase() == detail::phase::recovering;
-    return may_hold && asked.durable == terminus_durability::none
-           && kept(asked).timeout != asked.timeout && remote().source.timeout != 0;
-}
-
-/// Other receivers should not have to wait for the prefetch while the application finishes a job.
-/// The credit is withdrawn first, or a released message could come here again and count twice.
-void receiver_core::prepare_late_end()
-{
-    if (phase() != detail::phase::open || unsettled_.count() <= inbox_.filled().count)
-        return;
-    auto const usual = way_at_end();
-    end_cause_ = return_cause::late_link_end;
-    if (way_at_end() == usual)
-        return;
-    credit_.withdraw();
-    core().write_queued();
-}
-
-void receiver_core::release_and_drop_unseen()
-{
-    unsettled_.flush_for_end();
-    prepare_late_end();
-    auto untaken = drop_inbox();
-    credit_.stop();
-    if (engine() && !ended()) {
-        if (!away())  // See on_attached().
-            credit_.withdraw();
-        for (auto const& a : std::exchange(backlog_, {})) turn_away(*a.delivery);
-    }
-    for (auto const& d : unsettled_.claim_unseen()) unsettled_.give_back(d, way_at_end());
-    for (; !untaken.empty(); ++dropped_unseen_) unsettled_.give_back(untaken.pop(), way_at_end());
-}
-
-void receiver_core::free_deliveries()
-{
-    if (core().is_server())
-        inbox_.count_in(core().server().detached_bytes());
-    backlog_.clear();
-    credit_.on_link_gone();
-    unsettled_.forget_all();
 }
 
 }  // namespace sluice::client::detail

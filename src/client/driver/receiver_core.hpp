@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/driver/link_core.hpp"
+#include "client/driver/receiver_end.hpp"
 #include "client/driver/receiving/inbox.hpp"
 #include "client/driver/receiving/link_news.hpp"
 #include "client/driver/receiving/link_state_watch.hpp"
@@ -12,12 +13,11 @@
 
 #include <sluice/client/receiver.hpp>
 
-#include <deque>
 #include <optional>
 
 namespace sluice::client::detail {
 
-class receiver_core final : public link_core, private ending_receiver {
+class receiver_core final : public link_core {
 public:
     receiver_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                   std::shared_ptr<connection_core> connection_user, receiver_options options);
@@ -39,18 +39,11 @@ public:
     static std::shared_ptr<gate> handlers_of(client::receiver const& r) { return r.core_->gate_; }
     static bool is_only_handle(client::receiver const& r) { return r.core_.use_count() == 1; }
     static receiver_core& of(client::receiver const& r) { return *r.core_; }
-    /// For a receiver that holds the queue during reattach_beside(), because a queue may be purged
-    /// or deleted when its last consumer leaves.
-    /// @returns nothing if this link should release instead
-    std::optional<receiver_options> stand_in_options() const;
-    /// Whether it should detach instead of releasing, and its queue outlasts that without a
-    /// stand-in.
-    bool reattaches_alone() const;
-    /// Detaches and attaches again, so that the peer takes back what is unsettled. Credit that is
-    /// requested later waits for the new link.
-    void reattach_beside(client::receiver stand_in);
     /// Replaces the watcher, which runs on the session's executor.
     void watch(std::function<void(link_news)> watcher);
+    void start_close(amqp_error why, reply_ptr<> r);
+    /// Ends the link as the loss of its last handle does, and reports when that is done.
+    void start_stop(milliseconds timeout, reply_ptr<> r);
     /// The last handle is gone.
     void abandon(std::shared_ptr<link_core> self);
     /// From now on `d` does not count against a fixed prefetch.
@@ -69,7 +62,12 @@ public:
     unsettled_deliveries& unsettled() noexcept { return unsettled_; }
     streamed_reads& reads() noexcept { return reads_; }
     link_state_watch& link_state() noexcept { return link_state_; }
-    receiver_core* as_receiver() noexcept override { return this; }
+    receiver_end& end() noexcept { return ending_; }
+    std::string const& asked_source() const noexcept { return options_.source.address; }
+    std::shared_ptr<receiver_core> self()
+    {
+        return std::static_pointer_cast<receiver_core>(shared_from_this());
+    }
 
     // ---- the session's executor
 
@@ -85,7 +83,6 @@ public:
     {
         return static_cast<engine::receiver*>(engine_link_);
     }
-    receiver_end& end() noexcept { return ending_; }
     /// See demand_policy. @pre it has no credit, and the application no handle
     void request_on_demand(std::uint32_t unsettled_max, milliseconds round_trip)
     {
@@ -114,44 +111,39 @@ public:
     void publish() noexcept override { credit_.publish(); }
     void on_events_done() override;
 
+    // ---- strand, for its receiver_end
+
+    bool is_presettled() const noexcept
+    {
+        return options_.snd_settle_mode == sender_settle_mode::settled;
+    }
+    demand_policy const* demand() const noexcept
+    {
+        return adaptive() ? adaptive()->demand() : nullptr;
+    }
+    void fill_inbox(bool beyond_limits = false);
+    void hand_out_presettled_batch();
+    void drop_stale_for_handler();
+    /// Fails the receives that wait.
+    void close_inbox(failure_ptr const& why);
+
 private:
-    struct arrival {
-        engine::incoming_delivery* delivery;
-        clock_time at;
-    };
     struct receive_call : call<client::delivery> {
         milliseconds timeout{0};
         std::size_t batch = 1;  // see demand_policy::wait::gathers
         std::size_t count_max = 1;
     };
 
-    std::shared_ptr<receiver_core> self()
-    {
-        return std::static_pointer_cast<receiver_core>(shared_from_this());
-    }
-
+    attach_place prepare_attach() override;
     result<engine::link*> attach(engine::session& on) override;
     engine::link_options to_engine() override;
-    std::string remote_address(engine::link const& l) const override;
-    std::string left_out(engine::link const& l) const override;
-    failure_ptr prepare_reattach() override { return source_.prepare_reattach(); }
-    bool needs_private_session() const override;
-    void warn_of_generated_names() const;
-    void on_attached() override;
+    attach_answer read_answer(engine::link const& l) const override;
+    void on_step(link_step step, failure_ptr const& why) override;
+    void on_attached();
     void on_event(engine::event const& e) override;
-    bool is_durable() const override;
-    bool is_reserving() const override;
-    void wind_down(end_plan const& plan, failure_ptr const& why) override;
-    void withdraw_credit() override { credit_.withdraw_with_answer(ending_.drains()); }
-    bool has_accept_behind_commit() override
+    void on_end(end_cause cause, end_facts facts, failure_ptr const& why, amqp_error error) override
     {
-        return unsettled_.transacted().has_accept_behind_commit();
-    }
-    void on_stopped() override { unsettled_.transacted().on_stopped(); }
-    bool all_have_outcomes() override { return unsettled_.all_have_outcomes(); }
-    std::span<std::shared_ptr<transaction_posts> const> transactions() override
-    {
-        return unsettled_.transacted().joined();
+        ending_.carry_out(cause, facts, why, std::move(error));
     }
 
     adaptive_credit* adaptive() const noexcept { return credit_.adaptive(); }
@@ -169,38 +161,15 @@ private:
     bool move_to_inbox(std::size_t wanted);
     void fetch_arrived(std::size_t wanted);
     bool try_fetch_here(std::size_t wanted);
-    void fill_inbox(bool beyond_limits = false);
     client::delivery hand_out(inbox::taken taken);
     void request_refill();
     void refill();
-    bool is_presettled() const noexcept
-    {
-        return options_.snd_settle_mode == sender_settle_mode::settled;
-    }
-    demand_policy const* demand() const noexcept
-    {
-        return adaptive() ? adaptive()->demand() : nullptr;
-    }
     void begin_receive(receive_call c);
     void wait_for_message(receive_call c, milliseconds timeout);
     std::size_t messages_awaited() noexcept;
-    void hand_out_presettled_batch();
     void give_up_receive(receive_call c, std::error_code why);
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();
-    way_back way_at_end() const;
-    void turn_away(engine::incoming_delivery& d);
-    void release_unseen();
-    void prepare_late_end();
-    void release_and_drop_unseen();
-    void suspend_deliveries();
-    void fail_calls(failure_ptr const& why);
-    void warn_of_unseen();
-    void free_deliveries();
-    void drop_stale_for_handler();
-    void close_if_done();
-    void close_inbox(failure_ptr const& why);
-    handover_list<delivery_ref> drop_inbox();
 
     receiver_options options_;
     std::shared_ptr<gate> const gate_ = std::make_shared<gate>(completions()->handlers());
@@ -213,17 +182,14 @@ private:
 
     // strand
     [[maybe_unused]] cache_gap after_inbox_;
-    std::deque<arrival> backlog_;  // what the inbox has no room for
+    arrivals backlog_;  // what the inbox has no room for
     source_tracker source_{*this, options_};
     unsettled_deliveries unsettled_{*this, options_.failure_backoff_max};
     streamed_reads reads_{*this};
     link_state_watch link_state_;
-    return_cause end_cause_ = return_cause::link_end;
-    receiver_end ending_{*this, *this, options_};
-    client::receiver stand_in_;
+    receiver_end ending_{*this, options_, inbox_, backlog_};
     std::function<void(link_news)> watcher_;
-    std::size_t withdrawn_ = 0;       // by the peer, since the last discard_withdrawn()
-    std::size_t dropped_unseen_ = 0;  // since its end began
+    std::size_t withdrawn_ = 0;  // by the peer, since the last discard_withdrawn()
     call_list<receive_call> receiving_{core().deadlines(), retraction::possible,
                                        std::bind_front(&receiver_core::give_up_receive, this)};
 };

@@ -1,63 +1,119 @@
-// Carries out a receiver's stop.
+// Carries out a receiver's loss and end.
 #pragma once
 
 #include "client/driver/order/receiver_place.hpp"
+#include "client/driver/receiving/inbox.hpp"
+#include "client/driver/receiving/receiver_credit.hpp"
+#include "client/driver/receiving/unsettled_deliveries.hpp"
 #include "client/state/link_end.hpp"
 #include "client/state/receiver_stop.hpp"
-#include "io/deadline_queue.hpp"
+#include "client/state/source_profile.hpp"
 
-#include <sluice/client/options.hpp>
+#include <sluice/client/receiver.hpp>
 
 namespace sluice::client::detail {
 
-/// Passes a receiver's events to its receiver_stop, and owns its receiver_place. Strand only.
-class receiver_end {
+/// Every close, stop, drop and loss of a receiver passes through carry_out(), which has the steps
+/// in their order. plan_end() chooses them, and receiver_stop decides when a stop is over. It also
+/// owns the receiver's receiver_place. Strand only, unless stated otherwise.
+class receiver_end final : private ending_receiver {
 public:
-    receiver_end(link_core& link, ending_receiver& receiver, receiver_options const& asked)
-        : link_{link}, receiver_{receiver}, asked_{asked}
-    {
-    }
+    receiver_end(receiver_core& link, receiver_options const& asked, inbox& ready,
+                 arrivals& backlog);
 
-    /// Any thread.
+    // ---- any thread
+
     receiver_place& place() noexcept { return place_; }
-    void on_attached();
     receiver_options const& asked() const noexcept { return asked_; }
-    std::string const& asked_source() const noexcept { return asked_.source.address; }
-    /// See is_plain_subscription().
-    bool owns_source() const noexcept { return owns_source_; }
-    bool is_stopping() const noexcept { return stop_.is_stopping(); }
-    bool is_confirmed() const noexcept { return stop_.is_confirmed(); }
-    /// See end_facts::awaits_commit.
-    bool must_await_commit() const { return receiver_.has_accept_behind_commit(); }
-    /// Whether its end has begun, and waits for that reason.
-    bool awaits_commit() const noexcept { return awaits_commit_; }
+    /// Warns once if a durable subscription has outlasted the link.
+    void warn_if_subscribed(failure_ptr const& answer);
+    /// For a receiver that holds the queue during reattach_beside(), because a queue may be purged
+    /// or deleted when its last consumer leaves.
+    /// @returns nothing if this link should release instead
+    std::optional<receiver_options> stand_in_options() const;
+    /// Whether it should detach instead of releasing, and its queue outlasts that without a
+    /// stand-in.
+    bool reattaches_alone() const;
+    /// Detaches and attaches again, so that the peer takes back what is unsettled. Credit that is
+    /// requested later waits for the new link.
+    void reattach_beside(client::receiver stand_in);
+
+    // ---- strand
+
+    void on_attached();
+    /// @returns whether an end has waited for this attach, and now goes on
+    bool resume_after_attach();
+    /// See link_core::on_end().
+    void carry_out(end_cause cause, end_facts facts, failure_ptr const& why, amqp_error error);
+    /// A message has arrived that the application will not get.
+    void turn_away(engine::incoming_delivery& d);
+    /// Detaches a stopped or dropped receiver if no delivery or transaction keeps it.
+    void close_if_done();
     void on_transaction_over();
-    /// Whether the stop is a drain, whose end then counts as the echo.
-    bool drains() const;
-    bool has_begun() const noexcept { return stop_.state() != stop_state::running; }
-    bool has_stopped() const noexcept { return stop_.has_stopped(); }
-    /// The link has carried out everything in `plan` but the stop.
-    void after(end_plan const& plan);
-    void on(stop_event event);
-    /// A close or stop fails after `timeout`.
-    void expect_end_within(milliseconds timeout) noexcept;
+    /// See link_step::closed.
+    void on_closed(failure_ptr const& why);
     /// The engine's link is gone, or will not be made for now.
     void leave();
 
+    void on(stop_event event);
+    receiver_stop const& stop() const noexcept { return stop_; }
+    /// A stop fails after `timeout`.
+    void expect_end_within(milliseconds timeout) noexcept;
+
 private:
+    bool all_have_outcomes() override { return unsettled_.all_have_outcomes(); }
+    std::span<std::shared_ptr<transaction_posts> const> transactions() override
+    {
+        return unsettled_.transacted().joined();
+    }
+    /// Call after each change of `stop_` or `awaits_commit_`.
+    void tell_link() noexcept;
+
+    /// These three are end_facts.
+    bool drains() const;
+    bool is_durable() const;
+    bool is_reserving() const;
+    /// The steps before and after the detach.
+    void wind_down(end_plan const& plan, failure_ptr const& why);
+    void after(end_plan const& plan);
+
+    void suspend_deliveries();
+    void fail_calls(failure_ptr const& why);
+    void free_deliveries();
+    way_back way_at_end() const;
+    void release_unseen();
+    void prepare_late_end();
+    void release_and_drop_unseen();
+    handover_list<delivery_ref> drop_inbox();
+    void warn_of_unseen();
     milliseconds drain_limit() const noexcept;
     void on_timer();
 
-    link_core& link_;
-    ending_receiver& receiver_;
+    receiver_core& link_;
     receiver_options const& asked_;
+    inbox& inbox_;
+    receiver_credit& credit_;
+    unsettled_deliveries& unsettled_;
+    arrivals& backlog_;
     receiver_stop stop_;
-    receiver_place place_{link_, receiver_, asked_, stop_};
+    receiver_place place_;
+    /// Whether the source ends with this receiver, as of the latest attach.
     bool owns_source_ = false;
+    /// Set while the end has begun, and waits because an accept has to follow a commit.
     bool awaits_commit_ = false;
+    /// Set at the end if a durable subscription outlasts the link, until that has been logged.
+    std::atomic<bool> stays_subscribed_{false};
+    /// Becomes `late_link_end` if the detach has to wait for a delivery that is in use.
+    return_cause end_cause_ = return_cause::link_end;
+    /// How many messages it has kept from the application since its end began.
+    std::size_t dropped_unseen_ = 0;
+    /// The earliest deadline of a pending stop.
     io::clock_time end_due_ = io::clock_time::max();
-    std::uint64_t received_before_ = 0;  // by the connection, when the timer was set
+    /// The body bytes that the connection had received when the timer was set.
+    std::uint64_t received_before_ = 0;
     io::timer timer_{[this] { on_timer(); }};
+    /// Kept from reattach_beside() until the next attach or the end.
+    client::receiver stand_in_;
 };
 
 }  // namespace sluice::client::detail

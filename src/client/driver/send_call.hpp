@@ -6,6 +6,7 @@
 
 #include <sluice/client/outcome.hpp>
 #include <sluice/engine/delivery.hpp>
+#include <sluice/net/never.hpp>
 
 namespace sluice::client::detail {
 
@@ -34,6 +35,14 @@ inline bool needs_extras(send_options const& o) noexcept
 {
     return o.message_format != 0 || !o.tag.empty() || !o.state.empty() || o.posts
            || o.timeout.count() != 0 || o.total_timeout.count() != 0;
+}
+
+/// The error of a send that the peer may have received.
+inline failure_ptr as_unknown(failure_ptr const& cause)
+{
+    auto unknown = *cause;
+    unknown.code = make_error_code(error::outcome_unknown);
+    return std::make_shared<failure const>(std::move(unknown));
 }
 
 struct send_call {
@@ -84,5 +93,22 @@ struct send_call {
         return now == at::unsettled || now == at::answered || now == at::settled;
     }
 };
+
+/// Copies the options for which needs_extras() is true.
+[[gnu::noinline]] inline void add_extras(send_call& call, send_options const& o)
+{
+    auto& extras = call.make_extras();
+    extras.message_format = o.message_format;
+    extras.tag = o.tag;
+    extras.state = o.state;
+    extras.posts = o.posts;
+    extras.timeout = o.timeout;
+    if (o.total_timeout.count() == 0)
+        return;
+    if (o.total_timeout < net::never)
+        extras.deadline = read_clock() + o.total_timeout;
+    if (o.timeout.count() == 0)
+        extras.timeout = no_timeout;
+}
 
 }  // namespace sluice::client::detail

@@ -1,4 +1,4 @@
-// Sends: queued, timed, completed, and sent again after a loss.
+// Sends: queued, handed to the engine, and completed.
 #include "client/driver/sender_core.hpp"
 
 #include "client/driver/stream_core.hpp"
@@ -9,58 +9,14 @@
 #include "codec/flatten.hpp"
 
 #include <sluice/codec/codec.hpp>
-#include <sluice/codec/reader.hpp>
-#include <sluice/codec/writer.hpp>
-#include <sluice/net/never.hpp>
 
 namespace sluice::client::detail {
 namespace {
 
-constexpr milliseconds permit_poll_period{20};
 constexpr milliseconds unseen_period{1'000};
 
 /// The payload goes back with the reply: see reply_base::spent and completion_queue::defer().
 void return_payload(send_call& call) noexcept { call.reply->spent.swap(call.payload); }
-
-failure_ptr as_unknown(failure_ptr const& cause)
-{
-    auto unknown = *cause;
-    unknown.code = make_error_code(error::outcome_unknown);
-    return std::make_shared<failure const>(std::move(unknown));
-}
-
-/// Whether the peer's terminus outlives a lost connection. [3.5.3]
-bool keeps_link(attach const& theirs)
-{
-    auto in = theirs.target.encoded;
-    target t;
-    return !is_null(theirs.target) && !decode(in, t)
-           && (t.timeout > 0 || t.expiry_policy == symbol{"never"});
-}
-
-send_recovery::peer_knows knowledge_in(std::optional<raw_value> const& state)
-{
-    if (!state)
-        return send_recovery::peer_knows::nothing;
-    auto const kind = engine::kind_of(*state);
-    auto const is_outcome = kind == outcome_kind::accepted || kind == outcome_kind::rejected
-                            || kind == outcome_kind::released || kind == outcome_kind::modified;
-    return is_outcome ? send_recovery::peer_knows::outcome : send_recovery::peer_knows::delivery;
-}
-
-/// @returns as transaction_posts::end()
-failure_ptr end_post(send_call const& call, std::error_code code, failure_ptr const& why,
-                     outcome const& o)
-{
-    auto& posts = *call.posts();
-    if (call.stream() && call.stream()->was_aborted())  // The application knows of it.
-        return posts.end({}, nullptr, {});
-    // A send that reports a rollback fails the commit, even if the control link is still open.
-    if (code == error::transaction_rolled_back
-        || (call.reply && call.reply->is_detached() && (code || o.code())))
-        posts.doom_for_send(why ? why : make_failure(code ? code : o.code(), "a send failed"));
-    return posts.end(code, why, o);
-}
 
 [[gnu::noinline]] void add_missing_header(send_call& call)
 {
@@ -75,32 +31,12 @@ failure_ptr end_post(send_call const& call, std::error_code code, failure_ptr co
     payload.insert(payload.begin(), empty_header_section.begin(), empty_header_section.end());
 }
 
-[[gnu::noinline]] void add_extras(send_call& call, send_options const& o)
-{
-    auto& extras = call.make_extras();
-    extras.message_format = o.message_format;
-    extras.tag = o.tag;
-    extras.state = o.state;
-    extras.posts = o.posts;
-    extras.timeout = o.timeout;
-    if (o.total_timeout.count() == 0)
-        return;
-    if (o.total_timeout < net::never)
-        extras.deadline = read_clock() + o.total_timeout;
-    if (o.timeout.count() == 0)
-        extras.timeout = no_timeout;
-}
-
 }  // namespace
 
 sender_core::sender_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                          std::shared_ptr<connection_core> connection_user, sender_options options)
-    : link_core{std::move(session),
-                std::move(user),
-                std::move(connection_user),
-                options,
-                options.target,
-                link_kind{.side = role::sender, .may_come_back = options.encoded_target.empty()}},
+    : link_core{std::move(session), std::move(user), std::move(connection_user),    options,
+                options.target,     role::sender,    options.encoded_target.empty()},
       options_{std::move(options)}
 {
 }
@@ -248,11 +184,7 @@ void sender_core::refuse_as_full(send_call& call, send_limits::excess what)
     }
     if ((code || o.code()) && call.reply && call.reply->is_detached() && !results_.wanted())
         note_unseen_failure(why ? why->text : code ? code.message() : o.to_string());
-    if (call.posts() && call.is_partial()) {
-        call.posts()->on_partial_send();
-        core().order().on_leading_frame_queued();
-    }
-    auto unseen = call.posts() ? end_post(call, code, why, o) : nullptr;
+    auto unseen = call.posts() ? transacted_.on_result(call, code, why, o) : nullptr;
     if (auto* const stream = call.stream())
         stream->on_done(code, std::move(why), std::move(o), std::move(unseen));
     else
@@ -295,30 +227,20 @@ std::shared_ptr<notice_channel<send_result>> sender_core::results()
 
 // ---- attaching
 
-/// A peer may use only the outcomes that the source lists [3.5.3], and may otherwise detach to
-/// refuse a message. In the smallest frames, the address needs the room.
-/// For presettled messages, that detach is the only report.
-bool sender_core::lists_default_outcomes() const
+attach_place sender_core::prepare_attach()
 {
-    constexpr std::uint32_t roomy_frame = 1'024;
-    return options_.source.outcomes.empty() && options_.source.default_outcome.empty()
-           && options_.encoded_target.empty() && !core().is_server()
-           && options_.snd_settle_mode != sender_settle_mode::settled
-           && (core().profile().rejects_only_if_listed
-               || (core().engine().outgoing_frame_max() >= roomy_frame
-                   && core().options().max_frame_size >= roomy_frame));
+    return resender_.recovery().endangers_session(core().profile()) ? attach_place::private_session
+                                                                    : attach_place::shared_session;
 }
 
 engine::link_options sender_core::to_engine()
 {
-    auto source = options_.source;
-    if (lists_default_outcomes())
-        source.outcomes = {"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list",
-                           "amqp:modified:list"};
-    auto o = engine_options(options_, source);
+    auto const frame_max = std::min<std::size_t>(core().engine().outgoing_frame_max(),
+                                                 core().options().max_frame_size);
+    auto o = engine_options(options_, outcomes_.source_for_attach(options_.source, frame_max));
     set_sender_switches(o, core().profile(), may_come_back());
     if (tells_unsettled())
-        o.unsettled = unsettled_map(o.incomplete_unsettled);
+        o.unsettled = resender_.unsettled_map(unsettled_room(), o.incomplete_unsettled);
     return o;
 }
 
@@ -328,22 +250,29 @@ result<engine::link*> sender_core::attach(engine::session& on)
     if (!made)
         return unexpected{made.error()};
     if (auto const from = options_.replies.lock())
-        from->set_dependent(weak_from_this());
+        from->set_dependent(shared_recovery());
     return *made;
 }
 
-std::string sender_core::remote_address(engine::link const& l) const
+attach_answer sender_core::read_answer(engine::link const& l) const
 {
-    return target_of(l.remote_attach()).address;
+    return {.address = target_of(l.remote_attach()).address};
+}
+
+void sender_core::on_step(link_step step, failure_ptr const&)
+{
+    if (step != link_step::attached)
+        return;
+    if (!comes_back() && has_capability(options_.target, "topic"))
+        warn_of_grant(topic_warning(options_.target, core().remote()));
+    outcomes_.on_attached();
+    refusal_ = nullptr;
+    resender_.on_attached();
+    if (resender_.recovery().state() == send_mode::resuming)
+        timeouts_.start_tick();
 }
 
 // ---- from the mailbox to the engine
-
-std::string sender_core::lost_with_transaction() const
-{
-    return std::string{core().away() ? "the connection" : "the session"}
-           + " was lost, and the transaction with it";
-}
 
 failure_ptr sender_core::why_refused(send_call const& call) const
 {
@@ -358,32 +287,7 @@ failure_ptr sender_core::why_refused(send_call const& call) const
     if (call.only_with_credit && engine()->session().remote_incoming_window() == 0)
         return make_failure(error::no_credit,
                             refers_to() + ": the peer has closed its session window");
-    if (!call.is_transactional())
-        return nullptr;
-    if (call.posts() && !call.posts()->is_on(&core()))
-        return make_failure(error::invalid_argument,
-                            refers_to() + ": the transaction belongs to another connection");
-    if (core().away() || session()->is_backing_off())
-        return make_failure(error::transaction_rolled_back,
-                            refers_to() + ": " + lost_with_transaction());
-    auto const over = call.posts() ? call.posts()->state().closed_to_sends() : std::error_code{};
-    auto const* const how = over == error::transaction_rolled_back ? "rolled back" : "committed";
-    return over ? make_failure(over,
-                               refers_to() + ": the transaction was " + how + " before this send")
-                : nullptr;
-}
-
-[[gnu::noinline]] bool sender_core::waits_for_replies() const
-{
-    auto const from = options_.replies.lock();
-    return from && from->away();
-}
-
-/// Sends are held until the link is back, or until it is known why it has ended.
-inline bool sender_core::is_interrupted() const
-{
-    return away() || engine()->over() || !recovery_.is_flowing()
-           || (!options_.replies.expired() && waits_for_replies());
+    return call.is_transactional() ? transacted_.why_refused(call) : nullptr;
 }
 
 /// Sends stay behind a subscriber that was opened before them. A coordinator has no subscribers.
@@ -425,17 +329,9 @@ void sender_core::admit(send& s)
             if (!extras->control || extras->control->give_up(why, false))
                 return fail(s, why, "send cancelled");
         }
-        // doom_transaction() needs the outcome.
-        if (s.call.is_transactional() && core().profile().rejects_only_if_listed
-            && lists_default_outcomes())
+        if (s.call.is_transactional() && outcomes_.replaces_detach())
             s.call.settled = false;
-        if (core().profile().ties_session_to_coordinator)
-            join_transaction(s.call);
-        // It can overtake the queued dispositions of another session.
-        if (extras->posts
-            && (!extras->posts->settles_outside(&*session())
-                || core().engine().answers_waiting() == 0))
-            extras->follows_accepts = extras->posts->accepts().mark_for_send();
+        transacted_.enlist(s.call);
         if (extras->stream)
             extras->stream->on_queued(s.id);
         timeouts_.limit(s, extras->deadline);
@@ -443,10 +339,10 @@ void sender_core::admit(send& s)
             extras->control && !away() && !reason_is_late() && extras->control->hold(id))
             return pending(id) ? timeouts_.start(s) : void();
     }
-    if (has_subscriber_ahead()) {  // resend() checks the credit again.
+    if (has_subscriber_ahead()) {  // The resender checks the credit again.
         auto& extras = s.call.make_extras();
-        extras.follows_hold =
-            core().order().hold(*this, options_.target.address, extras.deadline, s.call.posts());
+        extras.follows_hold = core().order().hold(shared_recovery(), options_.target.address,
+                                                  extras.deadline, s.call.posts());
         if (extras.posts && extras.posts->waits())
             session()->transactions().review_receivers(*extras.posts);
     } else if (!is_interrupted()) {
@@ -455,49 +351,12 @@ void sender_core::admit(send& s)
     }
 }
 
-/// A dynamic node ends with its link, so a request must name the current one.
-[[gnu::noinline]] void sender_core::renew_reply_address(send_call& call) const
-{
-    auto const from = options_.replies.lock();
-    if (!from || !from->reattached() || !from->remote().source.dynamic)
-        return;
-    message m;
-    if (decode(call.payload, m))
-        return;
-    m.properties.reply_to = from->address();
-    call.payload = encoded(m);
-}
-
-/// Broker-J detaches to refuse a presettled message. But once `rejected` is listed, a memory store
-/// drops a durable one in silence.
-[[gnu::noinline]] bool sender_core::needs_hidden_outcome(send_call const& call) const
-{
-    if (stores_durable_ || engine()->snd_settle_mode() != sender_settle_mode::mixed
-        || !lists_default_outcomes())
-        return false;
-    bytes_view sections{call.payload};
-    sluice::header first;
-    return call.stream() || (!decode(sections, first) && first.is_durable());
-}
-
-/// A rejection has the effect of that detach.
-void sender_core::on_hidden_outcome(send_call const& call, outcome const& given)
-{
-    stores_durable_ = stores_durable_ || (given.accepted() && !call.stream());
-    if (!given.rejected() || ended())
-        return;
-    refusal_ = make_failure(make_error_code(error::link_detached_by_peer),
-                            refers_to() + ": the peer refused a presettled message", given.error());
-    recovery_.on_aborted();
-    core().schedule_flush(shared_from_this());
-}
-
 void sender_core::hand_over(send& s)
 {
     auto& call = s.call;
     auto& link = *engine();
     if (!options_.replies.expired() && !s.was_whole()) [[unlikely]]
-        renew_reply_address(call);
+        resender_.renew_reply_address(call);
     auto const has_credit = link.free_credit() > 0 && sends_.without_credit() == 0;
     std::array<std::byte, 4> made_tag{};
     auto tag = call.tag();
@@ -508,7 +367,8 @@ void sender_core::hand_over(send& s)
         call.generated_tag = true;
     }
     call.hides_outcome =
-        call.settled && core().profile().rejects_only_if_listed && needs_hidden_outcome(call);
+        call.settled && outcomes_.replaces_detach()
+        && outcomes_.hides(link.snd_settle_mode(), call.stream() != nullptr, call.payload);
     engine::send_options const o{
         .settled = call.settled && !call.hides_outcome,
         .notify_sent = call.settled || link.snd_settle_mode() == sender_settle_mode::settled,
@@ -678,7 +538,7 @@ void sender_core::finish(send& s, failure_ptr why, outcome o)
     auto const code = why ? why->code : std::error_code{};
     report(s.call, code, std::move(why), std::move(o));
     sends_.apply(s, send_event::completed);
-    if (!recovery_.is_flowing() || (abandoned() && outstanding() == 0) || limits_.has_waiters()
+    if (!resender_.is_flowing() || (abandoned() && outstanding() == 0) || limits_.has_waiters()
         || (!may_come_back() && session()->closing()))
         core().schedule_flush(shared_from_this());
 }
@@ -688,12 +548,6 @@ void sender_core::fail(send& s, std::error_code code, std::string const& what)
     finish(s, make_failure(code, refers_to() + ": " + what));
 }
 
-inline void sender_core::unwatch(send_call& call) noexcept
-{
-    if (call.weight != 0) [[unlikely]]
-        core().traffic().on_send_done(std::exchange(call.weight, 0));
-}
-
 void sender_core::release(send& s)
 {
     unwatch(s.call);
@@ -701,7 +555,7 @@ void sender_core::release(send& s)
     sends_.apply(s, send_event::released);
     if (waited && sends_.without_credit() == 0)
         blocked_.stop(core().now());
-    if (!recovery_.is_flowing())
+    if (!resender_.is_flowing())
         core().schedule_flush(shared_from_this());
 }
 
@@ -717,7 +571,7 @@ void sender_core::release(send& s)
     auto const accepted = kind == outcome_kind::accepted;
     if (!e.final || (!accepted && kind != outcome_kind::none) || s.state != send_state::queued
         || s.waits_for_credit || s.possible_duplicate || s.call.extras || !s.call.reply
-        || results_.wanted() || abandoned() || !recovery_.is_flowing())
+        || results_.wanted() || abandoned() || !resender_.is_flowing())
         return false;
     count_outcome(s.call, accepted ? tally::sent_accepted : tally::sent_presettled,
                   s.call.counted_bytes);
@@ -742,7 +596,7 @@ SLUICE_FLATTEN void sender_core::on_event(engine::event const& e)
         return try_complete_plainly(e, *s) ? void() : on_outcome(e, *s);
     if (s && e.kind == kind::aborted)
         on_aborted(e, *s);
-    else if (!s && !recovery_.is_flowing())  // The settlement of a concluded send is written.
+    else if (!s && !resender_.is_flowing())  // The settlement of a concluded send is written.
         core().schedule_flush(shared_from_this());
 }
 
@@ -760,8 +614,8 @@ void sender_core::on_aborted(engine::event const& e, send& s)
     if (e.final)
         release(s);
     if (engine()->needs_detach())
-        recovery_.on_aborted();
-    if (!recovery_.is_flowing()
+        resender_.on_aborted();
+    if (!resender_.is_flowing()
         || sends_.without_credit() > 0)  // Its credit passes to another send.
         core().schedule_flush(shared_from_this());
 }
@@ -784,10 +638,7 @@ void sender_core::on_outcome(engine::event const& e, send& s)
     auto given = kind == outcome_kind::accepted
                      ? outcome{kind, e.final}
                      : outcome::from(kind, e.final || settles_here, e.outgoing->remote_state());
-    if (given.rejected() && core().profile().rejects_only_if_listed && lists_default_outcomes())
-        doom_transaction(s.call, given);
-    if (s.call.hides_outcome)
-        on_hidden_outcome(s.call, given);
+    apply_effects(s.call, given);
     finish(s, nullptr, std::move(given));
     if (settles_here) {
         e.outgoing->context = nullptr;
@@ -795,6 +646,19 @@ void sender_core::on_outcome(engine::event const& e, send& s)
     }
     if (e.final || settles_here)
         release(s);
+}
+
+void sender_core::apply_effects(send_call const& call, outcome const& given)
+{
+    auto const effects = outcomes_.on_outcome(given, call.hides_outcome, call.stream() != nullptr);
+    if (effects.dooms_transaction)
+        transacted_.doom(call, given);
+    if (!effects.refuses_link || ended())
+        return;
+    refusal_ = make_failure(make_error_code(error::link_detached_by_peer),
+                            refers_to() + ": the peer refused a presettled message", given.error());
+    resender_.on_aborted();
+    core().schedule_flush(shared_from_this());
 }
 
 void sender_core::publish() noexcept
@@ -813,21 +677,7 @@ void sender_core::publish() noexcept
         stall_.review(*engine());
 }
 
-// ---- transactions
-
-void sender_core::join_transaction(send_call const& call)
-{
-    if (auto const posts = session()->transactions().find_for(call))
-        posts->on_send(&*session());
-}
-
-/// The peer would have rolled back but for the default outcomes, and programs rely on that.
-void sender_core::doom_transaction(send_call const& call, outcome const& refusal) const
-{
-    if (auto const posts = session()->transactions().find_for(call))
-        posts->doom(make_failure(make_error_code(error::rejected),
-                                 refers_to() + ": " + refusal.to_string(), refusal.error()));
-}
+// ---- control messages
 
 void sender_core::queue_command(encoded_message m)
 {
@@ -855,239 +705,6 @@ bool sender_core::take_back(key id)
     return delivery && !engine()->over() && !engine()->cancel(*delivery);
 }
 
-/// A send that the peer has whole keeps its outcome.
-void sender_core::withdraw(transaction_posts const& of)
-{
-    auto const why = of.state().closed_to_sends();
-    sends_.for_each([&](send& s) {
-        if (s.call.posts() == &of && s.is_pending() && !s.was_whole()
-            && !(s.call.delivery && engine()->cancel(*s.call.delivery)))
-            fail(s, why,
-                 std::string{"the transaction was "}
-                     + (why == error::invalid_state ? "committed" : "rolled back")
-                     + " before the message was sent");
-    });
-}
-
-bool sender_core::is_aborting(transaction_posts const& of)
-{
-    auto found = false;
-    if (engine() && engine()->state() == engine::link_state::attached
-        && engine()->session().state() == engine::session_state::mapped)
-        sends_.for_each([&](send const& s) {
-            found |= s.call.posts() == &of && !s.is_pending() && s.call.is_partial();
-        });
-    return found;
-}
-
-// ---- recovery [2.6.13]
-
-failure_ptr sender_core::why_not_replayable(send const& s) const
-{
-    auto const because = [&](error code, std::string const& text) {
-        return make_failure(code, refers_to() + ": " + text);
-    };
-    auto const& call = s.call;
-    switch (obstacle_to_replay({.is_transactional = call.is_transactional(),
-                                .is_streamed = call.stream() != nullptr,
-                                .has_begun = call.has_begun(),
-                                .is_written = call.is_written(),
-                                .with_session = session()->away()})) {
-    case replay_obstacle::none: break;
-    case replay_obstacle::transaction_lost:
-        return because(error::transaction_rolled_back, lost_with_transaction());
-    case replay_obstacle::transactional_outcome_lost:
-        return because(error::outcome_unknown,
-                       "the link was lost before the outcome of a message of a transaction came; "
-                       "roll the transaction back if it matters");
-    case replay_obstacle::streamed_outcome_lost:
-        return because(error::outcome_unknown,
-                       "the link was lost before the outcome of a streamed message came");
-    case replay_obstacle::stream_interrupted:
-        return because(core().away() ? error::connection_lost : error::link_detached_by_peer,
-                       std::string{core().away() ? "the connection" : "the link"}
-                           + " was lost in the middle of a streamed message, which cannot be "
-                             "replayed; send it again");
-    }
-    return nullptr;
-}
-
-undecided_sends sender_core::undecided()
-{
-    undecided_sends found{.has_presettled =
-                              engine() && tally_.sent().presettled != presettled_before_};
-    sends_.for_each([&](send const& s) {
-        if (!s.call.has_begun())
-            return;
-        if (found.count++ == 0)
-            found.first = s.id;
-        found.last = s.id;
-    });
-    return found;
-}
-
-in_flight sender_core::messages_in_flight()
-{
-    auto const sends = undecided();
-    if (sends.count > 0 && recovery_.is_suspect(sends.first))
-        return in_flight::suspects;
-    return sends.count > 0 || sends.has_presettled ? in_flight::messages : in_flight::nothing;
-}
-
-bool sender_core::on_objection(objection const& what, failure_ptr const& why)
-{
-    auto const sends = undecided();
-    if (!recovery_.on_objection(what, sends))
-        return false;
-    auto& refused = *sends_.find(sends.first);
-    auto const blamed = std::make_shared<client::failure>(*why);
-    blamed->text += " (in answer to this message, so a copy is likely to be refused too)";
-    finish(refused, refused.call.is_written() ? as_unknown(blamed) : blamed);
-    return true;
-}
-
-/// The second refusal must not cost the other links their session again.
-bool sender_core::needs_private_session() const
-{
-    return recovery_.endangers_session() && core().profile().ends_session_to_refuse;
-}
-
-void sender_core::suspend_sends()
-{
-    sends_.for_each([&](send& s) {
-        auto const id = s.id;
-        if (auto why = s.is_pending() ? why_not_replayable(s) : nullptr)
-            finish(s, std::move(why));
-        if (!sends_.find(id) || !s.call.delivery)
-            return;
-        unwatch(s.call);
-        auto const whole = s.call.is_written();
-        if (auto const tag = s.call.delivery->tag(); whole && s.is_pending())
-            s.call.make_extras().tag = bytes{tag.begin(), tag.end()};
-        std::exchange(s.call.delivery, nullptr)->context = nullptr;
-        sends_.apply(s, whole ? send_event::lost_whole : send_event::lost_unsent);
-    });
-    stall_.stop();
-    blocked_.stop(core().now());
-}
-
-/// The sends that are in doubt, as far as they fit.
-bytes sender_core::unsettled_map(bool& incomplete)
-{
-    constexpr std::array null{std::byte{0x40}};
-    auto const room = unsettled_room();
-    bytes out;
-    map_writer map{out};
-    sends_.for_each([&](send const& s) {
-        incomplete = incomplete || (s.was_whole() && out.size() + s.call.tag().size() + 8 > room);
-        if (s.was_whole() && !incomplete)
-            map.add(s.call.tag(), raw_value{null});
-    });
-    map.finish();
-    return out;
-}
-
-void sender_core::on_attached()
-{
-    if (!comes_back() && has_capability(options_.target, "topic"))
-        warn_of_grant(topic_warning(options_.target, core().remote()));
-    auto const& a = engine()->remote_attach();
-    presettled_before_ = tally_.sent().presettled;
-    stores_durable_ = false;
-    refusal_ = nullptr;
-    unsettled_reader const theirs{a.unsettled, a.incomplete_unsettled};
-    recovery_.on_attached(
-        {.sent_map = tells_unsettled(),
-         .maps_are_complete = theirs.complete() && !engine()->options().incomplete_unsettled,
-         .peer_map_is_incomplete = a.incomplete_unsettled,
-         .peer_keeps_link = keeps_link(a),
-         .settles_second = engine()->rcv_settle_mode() == receiver_settle_mode::second});
-    resend(theirs);
-    if (!recovery_.is_flowing() || abandoned())
-        core().schedule_flush(shared_from_this());
-    if (recovery_.state() == send_mode::resuming)
-        timeouts_.start_tick();
-}
-
-void sender_core::on_dependency_changed()
-{
-    if (!ended() && engine() && !is_interrupted())
-        resend(unsettled_reader{{}, false});
-    else if (!recovery_.is_flowing())
-        core().schedule_flush(shared_from_this());
-}
-
-void sender_core::continue_recovery(bool has_waited)
-{
-    if (phase() != detail::phase::open || engine()->over() || closes())
-        return;
-    // Without credit, the settlements of concluded sends would hold the link for ever.
-    send_recovery::progress now{.settlements_wait = engine()->unsettled() + engine()->queued() > 0
-                                                    && !(has_waited && engine()->credit() == 0)};
-    sends_.for_each([&](send const& s) {
-        if (!s.is_pending())
-            return;
-        now.oldest = std::min(now.oldest, s.id);
-        now.engine_has_send = now.engine_has_send || s.call.delivery;
-        now.awaits_outcome = now.awaits_outcome || s.call.is_written();
-    });
-    switch (recovery_.on_progress(now)) {
-    case send_recovery::action::none: return;
-    case send_recovery::action::resend: return resend(unsettled_reader{{}, false});
-    case send_recovery::action::renew: suspend_sends(); return renew();
-    case send_recovery::action::suspend: return suspend();
-    }
-}
-
-/// Hands over what is held or in doubt, in its original order.
-void sender_core::resend(unsettled_reader const& theirs)
-{
-    using step = send_recovery::resend_step;
-    auto may_start = !waits_for_replies();
-    if (!recovery_.needs_permit()) {
-        core().trials().give_back(this);
-    } else if (!core().trials().take(this, core().now())) {
-        may_start = false;
-        core().arm(permit_poll_, permit_poll_period);
-    }
-    sends_.for_each([&](send& s) {
-        if (s.call.delivery || (s.call.control() && s.call.control()->is_held()))
-            return;
-        auto const known = s.was_whole() ? theirs.find(s.call.tag()) : std::nullopt;
-        auto const next = recovery_.plan_resend(s.was_whole(), knowledge_in(known));
-        if (next == step::hold)
-            return;
-        if (next == step::conclude)
-            return conclude(s, known.value_or(raw_value{}));
-        if (s.was_whole() && next != step::resume) {
-            s.possible_duplicate = s.possible_duplicate || next == step::send_duplicate;
-            if (s.call.generated_tag)
-                s.call.extras->tag.clear();  // It is a new delivery.
-            sends_.apply(s, send_event::forgotten);
-        }
-        if (auto const* const extras = s.call.extras.get(); may_start && extras)
-            may_start = !core().order().holds_sends(options_.target.address, extras->follows_hold);
-        if (!may_start && next != step::resume)
-            return;
-        if (std::exchange(s.call.only_with_credit, false) && engine()->free_credit() == 0)
-            return finish(s, make_failure(error::no_credit, refers_to()));
-        may_start = may_start && recovery_.is_flowing();
-        hand_over(s);
-    });
-}
-
-/// Takes the outcome in the peer's map and settles it.
-void sender_core::conclude(send& s, raw_value state)
-{
-    engine::send_options told{
-        .settled = true, .notify_sent = true, .resume = true, .tag = s.call.tag(), .state = state};
-    if (!engine()->send(engine::payload{{}, {}}, told)) {
-        told.state = {};  // It does not fit, and the peer knows it.
-        std::ignore = engine()->send(engine::payload{{}, {}}, told);
-    }
-    finish(s, nullptr, outcome::from(engine::kind_of(state), true, state));
-}
-
 // ---- the end
 
 void sender_core::on_events_done()
@@ -1097,17 +714,18 @@ void sender_core::on_events_done()
         end_for(end_cause::attach_given_up, refusal_);
     if (engine() && !ended()) {
         on_credit();
-        if (!recovery_.is_flowing())
-            continue_recovery();
+        if (!resender_.is_flowing())
+            resender_.advance();
     }
-    if (abandoned())
-        close_if_done();
+    if (abandoned() && outstanding() == 0)
+        close_abandoned();
     if (!may_come_back() && session()->closing())  // See transaction_hooks::delays_end().
         session()->resume_close();
 }
 
-void sender_core::wind_down(end_plan const& plan, failure_ptr const& why)
+void sender_core::on_end(end_cause cause, end_facts facts, failure_ptr const& why, amqp_error error)
 {
+    auto const plan = plan_end(cause, facts, core().profile());
     switch (plan.pending) {
     case end_plan::work::continues:
     case end_plan::work::stopped:
@@ -1117,14 +735,16 @@ void sender_core::wind_down(end_plan const& plan, failure_ptr const& why)
     case end_plan::work::freed: free_sends(); break;
     case end_plan::work::unsubscribed: close_reports(why); break;
     }
-    if (plan.detach == end_plan::frame::when_idle)
-        close_if_done();
+    if (plan.detach == end_plan::frame::when_idle && outstanding() == 0)
+        close_abandoned();
+    detach_as_planned(plan, why, std::move(error));
 }
 
-void sender_core::close_if_done()
+void sender_core::suspend_sends()
 {
-    if (outstanding() == 0)
-        close_abandoned();
+    resender_.on_lost();
+    stall_.stop();
+    blocked_.stop(core().now());
 }
 
 void sender_core::fail_sends(failure_ptr const& why)
@@ -1149,8 +769,7 @@ void sender_core::close_reports(failure_ptr const& why)
 
 void sender_core::free_sends()
 {
-    core().trials().give_back(this);
-    core().disarm(permit_poll_);
+    resender_.stop();
     core().disarm(unseen_due_);
     sends_.for_each([&](send& s) {
         unwatch(s.call);

@@ -2,13 +2,15 @@
 #pragma once
 
 #include "client/driver/link_core.hpp"
+#include "client/driver/sending/resender.hpp"
 #include "client/driver/sending/send_limits.hpp"
 #include "client/driver/sending/send_stall.hpp"
 #include "client/driver/sending/send_timeouts.hpp"
+#include "client/driver/sending/transacted_sends.hpp"
 #include "client/driver/sending/unseen_failures.hpp"
+#include "client/state/listed_outcomes.hpp"
 #include "client/state/long_send.hpp"
 #include "client/state/send_ledger.hpp"
-#include "client/state/unsettled_reader.hpp"
 #include "codec/flatten.hpp"
 
 #include <sluice/client/sender.hpp>
@@ -18,6 +20,7 @@ namespace sluice::client::detail {
 class sender_core final : public link_core, private cancel_target {
 public:
     using key = send_ledger<send_call>::key;
+    using send = send_ledger<send_call>::entry;
 
     sender_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                 std::shared_ptr<connection_core> connection_user, sender_options options);
@@ -32,6 +35,8 @@ public:
     void start_command(encoded_message m, reply_ptr<outcome> r,
                        std::unique_ptr<control_call> control, milliseconds timeout);
     body_stream start_stream(send_options const& options, std::size_t buffer_max);
+    using link_core::abandon;
+    using link_core::start_close;
     /// The connection has ended before the send reached the strand.
     void refuse(send_call call) noexcept;
     /// Logs the failure of a send whose result nobody receives.
@@ -74,85 +79,79 @@ public:
     /// Whether it resumes sends after a reattach. It then needs on_resumption_tick().
     bool is_resuming() const noexcept
     {
-        return recovery_.state() == send_mode::resuming && !ended() && !away();
+        return resender_.recovery().state() == send_mode::resuming && !ended() && !away();
     }
-    void on_resumption_tick() { continue_recovery(true); }
+    void on_resumption_tick() { resender_.advance(true); }
     /// Ends each send that the peer cannot have seen with error::operation_aborted.
     void retract_unwritten();
     void publish() noexcept override;
-    void withdraw(transaction_posts const& of) override;
-    bool is_aborting(transaction_posts const& of) override;
     void on_events_done() override;
-    void on_dependency_changed() override;
-    in_flight messages_in_flight() override;
-    bool on_objection(objection const& what, failure_ptr const& why) override;
+    transacted_sends& transacted() noexcept { return transacted_; }
+
+    // ---- strand, for its parts
+
+    /// Sends are held until the link is back, or until it is known why it has ended.
+    bool is_interrupted() const
+    {
+        return away() || engine()->over() || !resender_.is_flowing()
+               || (!options_.replies.expired() && resender_.waits_for_replies());
+    }
+    void hand_over(send& s);
+    /// Reports the result of a pending send. The ledger frees it unless the engine refers to it.
+    void finish(send& s, failure_ptr why, outcome o = {});
+    void fail(send& s, std::error_code code, std::string const& what);
+    void unwatch(send_call& call) const noexcept
+    {
+        if (call.weight != 0) [[unlikely]]
+            core().traffic().on_send_done(std::exchange(call.weight, 0));
+    }
+    void suspend_sends();
 
 private:
-    using send = send_ledger<send_call>::entry;
-
+    attach_place prepare_attach() override;
     result<engine::link*> attach(engine::session& on) override;
     engine::link_options to_engine() override;
-    std::string remote_address(engine::link const& l) const override;
+    attach_answer read_answer(engine::link const& l) const override;
+    void on_step(link_step step, failure_ptr const& why) override;
     void on_event(engine::event const& e) override;
-    void on_attached() override;
-    bool needs_private_session() const override;
-    void wind_down(end_plan const& plan, failure_ptr const& why) override;
+    void on_end(end_cause cause, end_facts facts, failure_ptr const& why,
+                amqp_error error) override;
+    recovering_sender* sender_recovery() noexcept override { return &resender_; }
     void on_cancel(key id, bool only_without_effect) override;
 
-    bool lists_default_outcomes() const;
-    bool needs_hidden_outcome(send_call const& call) const;
-    void on_hidden_outcome(send_call const& call, outcome const& given);
-    void join_transaction(send_call const& call);
-    void doom_transaction(send_call const& call, outcome const& refusal) const;
+    std::shared_ptr<recovering_sender> shared_recovery()
+    {
+        return {shared_from_this(), &resender_};
+    }
     void start(send_call&& call);
     [[gnu::noinline]] void connect_extras(send_call& call);
     [[gnu::noinline]] bool try_send_here(send_call& call, bool blocks) noexcept;
     [[gnu::cold]] void refuse_as_full(send_call& call, send_limits::excess what);
     [[gnu::noinline]] void admit(send& s);
-    std::string lost_with_transaction() const;
     failure_ptr why_refused(send_call const& call) const;
-    bool is_interrupted() const;
     bool has_subscriber_ahead() const;
     bool is_paused() const;
     void watch_length(key id);
     send_length length_of_send(key id);
-    bool waits_for_replies() const;
-    void hand_over(send& s);
     [[gnu::cold]] void fail_to_hand_over(send& s, std::error_code why);
-    void renew_reply_address(send_call& call) const;
 
     [[gnu::cold]] void on_credit_taken_back() noexcept;
     [[gnu::noinline]] SLUICE_FLATTEN void on_credit();
 
     bool try_complete_plainly(engine::event const& e, send& s);
     [[gnu::noinline]] void on_outcome(engine::event const& e, send& s);
+    void apply_effects(send_call const& call, outcome const& given);
     [[gnu::noinline]] void on_aborted(engine::event const& e, send& s);
     void count_outcome(send_call const& call, tally::what kind, std::uint64_t size) noexcept;
     /// Gives the caller its result. On any thread if it is an error.
     void report(send_call& call, std::error_code code, failure_ptr why, outcome o);
-    /// Reports the result of a pending send. The ledger frees it unless the engine refers to it.
-    void finish(send& s, failure_ptr why, outcome o = {});
-    void fail(send& s, std::error_code code, std::string const& what);
-    void unwatch(send_call& call) noexcept;
     void release(send& s);
-
-    failure_ptr why_not_replayable(send const& s) const;
-    bytes unsettled_map(bool& incomplete);
-    undecided_sends undecided();
-    /// Tells `recovery_` how far the sends are, and carries out its answer.
-    /// @param has_waited the peer has had time to grant credit
-    void continue_recovery(bool has_waited = false);
-    /// @param theirs the peer's unsettled map
-    void resend(unsettled_reader const& theirs);
-    void conclude(send& s, raw_value state);
     void note_closed_send(send const& s, failure_ptr const& why);
     void report_unseen() { unseen_.report(*core().container().log(), refers_to()); }
 
-    void suspend_sends();
     void fail_sends(failure_ptr const& why);
     void close_reports(failure_ptr const& why);
     void free_sends();
-    void close_if_done();
 
     sender_options options_;
     send_limits limits_{*this, options_};
@@ -164,18 +163,16 @@ private:
     // strand
     send_ledger<send_call> sends_;
     send_timeouts timeouts_{*this, sends_};
-    send_recovery recovery_;
+    resender resender_{*this, sends_};
+    transacted_sends transacted_{*this, sends_};
+    listed_outcomes outcomes_{options_, core().is_server(), core().profile()};
     std::optional<key> pulled_stream_;  // see serve_writers_after_turn()
-    /// Runs while another sender has the connection's trial_permit.
-    timer permit_poll_{[this] { continue_recovery(); }};
     timer unseen_due_{[this] { report_unseen(); }};
     send_stall stall_{*this};
     // A listener's peer may pause for as long as it likes, and a control message has a timeout.
     bool const warns_of_stalls_ =
         !core().is_server() && (may_come_back() || !options_.target.address.empty());
-    bool stores_durable_ = false;  // the peer has accepted a durable message since the attach
-    std::uint64_t presettled_before_ = 0;  // the count at the latest attach
-    std::uint32_t next_tag_ = 0;           // unique over the life of a link that may come back
+    std::uint32_t next_tag_ = 0;  // unique over the life of a link that may come back
 };
 
 }  // namespace sluice::client::detail

@@ -224,8 +224,7 @@ std::string session_core::why_window_is_closed() const
     for (auto const& l : links_)
         if (l->unread().occupy_window)
             names += (names.empty() ? "'" : ", '") + l->address() + "'";
-    auto const receivers =
-        std::ranges::count_if(links_, [](auto const& l) { return l->as_receiver() != nullptr; });
+    auto const receivers = std::ranges::count_if(links_, &link_core::is_receiver);
     return "the session window is closed by unread messages from " + names
            + "; a prefetch or drain must fit into the session's buffer and window, so receive "
              "them, grant less credit, "
@@ -276,7 +275,7 @@ void session_core::remove(link_core& l)
 bool session_core::awaits_handle(std::error_code why)
 {
     auto const waits = why == error::handle_max_exceeded
-                       && links_.any([](link_core& l) { return l.as_receiver() && l.closing(); });
+                       && links_.any([](link_core& l) { return l.is_receiver() && l.closing(); });
     link_awaits_handle_ = link_awaits_handle_ || waits;
     return waits;
 }
@@ -389,7 +388,7 @@ bool session_core::awaits_detach() const noexcept
     auto const& peer = connection_->profile();
     return can_delay_session_end(peer) && links_.any([&](link_core& l) {
         return delays_session_end({.phase = l.phase(),
-                                   .is_receiver = l.as_receiver() != nullptr,
+                                   .is_receiver = l.is_receiver(),
                                    .is_stopping = l.is_stopping(),
                                    .awaits_attach = l.unanswered_attach().has_value()},
                                   peer);
@@ -399,8 +398,7 @@ bool session_core::awaits_detach() const noexcept
 bool session_core::has_prefetch_at_risk() const noexcept
 {
     return connection_->profile().fails_prefetch_on_loss
-           && std::ranges::any_of(links_,
-                                  [](auto const& l) { return l->as_receiver() != nullptr; });
+           && std::ranges::any_of(links_, &link_core::is_receiver);
 }
 
 void session_core::end_links(bool orderly)

@@ -139,4 +139,10 @@ private:
     bool is_irrevocable_ = false;
 };
 
+/// False if discharge_state::at_settlement() defers no outcome for this peer.
+constexpr bool defers_outcomes(peer_profile const& peer) noexcept
+{
+    return peer.mixes_transactions || peer.rolls_back_only_accepted;
+}
+
 }  // namespace sluice::client::detail

@@ -97,6 +97,17 @@ struct end_plan {
 ///  9. If the peer could hang, an orderly end detaches a receiver only after the peer's attach.
 end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept;
 
+/// Whether the peer would keep a receiver's unsettled messages locked, unless the planned detach
+/// has an error.
+inline bool detach_needs_error(end_plan const& plan, terminus const& source,
+                               peer_profile const& peer)
+{
+    return plan.detach == end_plan::frame::non_closing && source.expiry_policy == "never"
+           && peer.locks_messages_after_detach;
+}
+/// Whether a receiver's end has to wait for the peer's attach. See promise 9.
+inline bool end_awaits_attach(peer_profile const& peer) { return peer.fails_on_end_with_detach; }
+
 /// Whether the orderly end of the link's session, or the close of its connection, has to wait.
 bool delays_session_end(end_facts const& link, peer_profile const& peer) noexcept;
 /// False if delays_session_end() is false for every link.

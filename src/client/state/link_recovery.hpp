@@ -79,6 +79,22 @@ public:
     bool was_unanswered() const noexcept { return unanswered_ > 0; }
     /// Whether the link may have caused the last end of its session, and has not been stable since.
     bool is_suspect(clock_time now) const noexcept { return suspect_ && !is_stable(now); }
+    /// Whether its next attach is likely to end its session again, which the other links share.
+    bool endangers_session(clock_time now) const noexcept
+    {
+        return is_suspect(now) && peer_.ends_session_to_refuse;
+    }
+    /// Whether this peer also refuses a message by ending the session with `why`.
+    bool is_refusal_by_end(amqp_error const& why) const noexcept
+    {
+        return peer_.ends_session_to_refuse && why.condition == condition::internal_error;
+    }
+    /// Whether an open also waits only for `patience`. It has its own deadline, but must not spend
+    /// that on an attach that is never answered.
+    bool limits_open(milliseconds patience) const noexcept
+    {
+        return peer_.silence_needs_new_connection && patience < timeout_;
+    }
     /// The last detach that was retried, or null.
     failure_ptr const& last_refusal() const noexcept { return last_refusal_; }
     unsigned failures() const noexcept { return schedule_.failures(); }

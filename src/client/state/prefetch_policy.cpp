@@ -164,4 +164,18 @@ std::uint64_t prefetch_policy::justified(engine::prefetch_observation const& o) 
            + std::max(taken_since_mark(o), static_cast<std::uint64_t>(trips_max * need(o)));
 }
 
+prefetch_policy::link_facts prefetch_facts(surplus_release asked, source_profile const& source,
+                                           peer_profile const& peer) noexcept
+{
+    auto releases = prefetch_policy::releasing::never;
+    if (source.is_shared && asked == surplus_release::any_order)
+        releases = prefetch_policy::releasing::any_order;
+    if (source.is_shared && asked == surplus_release::in_order && source.keeps_order
+        && peer.completes_drains)
+        releases = prefetch_policy::releasing::in_order;
+    return {.drains = peer.completes_drains,
+            .releases = releases,
+            .tops_up = !peer.ignores_delivery_count};
+}
+
 }  // namespace sluice::client::detail

@@ -1,6 +1,8 @@
 // Decides what an adaptive receiver requests, and what it gives back.
 #pragma once
 
+#include "client/state/source_profile.hpp"
+
 #include <sluice/engine/prefetch_controller.hpp>
 
 #include <vector>
@@ -86,5 +88,9 @@ private:
     /// have to wait for its drain.
     bool release_due_ = false;
 };
+
+/// What this peer and source allow, without the round trip.
+prefetch_policy::link_facts prefetch_facts(surplus_release asked, source_profile const& source,
+                                           peer_profile const& peer) noexcept;
 
 }  // namespace sluice::client::detail

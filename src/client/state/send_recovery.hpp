@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/state/io_names.hpp"
+#include "client/state/peer_profile.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -70,8 +71,11 @@ public:
     bool is_suspect(std::uint64_t key) const noexcept { return key < suspects_end_; }
     /// Whether a suspect may go only while this sender has the connection's trial_permit.
     bool needs_permit() const noexcept { return isolates_ && shares_blame_; }
-    /// Whether a suspect is likely to end its session again.
-    bool endangers_session() const noexcept { return isolates_ && ends_session_; }
+    /// Whether a suspect is likely to end its session again, which the other links share.
+    bool endangers_session(peer_profile const& peer) const noexcept
+    {
+        return isolates_ && ends_session_ && peer.ends_session_to_refuse;
+    }
 
     void on_attached(attach_facts facts) noexcept;
     /// A message was aborted or refused, and that takes a detach.

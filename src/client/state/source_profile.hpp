@@ -99,4 +99,12 @@ enum class way_back : std::uint8_t {
 way_back plan_return(return_cause cause, source_profile const& source,
                      returned_message const& m) noexcept;
 
+/// Whether a receiver that is ending releases a message that still arrives. Some peers would send
+/// it straight back, until the link fails for overruns.
+/// @param at_end how it returns its other unseen messages
+constexpr bool releases_late_arrival(way_back at_end, peer_profile const& peer) noexcept
+{
+    return at_end == way_back::release && !(peer.overruns_credit && peer.hides_redelivery);
+}
+
 }  // namespace sluice::client::detail

@@ -3,6 +3,7 @@
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
+#include <sluice/codec/writer.hpp>
 
 #include <algorithm>
 #include <utility>
@@ -123,6 +124,31 @@ bool has_own_durable_queue(receiver_options const& asked)
     auto const& source = asked.source;
     return is_durable_subscription(asked, {}, {}) && source.durable != terminus_durability::none
            && has_capability(source, "topic") && source.address.find("::") == std::string::npos;
+}
+
+bool may_double_queue(terminus const& source, bool has_link_name, peer_profile const& peer)
+{
+    if (source.dynamic)
+        return peer.keeps_dynamic_nodes && !has_link_name;
+    return peer.expires_subscription_queues && source.expiry_policy == "link-detach"
+           && !has_capability(source, "shared");
+}
+
+bool can_stall_session(terminus const& source, peer_profile const& peer) noexcept
+{
+    return peer.attach_can_stall_session && !source.dynamic;
+}
+
+void make_temporary(terminus& source, peer_profile const& peer)
+{
+    if (peer.needs_temporary_queue_capability && source.capabilities.empty())
+        source.capabilities.emplace_back("temporary-queue");
+    if (peer.keeps_dynamic_nodes && source.dynamic_node_properties.empty()) {
+        auto const policy = encoded(delete_on_close{});
+        map_writer{source.dynamic_node_properties}
+            .add(symbol{"lifetime-policy"}, raw_value{policy})
+            .finish();
+    }
 }
 
 terminus source_for(peer_profile const& peer, terminus asked)

@@ -52,6 +52,17 @@ bool is_sole(connection_options const& options, peer_profile const& peer);
 /// Whether Artemis gives the receiver a queue that stays when its last consumer detaches.
 bool has_own_durable_queue(receiver_options const& asked);
 
+/// Whether the peer would create a receiver's temporary queue twice if a second attach stole its
+/// link, and never delete the unused one. Unless the source is dynamic, that needs a topic.
+/// @param source from source_for()
+bool may_double_queue(terminus const& source, bool has_link_name, peer_profile const& peer);
+
+/// Whether an attach to this source can stall the other links of its session.
+bool can_stall_session(terminus const& source, peer_profile const& peer) noexcept;
+
+/// Adds to a dynamic source what this peer needs to delete its node with the link.
+void make_temporary(terminus& source, peer_profile const& peer);
+
 /// A receiver's source in the form in which this peer does what it asks for.
 terminus source_for(peer_profile const& peer, terminus asked);
 

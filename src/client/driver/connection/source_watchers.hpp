@@ -42,15 +42,15 @@ public:
     }
 
     /// Allocates nothing while there is no watcher.
-    template <class Link, class Sessions>
-    void on_receiver_ended(Link const& ended, Sessions const& sessions)
+    template <class Receiver, class Sessions>
+    void on_receiver_ended(Receiver const& ended, Sessions const& sessions)
     {
         auto const remaining = [&] {
             std::vector<std::string> addresses;
             for (auto const& session : sessions)
                 for (auto const& link : session->links())
-                    if (link->as_receiver() && !link->ended())
-                        addresses.push_back(link->asked_source());
+                    if (link->is_receiver() && !link->ended())
+                        addresses.push_back(static_cast<Receiver const&>(*link).asked_source());
             return addresses;
         };
         std::lock_guard const lock{mutex_};

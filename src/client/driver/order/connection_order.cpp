@@ -136,14 +136,15 @@ std::uint64_t connection_order::hold_sends(std::weak_ptr<receiver_place> waiting
     });
 }
 
-std::uint64_t connection_order::hold(link_core& of, std::string const& target,
-                                     io::clock_time deadline, transaction_posts const* in)
+std::uint64_t connection_order::hold(std::shared_ptr<recovering_sender> const& of,
+                                     std::string const& target, io::clock_time deadline,
+                                     transaction_posts const* in)
 {
     for (auto& [number, held] : holds_) {
         if (!may_reach(target, held.topic, held.has_routing_keys))
             continue;
-        if (!is_listed(held.senders, &of))
-            held.senders.push_back(of.weak_from_this());
+        if (!is_listed(held.senders, of.get()))
+            held.senders.push_back(of);
         if (in && !is_listed(held.transactions, in))
             held.transactions.push_back(in->weak_from_this());
         if (auto const waiting = held.waiting.lock())
@@ -169,8 +170,8 @@ void connection_order::release_sends(std::uint64_t number)
     owner_.post([this, number](connection_core&) {
         auto const held = holds_.extract(number);
         for (auto const& weak : held.mapped().senders)
-            if (auto const link = weak.lock())
-                link->on_dependency_changed();
+            if (auto const sender = weak.lock())
+                sender->on_dependency_changed();
     });
 }
 

@@ -11,7 +11,7 @@
 namespace sluice::client::detail {
 
 class connection_core;
-class link_core;
+class recovering_sender;
 class receiver_place;
 class transaction_posts;
 
@@ -67,8 +67,8 @@ public:
         return !holds_.empty() && reaches_held_topic(target, latest);
     }
     /// Tells the receivers that a send waits for them. @returns the latest hold
-    std::uint64_t hold(link_core& of, std::string const& target, io::clock_time deadline,
-                       transaction_posts const* in);
+    std::uint64_t hold(std::shared_ptr<recovering_sender> const& of, std::string const& target,
+                       io::clock_time deadline, transaction_posts const* in);
     /// `ending` waits for a commit that waits for its sends, so the opens that hold those must not
     /// wait for commits.
     void on_committing(receiver_place const& ending);
@@ -78,7 +78,7 @@ private:
         std::weak_ptr<receiver_place> waiting;
         std::string topic;
         bool has_routing_keys;
-        std::vector<std::weak_ptr<link_core>> senders{};
+        std::vector<std::weak_ptr<recovering_sender>> senders{};
         std::vector<std::weak_ptr<transaction_posts const>> transactions{};
     };
 

@@ -60,13 +60,10 @@ bool receiver_place::ask_to_attach()
     else if (hold_ != 0)
         await_write();
     if (verdict.may_steal)
-        on.container().log()->write(
-            log_level::warning, "durable subscriptions",
-            link_.refers_to()
-                + ": the connection of the previous subscriber is silent. If the broker "
-                  "still has it, this attach deletes the backlog; add "
-                  "sole-connection-for-container "
-                  "to connection_options::desired_capabilities");
+        link_.warn("durable subscriptions",
+                   ": the connection of the previous subscriber is silent. If the broker "
+                   "still has it, this attach deletes the backlog; add "
+                   "sole-connection-for-container to connection_options::desired_capabilities");
     if (verdict.waits_for == wait_reason::none) {
         standing_ = standing::admitted;
         if (link_.abandoned())  // It attaches again only to end.

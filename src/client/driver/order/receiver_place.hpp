@@ -1,7 +1,6 @@
 // Decides whether a receiver's open waits for another receiver, and reports how far its end is.
 #pragma once
 
-#include "client/driver/order/ending_receiver.hpp"
 #include "client/state/io_names.hpp"
 #include "client/state/open_patience.hpp"
 #include "client/state/receiver_stage.hpp"
@@ -12,6 +11,19 @@
 namespace sluice::client::detail {
 
 class link_core;
+class transaction_posts;
+
+/// What a receiver_place needs beyond its link_core. Strand only.
+class ending_receiver {
+public:
+    /// Whether the application has given every delivery its outcome.
+    virtual bool all_have_outcomes() = 0;
+    /// The transactions in which it has settled, until they are over.
+    virtual std::span<std::shared_ptr<transaction_posts> const> transactions() = 0;
+
+protected:
+    ~ending_receiver() = default;
+};
 
 /// One receiver in its container's link_order, which has the table of waits. It names what the
 /// receiver needs and holds, limits its wait, and keeps later sends behind its attach. A durable

@@ -5,10 +5,18 @@
 #include "client/threads/handover_list.hpp"
 #include "client/threads/short_mutex.hpp"
 
+#include <deque>
 #include <functional>
 #include <mutex>
 
 namespace sluice::client::detail {
+
+/// A delivery that the engine has reported, and that is not in the inbox yet.
+struct arrival {
+    engine::incoming_delivery* delivery;
+    clock_time at;
+};
+using arrivals = std::deque<arrival>;
 
 /// Filled on the strand and emptied on any thread. Calls that wait come first, then the handler.
 /// Handlers are returned to the caller and never destroyed under the lock.

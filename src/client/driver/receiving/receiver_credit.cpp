@@ -129,16 +129,8 @@ void receiver_credit::renew_early()
 void receiver_credit::start_adapting()
 {
     auto const peer = core().is_server() ? peer_profile{} : core().profile();
-    auto const source = link_.source().profile();
-    auto releases = prefetch_policy::releasing::never;
-    if (source.is_shared && options_.release_surplus == surplus_release::any_order)
-        releases = prefetch_policy::releasing::any_order;
-    if (source.is_shared && options_.release_surplus == surplus_release::in_order
-        && source.keeps_order && peer.completes_drains)
-        releases = prefetch_policy::releasing::in_order;
-    adaptive_->on_attached({.drains = peer.completes_drains,
-                            .releases = releases,
-                            .tops_up = !peer.ignores_delivery_count});
+    adaptive_->on_attached(
+        prefetch_facts(options_.release_surplus, link_.source().profile(), peer));
 }
 
 bool receiver_credit::adapt(adaptive_credit::supply ready, bool has_reader)
@@ -188,7 +180,7 @@ void receiver_credit::begin_drain(drain_call c)
                     + ": this version of RabbitMQ ends the session for the "
                       "drain of a classic queue; receive with a timeout, or upgrade the broker"));
     // A drain offers withdrawn credit again, and the stop would not wait for what that brings.
-    if (link_.end().is_confirmed())
+    if (link_.end().stop().is_confirmed())
         return link_.complete(std::move(c.reply), std::error_code{}, nullptr);
     if (adaptive_ && adaptive_->unsettled_max() != 0)  // The caller wants all that the peer has.
         apply(window | adaptive_->unsettled_max());

@@ -5,6 +5,8 @@
 #include "client/driver/receiving/stream_probe.hpp"
 #include "client/driver/user_values.hpp"
 
+#include <sluice/codec/reader.hpp>
+
 namespace sluice::client::detail {
 namespace {
 
@@ -134,6 +136,46 @@ void source_tracker::on_probed(std::error_code code, bool is_stream)
             log_level::warning, "stream positions",
             "RabbitMQ did not say whether " + quoted_address(options_.source)
                 + " is a stream; if it is, set an offset so that it resumes after a reconnect");
+}
+
+/// A broker identifies a durable subscription by link name and, unless it is global, container-id.
+void source_tracker::warn_of_generated_names() const
+{
+    auto const& container = link_.core().container();
+    auto const global = std::ranges::count(options_.source.capabilities, "global") > 0;
+    auto const warn = [&](char const* cause) {
+        container.log()->write(log_level::warning, "durable subscriptions",
+                               "the durable subscription to " + quoted_address(options_.source)
+                                   + " will not be found after a restart, because " + cause);
+    };
+    if (container.has_generated_id() && link_.core().options().container_id.empty() && !global)
+        warn("the container-id is generated; set a fixed container_options::id");
+    if (options_.name.empty())
+        warn("its name is generated; set subscription::name");
+}
+
+/// [3.5.8] The filters in force are those of the sender's attach. Without one of them messages
+/// would come that were not asked for.
+std::string source_tracker::left_out(engine::link const& l) const
+{
+    auto const& peer = link_.core().profile();
+    if (!options_.source.capabilities.empty()
+        && peer.ignores_subscription(options_.source, source_of(l.remote_attach())))
+        return "the peer did not grant the subscription; it would treat the topic as a queue";
+    if (!options_.source.distribution_mode.empty() && !rabbitmq_stream_)
+        if (auto why = peer.why_browsing_consumes(options_.source, source_of(l.remote_attach()));
+            !why.empty())
+            return why;
+    auto in = l.remote_attach().source.encoded;
+    sluice::source theirs;
+    if (current().filter.empty() || in.empty() || decode(in, theirs))
+        return {};
+    map_reader const in_force{theirs.filter};
+    for (map_reader asked{raw_value{current().filter}}; auto const entry = asked.next();)
+        if (is_null(in_force.find(entry->name())))
+            return "the peer does not apply the filter '" + std::string{entry->name()}
+                   + "'; check its syntax and whether the peer supports it";
+    return {};
 }
 
 failure_ptr source_tracker::prepare_reattach()

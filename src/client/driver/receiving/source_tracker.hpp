@@ -22,9 +22,12 @@ public:
     /// Whether RabbitMQ has to be asked before the first attach if the source is a stream.
     bool needs_probe() const;
     void on_probed(std::error_code code, bool is_stream);
-    bool is_rabbitmq_stream() const noexcept { return rabbitmq_stream_; }
+    /// @pre it is a durable subscription
+    void warn_of_generated_names() const;
 
     terminus const& current() const noexcept { return moved_ ? *moved_ : options_.source; }
+    /// See attach_answer::lacks.
+    std::string left_out(engine::link const& l) const;
     /// @returns why the link cannot go on, or null
     failure_ptr prepare_reattach();
     /// @returns false for a replayed message that was settled before

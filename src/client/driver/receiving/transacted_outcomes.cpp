@@ -214,13 +214,11 @@ void transacted_outcomes::before_discharge(transaction_posts& of, bool is_sessio
 void transacted_outcomes::warn_of_late_accept()
 {
     if (!std::exchange(warned_of_late_accept_, true))
-        link_.core().container().log()->write(
-            log_level::warning, "accepts after commits",
-            link_.refers_to()
-                + ": transactions of several sessions use its session, which this broker cannot "
-                  "keep apart, so accepts follow their commit and a crash in between repeats the "
-                  "message; begin all transactions on one session, or give the receiver a session "
-                  "without senders");
+        link_.warn("accepts after commits",
+                   ": transactions of several sessions use its session, which this broker cannot "
+                   "keep apart, so accepts follow their commit and a crash in between repeats the "
+                   "message; begin all transactions on one session, or give the receiver a session "
+                   "without senders");
 }
 
 void transacted_outcomes::after_discharge()
@@ -236,11 +234,9 @@ void transacted_outcomes::give_up_deferred(delivery_ref const& d)
     if (writes_deferred_at_end(link_.core().profile(), end_progress_of(*d)))
         return write_as(d, outcome_action::outside_transaction);
     if (outcome_in_transaction(*d) == outcome_kind::rejected)
-        link_.core().container().log()->write(
-            log_level::warning, "rejections in transactions",
-            link_.refers_to()
-                + " ended before its transaction was committed, so the rejected message is "
-                  "delivered again; commit before closing the receiver");
+        link_.warn("rejections in transactions",
+                   " ended before its transaction was committed, so the rejected message is "
+                   "delivered again; commit before closing the receiver");
     link_.unsettled().leave(d);
 }
 
@@ -265,7 +261,7 @@ void transacted_outcomes::on_detached(std::error_code code)
 /// A commit can still precede the detach while the receiver stops.
 void transacted_outcomes::review_accepts(bool is_ended_by_peer)
 {
-    if (link_.engine() && (link_.engine()->over() || link_.end().has_stopped()))
+    if (link_.engine() && (link_.engine()->over() || link_.end().stop().has_stopped()))
         doom_doubtful(is_ended_by_peer);
 }
 

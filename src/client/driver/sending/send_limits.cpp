@@ -38,10 +38,10 @@ bool send_limits::exceeds_outstanding_max() noexcept
     // The margin is for threads that have all found room at the same time.
     if (used - used / 16 > options_.outstanding_bytes_max && !warned_of_memory_.exchange(true)) {
         try {
-            link_.core().container().log()->write(
-                log_level::warning, "outstanding sends",
-                link_.refers_to() + ": " + std::to_string(outstanding())
-                    + " sends without an outcome take about " + std::to_string(used >> 20U)
+            link_.warn(
+                "outstanding sends",
+                ": " + std::to_string(outstanding()) + " sends without an outcome take about "
+                    + std::to_string(used >> 20U)
                     + " MiB, more than half of the process's memory limit; call wait_for_room() "
                       "before async_send()");
         } catch (std::bad_alloc const&) {  // The send itlink may still fit.

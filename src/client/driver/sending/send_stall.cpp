@@ -42,12 +42,11 @@ void send_stall::stop() noexcept
 /// `sluice send` and `sluice move` recognise this line by "sends have waited".
 void send_stall::warn() const
 {
-    link_.core().container().log()->write(
-        log_level::warning, "stalled senders",
-        link_.refers_to() + ": sends have waited "
-            + std::to_string(send_stall_reported_after.count()) + " s for "
-            + (seen_.waits_for == obstacle::credit ? "credit" : "the peer's session window")
-            + "; the queue may be full, or the broker low on memory or disk");
+    link_.warn("stalled senders",
+               ": sends have waited " + std::to_string(send_stall_reported_after.count())
+                   + " s for "
+                   + (seen_.waits_for == obstacle::credit ? "credit" : "the peer's session window")
+                   + "; the queue may be full, or the broker low on memory or disk");
 }
 
 }  // namespace sluice::client::detail

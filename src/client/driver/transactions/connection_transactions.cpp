@@ -2,19 +2,30 @@
 #include "client/driver/transactions/connection_transactions.hpp"
 
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/sender_core.hpp"
 #include "client/driver/transactions/transaction_controller.hpp"
 
 #include <sluice/codec/codec.hpp>
 
 namespace sluice::client::detail {
+namespace {
+
+void withdraw_sends_on(session_core const& session, transaction_posts const& of)
+{
+    for (auto const& link : session.links().snapshot())
+        if (!link->is_receiver())
+            static_cast<sender_core&>(*link).transacted().withdraw(of);
+}
+
+}  // namespace
 
 template <class F>
 void connection_transactions::for_each_receiver(F f) const
 {
     for (auto const& session : on_.sessions())
         for (auto const& link : session->links())
-            if (auto* const receiver = link->as_receiver())
-                f(*receiver);
+            if (link->is_receiver())
+                f(static_cast<receiver_core&>(*link));
 }
 
 // ---- ids
@@ -57,7 +68,7 @@ void connection_transactions::on_lost(transaction_posts const& lost, bytes const
         // The sends of a session that is ending fail with that cause.
         if (!session->closing() && session->engine()
             && session->engine()->state() == engine::session_state::mapped)
-            for (auto const& link : session->links().snapshot()) link->withdraw(lost);
+            withdraw_sends_on(*session, lost);
     }
 }
 
@@ -74,8 +85,7 @@ bool connection_transactions::is_other_pending(transaction_posts const& next) co
 void connection_transactions::before_discharge(session_core const& owner,
                                                transaction_posts& of) const
 {
-    auto const& peer = on_.profile();
-    if (!of.has_settlements() || !(peer.mixes_transactions || peer.rolls_back_only_accepted))
+    if (!of.has_settlements() || !defers_outcomes(on_.profile()))
         return;
     for_each_receiver([&](receiver_core& receiver) {
         auto& outcomes = receiver.unsettled().transacted();
@@ -98,17 +108,18 @@ void connection_transactions::on_late_answer() const
 void connection_transactions::withdraw_sends(transaction_posts const& of) const
 {
     if (of.count() > 0)
-        for (auto const& session : on_.sessions().snapshot())
-            for (auto const& link : session->links().snapshot()) link->withdraw(of);
+        for (auto const& session : on_.sessions().snapshot()) withdraw_sends_on(*session, of);
 }
 
 bool connection_transactions::is_aborting(session_core const& owner,
                                           transaction_posts const& of) const
 {
+    auto const aborts = [&](auto const& link) {
+        return !link->is_receiver()
+               && static_cast<sender_core&>(*link).transacted().is_aborting(of);
+    };
     auto const has_abort = [&](auto const& session) {
-        return session.get() != &owner
-               && std::ranges::any_of(session->links(),
-                                      [&](auto const& link) { return link->is_aborting(of); });
+        return session.get() != &owner && std::ranges::any_of(session->links(), aborts);
     };
     return of.has_partial_send() && std::ranges::any_of(on_.sessions(), has_abort);
 }

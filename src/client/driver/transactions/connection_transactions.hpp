@@ -30,8 +30,8 @@ public:
     /// Writes the outcomes that have waited for a discharge beyond its timeout.
     void on_late_answer() const;
     void withdraw_sends(transaction_posts const& of) const;
-    /// See link_core::is_aborting(). The links of `owner` do not count, because a session writes
-    /// an abort before a later commit.
+    /// See transacted_sends::is_aborting(). The links of `owner` do not count, because a session
+    /// writes an abort before a later commit.
     bool is_aborting(session_core const& owner, transaction_posts const& of) const;
     bool can_withdraw_commit(transaction_posts const& of) const;
     /// Takes back the commit of `doomed` if the engine has not written it.
