@@ -2,6 +2,7 @@
 #include "client/driver/order/connection_order.hpp"
 
 #include "client/driver/link_core.hpp"
+#include "client/driver/order/receiver_place.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/state/subscription_rules.hpp"
 
