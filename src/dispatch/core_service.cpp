@@ -80,7 +80,8 @@ bool core::serve()
 
 void core::serve_now(request& r)
 {
-    if (service_ != service::idle || r.at != request::phase::queued)
+    if (service_ != service::idle || r.at != request::phase::queued
+        || r.kind == request_kind::barrier)  // It only waits.
         return;
     std::erase(queue_, &r);
     begin(r);
