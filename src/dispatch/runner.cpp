@@ -648,13 +648,14 @@ client::transaction runner::transaction(bool must_be_open)
         auto const waiting = client::detail::mark_waiting();
         while (core_.awaits_transaction() && wait(l, changed_, until)) {}
     });
-    auto const is_lost =
-        transaction_ && client::detail::transaction_core::of(transaction_).link().error();
-    if (core_.use_transaction(on_own_thread()) && transaction_)
+    // The session reports a loss before the control link does.
+    auto const is_lost = !core_.connected() || session_.error()
+                         || client::detail::transaction_core::of(transaction_).link().error();
+    if (core_.use_transaction(on_own_thread()))
         return transaction_;
     if (!must_be_open)
         return is_lost ? transaction_ : client::transaction{};
-    if (is_lost || !core_.connected())
+    if (is_lost)
         net::throw_error(make_error_code(error::transaction_rolled_back),
                          "the transaction was lost with its connection, session or link");
     net::throw_error(make_error_code(error::invalid_state),
