@@ -148,7 +148,7 @@ std::size_t core::room(seat const& s) const noexcept
 /// finds out whether the peer still has it.
 void core::grant(seat& s, bool all)
 {
-    if (s.how.waits || !s.stop.is_running() || service_ != service::idle || closed()
+    if (s.how.waits || !s.stop.is_running() || service_ != service::idle
         || (how_.transacted && delivered_ >= how_.delivered_max))
         return;
     auto const seeks = s.order.held() > 0 && s.waiting.empty();

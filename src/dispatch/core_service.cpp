@@ -70,7 +70,7 @@ void core::advance(service_event e)
 
 bool core::serve()
 {
-    if (hand_ || service_ != service::idle || queue_.empty() || closed())
+    if (hand_ || service_ != service::idle || queue_.empty())
         return false;
     auto* const r = queue_.front();
     queue_.pop_front();
@@ -118,7 +118,9 @@ bool core::on_failure(item* it)
         it->failed = true;
         return has_sent && !is_final && !transaction_.is_doomed();
     }
-    if (has_sent && transaction_.begin_discharge(current_transaction::ending::rollback)) {
+    if (has_sent) {
+        assert(transaction_.is_open());  // Its loss would have doomed it.
+        transaction_.begin_discharge(current_transaction::ending::rollback);
         serving_ = request_kind::rollback;
         advance(service_event::discard);
         world_.discharge(current_transaction::ending::rollback);

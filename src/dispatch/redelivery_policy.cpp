@@ -31,10 +31,7 @@ bool is_last_copy(client::delivery const& d)
     if (d.answered())
         return false;
     if (auto const end = held.link->end_reason())  // A server may detach after its last message.
-        return end->error.empty()
-               && (end->code == error::link_detached_by_peer
-                   || end->code == error::session_ended_by_peer
-                   || end->code == error::connection_closed_by_peer);
+        return end->error.empty() && end->code == error::link_detached_by_peer;
     if (client::detail::return_facts_of(d).is_from_log())
         return !held.position;  // Without one, the receiver cannot resume here.
     auto const source = held.link->remote().source;

@@ -89,12 +89,12 @@ constexpr unsigned together_max = 64;  // messages whose answers go out together
 constexpr milliseconds usual_look{250};
 constexpr milliseconds shortest_look{10};
 
-/// All three cases have the code error::timed_out, so the text tells them apart.
 client::detail::connection_core const& connection_of(client::session const& session)
 {
     return *client::detail::session_core::of(session).connection();
 }
 
+/// All three cases have the code error::timed_out, so the text tells them apart.
 std::string describe_late_commit(bool is_withdrawn, std::error_code result)
 {
     std::string const late = "the dispatcher missed the request's deadline: ";

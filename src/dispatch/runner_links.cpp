@@ -231,8 +231,6 @@ try {
 void runner::doom()
 {
     text_ = "the transaction, or the link of a message received in it, was lost";
-    if (!transaction_)
-        return;
     auto& doomed = transaction_core::of(transaction_);
     doomed.posts()->doom(client::detail::make_failure(error::transaction_rolled_back, text_));
     if (!core_.transaction().is_open())  // No discharge follows that would set its error().
