@@ -7,6 +7,39 @@ namespace sluice::test::decisions_test {
 namespace {
 
 using namespace recorded;
+using namespace std::chrono_literals;
+
+constexpr auto commit = request_kind::commit;
+constexpr auto rollback = request_kind::rollback;
+constexpr auto close = request_kind::close;
+
+constexpr core::options by_user{.automatic = false};
+constexpr settings receives{.prefetch = 10, .listens = false};
+constexpr settings receives_locally{.prefetch = 10, .listens = false, .local = true};
+constexpr settings listens_locally{.prefetch = 10, .local = true};
+/// Its peer can send newer messages ahead of returned ones.
+constexpr settings reordered{.prefetch = 10, .listens = false, .sends_after_drain = true};
+
+/// Adds consumer 1, which prefetches `arriving` and receives the first `count` of them.
+void prepare(recorded_core& c, settings how, std::string_view arriving, std::size_t count = 0)
+{
+    c.add(1, how);
+    c.arrive(arriving);
+    EXPECT_EQ(c.receive(1, count), arriving.substr(0, count));
+    c.said();
+}
+
+/// @returns the messages of at most `count` listener calls, each of which returns
+std::string call_listeners(recorded_core& c, std::size_t count)
+{
+    std::string out;
+    for (; count > 0; --count) {
+        out += c.call_listener();
+        if (c->in_hand())
+            c->returned(false);
+    }
+    return out;
+}
 
 // ---- credit
 
@@ -22,7 +55,7 @@ TEST(DispatcherCredit, IsRenewedOnlyWhenHalfOfThePrefetchIsFreeAlsoAcrossCommits
             for (auto n = 1U; n <= 2 * prefetch; ++n) {
                 c.arrive("a");
                 ASSERT_EQ(listens ? c.call_listener() : c.receive(), "a");
-                EXPECT_FALSE(c.run(request_kind::commit));
+                EXPECT_FALSE(c.run(commit));
                 if (listens)
                     c->returned(false);
                 auto const renewal = n % half == 0 ? "credit 1+" + std::to_string(half) + "; " : "";
@@ -37,8 +70,707 @@ TEST(DispatcherCredit, ThatDeliveredMaxHasWithheldFollowsTheCommit)
     c.add(1, {.prefetch = 3, .listens = false});
     c.arrive("abc");
     EXPECT_EQ(c.receive(), "abc");
-    EXPECT_FALSE(c.run(request_kind::commit));
+    EXPECT_FALSE(c.run(commit));
     EXPECT_EQ(c.said(), "credit 1=3; retire a; retire b; retire c; commit; credit 1+3");
+}
+
+TEST(DispatcherCredit, WaitsForTheLinksHandOverAndForARunningRequest)
+{
+    recorded_core c;
+    c.add(1, {.prefetch = 4, .waits = true});
+    c.begin(commit);
+    c.add(2, {.prefetch = 0});
+    c->ready(2);
+    EXPECT_EQ(c.said(), "commit; credit 2=0");
+    EXPECT_FALSE(c.finish());
+    EXPECT_EQ(c.said(), "credit 2+1");
+    c->expect(1);
+    c->expect(1);
+    c->expect(1);
+    c.arrive("abc");
+    c->ready(1);
+    c->ready(1);
+    EXPECT_EQ(c.said(), "credit 1+1");
+}
+
+TEST(DispatcherCredit, ReplacesStaleMessages)
+{
+    recorded_core c{by_user};
+    prepare(c, {.prefetch = 2, .listens = false}, "ab");
+    c['a'].is = c['b'].is = validity::stale;
+    EXPECT_EQ(c.receive(), "");
+    EXPECT_EQ(c.said(), "credit 1+1; credit 1+1");
+}
+
+TEST(DispatcherCredit, StaysAtZeroIfThePeerSendsMore)
+{
+    recorded_core c{by_user};
+    prepare(c, {.prefetch = 1, .listens = false}, "ab");
+    EXPECT_EQ(c->credit(1), 0U);
+    EXPECT_EQ(c.receive(), "ab");
+    EXPECT_EQ(c.said(), "credit 1+1");
+}
+
+// ---- delivering
+
+TEST(DispatcherDelivery, ListenersTakeTurnsUnlessOneIsPaused)
+{
+    recorded_core c{{}};
+    c.add(1, {});
+    c.add(2, {});
+    c.arrive("abcd", 1);
+    c.arrive("xyz", 2);
+    EXPECT_EQ(call_listeners(c, 3), "axb");
+    c->set_paused(1, true);
+    EXPECT_EQ(call_listeners(c, 3), "yz");
+    c->set_paused(1, false);
+    EXPECT_EQ(call_listeners(c, 3), "cd");
+    EXPECT_EQ(c->held(), 0U);
+}
+
+TEST(DispatcherDelivery, ABarrierWaitsForTheListenersMessagesAlsoIfTheyComeAgain)
+{
+    recorded_core c{by_user};
+    prepare(c, listens_locally, "a");
+    c.add(2, receives);
+    c.arrive("x", 2);
+    auto const passes_after = [&](std::size_t calls) {
+        auto const& barrier = c.begin(request_kind::barrier);
+        call_listeners(c, calls - 1);
+        auto const was_early = barrier.at == request::phase::done;
+        call_listeners(c, 1);
+        return !was_early && barrier.at == request::phase::done;
+    };
+    EXPECT_TRUE(passes_after(1));
+    c.arrive("b");
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_TRUE(passes_after(2));
+    c.arrive("c");
+    EXPECT_EQ(c.call_listener(), "c");
+    EXPECT_FALSE(c.run(rollback));
+    c->returned(false);
+    EXPECT_TRUE(passes_after(3));
+}
+
+TEST(DispatcherDelivery, AKeptMessageStillCountsAsSeen)
+{
+    recorded_core c{by_user};
+    prepare(c, receives_locally, "ab", 1);
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_FALSE(c.run(rollback));
+    c.said();
+    EXPECT_FALSE(c.run(close));
+    EXPECT_EQ(c.said(), "drain 1; fail a; release b");
+}
+
+TEST(DispatcherDelivery, AKeptMessageIsSkippedOnceTheProgramHasSettledIt)
+{
+    recorded_core c{by_user};
+    prepare(c, receives_locally, "abc", 2);
+    EXPECT_FALSE(c.run(rollback));
+    c['a'].is_answered = true;
+    EXPECT_EQ(c.receive(), "bc");
+}
+
+TEST(DispatcherDelivery, AcknowledgeAcceptsWhatWasDeliveredUnlessAnAbandonedRollbackCoversIt)
+{
+    recorded_core c{{.automatic = false, .reconnects = true}};
+    prepare(c, receives, "abc", 1);
+    c->acknowledge();
+    EXPECT_EQ(c.said(), "accept a");
+    EXPECT_EQ(c.receive(1, 1), "b");
+    c->late(c.begin(rollback));
+    c->acknowledge();
+    c.complete_drains();
+    EXPECT_EQ(c.said(), "drain 1; fail b; release c; credit 1+10");
+}
+
+TEST(DispatcherDelivery, ForgetsWhatTheProgramHasSettled)
+{
+    recorded_core c{by_user};
+    prepare(c, receives, "k", 1);
+    for (auto n = 0; n < 200; ++n) {
+        c.arrive("a");
+        c.receive();
+        c['a'].is_answered = true;
+        ASSERT_LE(c->held(), 64U);
+    }
+    c.said();
+    c->acknowledge();
+    EXPECT_EQ(c.said(), "accept k");
+}
+
+// ---- failing listeners
+
+TEST(DispatcherFailure, DiscardsTheListenersSendsOnlyIfNothingElseIsLostWithThem)
+{
+    struct row {
+        /// b: a message came before. s: the listener sends. o: another thread sends. e: an earlier
+        /// listener call has sent. f: the listener settles its message. l: the transaction is lost.
+        std::string_view what;
+        char const* at_once;
+        bool doubles_sends = false;
+    };
+    for (auto const& r : {row{"", "fail a"},
+                          {"s", "roll back; fail a"},
+                          {"o", "fail a"},
+                          {"b", ""},
+                          {"bs", "", true},
+                          {"os", "", true},
+                          {"es", "", true},
+                          {"sf", ""},
+                          {"sl", "drain 1"},
+                          {"bsl", ""}}) {
+        auto const has = [&](char step) { return r.what.find(step) != std::string_view::npos; };
+        recorded_core c;
+        prepare(c, {}, has('b') || has('e') ? "za" : "a");
+        if (has('b') || has('e')) {
+            EXPECT_EQ(c.call_listener(), "z");
+            c['z'].settled = has('e') && c->use_transaction(true);
+            c->returned(false);
+        }
+        EXPECT_EQ(c.call_listener(), "a");
+        EXPECT_TRUE(!has('s') || c->use_transaction(true));
+        EXPECT_TRUE(!has('o') || c->use_transaction(false));
+        c['a'].is_answered = has('f');
+        if (has('l'))
+            c->transaction_lost();
+        c.said();
+        EXPECT_EQ(c->returned(true), r.doubles_sends) << r.what;
+        EXPECT_EQ(c.said(), r.at_once) << r.what;
+    }
+}
+
+TEST(DispatcherFailure, RollsBackOnRequestIfTheTransactionHasAnyWork)
+{
+    for (std::string_view const sender : {"nobody", "listener", "other"}) {
+        recorded_core c{{.automatic = false, .transacted = true, .rollback_on_exception = true}};
+        prepare(c, {}, "a");
+        EXPECT_EQ(c.call_listener(), "a");
+        EXPECT_FALSE(c.run(commit));
+        EXPECT_TRUE(sender == "nobody" || c->use_transaction(sender == "listener"));
+        c.said();
+        c->returned(true);
+        EXPECT_EQ(c.said(), sender == "nobody" ? "" : "drain 1") << sender;
+    }
+}
+
+TEST(DispatcherFailure, ALocalMessageGoesBehindTheOthersAndCommitsWhenItSucceeds)
+{
+    recorded_core c;
+    prepare(c, listens_locally, "abc");
+    EXPECT_EQ(call_listeners(c, 1) + c.call_listener(), "ab");
+    c->returned(true);
+    EXPECT_FALSE(c.run(commit));
+    EXPECT_EQ(call_listeners(c, 3), "cb");
+    EXPECT_FALSE(c.run(commit));
+    EXPECT_EQ(c.said(), "retire a; commit; retire b; retire c; commit");
+}
+
+TEST(DispatcherFailure, ALocalMessageIsNotRepeatedIfItIsSettledOrItsConsumerHasGone)
+{
+    for (std::string_view const how : {"presettled", "answered", "removed"}) {
+        recorded_core c{by_user};
+        prepare(c, listens_locally, "a");
+        EXPECT_EQ(c.call_listener(), "a");
+        c['a'].settled = how == "presettled";
+        c['a'].is_answered = how == "answered";
+        if (how == "removed")
+            c->remove(1);
+        c->returned(true);
+        EXPECT_EQ(c->held(), 0U) << how;
+        EXPECT_EQ(c.said(), how == "removed" ? "drain 1; fail a" : "");
+    }
+}
+
+// ---- the transaction
+
+TEST(DispatcherCommit, IsDoomedByAnythingThatItCannotInclude)
+{
+    for (std::string_view const cause : {"stale", "away", "send", "accept", "loss"}) {
+        recorded_core c;
+        prepare(c, receives, "ab", 2);
+        c['b'].is = cause == "stale"  ? validity::stale
+                    : cause == "away" ? validity::away
+                                      : validity::valid;
+        c.has_failed_send = cause == "send";
+        c.cannot_retire = cause == "accept" ? 'b' : '\0';
+        if (cause == "loss") {
+            c->transaction_lost();
+            c->declared({});
+            c.said();
+        }
+        c.begin(commit);
+        EXPECT_EQ(c.said(), cause == "accept" ? "retire a; doom; commit" : "doom; commit") << cause;
+    }
+}
+
+TEST(DispatcherCommit, FailsAfterALossOnlyIfTheLostTransactionHadWork)
+{
+    for (std::string_view const work : {"none", "prefetch", "send", "in hand", "delivered"}) {
+        recorded_core c;
+        prepare(c, {}, work == "none" || work == "send" ? "" : "a");
+        EXPECT_TRUE(work != "send" || c->use_transaction(false));
+        if (work == "in hand")
+            c.call_listener();
+        if (work == "delivered")
+            call_listeners(c, 1);
+        for (auto losses = 0; losses < 2; ++losses) {
+            c->transaction_lost();
+            c->declared({});
+        }
+        if (work == "prefetch")
+            c['a'].is = validity::stale;
+        auto const commits = work == "none" || work == "prefetch";
+        c.begin(commit);
+        EXPECT_EQ(c.said(),
+                  commits ? "declare; declare; commit" : "declare; declare; doom; commit");
+        EXPECT_EQ(!c.finish(), commits) << work;
+    }
+}
+
+TEST(DispatcherCommit, ThatItsSessionsEndInterruptsSaysWhatIsKnown)
+{
+    recorded_core c;
+    auto const& sent = c.begin(commit);
+    auto const& queued = c.begin(commit);
+    auto const& other = c.begin(rollback);
+    c->session_lost(error::connection_lost);
+    EXPECT_EQ(sent.result, error::transaction_in_doubt);
+    EXPECT_EQ(queued.result, error::transaction_rolled_back);
+    EXPECT_EQ(other.result, error::connection_lost);
+
+    for (auto const is_answered : {false, true}) {
+        recorded_core late;
+        auto& r = late.begin(commit);
+        if (is_answered)
+            late->discharged({});
+        late->late(r);
+        EXPECT_EQ(r.result, is_answered ? std::error_code{} : error::timed_out);
+        EXPECT_EQ(late.said(), "commit; end");
+    }
+}
+
+TEST(DispatcherTransaction, ThatIsRefusedIsDeclaredAgainEverySecond)
+{
+    recorded_core c;
+    prepare(c, receives, "");
+    auto& r = c.begin(rollback);
+    c.complete_drains();
+    c->declared(error::link_detached_by_peer);
+    c->discharged({});
+    c->declared(error::link_detached_by_peer);
+    EXPECT_EQ(c.finish(), error::link_detached_by_peer);
+    EXPECT_EQ(r.at, request::phase::done);
+    c.arrive("a");
+    c.pass(999ms);
+    EXPECT_EQ(c.said(), "drain 1; roll back; declare; credit 1+10");
+    EXPECT_FALSE(c->use_transaction(false));
+    EXPECT_EQ(c.receive(), "");
+    c.pass(1ms);
+    EXPECT_EQ(c.said(), "declare");
+    c->declared({});
+    EXPECT_EQ(c.receive(), "a");
+}
+
+TEST(DispatcherDelivery, NothingElseBeginsWhileAListenerRuns)
+{
+    recorded_core c{by_user};
+    prepare(c, {}, "ab");
+    EXPECT_EQ(c.call_listener(), "a");
+    EXPECT_EQ(c.call_listener(), "");
+    request waiting{rollback};
+    c->ask(waiting);
+    EXPECT_FALSE(c->serve());
+    c->returned(false);
+    EXPECT_TRUE(c->serve());
+    EXPECT_EQ(c.said(), "drain 1");
+}
+
+TEST(DispatcherDelivery, AMessageOfALostLinkWaitsUntilThePeerHasDecided)
+{
+    for (auto const listens : {false, true}) {
+        recorded_core c{by_user};
+        prepare(c, {.listens = listens}, "abc");
+        auto const next = [&] { return listens ? c.call_listener() : c.receive(1, 1); };
+        c['a'].is = c['b'].is = validity::away;
+        EXPECT_EQ(next(), "");
+        c['a'].is = validity::stale;
+        c->link_restored(1);
+        EXPECT_EQ(next(), "");
+        c['b'].is = validity::valid;
+        c->delivery_resumed(1);
+        EXPECT_EQ(next(), "b");
+    }
+}
+
+TEST(DispatcherDelivery, ARemovedConsumerGetsNothingAlthoughItsMessagesAreStillHere)
+{
+    recorded_core c{by_user};
+    c.can_detach = true;
+    prepare(c, receives_locally, "a");
+    EXPECT_TRUE(c->remove(1));
+    for (auto const id : {1U, 2U}) {
+        c->ready(id);
+        c->set_paused(id, false);
+        EXPECT_EQ(c.receive(id), "");
+        EXPECT_EQ(c->waiting(id) + c->credit(id), 0U);
+        EXPECT_FALSE(c->remove(id));
+    }
+    EXPECT_EQ(c.said(), "drain 1");
+    EXPECT_EQ(c->held(), 1U);
+}
+
+// ---- the order after a rollback
+
+TEST(DispatcherOrder, FollowsTheDeliveryIdsAlsoIfTheyStartOverAfterAReconnect)
+{
+    recorded_core c{by_user};
+    c.add(2, receives);
+    c.arrivals = 100;
+    prepare(c, receives, "a");
+    c.arrivals = 0;
+    c.arrive("b");
+    c.arrivals = 2;
+    c.arrive("d");
+    c.arrivals = 1;
+    c.arrive("c", 2);
+    EXPECT_FALSE(c.run(close));
+    EXPECT_EQ(c.said(), "drain 1; drain 2; release a; release b; release c; release d");
+}
+
+TEST(DispatcherOrder, APresettledMessageStaysUnlessItWasSeen)
+{
+    recorded_core c{by_user};
+    prepare(c, reordered, "pq", 1);
+    c['p'].settled = c['q'].settled = true;
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("r");
+    EXPECT_EQ(c.receive(), "qr");
+}
+
+TEST(DispatcherOrder, NothingWaitsForAMessageThatWillNotComeAgain)
+{
+    for (std::string_view const how : {"browsed", "answered", "stale"}) {
+        recorded_core c{by_user};
+        auto settings = reordered;
+        settings.browser = how == "browsed";
+        prepare(c, settings, "a", 1);
+        c['a'].is_answered = how == "answered";
+        c['a'].is = how == "stale" ? validity::stale : validity::valid;
+        EXPECT_FALSE(c.run(rollback));
+        c.arrive("b");
+        EXPECT_EQ(c.receive(), "b") << how;
+    }
+}
+
+TEST(DispatcherOrder, AMessageThatTheProgramRetiredKeepsItsPlaceOnlyUntilACommit)
+{
+    for (auto const commits : {false, true}) {
+        recorded_core c;
+        prepare(c, reordered, "a", 1);
+        c['a'].is_answered = c['a'].is_in_transaction = true;
+        c->sweep();
+        EXPECT_EQ(c->held(), 0U);
+        EXPECT_TRUE(!commits || !c.run(commit));
+        EXPECT_FALSE(c.run(rollback));
+        c.arrive("b");
+        EXPECT_EQ(c.receive(), commits ? "b" : "");
+    }
+}
+
+TEST(DispatcherOrder, TheWaitEndsWhenMoreThanThePrefetchIsHeldBack)
+{
+    recorded_core c{by_user};
+    prepare(c, {.prefetch = 2, .listens = false, .sends_after_drain = true}, "a", 1);
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("bc");
+    EXPECT_EQ(c.receive(), "");
+    c.arrive("d");
+    EXPECT_EQ(c.receive(), "bcd");
+}
+
+TEST(DispatcherOrder, HeldBackMessagesGoBackWithTheirConsumerOrAtAClose)
+{
+    for (auto const closes : {false, true}) {
+        recorded_core c{by_user};
+        prepare(c, reordered, "a", 1);
+        EXPECT_FALSE(c.run(rollback));
+        c.arrive("b");
+        c.said();
+        EXPECT_TRUE(closes ? !c.run(close) : c->remove(1));
+        EXPECT_EQ(c.said(), "release b");
+    }
+}
+
+TEST(DispatcherOrder, HeldBackMessagesOutlastAnOutageOnlyOnAResumedLink)
+{
+    for (auto const is : {validity::valid, validity::stale}) {
+        recorded_core c{by_user};
+        prepare(c, reordered, "a", 1);
+        EXPECT_FALSE(c.run(rollback));
+        c.arrive("b");
+        c['b'].is = is;
+        c->link_restored(1);
+        c.complete_drains();
+        c.arrive("c");
+        EXPECT_EQ(c.receive(), is == validity::stale ? "c" : "");
+        c.arrive("a");
+        EXPECT_EQ(c.receive(), is == validity::stale ? "a" : "abc");
+    }
+}
+
+TEST(DispatcherOrder, AMessageThatIsDispatchedByHandDoesNotWaitForReturnedOnes)
+{
+    recorded_core c{by_user};
+    prepare(c, reordered, "a", 1);
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("b");
+    c->expect(1);
+    c.arrive("x");
+    EXPECT_EQ(c.receive(), "x");
+    c.arrive("a");
+    EXPECT_EQ(c.receive(), "ab");
+}
+
+TEST(DispatcherOrder, ASweepDuringACommitDoesNotChangeIt)
+{
+    recorded_core c;
+    prepare(c, receives_locally, "abc", 2);
+    c.begin(commit);
+    c->sweep();
+    EXPECT_EQ(c->held(), 3U);
+    EXPECT_EQ(c.finish(error::transaction_rolled_back), error::transaction_rolled_back);
+    EXPECT_EQ(c.receive(), "");
+    c.arrive("ab");
+    EXPECT_EQ(c.receive(), "abc");
+}
+
+TEST(DispatcherOrder, APresettledMessageDoesNotShowThatThePeerHasResumedTheLink)
+{
+    recorded_core c;
+    prepare(c, receives_locally, "pa");
+    c['p'].settled = true;
+    c['a'].is = validity::stale;
+    c->link_restored(1);
+    EXPECT_TRUE(c['a'].superseded);
+}
+
+// ---- returning by a detach
+
+TEST(DispatcherDetach, LeavesAMessageUnsettledUnlessThePeerShouldCountItsFailure)
+{
+    struct row {
+        bool local;
+        bool modified_offered;
+        std::string seen;
+    };
+    for (auto const& r :
+         {row{true, true, "leave"}, {false, false, "leave"}, {false, true, "fail"}}) {
+        recorded_core c{by_user};
+        c.can_detach = true;
+        prepare(c, {.listens = false, .modified_offered = r.modified_offered, .local = r.local},
+                "ab", 1);
+        EXPECT_FALSE(c.run(close));
+        EXPECT_EQ(c.said(), "drain 1; stand-in 1; " + r.seen + " a; leave b; reattach 1");
+    }
+}
+
+TEST(DispatcherDetach, OfARemovedConsumerNeedsLocalRedeliveryFromAQueueThatAllowsIt)
+{
+    for (std::string_view const but : {"browser", "by peer", "other queue"}) {
+        recorded_core c{by_user};
+        c.can_detach = but != "other queue";
+        prepare(c, {.browser = but == "browser", .local = but != "by peer"}, "a");
+        c->remove(1);
+        c.arrive("b");
+        EXPECT_EQ(c.said(), but == "browser" ? "drain 1; clear a; release b"
+                                             : "drain 1; release a; release b");
+        c.complete_drains();
+        EXPECT_EQ(c.said(), "hand back 1; forget 1");
+    }
+}
+
+TEST(DispatcherDetach, AtACloseOrRollbackIsOnlyForMessagesThatAReleaseCouldLose)
+{
+    struct row {
+        request_kind kind;
+        bool local;
+        std::string_view arriving;
+        bool is_retired;
+        bool detaches;
+    };
+    for (auto const& r : {row{close, true, "", false, false},
+                          {close, true, "a", false, true},
+                          {close, false, "a", false, false},
+                          {rollback, true, "ab", false, false},
+                          {rollback, true, "ab", true, true},
+                          {rollback, false, "ab", true, false}}) {
+        recorded_core c;
+        c.can_detach = true;
+        prepare(c, {.listens = false, .local = r.local}, r.arriving, 1);
+        if (r.is_retired)
+            c['a'].is_answered = c['a'].is_in_transaction = true;
+        EXPECT_FALSE(c.run(r.kind));
+        auto const said = c.said();
+        EXPECT_EQ(said.find("reattach") != std::string::npos, r.detaches) << said;
+    }
+}
+
+TEST(DispatcherDetach, ABarrierDoesNotWaitForTheMessagesOfARemovedConsumer)
+{
+    recorded_core c{by_user};
+    c.can_detach = true;
+    prepare(c, listens_locally, "a");
+    auto const& barrier = c.begin(request_kind::barrier);
+    c->remove(1);
+    EXPECT_EQ(barrier.at, request::phase::done);
+    c.arrive("b");
+    EXPECT_FALSE(c.run(request_kind::barrier));
+    EXPECT_EQ(c.call_listener(), "");
+}
+
+TEST(DispatcherDetach, OfARemovedConsumerWaitsUntilItsDeliveredMessagesAreSettled)
+{
+    recorded_core c{by_user};
+    c.can_detach = true;
+    prepare(c, receives_locally, "ab", 1);
+    c->remove(1);
+    c.complete_drains();
+    c.pass(1s);
+    EXPECT_EQ(c.said(), "drain 1; hand back 1");
+    c['a'].is_answered = true;
+    c.pass(1s);
+    c->stand_in_opened(1, true);
+    EXPECT_EQ(c.said(), "stand-in 1; leave b; reattach 1; forget 1");
+}
+
+TEST(DispatcherDetach, IsNeedlessIfANewConsumerTakesOverTheQuietLink)
+{
+    recorded_core c{by_user};
+    c.can_detach = true;
+    prepare(c, receives_locally, "ab", 1);
+    c->remove(1);
+    c.add(2, {.listens = false, .waits = true, .local = true});
+    c->adopt(2, 1);
+    EXPECT_EQ(c.receive(2), "") << "the link can still bring messages";
+    c.arrive("c");
+    c.complete_drains();
+    c->adopt(3, 1);
+    c->adopt(2, 1);
+    EXPECT_EQ(c.said(), "drain 1; hand back 1; forget 1");
+    EXPECT_EQ(c.receive(2), "bc");
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c.receive(2), "abc");
+}
+
+TEST(DispatcherAdoption, PutsTheOldConsumersDeliveredMessagesFirstAfterARollback)
+{
+    recorded_core c{by_user};
+    c.add(3, receives_locally);
+    c.arrive("x", 3);
+    EXPECT_EQ(c.receive(3), "x");
+    prepare(c, receives_locally, "a", 1);
+    c->remove(1);
+    c.complete_drains();
+    c.add(2, receives_locally);
+    c->adopt(2, 1);
+    c.arrivals = 0;
+    c.arrive("b", 2);
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c.receive(2), "ab");
+    EXPECT_EQ(c.receive(3), "x");
+}
+
+// ---- requests and the end
+
+TEST(DispatcherRequest, ThatIsDoneKeepsItsResultAtItsDeadline)
+{
+    recorded_core c;
+    auto& r = c.begin(commit);
+    c->discharged({});
+    c->declared({});
+    c->late(r);
+    EXPECT_FALSE(c.finish());
+    EXPECT_EQ(c.said(), "commit");
+}
+
+TEST(DispatcherRequest, LetsOthersUseTheTransactionOnlyWhileItsCallerWaits)
+{
+    recorded_core c{{.automatic = false, .transacted = true, .reconnects = true}};
+    auto& r = c.begin(commit);
+    EXPECT_FALSE(c->awaits_transaction());
+    EXPECT_TRUE(c->use_transaction(false));
+    c->late(r);
+    EXPECT_EQ(r.result, error::transaction_in_doubt);
+    EXPECT_TRUE(c->awaits_transaction());
+    EXPECT_FALSE(c->use_transaction(false));
+    c->session_lost(error::connection_lost);
+    EXPECT_FALSE(c->awaits_transaction());
+}
+
+TEST(DispatcherEnd, InAnOutageWithdrawsOnlyTheCreditOfLinksThatCanHaveSome)
+{
+    recorded_core c{{.automatic = false, .reconnects = true}};
+    c.add(1, receives);
+    c.add(2, receives);
+    c.add(3, {.waits = true});
+    auto const& r = c.begin(close);
+    c->drained(1, 1, true);
+    c.add(4, receives);
+    c.arrive("a", 2);
+    c->connection_lost();
+    c.said();
+    c->close_disconnected();
+    EXPECT_EQ(c.said(), "credit 2=0; credit 4=0; release a");
+    EXPECT_TRUE(c->closed() && r.at == request::phase::done && !r.result);
+}
+
+TEST(DispatcherEnd, InAnOutageFailsTheRequestsAheadOfTheClose)
+{
+    recorded_core c{{.automatic = false, .transacted = true, .reconnects = true}};
+    prepare(c, receives, "a", 1);
+    auto const& running = c.begin(commit);
+    c->connection_lost();
+    EXPECT_FALSE(c->awaits_reconnect()) << "the commit's result is not known yet";
+    c->discharged(error::transaction_in_doubt);
+    ASSERT_TRUE(c->awaits_reconnect());
+    auto const& closing = c.begin(close);
+    EXPECT_TRUE(c->fail_requests_for_close());
+    EXPECT_FALSE(c->fail_requests_for_close());
+    auto const& queued = c.begin(rollback);
+    EXPECT_TRUE(c->fail_requests_for_close());
+    EXPECT_EQ(running.result, error::transaction_in_doubt);
+    EXPECT_EQ(queued.result, error::closed_locally);
+    EXPECT_EQ(closing.at, request::phase::queued);
+    c->close_disconnected();
+    EXPECT_TRUE(closing.at == request::phase::done && !closing.result);
+    EXPECT_EQ(running.result, error::transaction_in_doubt);
+    EXPECT_EQ(c.run(commit), error::closed_locally);
+    EXPECT_FALSE(c.run(close));
+}
+
+TEST(DispatcherEnd, IsFinalAndKeepsItsFirstReason)
+{
+    recorded_core c{by_user};
+    c->session_lost(error::connection_lost);
+    c->session_lost(error::timed_out);
+    c->abandon(error::out_of_resources);
+    c->change(dispatch::lifecycle_event::start);
+    EXPECT_TRUE(c->closed());
+    EXPECT_EQ(c.run(rollback), error::connection_lost);
+    EXPECT_EQ(c.run(close), error::connection_lost);
+    c.arrive("a");
+    EXPECT_EQ(c.said(), "release a");
+}
+
+TEST(DispatcherEnd, ForLackOfMemoryDoesNotClaimThatACommitWasRolledBack)
+{
+    recorded_core c;
+    c.begin(commit);
+    c->abandon(error::out_of_resources);
+    EXPECT_EQ(c.finish(), error::out_of_resources);
+    EXPECT_EQ(c.run(commit), error::out_of_resources);
 }
 
 }  // namespace

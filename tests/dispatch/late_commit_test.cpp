@@ -1,4 +1,5 @@
 // A commit without a confirmation says whether it can have taken effect.
+#include "support/eventually.hpp"
 #include "support/stalling_line.hpp"
 #include "support/stand_in_coordinator.hpp"
 
@@ -6,8 +7,10 @@
 #include <sluice/dispatch/transacted_session.hpp>
 #include <sluice/node/node.hpp>
 
+#include <boost/asio/post.hpp>
 #include <gmock/gmock.h>
 
+#include <atomic>
 #include <future>
 
 namespace sluice::test::late_commit_test {
@@ -69,6 +72,31 @@ TEST_F(LateCommit, ThatNeverStartedCanBeRepeated)
     may_return.set_value();
     work.commit();
     EXPECT_EQ(session.open_receiver("out").receive(30s).message().body_text(), "result");
+}
+
+TEST(DoomedCommit, ThatIsLateSaysThatItIsRolledBack)
+{
+    std::vector<client::receiver> controls(2);
+    std::atomic<std::size_t> opened = 0;
+    client::container container;
+    auto const router = container.listen(
+        "127.0.0.1", 0, {}, {.on_link = [&](client::link_request const& request) {
+            coordinate(controls.at(opened) = request.accept_receiver(), accepted{});
+            ++opened;
+        }});
+    auto const session =
+        container.connect("amqp://127.0.0.1:" + std::to_string(router.port())).begin();
+    dispatch::transacted_session work{session};
+    std::ignore = work.posting();
+    ASSERT_TRUE(eventually([&] { return opened == 1; }));
+    controls[0].close();
+    ASSERT_TRUE(eventually([&] { return work.transaction() && opened == 2; }));
+    std::ignore = work.posting();
+    std::promise<void> may_complete;
+    boost::asio::post(session.get_executor(), [busy = may_complete.get_future()] { busy.wait(); });
+    EXPECT_THAT([&] { work.commit(10ms); },
+                testing::ThrowsMessage<boost::system::system_error>(HasSubstr("is rolled back")));
+    may_complete.set_value();
 }
 
 TEST(UnconfirmedCommit, IsInDoubtIfThePeerAnswersModified)

@@ -23,7 +23,7 @@ struct letter final : item {
     validity is = validity::valid;
 };
 
-class recorded_core final : links {
+class recorded_core : links {
 public:
     static constexpr core::options transacted{.automatic = false, .transacted = true};
 
@@ -31,6 +31,7 @@ public:
     {
         core_.change(dispatch::lifecycle_event::start);
     }
+    virtual ~recorded_core() = default;
     core* operator->() { return &core_; }
 
     /// What the core has told the world since the last call, such as "drain 1; release a".
@@ -48,7 +49,7 @@ public:
         for (auto const content : contents) {
             auto m = std::make_unique<letter>();
             m->content = content;
-            m->arrival = ++arrivals_;
+            m->arrival = ++arrivals;
             letters_[content] = m.get();
             core_.arrived(std::move(m), to);
         }
@@ -110,8 +111,8 @@ public:
         core_.tick();
     }
 
+    std::uint64_t arrivals = 0;  ///< the latest delivery-id
     bool can_detach = false;
-    bool can_open_stand_in = true;
     bool has_failed_send = false;
     char cannot_retire = 0;
 
@@ -140,7 +141,7 @@ private:
     bool returns_by_detach(consumer_id) const override { return can_detach; }
     bool open_stand_in(consumer_id id) override
     {
-        if (!can_detach || !can_open_stand_in)
+        if (!can_detach)
             return false;
         say("stand-in", id);
         stand_ins_.push_back(id);
@@ -187,7 +188,6 @@ private:
     std::map<consumer_id, std::uint64_t> drains_;
     std::list<consumer_id> stand_ins_;
     std::list<request> requests_;
-    std::uint64_t arrivals_ = 0;
     time_point now_{};
     core core_;
 };

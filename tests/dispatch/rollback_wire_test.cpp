@@ -347,13 +347,14 @@ TEST(RollbackOnTheWire, CloseGivesEverythingBackAndTakesTheCreditAway)
 TEST(RollbackOnTheWire, ItsDrainGrantsNoCreditAfterAReconnect)
 {
     recovery_rig rig;
-    dispatch::dispatcher d{rig.session, {.mode = dispatch::acknowledge::by_user}};
+    dispatch::dispatcher d{rig.session,
+                           {.mode = dispatch::acknowledge::by_user, .timeout = milliseconds{1}}};
     auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
     d.start();
     while (rig.peer.skip_to<flow>()->link_credit != 10u) {}
     rig.peer.deliver(0, data_message("0"));
     EXPECT_TRUE(consumer.receive(milliseconds{20'000}));
-    auto rolled_back = in_background([&] { d.rollback(); });
+    auto rolled_back = in_background([&] { d.rollback(milliseconds{20'000}); });
     next_drain(rig.peer);
     rig.peer.reset();
     rig.come_back();
