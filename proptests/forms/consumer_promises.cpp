@@ -118,6 +118,10 @@ void consumer_promises::check_backoff(job const& j, failed_job const& past) cons
     if (past.was_returned || !may_be_past_retry_for(j))
         require(past.latest.elapsed() >= 50ms - 1ms, "A retry waits at least 50 ms", "message ",
                 j.id, ": ", past.latest.elapsed());
+    if (past.returns == 0 && past.first.idle() - past.latest.idle() >= options_.retry_for)
+        require(past.latest.elapsed() >= options_.backoff_max - 1ms,
+                "A message that is set aside waits backoff_max", "message ", j.id, ": ",
+                past.latest.elapsed());
     // backoff_max does not limit the wait after a counted return, nor that for another message.
     if (past.was_ever_counted || failed_.size() > 1 || returns_ > past.returns || has_failed_slowly_
         || !is_unhindered)

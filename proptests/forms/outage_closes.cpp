@@ -76,8 +76,9 @@ public:
         s_.close_in_outage([&] { close(consumer); }, prompt + (keeps_links() ? outage : 0ms));
         require(!is_in_request_, "A close waits for running handlers");
         // After drain_timeout, an unregistered receiver is no longer the dispatcher's to wait for.
+        auto const is_given_up = has_unregistered_ && options().drain_timeout < outage;
         // A close can also be over before the cut, which then loses its releases.
-        if (keeps_links() && !has_unregistered_ && !chance("the outage begins during the close", 30)
+        if (keeps_links() && !is_given_up && !chance("the outage begins during the close", 30)
             && chance("the connection closes next", 50))
             return require_nothing_reserved();
         sleep(outage + 1s);
