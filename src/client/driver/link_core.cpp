@@ -435,7 +435,7 @@ void link_core::fail(failure_ptr why)
     if (!is_orderly_end_by_peer(why))  // Before a handler can see the error.
         end_for(end_cause::cut_off);
     set_ended(why);
-    on_step(link_step::ended, why);
+    on_step(link_step::end_visible, why);
     // A failed open, and the end of a session with its links, are reported elsewhere.
     if (comes_back() && may_come_back() && !for_management_ && !session_->ended())
         core().reports().on_end(why);
@@ -470,7 +470,7 @@ void link_core::settle_calls(failure_ptr const& why)
 {
     if (auto c = attaching_.pop())
         complete(std::move(c->reply), code_of(why, error::link_not_attached), why);
-    on_step(link_step::closed, why);
+    on_step(link_step::completing, why);
     while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
 }
 

@@ -41,12 +41,12 @@ enum class link_step : std::uint8_t {
     opening,         ///< the strand has the open
     attached,        ///< the peer's attach is usable, and no detach has been read behind it
     unattached,      ///< the engine's link is lost, or could not be made
-    ended,           ///< the application can see the end, but has not been notified
-    closed,          ///< the pending closes and stops complete next
+    end_visible,     ///< the application can see the end, but has not been notified
+    completing,      ///< the last step of any end; pending closes and stops complete next
     close_too_late,  ///< a close finds the link or its connection ended; on any thread
 };
 
-/// On which session the next attach goes out.
+/// On which session a reattach goes out. A first attach uses the shared one.
 enum class attach_place : std::uint8_t { none, shared_session, private_session };
 
 struct attach_answer {
@@ -59,13 +59,15 @@ struct attach_answer {
 ///    read_answer() and on_step(attached). A link that a peer attaches begins with to_engine().
 ///  - Traffic: on_event() for each event, on_events_done() after schedule_flush(), and publish() at
 ///    the end of a turn.
-///  - Loss: on_end(loss) and on_step(unattached). link_recovery decides what follows.
+///  - Loss: on_end(loss) and on_step(unattached), unless the link is closing or stopping, which
+///    ends it. link_recovery decides what follows.
 ///  - Reattach: as the attach, from prepare_attach() on, whenever attach_if_waiting() allows it.
-///  - End: on_end() for each cause that the link meets, such as `close`. fail() then calls
-///    on_end(cut_off) unless the peer's end was orderly, on_step(ended), on_end(over) and
-///    on_step(closed). on_ended() adds on_end(released).
-/// The end can begin at any point. If the connection ends before the strand learns of an open or a
-/// drop, on_end(orphaned) runs on any thread.
+///  - End: on_end() for each cause that the link meets. `close` comes again after a receiver's
+///    stop. Every end, orderly or not, reaches fail(), which can run inside such a call. It calls
+///    on_end(cut_off) unless the peer's end was orderly, on_step(end_visible), on_end(over) and
+///    on_step(completing). on_ended() adds on_end(released).
+/// The end can begin at any point. Two calls can run on any thread: on_step(close_too_late), and
+/// on_end(orphaned) if the connection ends before the strand learns of an open or a drop.
 class link_core : public endpoint, public std::enable_shared_from_this<link_core> {
 public:
     virtual ~link_core();
@@ -261,14 +263,14 @@ protected:
     virtual result<engine::link*> attach(engine::session& on) = 0;
     virtual engine::link_options to_engine() = 0;
     virtual attach_answer read_answer(engine::link const& l) const = 0;
-    /// @param why the link has ended, for link_step::closed
+    /// @param why the link has ended, for link_step::completing
     virtual void on_step(link_step step, failure_ptr const& why) = 0;
     /// Completes `facts`, and carries out what plan_end() says. See end_for().
     virtual void on_end(end_cause cause, end_facts facts, failure_ptr const& why,
                         amqp_error error) = 0;
 
     engine::link* engine_link_ = nullptr;
-    /// Of a message, which counts as a detach by the peer. With `reconnect`, renew() follows.
+    /// Set when an outcome counts as the peer's detach. With `reconnect`, renew() follows.
     failure_ptr refusal_;
     tally tally_;
     cache_gap after_tally_;  // what follows is read by all who send or answer

@@ -149,11 +149,11 @@ void receiver_core::on_step(link_step step, failure_ptr const& why)
     case link_step::opening: return core().watchers().on_receiver_opening(asked_source());
     case link_step::attached: return on_attached();
     case link_step::unattached: return ending_.leave();
-    case link_step::ended:
+    case link_step::end_visible:
         if (!core().ended())
             core().watchers().on_receiver_ended(*this, core().sessions());
         return;
-    case link_step::closed: return ending_.on_closed(why);
+    case link_step::completing: return ending_.on_closed(why);
     case link_step::close_too_late: return ending_.warn_if_subscribed(nullptr);
     }
 }

@@ -13,9 +13,9 @@
 
 namespace sluice::client::detail {
 
-/// Every close, stop, drop and loss of a receiver passes through carry_out(), which has the steps
-/// in their order. plan_end() chooses them, and receiver_stop decides when a stop is over. It also
-/// owns the receiver's receiver_place. Strand only, unless stated otherwise.
+/// Every close, stop, drop and loss of a receiver passes through carry_out(), which runs the steps
+/// that plan_end() chooses. A close that first stops the peer passes twice: to start the stop, and
+/// from on(stop_event) to detach. It owns the receiver_place. Strand only, unless stated otherwise.
 class receiver_end final : private ending_receiver {
 public:
     receiver_end(receiver_core& link, receiver_options const& asked, inbox& ready,
@@ -50,7 +50,7 @@ public:
     /// Detaches a stopped or dropped receiver if no delivery or transaction keeps it.
     void close_if_done();
     void on_transaction_over();
-    /// See link_step::closed.
+    /// See link_step::completing.
     void on_closed(failure_ptr const& why);
     /// The engine's link is gone, or will not be made for now.
     void leave();
@@ -66,14 +66,14 @@ private:
     {
         return unsettled_.transacted().joined();
     }
-    /// Call after each change of `stop_` or `awaits_commit_`.
+    /// Updates link_core::is_stopping(). Call it after each change of `stop_` or `awaits_commit_`.
     void tell_link() noexcept;
 
     /// These three are end_facts.
     bool drains() const;
     bool is_durable() const;
     bool is_reserving() const;
-    /// The steps before and after the detach.
+    /// The steps before and after the plan's detach, if it has one. after() starts a stop.
     void wind_down(end_plan const& plan, failure_ptr const& why);
     void after(end_plan const& plan);
 
