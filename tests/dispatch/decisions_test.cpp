@@ -7,13 +7,14 @@ namespace sluice::test::decisions_test {
 namespace {
 
 using namespace recorded;
-using namespace std::chrono_literals;
+using namespace std::literals;
 
 constexpr auto commit = request_kind::commit;
 constexpr auto rollback = request_kind::rollback;
 constexpr auto close = request_kind::close;
 
 constexpr core::options by_user{.automatic = false};
+constexpr core::options reconnecting{.automatic = false, .transacted = true, .reconnects = true};
 constexpr settings receives{.prefetch = 10, .listens = false};
 constexpr settings receives_locally{.prefetch = 10, .listens = false, .local = true};
 constexpr settings listens_locally{.prefetch = 10, .local = true};
@@ -178,11 +179,55 @@ TEST(DispatcherDelivery, AcknowledgeAcceptsWhatWasDeliveredUnlessAnAbandonedRoll
     prepare(c, receives, "abc", 1);
     c->acknowledge();
     EXPECT_EQ(c.said(), "accept a");
+    EXPECT_EQ(c->held(), 2U);
     EXPECT_EQ(c.receive(1, 1), "b");
-    c->late(c.begin(rollback));
+    c.begin(rollback);
+    c->acknowledge();
+    EXPECT_FALSE(c.finish());
+    EXPECT_EQ(c.said(), "drain 1; accept b; release c; credit 1+10");
+    c.arrive("c");
+    EXPECT_EQ(c.receive(), "c");
+    auto& abandoned = c.begin(rollback);
+    c->late(abandoned);
+    EXPECT_EQ(abandoned.result, error::timed_out);
     c->acknowledge();
     c.complete_drains();
-    EXPECT_EQ(c.said(), "drain 1; fail b; release c; credit 1+10");
+    EXPECT_EQ(c.said(), "drain 1; fail c; credit 1+10");
+}
+
+TEST(DispatcherDelivery, AMessageIsNotAcceptedWhileItsListenersLateRollbackGoesOn)
+{
+    recorded_core c{{.reconnects = true}};
+    prepare(c, {.prefetch = 10}, "a");
+    EXPECT_EQ(c.call_listener(), "a");
+    c->late(c.begin(rollback));
+    c->returned(false);
+    c.complete_drains();
+    EXPECT_EQ(c.said(), "drain 1; fail a; credit 1+10");
+}
+
+TEST(DispatcherDelivery, AMessageIsReleasedIfItsListenerMayNotStart)
+{
+    recorded_core c{{}};
+    prepare(c, {}, "a");
+    EXPECT_EQ(c.call_listener(), "a");
+    c->withhold();
+    EXPECT_EQ(c.said(), "release a");
+    EXPECT_EQ(c->held(), 0U);
+}
+
+TEST(DispatcherDelivery, GoesOnAtAReattachOrTheNextTickOnceTheMessageIsValidAgain)
+{
+    for (auto const ticks : {false, true}) {
+        recorded_core c;
+        prepare(c, {.prefetch = 10}, "a");
+        c['a'].is = validity::away;
+        EXPECT_EQ(c.call_listener(), "");
+        c['a'].is = validity::valid;
+        ticks ? c.pass(1ms) : c->link_restored(1);
+        EXPECT_EQ(c.call_listener(), "a");
+        EXPECT_EQ(c->credit(1), 9U);
+    }
 }
 
 TEST(DispatcherDelivery, ForgetsWhatTheProgramHasSettled)
@@ -206,7 +251,8 @@ TEST(DispatcherFailure, DiscardsTheListenersSendsOnlyIfNothingElseIsLostWithThem
 {
     struct row {
         /// b: a message came before. s: the listener sends. o: another thread sends. e: an earlier
-        /// listener call has sent. f: the listener settles its message. l: the transaction is lost.
+        /// listener call has sent. f: the listener settles its message. p: it is presettled.
+        /// l: the transaction is lost.
         std::string_view what;
         char const* at_once;
         bool doubles_sends = false;
@@ -219,6 +265,7 @@ TEST(DispatcherFailure, DiscardsTheListenersSendsOnlyIfNothingElseIsLostWithThem
                           {"os", "", true},
                           {"es", "", true},
                           {"sf", ""},
+                          {"sp", ""},
                           {"sl", "drain 1"},
                           {"bsl", ""}}) {
         auto const has = [&](char step) { return r.what.find(step) != std::string_view::npos; };
@@ -233,6 +280,7 @@ TEST(DispatcherFailure, DiscardsTheListenersSendsOnlyIfNothingElseIsLostWithThem
         EXPECT_TRUE(!has('s') || c->use_transaction(true));
         EXPECT_TRUE(!has('o') || c->use_transaction(false));
         c['a'].is_answered = has('f');
+        c['a'].settled = has('p');
         if (has('l'))
             c->transaction_lost();
         c.said();
@@ -283,6 +331,34 @@ TEST(DispatcherFailure, ALocalMessageIsNotRepeatedIfItIsSettledOrItsConsumerHasG
     }
 }
 
+TEST(DispatcherFailure, NothingIsDeliveredOrSentUntilTheDiscardedTransactionIsReplaced)
+{
+    recorded_core c;
+    prepare(c, {}, "ab");
+    EXPECT_EQ(c.call_listener(), "a");
+    EXPECT_TRUE(c->use_transaction(true));
+    c->returned(true);
+    c->discharged({});
+    EXPECT_FALSE(c->use_transaction(false));
+    request next{commit};
+    c->ask(next);
+    EXPECT_FALSE(c->serve());
+    c->declared({});
+    EXPECT_TRUE(c->serve());
+    EXPECT_EQ(c.said(), "roll back; fail a; commit");
+}
+
+TEST(DispatcherFailure, AFailedMessageKeepsItsPlaceInTheNextRollback)
+{
+    recorded_core c;
+    prepare(c, {.sends_after_drain = true}, "ab");
+    EXPECT_EQ(c.call_listener(), "a");
+    c->returned(true);
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("cab");
+    EXPECT_EQ(call_listeners(c, 3), "abc");
+}
+
 // ---- the transaction
 
 TEST(DispatcherCommit, IsDoomedByAnythingThatItCannotInclude)
@@ -326,6 +402,68 @@ TEST(DispatcherCommit, FailsAfterALossOnlyIfTheLostTransactionHadWork)
         EXPECT_EQ(c.said(),
                   commits ? "declare; declare; commit" : "declare; declare; doom; commit");
         EXPECT_EQ(!c.finish(), commits) << work;
+    }
+}
+
+TEST(DispatcherCommit, IsNotFailedByALossOfWorkThatAnEarlierRequestHasEnded)
+{
+    for (auto const ends_by : {"commit", "rollback", "refusal"}) {
+        recorded_core c;
+        prepare(c, listens_locally, "a");
+        EXPECT_EQ(c.call_listener(), "a");
+        c.begin(ends_by == "rollback"sv ? rollback : commit);
+        if (ends_by == "refusal"sv) {
+            c->declared({});
+            c->discharged(error::transaction_rolled_back);
+        } else {
+            EXPECT_FALSE(c.finish());
+        }
+        c->transaction_lost();
+        c->declared({});
+        EXPECT_FALSE(c->transaction().is_doomed()) << ends_by;
+    }
+}
+
+TEST(DispatcherCommit, WithoutATransactionFailsAndAcceptsNothing)
+{
+    recorded_core c{reconnecting};
+    c->connection_lost();
+    auto const& r = c.begin(commit);
+    EXPECT_FALSE(c->awaits_transaction());
+    c->connection_restored();
+    c->declared({});
+    EXPECT_EQ(r.result, error::transaction_rolled_back);
+    EXPECT_EQ(c.said(), "doom; declare");
+}
+
+TEST(DispatcherCommit, ThatHasSucceededIsTheOnlyRequestThatDoesNotWaitForTheReconnect)
+{
+    for (auto const kind : {commit, rollback}) {
+        recorded_core c{reconnecting};
+        auto const& r = c.begin(kind);
+        c->discharged({});
+        EXPECT_FALSE(c->awaits_reconnect());
+        c->connection_lost();
+        c->declared(error::connection_lost);
+        EXPECT_EQ(r.at == request::phase::done, kind == commit);
+        EXPECT_EQ(c->awaits_reconnect(), kind != commit);
+        c->connection_restored();
+        EXPECT_FALSE(c.finish());
+    }
+}
+
+// A peer that resumes the link would otherwise get the new credit before the releases.
+TEST(DispatcherRollback, ThatAnOutageInterruptsDrainsAgainUnlessItCloses)
+{
+    for (auto const kind : {rollback, close}) {
+        recorded_core c{reconnecting};
+        prepare(c, receives, "a");
+        c.begin(kind);
+        c.complete_drains();
+        c->connection_lost();
+        c->discharged(error::connection_lost);
+        EXPECT_EQ(c.said(), kind == close ? "drain 1; roll back for good; release a"
+                                          : "drain 1; roll back; drain 1");
     }
 }
 
@@ -413,6 +551,7 @@ TEST(DispatcherDelivery, ARemovedConsumerGetsNothingAlthoughItsMessagesAreStillH
     for (auto const id : {1U, 2U}) {
         c->ready(id);
         c->set_paused(id, false);
+        c->link_restored(id + 1);
         EXPECT_EQ(c.receive(id), "");
         EXPECT_EQ(c->waiting(id) + c->credit(id), 0U);
         EXPECT_FALSE(c->remove(id));
@@ -469,7 +608,7 @@ TEST(DispatcherOrder, AMessageThatTheProgramRetiredKeepsItsPlaceOnlyUntilACommit
     for (auto const commits : {false, true}) {
         recorded_core c;
         prepare(c, reordered, "a", 1);
-        c['a'].is_answered = c['a'].is_in_transaction = true;
+        c.retire('a');
         c->sweep();
         EXPECT_EQ(c->held(), 0U);
         EXPECT_TRUE(!commits || !c.run(commit));
@@ -477,6 +616,65 @@ TEST(DispatcherOrder, AMessageThatTheProgramRetiredKeepsItsPlaceOnlyUntilACommit
         c.arrive("b");
         EXPECT_EQ(c.receive(), commits ? "b" : "");
     }
+}
+
+TEST(DispatcherOrder, AfterACommitInDoubtNothingWaitsForItsMessages)
+{
+    for (auto const result : {error::transaction_rolled_back, error::transaction_in_doubt}) {
+        recorded_core c;
+        prepare(c, reordered, "a", 1);
+        c.begin(commit);
+        EXPECT_EQ(c.finish(result), result);
+        c.arrive("b");
+        EXPECT_EQ(c.receive(), result == error::transaction_in_doubt ? "b" : "");
+    }
+}
+
+TEST(DispatcherOrder, KeptMessagesWaitForThoseThatTheListenerRetiredAndForStaleOnesBefore)
+{
+    for (auto const is_retired : {validity::valid, validity::stale}) {
+        recorded_core c;
+        prepare(c, listens_locally, "abc");
+        EXPECT_EQ(call_listeners(c, 1) + c.call_listener(), "ab");
+        c.retire('b');
+        c->returned(false);
+        c['a'].is = validity::stale;
+        c['b'].is = is_retired;
+        EXPECT_FALSE(c.run(rollback));
+        EXPECT_EQ(c.call_listener(), "");
+        c.arrive("ab");
+        EXPECT_EQ(call_listeners(c, 3), "abc");
+    }
+}
+
+TEST(DispatcherOrder, MessagesThatAReleaseWouldCountStayOnlyIfNoOlderOneReturns)
+{
+    recorded_core c;
+    c.counts_releases = true;
+    prepare(c, receives, "abc", 1);
+    c.retire('a');
+    EXPECT_FALSE(c.run(commit));
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c.receive(1, 1), "b");
+    c.retire('b');
+    c.said();
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c.said(), "drain 1; roll back; release c; credit 1+10");
+    c.arrive("bc");
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c.receive(), "bc");
+}
+
+TEST(DispatcherOrder, AConsumerThatIsRemovedDuringARollbackKeepsNothing)
+{
+    recorded_core c;
+    prepare(c, receives_locally, "ab", 1);
+    c.begin(rollback);
+    c.complete_drains();
+    c->remove(1);
+    EXPECT_EQ(c.said(), "drain 1; roll back; hand back 1");
+    EXPECT_FALSE(c.finish());
+    EXPECT_EQ(c.said(), "fail a; release b; forget 1");
 }
 
 TEST(DispatcherOrder, TheWaitEndsWhenMoreThanThePrefetchIsHeldBack)
@@ -546,14 +744,26 @@ TEST(DispatcherOrder, ASweepDuringACommitDoesNotChangeIt)
     EXPECT_EQ(c.receive(), "abc");
 }
 
-TEST(DispatcherOrder, APresettledMessageDoesNotShowThatThePeerHasResumedTheLink)
+TEST(DispatcherOrder, OnlyTheLinksOwnUnsettledMessagesShowWhetherThePeerHasResumedIt)
 {
-    recorded_core c;
-    prepare(c, receives_locally, "pa");
-    c['p'].settled = true;
-    c['a'].is = validity::stale;
-    c->link_restored(1);
-    EXPECT_TRUE(c['a'].superseded);
+    for (auto const is : {validity::valid, validity::stale}) {
+        recorded_core c;
+        c.add(2, receives_locally);
+        c.arrive("x", 2);
+        prepare(c, receives_locally, "prab", 3);
+        c.retire('r');
+        c->sweep();
+        c['p'].settled = true;
+        c['a'].is_answered = true;
+        c['b'].is = is;
+        c->link_restored(1);
+        EXPECT_EQ(c['p'].superseded, is == validity::stale);
+        EXPECT_FALSE(c['x'].superseded);
+        EXPECT_FALSE(c.run(rollback));
+        c.arrive("n");
+        EXPECT_EQ(c.receive(), is == validity::stale ? "n" : "")
+            << "only a resumed link waits for r";
+    }
 }
 
 // ---- returning by a detach
@@ -610,7 +820,7 @@ TEST(DispatcherDetach, AtACloseOrRollbackIsOnlyForMessagesThatAReleaseCouldLose)
         c.can_detach = true;
         prepare(c, {.listens = false, .local = r.local}, r.arriving, 1);
         if (r.is_retired)
-            c['a'].is_answered = c['a'].is_in_transaction = true;
+            c.retire('a');
         EXPECT_FALSE(c.run(r.kind));
         auto const said = c.said();
         EXPECT_EQ(said.find("reattach") != std::string::npos, r.detaches) << said;
@@ -634,6 +844,9 @@ TEST(DispatcherDetach, OfARemovedConsumerWaitsUntilItsDeliveredMessagesAreSettle
 {
     recorded_core c{by_user};
     c.can_detach = true;
+    c.add(2, receives);
+    c.arrive("x", 2);
+    EXPECT_EQ(c.receive(2), "x");
     prepare(c, receives_locally, "ab", 1);
     c->remove(1);
     c.complete_drains();
@@ -643,6 +856,44 @@ TEST(DispatcherDetach, OfARemovedConsumerWaitsUntilItsDeliveredMessagesAreSettle
     c.pass(1s);
     c->stand_in_opened(1, true);
     EXPECT_EQ(c.said(), "stand-in 1; leave b; reattach 1; forget 1");
+}
+
+TEST(DispatcherDetach, OfARemovedConsumerWaitsForTheCommitOfItsMessages)
+{
+    recorded_core c;
+    c.can_detach = true;
+    prepare(c, receives_locally, "ab", 1);
+    c.begin(commit);
+    c->remove(1);
+    c.complete_drains();
+    EXPECT_EQ(c.said(), "retire a; commit; drain 1; hand back 1");
+    EXPECT_FALSE(c.finish());
+    EXPECT_EQ(c.said(), "stand-in 1");
+}
+
+TEST(DispatcherDetach, AlsoReturnsAMessageThatFailsAfterItsConsumerWasRemoved)
+{
+    recorded_core c{by_user};
+    c.can_detach = true;
+    prepare(c, listens_locally, "a");
+    EXPECT_EQ(c.call_listener(), "a");
+    c->remove(1);
+    c->returned(true);
+    c.complete_drains();
+    c->stand_in_opened(1, true);
+    EXPECT_EQ(c.said(), "drain 1; stand-in 1; leave a; reattach 1; hand back 1; forget 1");
+}
+
+TEST(DispatcherDetach, AlsoReturnsHeldBackMessages)
+{
+    recorded_core c{by_user};
+    c.can_detach = true;
+    prepare(c, reordered, "a", 1);
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("b");
+    c.said();
+    EXPECT_FALSE(c.run(close));
+    EXPECT_EQ(c.said(), "stand-in 1; leave b; reattach 1");
 }
 
 TEST(DispatcherDetach, IsNeedlessIfANewConsumerTakesOverTheQuietLink)
@@ -682,6 +933,41 @@ TEST(DispatcherAdoption, PutsTheOldConsumersDeliveredMessagesFirstAfterARollback
     EXPECT_EQ(c.receive(3), "x");
 }
 
+TEST(DispatcherAdoption, RemembersThatARollbackReturnsARetiredMessage)
+{
+    recorded_core c;
+    c.can_detach = true;
+    prepare(c, receives_locally, "abc", 2);
+    c.retire('a');
+    c->sweep();
+    c->remove(1);
+    c.complete_drains();
+    c.add(2, receives_locally);
+    c->adopt(2, 1);
+    c.said();
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c.said(),
+              "drain 2; stand-in 2; roll back; leave b; leave c; reattach 2; credit 2+10");
+}
+
+TEST(DispatcherAdoption, GoesOnDuringARollbackButLeavesACloseItsDetach)
+{
+    for (auto const kind : {rollback, close}) {
+        recorded_core c{by_user};
+        c.can_detach = true;
+        prepare(c, receives_locally, "ab", 1);
+        c.add(3, receives);
+        c->remove(1);
+        c.complete_drains();
+        c.begin(kind);
+        c.add(2, {.listens = false, .waits = true, .local = true});
+        c->adopt(2, 1);
+        EXPECT_FALSE(c.finish());
+        EXPECT_EQ(c.receive(2), kind == close ? "" : "ab");
+        EXPECT_EQ(c.said().ends_with("leave a; leave b; reattach 1"), kind == close);
+    }
+}
+
 // ---- requests and the end
 
 TEST(DispatcherRequest, ThatIsDoneKeepsItsResultAtItsDeadline)
@@ -695,9 +981,27 @@ TEST(DispatcherRequest, ThatIsDoneKeepsItsResultAtItsDeadline)
     EXPECT_EQ(c.said(), "commit");
 }
 
+TEST(DispatcherRequest, AsksForOneEchoAfterDrainTimeoutButNotOfARemovedConsumer)
+{
+    recorded_core c{{.automatic = false, .drain_timeout = 5s}};
+    c.add(2, receives);
+    prepare(c, receives, "");
+    c->remove(2);
+    auto const& r = c.begin(rollback);
+    c->echoed(1);
+    c.pass(4'999ms);
+    EXPECT_EQ(c.said(), "drain 2; drain 1");
+    c.pass(1ms);
+    c.pass(1h);
+    EXPECT_EQ(c.said(), "echo 1; credit 2=0; hand back 2");
+    EXPECT_EQ(r.at, request::phase::running);
+    c->echoed(1);
+    EXPECT_EQ(r.at, request::phase::done);
+}
+
 TEST(DispatcherRequest, LetsOthersUseTheTransactionOnlyWhileItsCallerWaits)
 {
-    recorded_core c{{.automatic = false, .transacted = true, .reconnects = true}};
+    recorded_core c{reconnecting};
     auto& r = c.begin(commit);
     EXPECT_FALSE(c->awaits_transaction());
     EXPECT_TRUE(c->use_transaction(false));
@@ -728,7 +1032,7 @@ TEST(DispatcherEnd, InAnOutageWithdrawsOnlyTheCreditOfLinksThatCanHaveSome)
 
 TEST(DispatcherEnd, InAnOutageFailsTheRequestsAheadOfTheClose)
 {
-    recorded_core c{{.automatic = false, .transacted = true, .reconnects = true}};
+    recorded_core c{reconnecting};
     prepare(c, receives, "a", 1);
     auto const& running = c.begin(commit);
     c->connection_lost();

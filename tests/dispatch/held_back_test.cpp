@@ -32,6 +32,43 @@ TEST(HeldBackMessages, NoneWaitsForMessagesThatCameBackDuringTheCommit)
     EXPECT_EQ(consumer.receive(), "abc");
 }
 
+TEST(HeldBackMessages, OneThatCameBackDuringTheCommitDoesNotEndTheWaitForTheOthers)
+{
+    letters consumer;
+    consumer.refuse_commit_of("ab", "a");
+    consumer.arrive("cb");
+    EXPECT_EQ(consumer.receive(), "abc");
+}
+
+TEST(HeldBackMessages, EachOfTwoIdenticalMessagesGetsAPlace)
+{
+    letters consumer;
+    consumer.refuse_commit_of("baa", "");
+    consumer.arrive("aab");
+    EXPECT_EQ(consumer.receive(), "baa");
+}
+
+TEST(HeldBackMessages, StayThroughAnotherRollback)
+{
+    letters consumer;
+    consumer.refuse_commit_of("a", "b");
+    EXPECT_FALSE(consumer.run(request_kind::rollback));
+    consumer.arrive("a");
+    EXPECT_EQ(consumer.receive(), "ab");
+}
+
+TEST(HeldBackMessages, ADrainThatAnOutageInterruptsDoesNotCountTowardsTheEndOfTheWait)
+{
+    letters consumer;
+    consumer.refuse_commit_of("a", "b");
+    consumer.complete_drains();
+    consumer->link_restored(1);
+    consumer.complete_drains();
+    EXPECT_EQ(consumer.receive(), "");
+    consumer.complete_drains();
+    EXPECT_EQ(consumer.receive(), "b");
+}
+
 TEST(HeldBackMessages, AnIdenticalMessageDoesNotLetAKeptOneOvertake)
 {
     letters consumer;

@@ -105,6 +105,11 @@ public:
     {
         for (auto const& [id, round] : std::exchange(drains_, {})) core_.drained(id, round, true);
     }
+    /// The program accepts it in the transaction.
+    void retire(char content)
+    {
+        (*this)[content].is_answered = (*this)[content].is_in_transaction = true;
+    }
     void pass(std::chrono::milliseconds time)
     {
         now_ += time;
@@ -113,6 +118,7 @@ public:
 
     std::uint64_t arrivals = 0;  ///< the latest delivery-id
     bool can_detach = false;
+    bool counts_releases = false;
     bool has_failed_send = false;
     char cannot_retire = 0;
 
@@ -161,7 +167,8 @@ private:
     void doom() override { say("doom"); }
     void discharge(current_transaction::ending how) override
     {
-        say(how == current_transaction::ending::commit ? "commit" : "roll back");
+        constexpr std::array names{"commit", "roll back", "roll back for good"};
+        say(names.at(static_cast<std::size_t>(how)));
     }
     void declare() override { say("declare"); }
     void tell(item& it, answer a) override
@@ -179,7 +186,10 @@ private:
     }
     time_point now() const override { return now_; }
     void end_session() override { say("end"); }
-    bool keeps_after_rollback(item const& it) const override { return is_local_.at(it.to); }
+    bool keeps_after_rollback(item const& it) const override
+    {
+        return counts_releases || is_local_.at(it.to);
+    }
     bool keeps_after_failure(item const& it) const override { return is_local_.at(it.to); }
 
     std::string said_;
