@@ -49,7 +49,7 @@ std::error_code connection::open()
 
 std::error_code connection::close(amqp_error why, bool overtake)
 {
-    if (close_sent_ || state_ == connection_state::ended || output_ended_)
+    if (close_sent_ || state_ == connection_state::ended)
         return make_error_code(error::invalid_state);
     if (close_wanted_) {
         if (!overtake && why.empty())
@@ -336,7 +336,7 @@ void connection::recycle_final() noexcept
         return;
     if (final_.outgoing)
         final_.session->release(*final_.outgoing);
-    else if (final_.incoming)
+    else
         final_.session->release(*final_.incoming);
     final_ = {};
 }
@@ -352,7 +352,7 @@ void connection::recycle_final() noexcept
         return true;
     if (e.final && e.outgoing)
         e.session->release(*e.outgoing);
-    else if (e.final && e.incoming)
+    else if (e.final)
         e.session->release(*e.incoming);
     return false;
 }
@@ -447,7 +447,8 @@ time_point connection::tick_protocol(time_point now)
         started_ = last_received_ = last_written_ = now;
     }
     auto next = time_point::max();
-    if (state_ == connection_state::ended || output_ended_)
+    assert(!output_ended_ || state_ == connection_state::ended);
+    if (state_ == connection_state::ended)
         return next;
     auto const due = [&](time_point since, std::uint32_t after_ms) {
         auto const at = since + time_point{after_ms};

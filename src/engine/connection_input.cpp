@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <array>
 #include <bit>
+#include <cassert>
 #include <cstring>
 #include <utility>
 
@@ -94,7 +95,7 @@ std::size_t connection::receive(bytes_view in, time_point now)
 std::size_t connection::take_any(bytes_view in)
 {
     using found = detail::frame_reader::found;
-    if (state_ == connection_state::ended || output_ended_)
+    if (state_ == connection_state::ended)
         return in.size();  // input is discarded
     if (bodies_ && bodies_->is_staging())
         return take_staged(in);
@@ -301,8 +302,8 @@ void connection::on_open(bytes_view body)
     if (auto text = detail::fault_of(remote_bytes_, remote_); !text.empty())
         return fail(error::invalid_value, condition::decode_error, std::move(text));
     // Broker-J 10.1 refuses a connection with such an open, and gives the reason in its close.
-    if (!options_.listener && remote_.max_frame_size == 0 && remote_.channel_max == 0
-        && step(connection_event::receive_open)) {
+    if (!options_.listener && remote_.max_frame_size == 0 && remote_.channel_max == 0) {
+        step(connection_event::receive_open);
         close_announced_ = true;
         return;
     }
@@ -315,15 +316,14 @@ void connection::on_open(bytes_view body)
     // Half of what the peer gives, so that a late timer does no harm. [2.4.5]
     auto const idle = remote_.idle_time_out.value_or(0);
     heartbeat_ms_ = idle == 0 ? 0 : std::max(1u, idle / 2);
-    if (!step(connection_event::receive_open))
-        return fail(error::frame_out_of_state, condition::illegal_state,
-                    "open out of turn [2.4.6]");
+    [[maybe_unused]] auto const in_state = step(connection_event::receive_open);
+    assert(in_state);
     for (map_reader in{remote_.properties}; auto const e = in.next();)
         if (as_text(e->key) == failed_open)
             close_announced_ = as<bool>(e->value).value_or(false);
     if (state_ == connection_state::opened)
         tell_opened();
-    else if (state_ == connection_state::open_received && !open_wanted_)
+    else if (!open_wanted_)
         emit({.kind = event_kind::connection_requested});
     // Sessions that were begun beyond the channel-max that is known only now end unsent. [2.7.1]
     for (std::size_t i = local_channels_.size(); i-- > std::size_t{channel_max_} + 1;)
@@ -375,11 +375,7 @@ void connection::on_close(bytes_view body)
     if (c.error)
         error_ = amqp_error::from(c.error);
     closed_by_peer_ = !close_sent_;
-    auto const in_state = step(connection_event::receive_close);
-    if (!in_state && remote_bytes_.empty())
-        return fail(error::frame_out_of_state, condition::illegal_state,
-                    "close before open [2.4.6]");
-    if (!in_state)
+    if (!step(connection_event::receive_close))
         return;  // a second close
     if (state_ == connection_state::ended) {
         return finish(c.error ? make_error_code(error::connection_closed_by_peer)

@@ -141,8 +141,7 @@ std::size_t connection::write_close(std::span<std::byte> out)
 
 bool connection::may_write_sessions() const noexcept
 {
-    return state_ == connection_state::opened && !close_sent_
-           && !(close_wanted_ && close_overtakes_);
+    return state_ == connection_state::opened && !(close_wanted_ && close_overtakes_);
 }
 
 /// Sessions take turns, a frame each. [rule W6: one that may not write holds nobody back]
@@ -186,8 +185,8 @@ std::size_t connection::write(std::span<std::byte> out, time_point now)
         used += write_sessions(out.subspan(used));
     if (close_is_due())
         used += write_close(out.subspan(used));
-    if (heartbeat_due_ && used == 0 && open_sent_ && !close_sent_
-        && out.size() >= frame_header_size) {
+    assert(!heartbeat_due_ || used > 0 || !close_sent_);
+    if (heartbeat_due_ && used == 0 && open_sent_ && out.size() >= frame_header_size) {
         write_frame_header(out.data(), frame_header_size, frame_type::amqp, 0);
         ++counters_.frames_written;
         used = frame_header_size;
@@ -222,7 +221,7 @@ bool connection::wants_write() const noexcept
         return true;
     if (output_ended_)
         return false;
-    if (open_is_due() || close_is_due() || (heartbeat_due_ && open_sent_ && !close_sent_))
+    if (open_is_due() || close_is_due() || (heartbeat_due_ && open_sent_))
         return true;
     if (!may_write_sessions())
         return false;

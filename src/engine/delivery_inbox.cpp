@@ -8,6 +8,7 @@
 #include <sluice/engine/delivery_inbox.hpp>
 
 #include <algorithm>
+#include <cassert>
 
 namespace sluice::engine {
 namespace {
@@ -342,10 +343,6 @@ void delivery_inbox::refuse_first(receiver& link, transfer const& t)
                                   std::string{"the first transfer of a delivery has no "}
                                       + (t.delivery_id ? "delivery-tag" : "delivery-id")
                                       + " [2.7.5]");
-    if (t.delivery_tag->size() > 32)
-        return session_.fail_link(link, error::invalid_value, condition::invalid_field,
-                                  "delivery-tag of " + std::to_string(t.delivery_tag->size())
-                                      + " bytes; at most 32 are allowed [2.8.7]");
     if (asks_for_second(link, t))
         return session_.fail_link(link, error::invalid_value, condition::invalid_field,
                                   "delivery " + std::to_string(t.delivery_id->value())
@@ -367,7 +364,8 @@ inline bool delivery_inbox::asks_for_second(receiver const& link, transfer const
 
 inline bool delivery_inbox::check_first(receiver& link, transfer& t)
 {
-    auto const complete = t.delivery_id && t.delivery_tag && t.delivery_tag->size() <= 32;
+    assert(!t.delivery_tag || t.delivery_tag->size() <= 32);  // The decoder refuses a longer one.
+    auto const complete = t.delivery_id && t.delivery_tag;
     auto const usual = complete && knows_delivery_id_ && *t.delivery_id == next_delivery_id_
                        && link.credit_.granted() != 0 && !asks_for_second(link, t);
     if (usual) [[likely]]
@@ -387,7 +385,7 @@ bool delivery_inbox::check_unusual_first(receiver& link, transfer& t)
     // harm.
     if (!t.delivery_tag && session_.options_.policy == flow_policy::tolerant)
         t.delivery_tag = bytes_view{};
-    if (!t.delivery_id || !t.delivery_tag || t.delivery_tag->size() > 32) {
+    if (!t.delivery_id || !t.delivery_tag) {
         knows_delivery_id_ = knows_delivery_id_ && t.delivery_id == next_delivery_id_;
         count_delivery(t);
         return refuse_first(link, t), false;
@@ -495,8 +493,8 @@ void delivery_inbox::admit(receiver& link, transfer const& t, bytes_view payload
     if (!first && t.settled.value_or(false)
         && !d.remotely_settled_) {  // settled on a later frame [2.7.5]
         d.remotely_settled_ = true;
-        if (d.indexed_)
-            session_.incoming_.remove(d.id_);
+        assert(d.indexed_);
+        session_.incoming_.remove(d.id_);
         d.indexed_ = false;
     }
     if (!first && !t.state.empty()) [[unlikely]]

@@ -37,6 +37,7 @@ bool link::step(link_event on) noexcept
     assert(!has_remote_handle_ || state_ != link_state::detach_received);
     assert(!attach_is_written || (has_local_handle_ && !attach_queued_));
     assert(!attach_queued_ || has_local_handle_ || ended);
+    assert(!detach_queued_ || attach_queued_ || state_ != link_state::attach_received);
     assert(on != link_event::send_detach || (detach_queued_ && !attach_queued_));
     assert(!(overtake_ || detach_closed_) || detach_queued_ || peer_has_left);
     assert(!closed_by_peer_ || peer_has_left);
@@ -77,7 +78,7 @@ void link::settle_modes() noexcept
 /// Nobody has had credit on a link that is not answered yet. [2.6.7]
 void link::on_early_transfer()
 {
-    if (refused_ || detach_queued_ || reported_)
+    if (detach_queued_)  // It was refused, detached or has failed.
         return;
     session_->fail_link(*this, error::transfer_limit_exceeded, condition::transfer_limit_exceeded,
                         "a transfer on '" + name() + "' before it was given credit [2.6.7]");
@@ -85,7 +86,7 @@ void link::on_early_transfer()
 
 std::error_code link::attach(link_options options)
 {
-    if (state_ != link_state::attach_received || attach_queued_ || detach_queued_)
+    if (state_ != link_state::attach_received || attach_queued_)
         return make_error_code(error::invalid_state);
     options.name = std::move(options_.name);
     options_ = std::move(options);
@@ -109,7 +110,7 @@ std::error_code link::attach(link_options options)
 
 std::error_code link::refuse(amqp_error why)
 {
-    if (state_ != link_state::attach_received || attach_queued_ || detach_queued_)
+    if (state_ != link_state::attach_received || attach_queued_)
         return make_error_code(error::invalid_state);
     error_ = {};  // what was wrong before does not matter any more
     link_options answer;

@@ -5,6 +5,7 @@
 #include <sluice/engine/sender.hpp>
 
 #include <algorithm>
+#include <cassert>
 #include <utility>
 
 namespace sluice::engine {
@@ -133,8 +134,8 @@ std::error_code sender::settle(outgoing_delivery& d)
         return make_error_code(error::invalid_state);
     d.state_ = *next;
     session_->control_.push_disposition(role::sender, d.id_, true, d.remote_state());
-    if (d.indexed_)
-        session_->outgoing_.remove(d.id_);
+    assert(d.indexed_);
+    session_->outgoing_.remove(d.id_);
     sent_.remove(d);
     session_->release(d);
     return {};

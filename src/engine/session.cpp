@@ -47,7 +47,7 @@ bool session::step(session_event on) noexcept
 
 std::error_code session::begin(session_options options)
 {
-    if (state_ != session_state::begin_received || control_.begin_queued() || control_.end_queued())
+    if (state_ != session_state::begin_received || control_.begin_queued())
         return make_error_code(error::invalid_state);
     // The peer cannot have sent a transfer before it knew our window: what it may send is set up
     // here. [2.5.1]

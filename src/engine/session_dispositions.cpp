@@ -42,7 +42,7 @@ bool session::settles_answered(outgoing_delivery const& d) const noexcept
 /// Its receiver stated an outcome before the last frame, which is written now.
 void session::settle_answered(outgoing_delivery& d)
 {
-    if (d.settled_ || d.remotely_settled_ || !settles_answered(d))
+    if (d.remotely_settled_ || !settles_answered(d))
         return;
     control_.push_disposition(role::sender, d.id_, true, d.remote_state());
     outgoing_.remove(d.id_);
@@ -80,8 +80,8 @@ void session::settle_answered(outgoing_delivery& d)
     if (settled) {
         detail::enter(outgoing_table, d.state_, outgoing_event::settle, outgoing_state::settled);
         s.sent_.remove(d);
-    } else if (auto const next = outgoing_table.next(d.state_, outgoing_event::outcome)) {
-        d.state_ = *next;
+    } else {
+        detail::enter(outgoing_table, d.state_, outgoing_event::outcome, outgoing_state::answered);
     }
     connection_.emit_delivery(event_kind::outcome, *this, s, &d, nullptr, settled);
 }

@@ -60,10 +60,7 @@ void session::on_frame(std::uint64_t descriptor, bytes_view body)
     case 0x13: return on_flow(body);
     case 0x14: return on_transfer(body);
     case 0x15: return on_disposition(body);
-    case 0x16: return on_detach(body);
-    default:
-        connection_.fail(error::invalid_descriptor, condition::decode_error,
-                         frame_name(descriptor) + " is not valid on a session [2.7]");
+    default: assert(descriptor == 0x16); return on_detach(body);
     }
 }
 
@@ -166,8 +163,6 @@ bool session::check_flow(flow const& f)
               .session = this,
               .expected = expected,
               .actual = actual});
-        if (reported_)
-            return false;
     }
     auto const jumped = f.next_outgoing_id != inbox_.next_incoming_id_;
     inbox_.take_next_incoming_id(f.next_outgoing_id);
@@ -327,10 +322,8 @@ void session::on_end(bytes_view body)
     if (e.error)
         error_ = amqp_error::from(e.error);
     ended_by_peer_ = state_ == session_state::mapped || state_ == session_state::begin_received;
-    if (!step(session_event::receive_end))
-        return connection_.fail(error::frame_out_of_state, condition::illegal_state,
-                                "end on channel " + std::to_string(remote_channel_)
-                                    + " of a session that has not begun [2.5.5]");
+    [[maybe_unused]] auto const in_state = step(session_event::receive_end);
+    assert(in_state);  // Only a session that the peer has begun and not ended has a remote channel.
     connection_.release_remote_channel(*this);
     auto const asked_for =
         control_.end_queued() && end_error_.empty() && !e.error;  // both sides ended at once
