@@ -37,6 +37,21 @@ TEST(FrameTrace, ShowsATransferByTheNamesOfItsFieldsAndTheSizeOfItsPayload)
               "-> [0] transfer handle=0 delivery-id=7 tag=00000007 settled=true (64 octets)\n");
 }
 
+TEST(FrameTrace, ShowsACoordinatorByItsNameAndADamagedTerminusAsAValue)
+{
+    auto const target = encoded(coordinator{});
+    auto const damaged = octets_of_hex("005328 41");
+    EXPECT_EQ(traced(attach{.name = "L", .source = {damaged}, .target = {target}}),
+              "-> [0] attach name=\"L\" handle=0 role=sender source=@40 true target=coordinator\n");
+}
+
+TEST(FrameTrace, NamesTheLayerOfEachHeaderAndAnOffsetInsideTheFrameHeader)
+{
+    EXPECT_EQ(traced_octets(octets_of_hex("414d5150 02010000 414d5150 07010000 00000008 01000000")),
+              "-> header TLS 1.0.0\n-> header unknown protocol 1.0.0\n"
+              "-> [0] data offset 1 in a frame of 8 octets\n");
+}
+
 TEST(FrameTrace, ShowsOpenWithItsLimitsAndLeavesDefaultsOut)
 {
     open const o{

@@ -165,6 +165,7 @@ TEST_F(ReceiverCredit, OfAnOddWindowIsRenewedAtItsSmallerHalfUnlessItIsRoundedUp
     EXPECT_EQ(deliveries_until_renewal(), 3u);
     EXPECT_EQ(deliveries_until_renewal(), 3u);
     r->set_credit_window(5);
+    peer.wire();
     EXPECT_EQ(deliveries_until_renewal(), 2u);
 }
 

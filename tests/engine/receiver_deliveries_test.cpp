@@ -186,6 +186,21 @@ TEST(StrictDeliveries, StayInSequenceAfterOneWithoutTag)
     EXPECT_EQ(peer.events(), "delivery(Q 2 'z')");
 }
 
+TEST(StrictDeliveries, ThatFailTheirLinkDoNotCloseASubscriptionThatNeverExpires)
+{
+    std::array const topic{symbol{"topic"}};
+    for (std::string_view const expiry : {"session-end", "never"}) {
+        engine_peer peer;
+        peer.open_session();
+        auto options = link_named("L", 10);
+        options.source = encoded(source{.expiry_policy = {expiry}, .capabilities = {topic}});
+        options.max_message_size = 1;
+        peer.open_receiver(std::move(options));
+        peer.send(engine_peer::first_frame(0), "xx");
+        EXPECT_EQ(peer.frames().at(0).as<detach>().closed, expiry != "never") << expiry;
+    }
+}
+
 TEST(StrictDeliveries, ThatFailTheirLinkDoNotCloseADurableSubscription)
 {
     using enum terminus_durability;
