@@ -11,6 +11,22 @@ struct outcome_of_a_run {
     hard_cases met;
 };
 
+/// A trace has one line for each frame and protocol header, wherever its input is cut.
+void expect_same_trace(bytes_view octets, std::size_t frames)
+{
+    std::string whole;
+    std::string pieces;
+    e::frame_trace{""}.feed(octets, whole);
+    e::frame_trace trace{""};
+    for (std::size_t at = 0; at < octets.size(); at += 7)
+        trace.feed(octets.subspan(at, std::min<std::size_t>(7, octets.size() - at)), pieces);
+    RC_ASSERT(pieces == whole);
+    auto const headers = whole.starts_with("header SASL") ? 2u : 1u;
+    RC_ASSERT(static_cast<std::size_t>(std::ranges::count(whole, '\n')) == frames + headers);
+    RC_ASSERT(whole.find("secret") == std::string::npos);
+    RC_ASSERT(whole.find("736563726574") == std::string::npos);  // the same in hexadecimal
+}
+
 outcome_of_a_run run(world_options options, std::vector<step> const& steps)
 {
     options.keep_octets = true;
@@ -20,6 +36,9 @@ outcome_of_a_run run(world_options options, std::vector<step> const& steps)
     it.conclude();
     if (!it.objection.empty())
         RC_FAIL(it.objection);
+    if (options.cut == cutting::as_they_come && options.seed % 16 == 1)
+        for (std::size_t side : {0u, 1u})
+            expect_same_trace(it.octets[side], it.books.frames_of(side));
     return {it.octets, it.log, it.books.met};
 }
 

@@ -8,6 +8,7 @@ namespace {
 TEST(Deferral, AFlowBetweenTwoEnginesWaitsForOneTransferFrameAtMost)
 {
     shares met;
+    wire_coverage wire;
     auto const w = usual_weights() + weights{{6, act::flow_link},     {6, act::flow_session},
                                              {10, act::stream},       {6, act::body_ready},
                                              {4, act::credit_window}, {4, act::exchange}};
@@ -19,6 +20,7 @@ TEST(Deferral, AFlowBetweenTwoEnginesWaitsForOneTransferFrameAtMost)
         it.open();
         it.run(*steps_of(w));
         it.conclude();
+        wire.count(it.books);
         met.met("wraps", it.books.met.transfer_id_wrapped);
         met.met("meets a shut window", it.books.met.window_shut);
         met.met("gets a flow in the middle of a frame", it.books.met.flow_in_mid_frame);
@@ -28,6 +30,7 @@ TEST(Deferral, AFlowBetweenTwoEnginesWaitsForOneTransferFrameAtMost)
             RC_FAIL(it.books.late);
     });
     met.expect_each(10);
+    wire.expect_each();
 }
 
 }  // namespace

@@ -9,10 +9,9 @@ namespace {
 TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
 {
     shares met;
-    auto const w =
-        usual_weights()
-        + weights{
-            {3, act::attach}, {4, act::detach}, {1, act::begin}, {1, act::end}, {6, act::send}};
+    wire_coverage wire;
+    auto const w = usual_weights() + weights{{3, act::attach}, {4, act::detach}, {1, act::begin},
+                                             {1, act::end},    {6, act::send},   {1, act::hurry}};
     for_all(met, [&] {
         world it{{.first_id = some_first_id(),
                   .seed = *rc::gen::arbitrary<unsigned>(),
@@ -23,6 +22,7 @@ TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
         it.open();
         it.run(*steps_of(w));
         it.conclude();
+        wire.count(it.books);
         met.met("wraps", it.books.met.transfer_id_wrapped);
         met.met("meets a shut window", it.books.met.window_shut);
         met.met("gets a flow in the middle of a frame", it.books.met.flow_in_mid_frame);
@@ -32,11 +32,13 @@ TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
             RC_FAIL(it.objection);
     });
     met.expect_each(10);
+    wire.expect_each();
 }
 
 TEST(FlowState, IsExactWithAnyOptionsAndWorkarounds)
 {
     shares met;
+    wire_coverage wire;
     auto const w = usual_weights() + weights{{10, act::tune}, {2, act::attach}, {1, act::detach}};
     for_all(met, [&] {
         world it{{.first_id = some_first_id(),
@@ -46,12 +48,14 @@ TEST(FlowState, IsExactWithAnyOptionsAndWorkarounds)
         it.open();
         it.run(*steps_of(w));
         it.conclude();
+        wire.count(it.books);
         met.met("wraps", it.books.met.transfer_id_wrapped);
         met.met("meets a shut window", it.books.met.window_shut);
         if (!it.objection.empty())
             RC_FAIL(it.objection);
     });
     met.expect_each(10);
+    wire.expect_each();
 }
 
 }  // namespace

@@ -9,11 +9,16 @@ namespace {
 /// An end whose user accepts, sends, reads, settles and forgets whatever comes.
 class answering_end {
 public:
-    explicit answering_end(bool listener)
-        : engine{{.listener = listener, .max_frame_size = 1200, .channel_max = 9}}
+    answering_end(bool listener, bool authenticates)
+        : engine{{.listener = listener,
+                  .sasl = authenticates ? e::sasl_mode::required : e::sasl_mode::none,
+                  .max_frame_size = 11'000,
+                  .channel_max = 9}}
     {
-        if (listener)
+        if (listener) {
+            engine.sasl_offer({"PLAIN"});
             return;
+        }
         std::ignore = engine.open();
         for (int i = 0; i < 2; ++i)
             if (auto const s = engine.begin())
@@ -99,6 +104,10 @@ private:
     {
         static bytes const body(700, std::byte{0x61});
         switch (ev.kind) {
+        case e::event_kind::sasl_mechanisms: std::ignore = engine.sasl_init("PLAIN", {}); return;
+        case e::event_kind::sasl_challenge: std::ignore = engine.sasl_response({}); return;
+        case e::event_kind::sasl_init:
+        case e::event_kind::sasl_response: std::ignore = engine.sasl_outcome(sasl_code::ok); return;
         case e::event_kind::connection_requested: std::ignore = engine.open(); return;
         case e::event_kind::connection_closed: closed_ = true; return;
         case e::event_kind::session_requested: std::ignore = ev.session->begin({}); return;
@@ -199,7 +208,7 @@ met_by feed(std::array<bytes, 2> const& said, std::size_t to, std::size_t piece)
     test::heap_watch const heap;
     std::size_t most = 0;
     {
-        answering_end end{to == 1};
+        answering_end end{to == 1, said[to].size() > 4 && said[to][4] == std::byte{3}};
         audit::checker auditor;
         std::array<std::size_t, 2> at{};
         while (at[0] < said[0].size() || at[1] < said[1].size())
@@ -240,7 +249,9 @@ TEST(HostileBytes, ThatWereChangedGiveAnErrorAndNeverAHangOrRunawayMemory)
         auto said = conversation();
         auto const to = *rc::gen::element<std::size_t>(0, 1);
         said[1 - to] = mutated(std::move(said[1 - to]));
-        auto const got = feed(said, to, *rc::gen::element<std::size_t>(1, 7, 100, 1u << 20));
+        auto const shortest = 1 + (said[0].size() + said[1].size()) / 10'000;  // to bound the time
+        auto const got =
+            feed(said, to, shortest * *rc::gen::element<std::size_t>(1, 7, 100, 1u << 20));
         met.met("gives an error", got.error);
         met.met("is found by the auditor", got.finding);
         if (!got.objection.empty())

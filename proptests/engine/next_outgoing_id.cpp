@@ -4,7 +4,9 @@
 // The engine under test has two senders and a receiver on one session and talks to a scripted peer
 // that moves windows and credit at will. A step is one command, one frame of the peer, or one pull
 // of the engine's output.
+#include "support/books.hpp"
 #include "support/engine_pair.hpp"
+#include "support/parcels.hpp"
 #include "support/property.hpp"
 #include "support/wire.hpp"
 
@@ -16,7 +18,7 @@
 namespace sluice::prop::next_outgoing_id_test {
 namespace {
 
-namespace e = sluice::engine;
+constexpr std::size_t large_scale = 14;
 
 enum class act {
     send,
@@ -82,6 +84,8 @@ struct strict_peer {
     std::map<std::uint32_t, bool> half;
     std::map<std::uint32_t, std::size_t> asked;  // flows asked for: transfers written by then
     bool wrapped = false;
+    bool saw_presettled = false;
+    bool saw_large = false;
 
     static constexpr std::uint32_t session = 999;
 
@@ -94,6 +98,7 @@ struct strict_peer {
             objection = "transfer beyond the window";
         ++next_incoming_id;
         ++transfers;
+        saw_presettled = saw_presettled || t.settled.value_or(false);
         wrapped = wrapped || next_incoming_id.value() == 0;
         for (auto const& [link, at] : asked)
             if (transfers > at + 1 && impatience.empty())
@@ -136,6 +141,7 @@ struct strict_peer {
 /// Answers a scripted sequence: chunks, "not ready" and a failure, and asks for flows in mid-frame.
 struct scripted_source final : e::body_source {
     std::deque<unsigned> script;
+    unsigned scale = 1;
     std::function<void()> meanwhile = [] {};
     e::pull_result pull(std::span<std::byte> into) noexcept override
     {
@@ -148,7 +154,7 @@ struct scripted_source final : e::body_source {
             return {e::pull_status::failed, 0};
         if (next % 5 == 0)
             return {e::pull_status::not_ready, 0};
-        auto const size = std::min<std::size_t>(into.size(), 1 + next * 7 % 900);
+        auto const size = std::min<std::size_t>(into.size(), 1 + next * 7 % 900 * scale);
         std::fill_n(into.begin(), size, std::byte{0x2a});
         return {e::pull_status::bytes, size};
     }
@@ -156,7 +162,8 @@ struct scripted_source final : e::body_source {
 
 class rig {
 public:
-    rig(std::uint32_t first_id, unsigned seed) : random_{seed | 1u}
+    /// @param scale of frames and bodies
+    rig(std::uint32_t first_id, unsigned seed, unsigned scale) : random_{seed | 1u}, scale_{scale}
     {
         transcript::given("an engine (->) with two senders and a receiver; next-outgoing-id ",
                           first_id);
@@ -170,7 +177,7 @@ public:
         bytes in;
         auto const header = protocol_header(protocol_id::amqp);
         in.assign(header.begin(), header.end());
-        put_frame(in, 0, open{.container_id = "peer", .max_frame_size = 512});
+        put_frame(in, 0, open{.container_id = "peer", .max_frame_size = 512 * scale});
         give(in);
         write(true);
         in.clear();
@@ -234,6 +241,7 @@ public:
     strict_peer peer;
     bool window_was_shut = false;
     bool flow_in_mid_frame = false;
+    bool staged = false;
 
 private:
     struct stream {
@@ -248,6 +256,7 @@ private:
         if (descriptor == 0x14) {
             transfer t;
             RC_ASSERT(!decode(body, t));
+            peer.saw_large = peer.saw_large || body.size() > unstaged_frame_max;
             peer.on_transfer(t);
         } else if (descriptor == 0x13) {
             flow f;
@@ -284,19 +293,22 @@ private:
                 for (auto& s : sources_)
                     if (s->delivery == ev.outgoing)
                         s->delivery = nullptr;
-            if (ev.kind == e::event_kind::delivery)
+            if (ev.kind == e::event_kind::delivery) {
+                RC_ASSERT(same_bytes(ev.incoming->body(), peer_payload(arrived_++)));
                 std::ignore = receiver_->settle(*ev.incoming);
+            }
         }
     }
 
     void write(bool all)
     {
-        static std::vector<std::byte> buffer(4096);
+        static std::vector<std::byte> buffer(4096 * large_scale);
         do {
             auto const waiting = links_[1] && links_[0]->queued() + links_[1]->queued() > 0;
             window_was_shut =
                 window_was_shut || (waiting && session_->remote_incoming_window() == 0);
-            auto const n = a_.write({buffer.data(), all ? buffer.size() : 520}, now_);
+            auto const n =
+                a_.write({buffer.data(), std::size_t{all ? 4096u : 520u} * scale_}, now_);
             reader_.feed({buffer.data(), n});
             events();
             if (n == 0)
@@ -321,8 +333,8 @@ private:
 
     void send(unsigned n, bool settled)
     {
-        static bytes const body(4000, std::byte{0x11});
-        auto const size = n % 3 == 0 ? n % 40 : n * 31 % 2500;
+        static bytes const body(2500 * large_scale, std::byte{0x11});
+        auto const size = n % 3 == 0 ? n % 40 : n * 31 % 2500 * scale_;
         std::ignore =
             links_[n % 2]->send({.head = bytes_view{body}.first(size)}, {.settled = settled});
     }
@@ -331,6 +343,7 @@ private:
     {
         sources_.push_back(std::make_unique<stream>());
         auto& s = *sources_.back();
+        s.source.scale = scale_;
         for (unsigned i = 0; i < n % 6; ++i) s.source.script.push_back(1 + next_random() % 97);
         s.source.meanwhile = [this, n] {
             if (next_random() % 3 != 0)
@@ -385,8 +398,15 @@ private:
         give(in);
     }
 
+    bytes_view peer_payload(std::uint32_t id) const
+    {
+        return parcel_pattern(id).first(scale_ == 1 ? 4 : 6000);
+    }
+
     void peer_transfer()
     {
+        if (receiver_->credit() == 0 && scale_ > 1)
+            apply({act::credit, 0});
         if (receiver_->credit() == 0)
             return;
         write(true);  // the credit is on the wire before it is used
@@ -397,10 +417,20 @@ private:
                            .delivery_id = their_delivery_,
                            .delivery_tag = bytes_view{tag},
                            .settled = true},
-                  bytes_view{tag});
+                  peer_payload(their_delivery_.value()));
+        if (in.size()
+            > unstaged_frame_max) {  // The engine writes a flow while the frame is staged.
+            auto const middle = in.begin() + 1500 + next_random() % 4000;
+            give({in.begin(), middle});
+            in.erase(in.begin(), middle);
+            ask(nullptr, strict_peer::session, false);
+            write(true);
+            staged = true;
+        }
         ++theirs_;
         ++their_delivery_;
         give(in);
+        RC_ASSERT(arrived_ == their_delivery_.value());
     }
 
     void apply(step const& s)
@@ -484,7 +514,9 @@ private:
     delivery_number their_delivery_{0};
     std::vector<std::unique_ptr<stream>> sources_;
     std::map<std::string, std::uint32_t> names_;
+    std::uint32_t arrived_ = 0;
     unsigned random_;
+    unsigned scale_;
 };
 
 template <class Judge>
@@ -503,13 +535,18 @@ void for_any_interleaving(Judge judge)
                 {{3, rc::gen::inRange(0, 4)},
                  {4, rc::gen::inRange(static_cast<int>(act::write_one),
                                       static_cast<int>(act::peer_credit) + 1)},
+                 {1, rc::gen::element(static_cast<int>(act::peer_transfer),
+                                      static_cast<int>(act::peer_credit))},
                  {2, rc::gen::inRange(0, static_cast<int>(act::count_))}}),
             rc::gen::inRange(0u, 1000u)));
-        rig r{first, *rc::gen::arbitrary<unsigned>()};
+        rig r{first, *rc::gen::arbitrary<unsigned>(), *rc::gen::element<unsigned>(1, large_scale)};
         r.run(steps);
         met.met("wraps", r.peer.wrapped);
         met.met("meets a shut window", r.window_was_shut);
         met.met("gets a flow in the middle of a frame", r.flow_in_mid_frame);
+        met.met("writes a presettled transfer", r.peer.saw_presettled);
+        met.met("writes a large transfer", r.peer.saw_large);
+        met.met("gets a staged transfer", r.staged);
         std::string const objection = judge(r.peer);
         if (!objection.empty())
             RC_FAIL(objection);

@@ -8,11 +8,13 @@ namespace {
 TEST(NoStall, EverythingSentArrivesInBoundedRounds)
 {
     shares met;
-    weights const w{
-        {10, act::send},        {4, act::send_settled},  {8, act::stream},    {4, act::body_ready},
-        {4, act::credit},       {4, act::credit_window}, {3, act::drain},     {3, act::flow_link},
-        {3, act::flow_session}, {4, act::settle},        {3, act::read_body}, {6, act::write_some},
-        {6, act::deliver_some}, {3, act::deliver_all},   {2, act::exchange},  {4, act::tune}};
+    wire_coverage wire{{"transfer.aborted true"}};  // Every message has to arrive.
+    weights const w{{10, act::send},        {4, act::send_settled}, {8, act::stream},
+                    {4, act::body_ready},   {4, act::credit},       {4, act::credit_window},
+                    {3, act::drain},        {3, act::flow_link},    {3, act::flow_session},
+                    {4, act::settle},       {3, act::read_body},    {6, act::write_some},
+                    {6, act::deliver_some}, {3, act::deliver_all},  {2, act::exchange},
+                    {4, act::tune},         {4, act::sender_settle}};
     for_all(met, [&] {
         world it{{.first_id = some_first_id(),
                   .seed = *rc::gen::arbitrary<unsigned>(),
@@ -23,6 +25,7 @@ TEST(NoStall, EverythingSentArrivesInBoundedRounds)
         it.open();
         it.run(*steps_of(w));
         it.conclude();
+        wire.count(it.books);
         std::size_t frames = 0;
         for (auto const& [number, p] : it.parcels) {
             if (p.arrived != 1 && !p.refused_half && it.objection.empty())
@@ -37,6 +40,7 @@ TEST(NoStall, EverythingSentArrivesInBoundedRounds)
             RC_FAIL(it.objection);
     });
     met.expect_each(10);
+    wire.expect_each();
 }
 
 }  // namespace

@@ -27,7 +27,8 @@ public:
                .sessions = 1 + next() % 2,
                .refusals = next() % 3 == 0,
                .idle_timeout_ms = static_cast<std::uint32_t>(idle_timeout.count()),
-               .faults = what_ == fault::reset || what_ == fault::silence}}
+               .faults = what_ == fault::reset || what_ == fault::silence,
+               .may_be_large = false}}
     {
         constexpr std::array names{"no fault", "a reset", "one-way silence", "a slow reader"};
         transcript::given("a network with ", names.at(static_cast<std::size_t>(what_)),

@@ -8,6 +8,7 @@ namespace {
 TEST(Wrap, OfEverySerialNumberChangesNothing)
 {
     shares met;
+    wire_coverage wire;
     for_all(met, [&] {
         world it{{.first_id = 0xffff'fffdu,
                   .seed = *rc::gen::arbitrary<unsigned>(),
@@ -16,6 +17,7 @@ TEST(Wrap, OfEverySerialNumberChangesNothing)
         it.open();
         it.run(*steps_of(usual_weights() + weights{{8, act::send}, {4, act::exchange}}));
         it.conclude();
+        wire.count(it.books);
         met.met("wraps transfer-ids", it.books.met.transfer_id_wrapped);
         met.met("wraps delivery-ids", it.books.met.delivery_id_wrapped);
         met.met("wraps delivery-counts", it.books.met.delivery_count_wrapped);
@@ -24,6 +26,7 @@ TEST(Wrap, OfEverySerialNumberChangesNothing)
             RC_FAIL(it.objection);
     });
     met.expect_each(10);
+    wire.expect_each();
 }
 
 /// The numbers that everything starts at change nothing but the numbers: events are the same, and
@@ -48,7 +51,7 @@ TEST(Wrap, AnyFirstNumberGivesTheSameEvents)
             it.conclude();
             for (auto const& [number, p] : it.parcels)
                 told[i] += std::to_string(number) + " " + p.how + " "
-                           + std::to_string(static_cast<int>(p.heard)) + " "
+                           + std::to_string(static_cast<int>(e::kind_of({p.heard}))) + " "
                            + std::to_string(p.arrived) + "\n";
             if (!it.objection.empty())
                 RC_FAIL(it.objection);

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "wire.hpp"
+#include "wire_fields.hpp"
 
 #include <array>
 #include <deque>
@@ -14,6 +15,10 @@
 
 namespace sluice::prop {
 
+/// The engine moves the payload of a larger transfer frame straight to its delivery, if the frame
+/// arrives in pieces. That is called staging.
+inline constexpr std::size_t unstaged_frame_max = 5120;
+
 /// Which hard cases a run has met.
 struct hard_cases {
     bool transfer_id_wrapped = false;
@@ -23,6 +28,10 @@ struct hard_cases {
     bool window_shut = false;
     bool flow_in_mid_frame = false;
     bool aborted = false;
+    bool large_transfer = false;
+    bool staged_transfer = false;
+    bool name_reused = false;
+    bool crossing_attach = false;
     bool crossing_detach = false;
     bool crossing_end = false;
     bool crossing_close = false;
@@ -46,10 +55,24 @@ public:
     std::string objection;  // to a number
     std::string late;       // a flow that waited for more than one transfer frame
     hard_cases met;
+    wire_fields fields;
     std::size_t transfers = 0;
     std::size_t flows = 0;
     std::function<void(std::size_t, std::string const&)> on_transfer = [](std::size_t,
                                                                           std::string const&) {};
+
+    /// What the flows of one end of a link have stated.
+    struct link_flows {
+        bytes latest_properties;
+        bytes properties;  // of the latest flow that had any
+        std::uint32_t available = 0;
+    };
+    link_flows const& flows_of(std::size_t side, std::string const& link)
+    {
+        return link_flows_[side][link];
+    }
+    std::size_t frames_of(std::size_t side) const { return readers_[side].frames; }
+    std::size_t bytes_of(std::size_t side) const { return written_[side]; }
 
     /// Octets that `side` has written.
     void written(std::size_t side, bytes_view octets)
@@ -63,6 +86,10 @@ public:
         arrived_[side] += octets;
         auto& flying = flying_[side];
         while (!flying.empty() && flying.front().at <= arrived_[side]) flying.pop_front();
+        auto& large = large_payloads_[side];
+        while (!large.empty() && large.front().second <= arrived_[side]) large.pop_front();
+        met.staged_transfer =
+            met.staged_transfer || (!large.empty() && large.front().first < arrived_[side]);
     }
 
     /// A flow was asked for on a session of `side`, for a link or (no name) for the session itself.
@@ -106,7 +133,7 @@ private:
         return false;
     }
     /// @returns whether the other side's has not arrived yet either
-    bool ends(std::size_t side, std::string const& what)
+    bool crosses(std::size_t side, std::string const& what)
     {
         flying_[side].push_back({written_[side], what});
         return is_flying(1 - side, what);
@@ -116,7 +143,7 @@ private:
                   bytes_view body)
     {
         if (descriptor == 0x18) {
-            met.crossing_close = ends(side, "close") || met.crossing_close;
+            met.crossing_close = crosses(side, "close") || met.crossing_close;
             return;
         }
         if (descriptor == 0x11)
@@ -129,10 +156,20 @@ private:
         case 0x12: {
             auto const a = decoded<attach>(body);
             s.names[a.handle.value] = std::string{a.name};
+            met.name_reused =
+                !link_flows_[side].insert_or_assign(std::string{a.name}, link_flows{}).second
+                || met.name_reused;
+            met.crossing_attach =
+                crosses(side, "attach " + std::string{a.name}) || met.crossing_attach;
             return;
         }
-        case 0x13: return on_flow(s, decoded<flow>(body));
-        case 0x14: return on_a_transfer(side, s, decoded<transfer>(body));
+        case 0x13: return on_flow(side, s, decoded<flow>(body));
+        case 0x14:
+            if (auto const end = readers_[side].frame_end; body.size() > unstaged_frame_max) {
+                met.large_transfer = true;
+                large_payloads_[side].emplace_back(end - body.size(), end);
+            }
+            return on_a_transfer(side, s, decoded<transfer>(body));
         case 0x15: {
             auto const d = decoded<disposition>(body);
             auto const last = d.last.value_or(d.first);
@@ -145,11 +182,11 @@ private:
             auto const name = s.names[d.handle.value];
             s.asked.erase(name);
             met.crossing_detach =
-                ends(side, std::to_string(s.key) + "/" + name) || met.crossing_detach;
+                crosses(side, std::to_string(s.key) + "/" + name) || met.crossing_detach;
             return;
         }
         case 0x17:
-            met.crossing_end = ends(side, "end " + std::to_string(s.key)) || met.crossing_end;
+            met.crossing_end = crosses(side, "end " + std::to_string(s.key)) || met.crossing_end;
             sessions_[side].erase(channel);
             return;
         default: return;
@@ -162,6 +199,8 @@ private:
         T out;
         if (decode(body, out) && objection.empty())
             objection = "a frame that cannot be decoded";
+        if constexpr (!std::is_same_v<T, begin>)
+            fields.count(out);
         return out;
     }
 
@@ -176,7 +215,7 @@ private:
         sessions_[side].insert_or_assign(channel, std::move(s));
     }
 
-    void on_flow(session& s, flow const& f)
+    void on_flow(std::size_t side, session& s, flow const& f)
     {
         ++flows;
         if (f.next_outgoing_id != s.next_outgoing_id && objection.empty())
@@ -184,8 +223,16 @@ private:
                         + std::to_string(f.next_outgoing_id.value()) + ", but "
                         + std::to_string(s.next_outgoing_id.value()) + " is due";
         s.asked.erase("");  // any flow carries the session's fields
-        if (f.handle)
-            s.asked.erase(s.names[f.handle->value]);
+        if (f.handle) {
+            auto const& name = s.names[f.handle->value];
+            s.asked.erase(name);
+            auto& stated = link_flows_[side][name];
+            stated.latest_properties.assign(f.properties.encoded.begin(),
+                                            f.properties.encoded.end());
+            if (!f.properties.empty())
+                stated.properties = stated.latest_properties;
+            stated.available = f.available.value_or(stated.available);
+        }
         met.delivery_count_wrapped =
             met.delivery_count_wrapped
             || (f.delivery_count && f.delivery_count->value() < 0x1000'0000u && counts_high_);
@@ -216,6 +263,8 @@ private:
     std::array<std::map<std::uint16_t, session>, 2> sessions_;
     std::array<std::map<std::uint16_t, std::size_t>, 2> keys_;
     std::array<std::deque<flight>, 2> flying_;
+    std::array<std::deque<std::pair<std::size_t, std::size_t>>, 2> large_payloads_;  // from, to
+    std::array<std::map<std::string, link_flows>, 2> link_flows_;
     std::array<std::size_t, 2> written_{};
     std::array<std::size_t, 2> arrived_{};
     std::size_t next_key_ = 1;

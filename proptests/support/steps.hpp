@@ -50,4 +50,27 @@ inline std::uint32_t some_first_id()
 
 inline unsigned some_tuning() { return *rc::gen::resize(100, rc::gen::inRange(0u, 1u << 20)); }
 
+/// Requires of a family that each form of each field of attach, flow, transfer, disposition and
+/// detach crosses the wire, and that large and staged transfers do.
+class wire_coverage {
+public:
+    /// @param exempt forms that the family cannot have; give the reason where it is named
+    explicit wire_coverage(std::vector<std::string_view> exempt = {}) : exempt_{std::move(exempt)}
+    {
+    }
+
+    void count(wire_books const& books)
+    {
+        books.fields.report(met_, exempt_);
+        met_.met("has a large transfer", books.met.large_transfer);
+        met_.met("has a staged transfer", books.met.staged_transfer);
+        met_.one_case();
+    }
+    void expect_each() const { met_.expect_each(2); }
+
+private:
+    std::vector<std::string_view> exempt_;
+    shares met_;
+};
+
 }  // namespace sluice::prop

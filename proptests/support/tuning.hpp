@@ -1,7 +1,9 @@
 // Options that change how the engine works, but not what its user may rely on.
 #pragma once
 
+#include <sluice/codec/writer.hpp>
 #include <sluice/engine/options.hpp>
+#include <sluice/engine/workarounds.hpp>
 
 #include <initializer_list>
 #include <random>
@@ -11,12 +13,40 @@ namespace sluice::prop {
 /// Draws such options from a seed. Seed 0 changes nothing.
 class tuning {
 public:
-    explicit tuning(unsigned seed) : on_{seed != 0}, bits_{seed} {}
+    explicit tuning(unsigned seed) : on_{seed != 0}, bits_{seed}
+    {
+        using engine::known_peer;
+        draw(product_, {{},
+                        {},
+                        {},
+                        {},
+                        {"sluice", "1", known_peer::sluice},
+                        {"Apache Qpid Broker-J Core", "10.1.0", known_peer::broker_j},
+                        {"apache-activemq-artemis", "2.40.0", known_peer::artemis},
+                        {"ActiveMQ", "6.1.0", known_peer::activemq_classic},
+                        {"RabbitMQ", "3.10.8", known_peer::rabbitmq3},
+                        {"RabbitMQ", "4.2.0", known_peer::rabbitmq4}});
+    }
+
+    /// The values of link_options::max_message_size. Only the second is below some parcel's size.
+    std::uint64_t ample_message_size = 8000;
+    std::uint64_t tight_message_size = 8000;
+
+    /// What both ends claim to be in their open.
+    engine::known_peer peer() const { return product_.is; }
 
     engine::connection_options operator()(engine::connection_options o)
     {
         draw(o.events_max, {1, 3, 1024});
         draw(o.spare_bytes_max, {0, 16u << 20});
+        if (on_) {
+            bytes properties;
+            map_writer{properties}
+                .add(symbol{"product"}, product_.name)
+                .add(symbol{"version"}, product_.version)
+                .finish();
+            o.properties = std::move(properties);
+        }
         return o;
     }
     engine::session_options operator()(engine::session_options o)
@@ -30,7 +60,7 @@ public:
     }
     engine::link_options operator()(engine::link_options o)
     {
-        draw(o.max_message_size, {0, 8000});  // no parcel is larger
+        draw(o.max_message_size, {0, ample_message_size, tight_message_size});
         draw(o.manual_drain, {false, true});
         draw(o.aborts_by_detach, {false, false, true});
         draw(o.repeats_drain, {false, true});
@@ -44,6 +74,12 @@ public:
     }
 
 private:
+    struct product {
+        std::string_view name{};
+        std::string_view version{};
+        engine::known_peer is{};
+    };
+
     template <class T>
     void draw(T& option, std::initializer_list<std::type_identity_t<T>> values)
     {
@@ -53,6 +89,7 @@ private:
 
     bool on_;
     std::mt19937 bits_;
+    product product_;
 };
 
 }  // namespace sluice::prop

@@ -17,6 +17,8 @@ class frame_reader {
 public:
     std::function<void(std::uint16_t, std::uint64_t, bytes_view)> on_frame;
     std::size_t side = 0;  ///< of the writer, in the transcript
+    std::size_t frames = 0;
+    std::size_t frame_end = 0;  ///< the offset behind the latest frame
 
     void feed(bytes_view in)
     {
@@ -35,14 +37,18 @@ public:
             bytes_view const body{p + 4u * h.data_offset, h.size - 4u * h.data_offset};
             transcript::frames(side, {p, h.size});
             at += h.size;
+            ++frames;
+            frame_end = passed_ + at;
             if (!body.empty())
                 on_frame(h.channel, peek_descriptor(body), body);
         }
         pending_.erase(pending_.begin(), pending_.begin() + static_cast<std::ptrdiff_t>(at));
+        passed_ += at;
     }
 
 private:
     bytes pending_;
+    std::size_t passed_ = 0;
 };
 
 /// One frame with an optional payload, appended to `to`.

@@ -3,7 +3,9 @@
 #pragma once
 
 #include "books.hpp"
+#include "expectations.hpp"
 #include "parcels.hpp"
+#include "respelling.hpp"
 #include "support/engine_pair.hpp"
 #include "tuning.hpp"
 
@@ -41,6 +43,7 @@ enum class act : std::uint8_t {
     detach,
     close,
     tune,
+    hurry,
     count_
 };
 
@@ -67,6 +70,18 @@ struct world_options {
     std::uint32_t idle_timeout_ms = 0;
     bool faults = false;  // the network breaks: what that does to a connection is no objection
     unsigned tuning_seed = 0;
+    bool may_be_large = true;
+    bool forgets_early = false;  // an ended link, before its events are polled
+};
+
+/// What differs between runs in every family. It follows from the seed, so no family can omit it.
+struct variety {
+    explicit variety(world_options const& options);
+
+    std::uint32_t scale = 1;  // of frames, bodies and buffers
+    bool respells = false;
+    bool pipelines = false;  // the client attaches before it has the server's open
+    bool authenticates = false;
 };
 
 class world;
@@ -82,6 +97,8 @@ public:
     std::vector<e::receiver*> receivers;
     std::vector<e::sender*> leaving;    // senders that finish what they have begun
     std::vector<e::receiver*> parting;  // receivers of a session whose end waits for that
+    std::vector<e::link*> detaching;    // by this user, and not ended yet
+    std::vector<e::session*> ending;    // the same
     bool closed = false;                // connection_closed was heard
     bool closing = false;
 
@@ -95,6 +112,7 @@ private:
     friend class world;
     void send(unsigned n, bool settled);
     void start_stream(unsigned n);
+    void enqueue(e::sender& s, parcel& p, unsigned n);
     void wake_sources();
     void cancel(unsigned n);
     void settle_first(unsigned n);
@@ -104,6 +122,11 @@ private:
     void tune(unsigned n);
     void begin_one(unsigned n);
     void attach_one(unsigned n);
+    void attach(e::session& s, role as, e::link_options o, unsigned n);
+    void attach_again(e::link const& ended);
+    void hurry(unsigned n);
+    void hurry(e::link& l, amqp_error const& why);
+    void hurry(e::session& s, amqp_error const& why);
     void detach_one(unsigned n);
     void end_one(unsigned n);
     void close_one(unsigned n);
@@ -117,6 +140,19 @@ private:
     void read(e::incoming_delivery& d, std::size_t count);
     void note_outcome(e::incoming_delivery& d, bytes const& state, bool whole);
     void note(e::event const& ev);
+    void authenticate(e::event const& ev);
+    void on_attached(e::link& l);
+    void on_arrival(e::event const& ev);
+    void on_detached(e::event const& ev);
+    void on_ended(e::event const& ev);
+    void forget(e::link& l);
+    void forget_ended_links();
+    void check_at_rest();
+    void expect(bool holds, char const* otherwise);
+    world_end& peer() const;
+    e::session* peer_of(e::session const& s) const;
+    e::link* peer_of(e::link const& l) const;
+    parcel* parcel_of(e::incoming_delivery const& d) const;
     void on_aborted(e::event const& ev);
     void on_outcome(e::event const& ev);
     void settle_one(e::incoming_delivery& d, unsigned how);
@@ -127,6 +163,8 @@ private:
     world& world_;
     std::size_t side_;
     bool polling_ = false;
+    std::optional<amqp_error> peer_closes_with_;
+    unsigned challenges_left_ = 0;
 };
 
 class world {
@@ -146,7 +184,14 @@ public:
     std::string objection;  // the first thing that is wrong
     void object(std::string what);
 
-    world_options options;
+    void object_if(std::string fault)
+    {
+        if (!fault.empty())
+            object(std::move(fault));
+    }
+
+    variety drawn;
+    world_options options;  // with the frame size scaled
     tuning tuned{options.tuning_seed};
     std::array<std::unique_ptr<world_end>, 2> ends;
     wire_books books;
@@ -177,13 +222,24 @@ public:
 
 private:
     friend class world_end;
+    template <class LinkOrSession>
+    user_notes& notes_of(LinkOrSession& owner)
+    {
+        if (!owner.context)
+            owner.context = &notes_.emplace_back();
+        return *static_cast<user_notes*>(owner.context);
+    }
+    bytes_view pull_output(std::size_t side, std::size_t room);
+    std::size_t next_piece_size();
+    void check_at_rest();
     bool exchange_once();
     void take_findings();
 
     std::array<bytes, 2> pipes_;  // towards side i
     std::array<std::size_t, 2> taken_{};
     std::array<audit::checker, 2> auditors_;
-    std::vector<std::byte> buffer_;
+    std::array<respelling, 2> respellings_;
+    std::deque<user_notes> notes_;
     unsigned random_;
     unsigned cut_random_;
     std::uint32_t next_parcel_ = 1;

@@ -13,18 +13,30 @@ amqp_error some_error(unsigned n)
 {
     if (n % 3 != 0)
         return {};
-    return {.condition = wanted_error, .description = "as the script says", .info = {}};
+    amqp_error why{.condition = wanted_error, .description = std::string(n % 7, 'x'), .info = {}};
+    if (n / 3 % 2 == 0) {
+        bytes info;
+        map_writer{info}.add(symbol{"variant"}, n).finish();
+        why.info = std::move(info);
+    }
+    for (auto i = n / 6 % 4 == 1 ? 200 : 0; i > 0; --i) why.description += "\xe2\x82\xac";
+    return why;
 }
 
 bytes state_of(unsigned n)
 {
-    switch (n % 6) {
+    switch (n % 8) {
     case 0: return encoded(delivery_state{rejected{}});
     case 1: return encoded(delivery_state{released{}});
-    case 2: return encoded(delivery_state{modified{.delivery_failed = true}});
+    case 2: return encoded(delivery_state{modified{.delivery_failed = n / 8 % 2 == 0}});
+    case 3:
+        return encoded(delivery_state{transactional_state{
+            .txn_id = parcel_pattern(n / 8 % 2).first(4), .outcome = {encoded_accepted}}});
     default: return {encoded_accepted.begin(), encoded_accepted.end()};
     }
 }
+
+bytes_view as_bytes(std::string_view text) { return std::as_bytes(std::span{text}); }
 
 /// The context of a delivery that was settled in its middle: it must not be used again.
 void* const done_with = reinterpret_cast<void*>(~std::uintptr_t{0});
@@ -40,31 +52,80 @@ std::size_t number_of(e::outgoing_delivery const& d)
     return reinterpret_cast<std::uintptr_t>(d.context);
 }
 
-e::connection_options connection_options_of(world_options const& o, std::size_t side)
+e::connection_options connection_options_of(world const& w, std::size_t side)
 {
+    auto const& o = w.options;
     return {.container_id = side == 0 ? "left" : "right",
+            .hostname = side == 0 ? "right.test" : "",
             .listener = side == 1,
-            .max_frame_size = o.max_frame_size,
+            .sasl = w.drawn.authenticates ? e::sasl_mode::required : e::sasl_mode::none,
+            .max_frame_size = o.max_frame_size + (w.drawn.respells ? respelling::growth_max : 0),
             .outgoing_frame_max = o.max_frame_size,
             .channel_max = 9,
             .idle_timeout_ms = o.idle_timeout_ms};
 }
 
-e::session_options session_options_of(world_options const& o, unsigned n)
+e::session_options session_options_of(world const& w, unsigned n)
 {
+    auto const& o = w.options;
     return {.next_outgoing_id = transfer_id{o.first_id},
             .next_delivery_id = delivery_number{o.first_id},
             .incoming_window = 1 + n % 9,
             .handle_max = 31,
-            .buffered_bytes_max = n % 3 == 0 ? 1500u : 1u << 20,
+            .buffered_bytes_max = n % 3 == 0 ? 1500u * w.drawn.scale : 1u << 20,
             .policy = e::flow_policy::strict};
 }
 
 }  // namespace
 
 world_end::world_end(world& w, std::size_t side)
-    : engine{w.tuned(connection_options_of(w.options, side))}, world_{w}, side_{side}
+    : engine{w.tuned(connection_options_of(w, side))},
+      world_{w},
+      side_{side},
+      challenges_left_{w.options.seed % 3}
 {
+    if (side == 1)
+        engine.sasl_offer({"EXTERNAL", "PLAIN"});
+}
+
+void world_end::expect(bool holds, char const* otherwise)
+{
+    if (!holds)
+        world_.object(otherwise);
+}
+
+world_end& world_end::peer() const { return *world_.ends[1 - side_]; }
+
+/// @returns null unless both ends have begun, and the peer's user has not ended it
+e::session* world_end::peer_of(e::session const& s) const
+{
+    auto const found = std::ranges::find_if(peer().sessions, [&](auto const* other) {
+        return s.state() == e::session_state::mapped && other->state() == s.state()
+               && other->local_channel() == s.remote_channel()
+               && other->remote_channel() == s.local_channel();
+    });
+    return found == peer().sessions.end() ? nullptr : *found;
+}
+
+/// @returns null unless both ends are attached, and the peer's user has not detached it
+e::link* world_end::peer_of(e::link const& l) const
+{
+    auto const among = [&](auto const& links) -> e::link* {
+        auto const found = std::ranges::find_if(links, [&](e::link const* other) {
+            return l.attached() && other->attached() && other->name() == l.name();
+        });
+        return found == links.end() ? nullptr : *found;
+    };
+    return l.role() == role::sender ? among(peer().receivers) : among(peer().senders);
+}
+
+/// @returns null while not even its number is here
+parcel* world_end::parcel_of(e::incoming_delivery const& d) const
+{
+    auto const packed = reinterpret_cast<std::uintptr_t>(d.context);
+    auto const at = world_.parcels.find(packed != 0 ? static_cast<std::uint32_t>(packed)
+                                                    : parcel_number(d.body()));
+    return at == world_.parcels.end() ? nullptr : &at->second;
 }
 
 void world_end::act_on(act what, unsigned n)
@@ -87,8 +148,10 @@ void world_end::act_on(act what, unsigned n)
             r->set_credit_window(n / 16 % 6);
         return;
     case act::drain:
-        if (auto* const r = pick_receiver(n))
+        if (auto* const r = pick_receiver(n)) {
+            world_.notes_of(*r).is_draining = true;
             r->drain();
+        }
         return poll();
     case act::flow_link:
         if (auto* const l = pick_receiver(n))
@@ -107,6 +170,7 @@ void world_end::act_on(act what, unsigned n)
     case act::detach: return detach_one(n);
     case act::close: return close_one(n);
     case act::tune: return tune(n);
+    case act::hurry: return hurry(n);
     default: return;
     }
 }
@@ -138,24 +202,50 @@ void world_end::send(unsigned n, bool settled)
         return;
     n /= 16;
     auto const number = world_.next_parcel_++;
-    auto const size = parcel_size_min + (n % 3 == 0 ? n * 37 % 2500 : n % 60);
-    parcel p{.number = number, .link = s->name(), .size = size, .settled = settled};
-    for (std::size_t i = 0; i < size; ++i) p.body.push_back(parcel_octet(number, i));
-    auto& kept = world_.parcels[number] = std::move(p);
-    auto const split = n % (size + 1);
-    if (world_.options.tuning_seed != 0 && n % 2 == 0) {
-        kept.message_format = number << 8;
-        for (std::size_t i = 0; i < 9 + n % 24; ++i) kept.tag.push_back(parcel_octet(number, i));
+    auto const size =
+        parcel_size_min + (n % 3 == 0 ? n * 37 % (2500 * world_.drawn.scale) : n % 60);
+    auto& p = world_.parcels[number] = {
+        .number = number, .body = bytes(size), .size = size, .settled = settled};
+    write_parcel(number, 0, p.body);
+    enqueue(*s, p, n);
+}
+
+/// Draws what a transfer says besides its payload, and sends the parcel.
+void world_end::enqueue(e::sender& s, parcel& p, unsigned n)
+{
+    p.link = s.name();
+    p.sender = &world_.notes_of(s);
+    if (n % 2 == 0) {
+        p.message_format = p.number << 8;
+        p.tag.resize(5 + n / 2 % 28);
+        write_parcel(p.number, 0, p.tag);
+        p.resumes = !s.options().unsettled.empty() && n / 2 % 2 == 0;
     }
-    auto const sent = s->send(
-        {.head = bytes_view{kept.body}.first(split), .tail = bytes_view{kept.body}.subspan(split)},
-        {.settled = settled,
-         .notify_sent = true,
-         .message_format = kept.message_format,
-         .tag = kept.tag,
-         .context = reinterpret_cast<void*>(std::uintptr_t{number})});
-    if (!sent)
-        world_.parcels.erase(number);
+    if (n % 7 < 2)
+        p.state = encoded(delivery_state{
+            transactional_state{.txn_id = parcel_pattern(p.number).first(1 + n % 32)}});
+    else if (n % 7 == 2)
+        p.state = encoded(delivery_state{received{.section_number = p.number}});
+    e::send_options const options{.settled = p.settled,
+                                  .notify_sent = true,
+                                  .resume = p.resumes,
+                                  .message_format = p.message_format,
+                                  .tag = p.tag,
+                                  .state = {p.state},
+                                  .context = reinterpret_cast<void*>(std::uintptr_t{p.number})};
+    bytes_view const body{p.body};
+    auto const split = n % (body.size() + 1);
+    auto const sent =
+        p.size ? s.send({.head = body.first(split), .tail = body.subspan(split)}, options)
+               : s.send(*world_.sources.at(p.number), options);
+    auto const limit = s.remote_attach().max_message_size.value_or(UINT64_MAX);
+    expect(!s.attached() || closing || world_.notes_of(s.session()).is_ending
+               || static_cast<bool>(sent) == (body.size() <= limit),
+           "a send is not decided by the peer's max-message-size");
+    if (sent)
+        p.tag.assign((*sent)->tag().begin(), (*sent)->tag().end());
+    else
+        world_.parcels.erase(std::uint32_t{p.number});
 }
 
 void world_end::start_stream(unsigned n)
@@ -165,7 +255,7 @@ void world_end::start_stream(unsigned n)
         return;
     n /= 16;
     auto const number = world_.next_parcel_++;
-    auto source = std::make_unique<parcel_source>(number);
+    auto source = std::make_unique<parcel_source>(number, world_.drawn.scale);
     for (unsigned i = 0; i < n % 7; ++i) {
         auto const next = world_.random();
         source->script.push_back(world_.options.streams_fail || next % 17 != 16 ? next : next + 1);
@@ -183,15 +273,8 @@ void world_end::start_stream(unsigned n)
         else if (mine)
             ask_flow(nullptr, &session, true, false);
     };
-    world_.parcels[number] = {.number = number, .link = s->name(), .settled = n % 4 == 0};
-    auto const sent =
-        s->send(*source, {.settled = n % 4 == 0,
-                          .notify_sent = true,
-                          .context = reinterpret_cast<void*>(std::uintptr_t{number})});
-    if (sent)
-        world_.sources[number] = std::move(source);
-    else
-        world_.parcels.erase(number);
+    world_.sources[number] = std::move(source);
+    enqueue(*s, world_.parcels[number] = {.number = number, .settled = n % 4 == 0}, n / 28);
 }
 
 void world_end::wake_sources()
@@ -213,6 +296,8 @@ void world_end::cancel(unsigned n)
         if (may && (!chosen || left-- > 0))
             chosen = &d;
     });
+    if (chosen)
+        world_.parcels.at(static_cast<std::uint32_t>(number_of(*chosen))).is_cancelled = true;
     if (chosen && s->cancel(*chosen))
         world_.object("a delivery that has not ended cannot be cancelled");
     poll();
@@ -274,18 +359,17 @@ void world_end::note_outcome(e::incoming_delivery& d, bytes const& state, bool w
     read(d, d.body().size());
     while (whole && d.context && !d.body().empty()) read(d, d.body().size());  // the later parts
     auto const packed = reinterpret_cast<std::uintptr_t>(d.context);
-    auto const at = world_.parcels.find(static_cast<std::uint32_t>(packed & 0xffff'ffff));
-    if (at == world_.parcels.end())
-        return;  // not even its number is here
-    auto& p = at->second;
-    if (d.message_format() != p.message_format || (!p.tag.empty() && !same_bytes(d.tag(), p.tag)))
-        world_.object("parcel " + std::to_string(p.number) + " has another tag or format");
-    p.said = e::kind_of({state});
+    auto* const known = parcel_of(d);
+    if (!known)
+        return;
+    auto& p = *known;
+    p.said = state;
     if (!whole) {
         p.refused_half = true;
         return;
     }
     ++p.arrived;
+    expect(p.was_told_of_end || engine.has_events(), "a parcel is complete without an event");
     auto const source = world_.sources.find(p.number);
     auto const size = source == world_.sources.end() ? p.size.value_or(0) : source->second->size();
     if (packed >> 32 != size)
@@ -330,7 +414,7 @@ void world_end::read_body(unsigned n)
             chosen = &d;
     });
     if (chosen)
-        read(*chosen, 1 + n % 900);
+        read(*chosen, 1 + n % (900 * world_.drawn.scale));
     poll();
 }
 
@@ -347,23 +431,29 @@ void world_end::read(e::incoming_delivery& d, std::size_t count)
         if (body.size() < parcel_size_min)
             return;  // a stream's first octets: its number is not here yet
         count = std::max(count, parcel_size_min);
-        for (std::size_t i = 0; i < parcel_size_min; ++i)
-            number = number << 8 | std::to_integer<std::uint32_t>(body[i]);
+        number = parcel_number(body);
     }
-    for (std::size_t i = 0; i < count; ++i) {
-        if (body[i] == parcel_octet(number, at + i))
-            continue;
-        world_.object("octet " + std::to_string(at + i) + " of parcel " + std::to_string(number)
-                      + " is another");
-        break;
-    }
+    auto const skipped = at == 0 ? parcel_size_min : 0;
+    auto const known = world_.parcels.find(number);
+    if (known == world_.parcels.end()
+        || !same_bytes(body.subspan(skipped, count - skipped),
+                       parcel_pattern(number).subspan(at + skipped, count - skipped)))
+        return world_.object("parcel " + std::to_string(number) + " has other bytes behind offset "
+                             + std::to_string(at));
+    auto& was_told = known->second.was_told_of_bytes;
+    expect(count == 0 || was_told || engine.has_events(), "a body has grown without an event");
     at += count;
     d.context = reinterpret_cast<void*>(std::uintptr_t{at} << 32 | number);
-    if (world_.options.tuning_seed == 0 || number % 3 == 0 || count < body.size()
-        || d.link().options().streams_in_parts)
-        return d.link().consume(d, count);
+    if (number % 3 == 0 || count < body.size() || d.link().options().streams_in_parts) {
+        d.link().consume(d, count);
+        was_told = was_told && !d.body().empty();
+        return;
+    }
+    was_told = false;
     auto taken = d.link().take_body(d);
-    if (taken.size() != count)
+    if (taken.size() != count
+        || !same_bytes(bytes_view{taken}.subspan(skipped),
+                       parcel_pattern(number).subspan(at - count + skipped, count - skipped)))
         world_.object("take_body() does not return the unread bytes");
     if (number % 3 == 1)
         d.link().recycle_body(d, std::move(taken));
@@ -380,8 +470,11 @@ void world_end::tune(unsigned n)
         return;
     auto const amount = n / 128 % 5;
     switch (n / 16 % 8) {
-    case 0: r->reserve(amount, 600); break;
-    case 1: r->stop_drain(); break;
+    case 0: r->reserve(amount, std::size_t{600} * world_.drawn.scale); break;
+    case 1:
+        world_.notes_of(*r).is_draining = false;
+        r->stop_drain();
+        break;
     case 2: r->repeat_drain(); break;
     case 3: amount < 3 ? r->expect_overruns() : r->round_renewals_up(); break;
     case 4: r->session().separate_session_flows(); break;
@@ -400,8 +493,7 @@ void world_end::begin_one(unsigned n)
 {
     if (sessions.size() >= 3 || closing)
         return;
-    auto const made =
-        engine.begin(world_.tuned(session_options_of(world_.options, n + world_.random())));
+    auto const made = engine.begin(world_.tuned(session_options_of(world_, n + world_.random())));
     if (made)
         sessions.push_back(*made);
 }
@@ -417,23 +509,52 @@ void world_end::attach_one(unsigned n)
         return;
     n /= 16;
     e::link_options o{.name = "L" + std::to_string(world_.next_name_++),
-                      .source = test::encoded_source("s"),
-                      .target = test::encoded_target("t"),
                       .snd_settle_mode = static_cast<sender_settle_mode>(n % 4 % 3),
                       .rcv_settle_mode = n / 4 % 3 == 0 ? receiver_settle_mode::second
-                                                        : receiver_settle_mode::first,
-                      .initial_delivery_count = sequence_number{world_.options.first_id}};
+                                                        : receiver_settle_mode::first};
     if (o.snd_settle_mode == sender_settle_mode::settled && n / 16 % 2 == 0)
         o.snd_settle_mode = sender_settle_mode::mixed;
-    if (n / 32 % 2 == 0) {
+    auto const sends = n / 32 % 2 == 0;
+    if (auto* const other = peer_of(*s); other && n % 7 == 6)  // Both ends attach it at once.
+        peer().attach(*other, sends ? role::receiver : role::sender, o, world_.random());
+    else if (n % 5 == 4 && sends)  // The terminus at its own end is null.
+        o.target = test::encoded_target("t");
+    else if (n % 5 >= 3 && !sends)
+        o.source = test::encoded_source("s");
+    attach(*s, sends ? role::sender : role::receiver, std::move(o), n);
+}
+
+/// Takes the name again, perhaps before the answer to the peer's detach is written.
+void world_end::attach_again(e::link const& ended)
+{
+    if (std::ranges::count(sessions, &ended.session()) == 0 || world_.random() % 3 != 0)
+        return;
+    attach(ended.session(), ended.role(),
+           {.name = ended.name(),
+            .snd_settle_mode = ended.snd_settle_mode(),
+            .rcv_settle_mode = ended.rcv_settle_mode()},
+           world_.random());
+}
+
+void world_end::attach(e::session& s, role as, e::link_options o, unsigned n)
+{
+    if (o.source.empty() && o.target.empty()) {
+        o.source = test::encoded_source("s");
+        o.target = test::encoded_target("t");
+    }
+    o.initial_delivery_count = sequence_number{world_.options.first_id};
+    if (world_.options.tuning_seed == 0 && n % 11 == 10)
+        o.max_message_size = world_.tuned.ample_message_size;
+    decorate(o, o.name, as);
+    if (as == role::sender) {
         o.auto_settle = n / 64 % 3 != 0;
-        if (auto const made = s->attach_sender(world_.tuned(std::move(o))))
+        if (auto const made = s.attach_sender(world_.tuned(std::move(o))))
             senders.push_back(*made);
     } else {
         o.streamed = n / 64 % 2 == 0;
-        o.stream_buffer_max = n / 128 % 2 == 0 ? 700 : 1 << 20;
+        o.stream_buffer_max = n / 128 % 2 == 0 ? 700u * world_.drawn.scale : 1u << 20;
         o.credit_window = n / 128 % 3;
-        if (auto const made = s->attach_receiver(world_.tuned(std::move(o))))
+        if (auto const made = s.attach_receiver(world_.tuned(std::move(o))))
             receivers.push_back(*made);
     }
 }
@@ -450,8 +571,14 @@ void world_end::detach_one(unsigned n)
     if (l->state() == e::link_state::attach_received)
         return;  // what it has to do is to answer
     world_.books.excuse(side_, l->session().local_channel(), l->name());
-    auto const failed = l->detach(n % 2 == 0, some_error(n), n % 5 == 0);
-    if (!failed) {
+    auto* const other = peer_of(*l);
+    if (!l->detach(n % 2 == 0, some_error(n), n % 5 == 0)) {
+        if (other) {
+            world_.notes_of(*other).peer_ends_with = some_error(n);
+            world_.notes_of(*other).peer_closes = n % 2 == 0;
+        }
+        world_.notes_of(*l).is_ending = true;
+        detaching.push_back(l);
         if (at < senders.size())
             leaving.push_back(senders[at]);
         erase(senders, l);
@@ -465,8 +592,13 @@ void world_end::end_one(unsigned n)
     if (sessions.empty())
         return;
     auto* const s = sessions[n % sessions.size()];
+    auto* const other = peer_of(*s);
     drop(*s);
-    std::ignore = s->end(some_error(n / 16), n / 16 % 5 == 0);
+    if (!s->end(some_error(n / 16), n / 16 % 5 == 0)) {
+        if (other)
+            world_.notes_of(*other).peer_ends_with = some_error(n / 16);
+        ending.push_back(s);
+    }
     poll();
 }
 
@@ -476,8 +608,81 @@ void world_end::close_one(unsigned n)
         return;
     closing = true;
     while (!sessions.empty()) drop(*sessions.back());
-    std::ignore = engine.close(some_error(n), n % 5 == 0);
+    if (!engine.close(some_error(n), n % 5 == 0))
+        peer().peer_closes_with_ = some_error(n);
     poll();
+}
+
+/// A second detach, end or close is refused, unless it overtakes what the first one waits for. It
+/// can add an error, but not replace one.
+void world_end::hurry(unsigned n)
+{
+    auto const why = some_error(n / 16);
+    if (closing) {
+        auto const is_written = engine.output_done();
+        expect(engine.close() == error::invalid_state, "a second close is accepted");
+        expect(!engine.close(why, why.empty()) != is_written,
+               "a close cannot be hurried until it is written");
+        if (auto& told = peer().peer_closes_with_; !is_written && told && told->empty())
+            told = why;
+        world_.write(side_, world_.options.write_room, true);
+        expect(engine.output_done(), "a hurried close waits");
+    } else if (n % 2 == 0 && !ending.empty()) {
+        hurry(*ending.back(), why);
+    } else if (!detaching.empty()) {
+        hurry(*detaching.back(), why);
+    }
+}
+
+void world_end::hurry(e::session& s, amqp_error const& why)
+{
+    if (s.state() != e::session_state::mapped)
+        return;
+    expect(s.end() == error::invalid_state, "a second end is accepted");
+    expect(!s.end(why, why.empty()), "an end cannot be hurried");
+    if (auto* const other = peer_of(s))
+        if (auto& told = world_.notes_of(*other).peer_ends_with; told && told->empty())
+            told = why;
+    world_.write(side_, world_.options.write_room, true);
+    expect(std::ranges::count(ending, &s) == 0 || s.state() != e::session_state::mapped,
+           "a hurried end waits");
+}
+
+void world_end::hurry(e::link& l, amqp_error const& why)
+{
+    expect(l.detach() == error::invalid_state, "a second detach is accepted");
+    if (!l.attached() || std::ranges::count(sessions, &l.session()) == 0)
+        return;
+    expect(!l.detach(true, why, why.empty()), "a detach cannot be hurried");
+    if (auto* const other = peer_of(l))
+        if (auto& told = world_.notes_of(*other).peer_ends_with; told && told->empty())
+            told = why;
+    world_.write(side_, world_.options.write_room, true);
+    expect(std::ranges::count(detaching, &l) == 0 || !l.attached(), "a hurried detach waits");
+}
+
+void world_end::check_at_rest()
+{
+    expect(detaching.empty() && ending.empty(), "at rest, a detach or end has no answer");
+    for (auto* s : sessions) {
+        if (auto const* const other = peer_of(*s))
+            world_.object_if(prop::check_at_rest(*s, world_.notes_of(*s), *other));
+        else
+            world_.object("at rest, a session has no peer");
+    }
+    auto const check = [&](auto& l) {
+        world_.object_if(
+            prop::check_at_rest(l, world_.notes_of(l), world_.books.flows_of(1 - side_, l.name())));
+        expect(peer_of(l) != nullptr, "at rest, a link has no peer");
+    };
+    for (auto* r : receivers) check(*r);
+    for (auto* s : senders) {
+        check(*s);
+        // With repeats_drain, a receiver makes up for a peer that counts a delivery twice.
+        if (auto const* const r = static_cast<e::receiver*>(peer_of(*s));
+            r && !r->options().repeats_drain)
+            world_.object_if(prop::check_at_rest(*s, *r));
+    }
 }
 
 bool world_end::be_generous()
@@ -528,6 +733,12 @@ void world_end::poll()
     polling_ = true;
     for (e::event ev; engine.poll_event(ev);) on_event(ev);
     polling_ = false;
+    for (auto* s : senders) {
+        auto& notes = world_.notes_of(*s);
+        auto const has_risen = s->credit() > std::exchange(notes.credit, s->credit());
+        expect(std::exchange(notes.was_told_of_credit, false) || !has_risen,
+               "credit has risen without an event");
+    }
 }
 
 void world_end::note(e::event const& ev)
@@ -550,30 +761,35 @@ void world_end::note(e::event const& ev)
 void world_end::on_event(e::event const& ev)
 {
     note(ev);
+    if (ev.link && world_.notes_of(*ev.link).is_forgotten)
+        return world_.object("an event refers to a forgotten link");
+    if (ev.kind < e::event_kind::connection_requested)
+        return authenticate(ev);
     switch (ev.kind) {
     case e::event_kind::connection_requested:
     case e::event_kind::session_requested:
     case e::event_kind::link_requested: return accept(ev);
+    case e::event_kind::connection_opened:
+        return expect(!e::apply_workarounds(engine), "the workarounds cannot be applied");
     case e::event_kind::connection_closed:
         blame(engine.error(), "the connection");
+        if (peer_closes_with_ && !closing)
+            expect(ev.code == error::connection_closed_by_peer && engine.closed_by_peer()
+                       && is_heard_as(*peer_closes_with_, engine.error(),
+                                      world_.options.max_frame_size),
+                   "a close is reported otherwise than it was made");
         closed = closing = true;
         return;
-    case e::event_kind::session_ended:
-        blame(ev.session->error(), "a session");
-        drop(*ev.session);
-        std::erase_if(leaving, [&](auto* l) { return &l->session() == ev.session; });
-        std::erase_if(parting, [&](auto* l) { return &l->session() == ev.session; });
-        ev.session->for_each_link([&](e::link& l) { lose(l); });
-        return engine.forget(*ev.session);
-    case e::event_kind::link_detached:
-        blame(ev.link->error(), "link " + ev.link->name());
-        erase(senders, ev.link);
-        erase(receivers, ev.link);
-        erase(leaving, ev.link);
-        erase(parting, ev.link);
-        world_.books.excuse(side_, ev.session->local_channel(), ev.link->name());
-        lose(*ev.link);
-        return ev.session->forget(*ev.link);
+    case e::event_kind::session_begun: ++world_.notes_of(*ev.session).opened_events; return;
+    case e::event_kind::session_ended: return on_ended(ev);
+    case e::event_kind::link_attached: return on_attached(*ev.link);
+    case e::event_kind::link_detached: return on_detached(ev);
+    case e::event_kind::credit: world_.notes_of(*ev.link).was_told_of_credit = true; return;
+    case e::event_kind::drained:
+        return expect(std::exchange(world_.notes_of(*ev.link).is_draining, false),
+                      "a drain that nobody waits for has ended");
+    case e::event_kind::delivery:
+    case e::event_kind::delivery_part: return on_arrival(ev);
     case e::event_kind::sent:
         if (ev.final)
             finish(*ev.outgoing, "sent");
@@ -595,20 +811,164 @@ void world_end::on_event(e::event const& ev)
     }
 }
 
+/// PLAIN, with or without an initial response, and up to two challenges. [5.3.2]
+void world_end::authenticate(e::event const& ev)
+{
+    auto const secret = as_bytes("secret");
+    auto const nonce = as_bytes("nonce");
+    auto const& heard = engine.sasl_bytes();
+    auto const waits_to_be_asked = world_.options.seed / 3 % 2 == 0;
+    auto const welcome = as_bytes(waits_to_be_asked ? "" : "welcome");
+    std::error_code failed = ev.code;
+    if (ev.kind == e::event_kind::sasl_mechanisms) {
+        expect(engine.sasl_mechanisms() == std::vector<std::string>{"EXTERNAL", "PLAIN"},
+               "the client hears of other mechanisms");
+        failed = waits_to_be_asked ? engine.sasl_init("PLAIN", std::nullopt)
+                                   : engine.sasl_init("PLAIN", secret, "right.test");
+    } else if (ev.kind == e::event_kind::sasl_challenge) {
+        expect(same_bytes(heard, nonce) || (heard.empty() && waits_to_be_asked),
+               "the client hears another challenge");
+        failed = engine.sasl_response(secret);
+    } else if (ev.kind == e::event_kind::sasl_outcome) {
+        expect(same_bytes(heard, welcome), "the client hears another outcome");
+    } else {
+        auto const is_first = challenges_left_ == world_.options.seed % 3;
+        expect(engine.sasl_mechanism() == "PLAIN" && same_bytes(heard, secret)
+                   && is_first == (ev.kind == e::event_kind::sasl_init),
+               "the server hears another response");
+        failed = challenges_left_-- > 0 ? engine.sasl_challenge(nonce)
+                                        : engine.sasl_outcome(sasl_code::ok, welcome);
+    }
+    expect(!failed, "a step of SASL fails");
+}
+
+void world_end::on_attached(e::link& l)
+{
+    ++world_.notes_of(l).opened_events;
+    world_.object_if(check_remote_attach(l));
+    auto const needed = e::workarounds_for(world_.tuned.peer());
+    auto const& has = l.options();
+    expect(l.role() == role::sender ? has.separates_presettled >= needed.separates_presettled
+                                          && has.aborts_by_detach >= needed.aborts_by_detach
+                                          && has.keeps_turn >= needed.keeps_turn
+                                    : has.repeats_drain >= needed.repeats_drain
+                                          && has.drain_needs_window >= needed.drain_needs_window,
+           "a link lacks a workaround for its peer");
+}
+
+void world_end::on_arrival(e::event const& ev)
+{
+    auto const& d = *ev.incoming;
+    if (d.context == done_with)
+        return;
+    auto* const p = parcel_of(d);
+    if (!p)
+        return world_.object("something that nobody sent has arrived");
+    if (auto& notes = world_.notes_of(*ev.link); ev.kind == e::event_kind::delivery) {
+        world_.object_if(check_announced(*p, d, notes));
+        notes.last_parcel = p->number;
+    }
+    p->was_told_of_bytes = true;
+    if (d.complete() && !std::exchange(p->was_told_of_end, true) && p->arrived == 0)
+        world_.object_if(check_complete(
+            *p, d, world_.respellings_[1 - side_].asked_for_mode_first.contains(p->number)));
+}
+
+void world_end::on_detached(e::event const& ev)
+{
+    auto& l = *ev.link;
+    blame(l.error(), "link " + l.name());
+    // A link without an error takes that of a session that has ended since.
+    auto const& notes = world_.notes_of(l);
+    if (notes.peer_ends_with && !notes.is_ending && l.session().error().empty())
+        expect(ev.code == error::link_detached_by_peer && l.closed_by_peer() == notes.peer_closes
+                   && is_heard_as(*notes.peer_ends_with, l.error(), world_.options.max_frame_size),
+               "a detach is reported otherwise than it was made");
+    attach_again(l);
+    forget(l);
+}
+
+void world_end::forget(e::link& l)
+{
+    erase(senders, &l);
+    erase(receivers, &l);
+    erase(leaving, &l);
+    erase(parting, &l);
+    erase(detaching, &l);
+    world_.books.excuse(side_, l.session().local_channel(), l.name());
+    lose(l);
+    l.session().forget(l);
+}
+
+/// The events of these links that still wait are never polled.
+void world_end::forget_ended_links()
+{
+    std::vector<e::link*> ended;
+    for (auto* s : sessions)
+        s->for_each_link([&](e::link& l) {
+            if (l.over() && !world_.notes_of(l).is_forgotten)
+                ended.push_back(&l);
+        });
+    for (auto* l : ended) {
+        auto const* const notes = &world_.notes_of(*l);
+        forget(*l);
+        for (auto& [number, p] : world_.parcels)
+            if (p.sender == notes && p.ends == 0) {
+                p.ends = 1;
+                p.how = "lost with its link";
+            }
+    }
+}
+
+void world_end::on_ended(e::event const& ev)
+{
+    auto& s = *ev.session;
+    blame(s.error(), "a session");
+    if (auto const& notes = world_.notes_of(s);
+        notes.peer_ends_with && !notes.is_ending && engine.opened() && !world_.options.faults)
+        expect(ev.code == error::session_ended_by_peer && s.ended_by_peer()
+                   && is_heard_as(*notes.peer_ends_with, s.error(), world_.options.max_frame_size),
+               "an end is reported otherwise than it was made");
+    drop(s);
+    auto const is_of_it = [&](auto* l) { return &l->session() == &s; };
+    std::erase_if(leaving, is_of_it);
+    std::erase_if(parting, is_of_it);
+    std::erase_if(detaching, is_of_it);
+    std::erase(ending, &s);
+    s.for_each_link([&](e::link& l) {
+        expect(l.over(), "a link outlives its session");
+        lose(l);
+    });
+    engine.forget(s);
+}
+
 void world_end::on_aborted(e::event const& ev)
 {
-    if (!ev.code)
-        world_.object("a delivery was aborted without a cause");
+    auto const& p = world_.parcels.at(static_cast<std::uint32_t>(number_of(*ev.outgoing)));
+    auto const* const source = p.size ? nullptr : world_.sources.at(p.number).get();
+    auto const size = source ? source->size() : p.body.size();
+    expect((source && source->failed && ev.code == error::body_source_failed)
+               || (size > ev.link->remote_attach().max_message_size.value_or(UINT64_MAX)
+                   && ev.code == error::message_size_exceeded)
+               || (p.is_cancelled && ev.code == error::operation_aborted)
+               || (ev.code && (p.sender->is_ending || ev.link->over() || closing)),
+           "a delivery was aborted without a cause, or with another one");
     finish(*ev.outgoing, "aborted");
-    if (ev.outgoing->link().needs_detach() && !ev.link->detach())
+    if (ev.outgoing->link().needs_detach() && !ev.link->detach()) {
+        world_.notes_of(*ev.link).is_ending = true;
         erase(senders, ev.link);
+    }
 }
 
 void world_end::on_outcome(e::event const& ev)
 {
     auto const at = world_.parcels.find(static_cast<std::uint32_t>(number_of(*ev.outgoing)));
     if (at != world_.parcels.end())
-        at->second.heard = ev.outgoing->outcome();
+        at->second.heard.assign(ev.outgoing->remote_state().encoded.begin(),
+                                ev.outgoing->remote_state().encoded.end());
+    expect(ev.outgoing->outcome() == e::kind_of(ev.outgoing->remote_state())
+               && (ev.outgoing->remotely_settled() || !ev.final),
+           "an outcome contradicts itself");
     if (ev.final)
         finish(*ev.outgoing, "outcome");
 }
@@ -617,6 +977,7 @@ void world_end::accept(e::event const& ev)
 {
     auto const refuse = world_.options.refusals && world_.random() % 8 == 0;
     if (ev.kind == e::event_kind::connection_requested) {
+        expect(engine.remote_open().hostname == "right.test", "the open names another host");
         std::ignore = engine.open();
     } else if (ev.kind == e::event_kind::session_requested) {
         if (refuse) {
@@ -624,24 +985,24 @@ void world_end::accept(e::event const& ev)
                 ev.session->end({.condition = wanted_error, .description = "no", .info = {}});
             return;
         }
-        std::ignore =
-            ev.session->begin(world_.tuned(session_options_of(world_.options, world_.random())));
+        std::ignore = ev.session->begin(world_.tuned(session_options_of(world_, world_.random())));
         sessions.push_back(ev.session);
     } else if (refuse) {
         std::ignore = ev.link->refuse({.condition = wanted_error, .description = "no", .info = {}});
     } else {
         auto const n = world_.random();
         auto const& theirs = ev.link->remote_attach();
-        e::link_options o{.source = test::encoded_source("s"),
-                          .target = test::encoded_target("t"),
-                          .snd_settle_mode = theirs.snd_settle_mode,
-                          .rcv_settle_mode =
-                              n % 5 == 0 ? receiver_settle_mode::first : theirs.rcv_settle_mode,
-                          .initial_delivery_count = sequence_number{world_.options.first_id},
-                          .credit_window = n / 8 % 4,
-                          .streamed = n / 32 % 2 == 0,
-                          .stream_buffer_max = n / 64 % 2 == 0 ? 700u : 1u << 20,
-                          .auto_settle = n / 128 % 3 != 0};
+        e::link_options o{
+            .source = test::encoded_source("s"),
+            .target = test::encoded_target("t"),
+            .snd_settle_mode = theirs.snd_settle_mode,
+            .rcv_settle_mode = n % 5 == 0 ? receiver_settle_mode::first : theirs.rcv_settle_mode,
+            .initial_delivery_count = sequence_number{world_.options.first_id},
+            .credit_window = n / 8 % 4,
+            .streamed = n / 32 % 2 == 0,
+            .stream_buffer_max = n / 64 % 2 == 0 ? 700u * world_.drawn.scale : 1u << 20,
+            .auto_settle = n / 128 % 3 != 0};
+        decorate(o, ev.link->name(), ev.link->role());
         std::ignore = ev.link->attach(world_.tuned(std::move(o)));
         if (ev.link->role() == role::sender)
             senders.push_back(static_cast<e::sender*>(ev.link));
@@ -655,6 +1016,10 @@ void world_end::finish(e::outgoing_delivery& d, std::string how)
     auto const at = world_.parcels.find(static_cast<std::uint32_t>(number_of(d)));
     if (at == world_.parcels.end())
         return world_.object("a delivery that nobody sent has ended: " + how);
+    auto const mode = d.link().snd_settle_mode();
+    auto const presettled = mode == sender_settle_mode::settled
+                            || (mode == sender_settle_mode::mixed && at->second.settled);
+    expect(how != (presettled ? "outcome" : "sent"), "a delivery was settled against its mode");
     ++at->second.ends;
     at->second.how = std::move(how);
 }
@@ -662,6 +1027,8 @@ void world_end::finish(e::outgoing_delivery& d, std::string how)
 /// The link has ended: so have its deliveries, as their states say.
 void world_end::lose(e::link& l)
 {
+    auto& notes = world_.notes_of(l);
+    notes.is_ending = notes.is_forgotten = true;
     if (l.role() != role::sender)
         return;
     static_cast<e::sender&>(l).for_each_delivery([&](e::outgoing_delivery& d) {
@@ -684,7 +1051,11 @@ void world_end::drop(e::session& s)
     std::erase_if(senders, [&](auto* l) { return &l->session() == &s; });
     std::erase_if(receivers, [&](auto* l) { return &l->session() == &s; });
     std::erase(sessions, &s);
-    s.for_each_link([&](e::link& l) { world_.books.excuse(side_, s.local_channel(), l.name()); });
+    world_.notes_of(s).is_ending = true;
+    s.for_each_link([&](e::link& l) {
+        world_.notes_of(l).is_ending = true;
+        world_.books.excuse(side_, s.local_channel(), l.name());
+    });
     world_.books.excuse(side_, s.local_channel(), "");
 }
 

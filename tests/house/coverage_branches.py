@@ -57,7 +57,7 @@ def main() -> int:
     parser.add_argument('profiles', type=Path, help='a folder with unit-*.profraw and property-*.profraw')
     parser.add_argument('programs', type=Path, nargs='+', help='the test programs that wrote them')
     options = parser.parse_args()
-    totals = []
+    totals: list[str] = []
     conditions: Counts = {}  # of the first report, which has seen the most constants
     for tests, pattern in ('unit and property tests', '*.profraw'), ('property tests alone', 'property-*.profraw'):
         profiles = sorted(options.profiles.glob(pattern))
