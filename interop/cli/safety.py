@@ -875,6 +875,9 @@ class RabbitMQ4(Shell):
         self.check_hostnames_name_one_queue()
         self.sh("sluice move $Q?hostname=a $Q?hostname=vhost:/ --timeout 1", 2, "are the same queue")
 
+    def test_the_wait_for_a_broker_names_a_missing_virtual_host(self):
+        self.sh("sluice recv $Q --vhost absent --wait-for-broker --timeout 10", 2, "virtual host 'absent' exists")
+
     def test_a_stream_can_be_browsed(self):
         self.fill("stream")
         for _ in range(2):

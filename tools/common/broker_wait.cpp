@@ -19,7 +19,8 @@
 namespace sluice::tools {
 
 void wait_for_broker(std::string const& container_id, std::string const& url,
-                     client::connection_options options, std::function<bool()> const& is_late)
+                     client::connection_options options, std::function<bool()> const& is_late,
+                     std::function<std::string(client::failure const&)> const& describe)
 {
     std::mutex mutex;
     std::string last_failure;
@@ -28,7 +29,8 @@ void wait_for_broker(std::string const& container_id, std::string const& url,
     retry.max_delay = client::milliseconds{500};
     retry.on_failure = [&](client::failed_attempt const& attempt) {
         std::lock_guard const lock{mutex};
-        if (std::exchange(last_failure, safe_text(attempt.why->text)).empty() && attempt.next_delay)
+        if (std::exchange(last_failure, safe_text(describe(*attempt.why))).empty()
+            && attempt.next_delay)
             fmt::print(stderr, "sluice: waiting for the broker: {}\n", last_failure);
     };
 

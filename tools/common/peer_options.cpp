@@ -89,6 +89,17 @@ net::tls_client_options with_pipes_read(net::tls_client_options tls, bool reconn
     return tls;
 }
 
+/// RabbitMQ drops the connection without a close frame if the virtual host is unknown.
+std::string with_virtual_host_advice(std::error_code code, std::string const& text,
+                                     peer_options const& o)
+{
+    if (code != make_error_code(error::connection_lost) || o.virtual_host().empty()
+        || text.find("virtual host") != std::string::npos)
+        return text;
+    return fmt::format("{}; check that the virtual host '{}' exists",
+                       text.substr(0, text.find("; check")), o.virtual_host());
+}
+
 /// @pre `e`, the failure of a connect, is being handled
 [[noreturn]] void rethrow_for_command_line(boost::system::system_error const& e,
                                            peer_options const& o)
@@ -97,12 +108,9 @@ net::tls_client_options with_pipes_read(net::tls_client_options tls, bool reconn
     constexpr std::string_view field = "reconnect_options::urls";
     if (auto const at = text.find(field); at != text.npos)
         throw std::invalid_argument{text.replace(at, field.size(), o.option_prefix + "failover")};
-    // RabbitMQ drops the connection without a close frame if the virtual host is unknown.
-    if (e.code() != make_error_code(error::connection_lost) || o.virtual_host().empty()
-        || text.find("virtual host") != std::string::npos)
-        throw;
-    throw std::runtime_error{fmt::format("{}; check that the virtual host '{}' exists",
-                                         text.substr(0, text.find("; check")), o.virtual_host())};
+    if (auto const advised = with_virtual_host_advice(e.code(), text, o); advised != text)
+        throw std::runtime_error{advised};
+    throw;
 }
 
 }  // namespace
@@ -351,8 +359,11 @@ try {
                && std::chrono::steady_clock::now() - began
                       >= std::chrono::duration<double>{*timeout};
     };
+    auto const describe = [&](client::failure const& why) {
+        return with_virtual_host_advice(why.code, why.text, *this);
+    };
     if (waits_for_broker)
-        wait_for_broker(container_id, endpoint(), connection(), is_late);
+        wait_for_broker(container_id, endpoint(), connection(), is_late, describe);
 } catch (boost::system::system_error const& e) {
     rethrow_for_command_line(e, *this);
 }

@@ -233,9 +233,9 @@ void add_send(CLI::App& program, action& chosen)
             warn_of_misspelt_types(s->sections);
             choose_body(*s);
             if (s->ttl == 0U)
-                fmt::print(stderr,
-                           "sluice send: warning: --ttl 0 makes the message expire at once; "
-                           "omit --ttl for one that never expires\n");
+                fmt::print(stderr, "sluice send: warning: --ttl 0 makes the message expire at once "
+                                   "on most brokers; "
+                                   "omit --ttl for one that never expires\n");
             return run_send(*s);
         };
     });

@@ -87,7 +87,7 @@ source_report source_inspector::report(bool must_count)
         if (is_refusal(e) && is_required)
             throw std::runtime_error{"the source and the target may be one queue, which has to be "
                                      "browsed for the move to end; if they are different queues, "
-                                     "use --timeout ("
+                                     "use --timeout, which would loop for ever on one queue ("
                                      + plain_text(e) + ")"};
         return {.answered = is_refusal(e)};
     }
