@@ -625,7 +625,7 @@ void core::complete(std::error_code why)
 {
     advance(service_event::declared);
     review_all();
-    for (auto& [id, s] : seats_) grant(s, false);
+    for (auto& [id, s] : seats_) grant(s, !s.how.renews_only_halves);
     if (running_)
         done(*std::exchange(running_, nullptr), why);
 }

@@ -46,4 +46,10 @@ bool needs_repeated_drains(client::receiver const& link)
     return client::detail::profile_of(peer).answers_drain_early;
 }
 
+bool needs_half_renewals(client::receiver const& link)
+{
+    auto const peer = client::detail::receiver_core::of(link).core().remote();
+    return client::detail::rounds_renewals_up(client::detail::profile_of(peer));
+}
+
 }  // namespace sluice::dispatch::detail

@@ -20,4 +20,7 @@ bool is_last_copy(client::delivery const& d);
 /// Whether the peer can answer a drain while it still has messages for the link.
 bool needs_repeated_drains(client::receiver const& link);
 
+/// Whether the peer miscounts credit that is renewed in steps of less than half of the prefetch.
+bool needs_half_renewals(client::receiver const& link);
+
 }  // namespace sluice::dispatch::detail

@@ -238,7 +238,8 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
                           .modified_offered = p->options.modified_offered,
                           .waits = waits,
                           .local = p->options.redeliver == redelivery::local,
-                          .sends_after_drain = needs_repeated_drains(p->receiver)});
+                          .sends_after_drain = needs_repeated_drains(p->receiver),
+                          .renews_only_halves = needs_half_renewals(p->receiver)});
         for (auto& d : here) {
             client::detail::delivery_core::of(d).set_unseen(true);
             take_in(p->id, std::move(d));

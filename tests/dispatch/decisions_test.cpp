@@ -45,12 +45,12 @@ std::string call_listeners(recorded_core& c, std::size_t count)
 // ---- credit
 
 // ActiveMQ Classic miscounts credit unless two consecutive renewals add up to the prefetch.
-TEST(DispatcherCredit, IsRenewedOnlyWhenHalfOfThePrefetchIsFreeAlsoAcrossCommits)
+TEST(DispatcherCredit, IsRenewedOnlyInHalvesForAPeerThatMiscountsSmallerSteps)
 {
     for (auto const listens : {false, true})
         for (auto const prefetch : {1U, 2U, 3U, 5U, 10U}) {
             recorded_core c;
-            c.add(1, {.prefetch = prefetch, .listens = listens});
+            c.add(1, {.prefetch = prefetch, .listens = listens, .renews_only_halves = true});
             EXPECT_EQ(c.said(), "credit 1=" + std::to_string(prefetch));
             auto const half = (prefetch + 1) / 2;
             for (auto n = 1U; n <= 2 * prefetch; ++n) {
@@ -63,6 +63,17 @@ TEST(DispatcherCredit, IsRenewedOnlyWhenHalfOfThePrefetchIsFreeAlsoAcrossCommits
                 ASSERT_EQ(c.said(), renewal + "retire a; commit") << n << " of " << prefetch;
             }
         }
+}
+
+// Otherwise a batch of more than half of the prefetch could take a further round trip.
+TEST(DispatcherCredit, IsWholeAgainAfterACommitForOtherPeers)
+{
+    recorded_core c;
+    c.add(1, {.prefetch = 10, .listens = false});
+    c.arrive("a");
+    EXPECT_EQ(c.receive(), "a");
+    EXPECT_FALSE(c.run(request_kind::commit));
+    EXPECT_EQ(c.said(), "credit 1=10; retire a; commit; credit 1+1");
 }
 
 TEST(DispatcherCredit, ThatDeliveredMaxHasWithheldFollowsTheCommit)
@@ -312,7 +323,7 @@ TEST(DispatcherFailure, ALocalMessageGoesBehindTheOthersAndCommitsWhenItSucceeds
     EXPECT_FALSE(c.run(commit));
     EXPECT_EQ(call_listeners(c, 3), "cb");
     EXPECT_FALSE(c.run(commit));
-    EXPECT_EQ(c.said(), "retire a; commit; retire b; retire c; commit");
+    EXPECT_EQ(c.said(), "retire a; commit; credit 1+1; retire b; retire c; commit; credit 1+2");
 }
 
 TEST(DispatcherFailure, ALocalMessageIsNotRepeatedIfItIsSettledOrItsConsumerHasGone)
@@ -345,7 +356,7 @@ TEST(DispatcherFailure, NothingIsDeliveredOrSentUntilTheDiscardedTransactionIsRe
     EXPECT_FALSE(c->serve());
     c->declared({});
     EXPECT_TRUE(c->serve());
-    EXPECT_EQ(c.said(), "roll back; fail a; commit");
+    EXPECT_EQ(c.said(), "roll back; fail a; credit 1+1; commit");
 }
 
 TEST(DispatcherFailure, AFailedMessageKeepsItsPlaceInTheNextRollback)

@@ -100,7 +100,8 @@ public:
                        .listens = c.listens,
                        .browser = c.browser,
                        .modified_offered = c.modified_offered,
-                       .waits = c.waits});
+                       .waits = c.waits,
+                       .renews_only_halves = renews_only_halves(id)});
         return checked();
     }
     bool remove(std::size_t which)
@@ -422,10 +423,14 @@ private:
             expect(now_ >= *due, "a drain is given up before drain_timeout");
         limit(of, links_[of].received + credit);
     }
+    bool renews_only_halves(consumer_id id) const
+    {
+        return (id + links_.at(id).how.prefetch) % 2 == 0;
+    }
     void add_credit(consumer_id of, std::uint32_t more) override
     {
         expect(!is_full(), "credit is issued beyond delivered_max");
-        expect(gets_ready_ || 2 * more >= links_[of].how.prefetch,
+        expect(gets_ready_ || !renews_only_halves(of) || 2 * more >= links_[of].how.prefetch,
                "credit is renewed before half of the prefetch is free");
         limit(of, links_[of].limit + more);
     }

@@ -408,7 +408,8 @@ inline constexpr row table[] = {
         .peers = classic,
         .behaviour = "If credit is renewed in steps of less than half of the prefetch, it reserves "
                      "more and more messages for the link, which other workers then cannot get.",
-        .remedy = "Renews an odd prefetch when its larger half is free: 3 of 5, instead of 2.",
+        .remedy = "Renews an odd prefetch when its larger half is free: 3 of 5, instead of 2. A "
+                  "dispatcher does not renew less than half after a commit.",
         .broker = "activemq",
         .test = "ActiveMqClassicWorkers.AReceiverKeepsOnlyItsPrefetch",
     },

@@ -138,6 +138,9 @@ struct settings {
     bool waits = false;              ///< no credit before ready(): its link is not handed back yet
     bool local = false;              ///< redelivery::local
     bool sends_after_drain = false;  ///< its peer may have messages buffered when it answers
+    /// Its peer miscounts renewals of less than half of the prefetch. Other links also get their
+    /// free credit after each commit or rollback, so that the next batch need not wait for it.
+    bool renews_only_halves = false;
 };
 
 /// Messages that wait for one consumer, and the credit of its link.
