@@ -563,6 +563,7 @@ TEST(DispatcherDelivery, ARemovedConsumerGetsNothingAlthoughItsMessagesAreStillH
         c->ready(id);
         c->set_paused(id, false);
         c->link_restored(id + 1);
+        c->stand_in_opened(id, true);
         EXPECT_EQ(c.receive(id), "");
         EXPECT_EQ(c->waiting(id) + c->credit(id), 0U);
         EXPECT_FALSE(c->remove(id));

@@ -164,11 +164,21 @@ TEST_F(DispatcherHandles, NoTransactionTakesASendInAnOutageOrAfterTheClose)
     }
     EXPECT_EQ(refusal, error::transaction_rolled_back);
     EXPECT_EQ(code_of([&] { std::ignore = work.posting(); }), error::transaction_rolled_back);
+    EXPECT_TRUE(work.transaction());
     proxy.set_shut(false);
     work.rollback();
     work.incoming().close();
     EXPECT_FALSE(work.transaction());
     EXPECT_EQ(code_of([&] { std::ignore = work.posting(); }), error::invalid_state);
+}
+
+TEST_F(DispatcherHandles, TheTransactionOfAnEndedSessionSaysThatItIsRolledBack)
+{
+    dispatch::transacted_session work{session};
+    session.end();
+    auto const lost = work.transaction();
+    ASSERT_TRUE(lost);
+    EXPECT_EQ(code_of([&] { std::ignore = lost.posting(); }), error::transaction_rolled_back);
 }
 
 // The answer that ends the rollback would come on the same executor.
