@@ -481,6 +481,7 @@ TEST_F(Listener, ThatGoesTakesNoMoreButKeepsWhatIsOpen)
     auto const where = url();
     listening = {};
     EXPECT_NO_THROW(std::ignore = c.begin());
+    EXPECT_THAT(failure_of([&] { user.connect(where); }), HasSubstr("cannot connect"));
     EXPECT_FALSE(c.error());
 }
 

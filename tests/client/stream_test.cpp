@@ -63,7 +63,7 @@ TEST(Stream, AFullBufferHoldsTheWriterBack)
     auto stream = sender.stream({}, 1024);
     get(in_background([&] { return stream.write(bytes(1024)); }));
     auto waiting = in_background([&] { return stream.write(bytes(3000)); });
-    EXPECT_NE(waiting.wait_for(std::chrono::milliseconds{0}), std::future_status::ready);
+    EXPECT_NE(waiting.wait_for(std::chrono::milliseconds{50}), std::future_status::ready);
     rig.peer.grant(1, 0);
     EXPECT_EQ(get(waiting).value, 3000u);
     auto call = in_background([&] { return stream.finish(); });
