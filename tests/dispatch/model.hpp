@@ -14,6 +14,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 
 namespace sluice::test {
@@ -698,7 +699,7 @@ private:
             expect(held == 0, "messages are held after close");
     }
 
-    void expect(bool holds, std::string const& what)
+    void expect(bool holds, std::string_view what)
     {
         if (!holds && fault_.empty())
             fault_ = what;
