@@ -22,6 +22,7 @@ struct product {
 constexpr product unknown{"other", "1"};
 constexpr product artemis{"apache-activemq-artemis", "2.40.0"};
 constexpr product broker_j{"Apache Qpid Broker-J Core", "10.1.0"};
+constexpr product classic{"ActiveMQ", "6.1.0"};
 constexpr product rabbitmq3{"RabbitMQ", "3.10.8"};
 constexpr product rabbitmq4{"RabbitMQ", "4.3.0"};
 
@@ -356,6 +357,19 @@ TEST(Redelivery, ByABrokerThatCanLoseAReleasedMessageIsWarnedOfOnceUnlessItWasCh
             s.expect("release 0; release 1", [&] { d.recover(patience); });
             s.expect_warning(choice == redelivery::automatic ? "a rollback returns messages" : "");
         }
+}
+
+TEST(Redelivery, IsFollowedByLessThanHalfOfThePrefetchAsCreditExceptOnClassic)
+{
+    for (auto const is_classic : {false, true}) {
+        scene s{is_classic ? classic : unknown};
+        dispatch::dispatcher d{s.session, {.timeout = short_close}};
+        auto const c = d.register_consumer(s.open(options_of(from::queue)),
+                                           {.prefetch = 4, .redeliver = redelivery::local});
+        s.prefetch(c, 3);
+        s.expect("", [&] { d.recover(patience); });
+        EXPECT_EQ(c.credit(), is_classic ? 0U : 1U);
+    }
 }
 
 // ---- returning by a detach
