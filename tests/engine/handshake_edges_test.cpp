@@ -2,6 +2,7 @@
 #include "support/engine_peer.hpp"
 
 #include <sluice/codec/writer.hpp>
+#include <sluice/engine/workarounds.hpp>
 
 #include <gmock/gmock.h>
 
@@ -129,6 +130,53 @@ TEST(HandshakeEdges, AnErrorsTextCannotSteerATerminal)
     EXPECT_EQ((amqp_error{.condition = "c", .description = "a\x7f\x1b[0m"}.to_string()),
               "c: a  [0m");
     EXPECT_TRUE(amqp_error::from(std::nullopt).empty());
+}
+
+TEST(HandshakeEdges, AClientDoesNotRepeatItsHeaderWhenItRefusesThePeers)
+{
+    engine_peer peer{{.sasl = e::sasl_mode::required}};
+    std::array const plain{symbol{"PLAIN"}};
+    peer.send_header(protocol_id::sasl);
+    peer.send_sasl(sasl_mechanisms{.sasl_server_mechanisms = {plain}});
+    ASSERT_FALSE(peer.engine.sasl_init("PLAIN", std::nullopt));
+    peer.send_sasl(sluice::sasl_outcome{});
+    peer.send_header(protocol_id::sasl);
+    EXPECT_EQ(peer.wire(), "SASL init(PLAIN) AMQP");
+    EXPECT_EQ(peer.engine.error().condition, condition::framing_error);
+}
+
+TEST(HandshakeEdges, ACloseWaitsForASessionWhoseLinksWaitForThePeersBegin)
+{
+    engine_peer peer;
+    peer.open();
+    auto& s = **peer.engine.begin();
+    for (auto const* const name : {"A", "B"}) ASSERT_TRUE(s.attach_sender(link_named(name)));
+    ASSERT_FALSE(peer.engine.close());
+    EXPECT_EQ(peer.wire(), "begin(noi=0 iw=2048) attach(A h0 sender)");
+    peer.send(begin{.remote_channel = std::uint16_t{0}});
+    EXPECT_EQ(peer.wire(), "attach(B h1 sender) end() close()");
+}
+
+TEST(HandshakeEdges, AnErrorLosesTheInfoAndTheConditionsEndThatDoNotFit)
+{
+    bytes info;
+    map_writer{info}.add(symbol{"k"}, std::string_view{std::string(400, 'x')}).finish();
+    engine_peer peer{{.outgoing_frame_max = 512}};
+    peer.open();
+    ASSERT_FALSE(
+        peer.engine.close({.condition = std::string(600, 'c'), .description = "d", .info = info}));
+    auto const frames = peer.frames();
+    auto const written = amqp_error::from(frames.at(0).as<close>().error);
+    EXPECT_EQ(written.to_string(), std::string(128, 'c') + ": d");
+    EXPECT_TRUE(written.info.empty());
+}
+
+TEST(HandshakeEdges, APeerIsRecognisedByItsProductAndVersion)
+{
+    EXPECT_EQ(e::identify_peer("sluice", "1.0.0"), e::known_peer::sluice);
+    EXPECT_EQ(e::identify_peer("qpid", "7.0.0"), e::known_peer::broker_j);
+    EXPECT_EQ(e::identify_peer("RabbitMQ", "13.0.0"), e::known_peer::rabbitmq4);
+    EXPECT_EQ(e::identify_peer("another", "3.0.0"), e::known_peer::unknown);
 }
 
 }  // namespace

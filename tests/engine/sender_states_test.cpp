@@ -72,5 +72,32 @@ TEST(SenderStates, InAFlowThatMiscountsReplaceANarrowWindowWithTheWholeOne)
     EXPECT_EQ(peer.wire(), "flow(nii=1 iw=999 noi=0)");
 }
 
+TEST(SenderStates, InAnAttachDoNotAnswerOurSenderOfTheSameName)
+{
+    engine_peer peer;
+    auto* const ours = *peer.open_session().attach_sender(link_named("L"));
+    peer.forget_so_far();
+    auto const source = some_source();
+    peer.send(
+        attach{.name = "L", .source = {source}, .initial_delivery_count = sequence_number{0}});
+    EXPECT_EQ(peer.events(), "link_requested(L)");
+    EXPECT_EQ(ours->state(), e::link_state::attach_sent);
+}
+
+TEST(SenderStates, ThatInterruptedADrainDoNotHoldUpTheNextDrain)
+{
+    e::detail::link_credit credit;
+    credit.on_attached(sequence_number{0});
+    credit.set(5);
+    credit.drain({.answers_early = true});
+    credit.write();
+    credit.on_delivery();
+    credit.on_flow({sequence_number{5}, 0u, true}, {.answers_early = true, .mid_delivery = true});
+    EXPECT_FALSE(credit.write().drain);
+    credit.stop_drain();
+    credit.drain({.answers_early = true});
+    EXPECT_TRUE(credit.write().drain);
+}
+
 }  // namespace
 }  // namespace sluice::test::sender_states_test

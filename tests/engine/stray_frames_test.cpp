@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <set>
+
 namespace sluice::test::stray_frames_test {
 namespace {
 
@@ -157,6 +159,24 @@ TEST(StrayFrames, ThatAreADamagedEndCloseTheConnection)
     peer.open_session();
     peer.send_hex("0000000f 02000000 005317 c00201 41");
     EXPECT_EQ(peer.wire(), "close(amqp:decode-error)");
+}
+
+TEST(StrayFrames, ThatAbortADeliveryOfALinkThatIsThenForgottenLeakNothing)
+{
+    engine_peer peer;
+    auto& s = peer.open_session();
+    std::set<void const*> deliveries;
+    for (auto id = 0u; id < 20; ++id) {
+        auto& r = peer.open_receiver(link_named("R", 10));
+        peer.send(engine_peer::first_frame(id, true), "x");
+        r.for_each_delivery([&](auto& d) { deliveries.insert(&d); });
+        peer.engine.receive(frame_of(transfer{.aborted = true}), peer.now);
+        peer.engine.receive(frame_of(detach{}), peer.now);
+        s.forget(r);
+        EXPECT_EQ(peer.events(), "");
+        peer.forget_so_far();
+    }
+    EXPECT_EQ(deliveries.size(), 1u);
 }
 
 TEST(OutcomeKind, OfADeclareOrAnExtensionIsRecognised)

@@ -96,5 +96,42 @@ TEST(UsedUpNumbers, DoNotKeepALinkWithALargeTerminusFromBeingRefused)
     EXPECT_EQ(frames[1].text(), "detach(h0 closed no)");
 }
 
+TEST(UsedUpNumbers, AnswerEachSessionThatHasEndedInTheOrderOfItsBegin)
+{
+    engine_peer peer{{.listener = true}};
+    peer.open({.container_id = "peer", .channel_max = 0});
+    for (auto const channel : std::initializer_list<std::uint16_t>{5, 3, 4}) {
+        peer.send(engine_peer::usual_begin(), {}, channel);
+        peer.send(end{}, {}, channel);
+    }
+    EXPECT_EQ(peer.wire(), "begin(rc=5 noi=0 iw=2048) end() begin(rc=3 noi=0 iw=2048) end() "
+                           "begin(rc=4 noi=0 iw=2048) end()");
+}
+
+TEST(UsedUpNumbers, PauseTheInputWhenABeginTakesTheLastChannel)
+{
+    engine_peer peer{{.listener = true, .channel_max = 1, .writes_between = true}};
+    peer.open_session();
+    peer.send(end{});
+    peer.send(engine_peer::usual_begin());
+    auto const next = frame_of(engine_peer::usual_begin(), {}, 1);
+    EXPECT_EQ(peer.engine.receive(next, peer.now), 0u);
+    EXPECT_EQ(peer.wire(), "end()");
+    EXPECT_EQ(peer.engine.receive(next, peer.now), next.size());
+}
+
+TEST(UsedUpNumbers, PauseTheInputWhenAnAttachTakesTheLastHandle)
+{
+    engine_peer peer{{.listener = true, .writes_between = true}};
+    peer.open_session({.handle_max = 1});
+    peer.open_receiver();
+    peer.send(detach{});
+    peer.send(their_sender("A", 0));
+    auto const next = frame_of(their_sender("B", 1));
+    EXPECT_EQ(peer.engine.receive(next, peer.now), 0u);
+    EXPECT_EQ(peer.wire(), "detach(h0)");
+    EXPECT_EQ(peer.engine.receive(next, peer.now), next.size());
+}
+
 }  // namespace
 }  // namespace sluice::test::used_up_numbers_test
