@@ -20,7 +20,10 @@ bool delivery_inbox::is_within_tolerance(receiver const* link, transfer const& t
 /// Counts a frame that is about to wait. @returns false if its link has ended instead.
 bool delivery_inbox::count_overrun(receiver& link, std::size_t size)
 {
-    if (waiting_.size() < capacity_) {
+    // The capacity falls when a reservation ends, but the peer may use the window that it had.
+    auto const was_admitted =
+        !precedes(promised_edge_, counted_) || (line_ && !precedes(full_edge_, counted_));
+    if (waiting_.size() < capacity_ || was_admitted) {
         overrun_bytes_ = 0;
         return true;
     }
