@@ -37,8 +37,7 @@ private:
     static constexpr std::size_t forms_max = 32;  // of one performative
     template <class Performative>
     static constexpr std::size_t first_of =
-        (composite_traits<Performative>::descriptor - composite_traits<attach>::descriptor)
-        * forms_max;
+        (composite_traits<Performative>::descriptor - 0x12) * forms_max;  // from attach
 
     /// Calls `form(name, has_it)` for each form of a field. A mandatory number has none.
     template <class Field>
