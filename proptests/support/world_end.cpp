@@ -398,6 +398,7 @@ void world_end::update(unsigned n)
             encoded(delivery_state{received{.section_number = 0, .section_offset = 1}});
         std::ignore = r->update(*chosen, {state});
     }
+    poll();
 }
 
 void world_end::read_body(unsigned n)
