@@ -109,7 +109,8 @@ endif()
 if(TARGET example_broker_features)
     sluice_add_interop_test(example.broker_features.artemis BROKER artemis
         COMMAND broker_features "amqp://guest:guest@127.0.0.1:{port}" features.news features.q)
-    sluice_add_interop_test(example.broker_features.broker-j BROKER broker-j
+    # Its subscriptions would also get what other tests publish to amq.topic.
+    sluice_add_interop_test(example.broker_features.broker-j BROKER broker-j OWN
         COMMAND broker_features "amqp://guest:guest@127.0.0.1:{port}" amq.topic test.features)
 endif()
 
