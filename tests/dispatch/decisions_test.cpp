@@ -318,7 +318,8 @@ TEST(DispatcherFailure, ALocalMessageGoesBehindTheOthersAndCommitsWhenItSucceeds
 {
     recorded_core c;
     prepare(c, listens_locally, "abc");
-    EXPECT_EQ(call_listeners(c, 1) + c.call_listener(), "ab");
+    EXPECT_EQ(call_listeners(c, 1), "a");
+    EXPECT_EQ(c.call_listener(), "b");
     c->returned(true);
     EXPECT_FALSE(c.run(commit));
     EXPECT_EQ(call_listeners(c, 3), "cb");
@@ -647,7 +648,8 @@ TEST(DispatcherOrder, KeptMessagesWaitForThoseThatTheListenerRetiredAndForStaleO
     for (auto const is_retired : {validity::valid, validity::stale}) {
         recorded_core c;
         prepare(c, listens_locally, "abc");
-        EXPECT_EQ(call_listeners(c, 1) + c.call_listener(), "ab");
+        EXPECT_EQ(call_listeners(c, 1), "a");
+        EXPECT_EQ(c.call_listener(), "b");
         c.retire('b');
         c->returned(false);
         c['a'].is = validity::stale;
