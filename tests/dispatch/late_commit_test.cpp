@@ -92,8 +92,13 @@ TEST(DoomedCommit, ThatIsLateSaysThatItIsRolledBack)
     controls[0].close();
     ASSERT_TRUE(eventually([&] { return work.transaction() && opened == 2; }));
     std::ignore = work.posting();
+    std::promise<void> is_busy;
     std::promise<void> may_complete;
-    boost::asio::post(session.get_executor(), [busy = may_complete.get_future()] { busy.wait(); });
+    boost::asio::post(session.get_executor(), [&is_busy, busy = may_complete.get_future()] {
+        is_busy.set_value();
+        busy.wait();
+    });
+    is_busy.get_future().wait();
     EXPECT_THAT([&] { work.commit(10ms); },
                 testing::ThrowsMessage<boost::system::system_error>(HasSubstr("is rolled back")));
     may_complete.set_value();

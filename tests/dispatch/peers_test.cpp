@@ -267,6 +267,8 @@ TEST(PrefetchOfAnEndedLink, IsDeliveredOnlyIfThePeerHasDetachedWithoutAnError)
             s.expect("release 0; release 1; detach 0", [&] { c.receiver().close(); });
         else
             s.peer.send(ending);
+        if (how == "error")  // The error is visible just before the deliveries become stale.
+            s.peer.skip_to<detach>();
         ASSERT_TRUE(eventually([&] { return c.receiver().error() != nullptr; }));
         if (how == "detach") {
             EXPECT_EQ(code_of([&] { c.receive(1ms); }), error::timed_out) << "it has not started";
