@@ -74,6 +74,14 @@ inline std::string check_remote_attach(e::link const& l)
          {same_bytes(heard.properties.encoded, said.properties), "has other properties"}});
 }
 
+/// Every open and begin of these users offers one capability and desires another.
+template <class OpenOrBegin>
+bool has_capabilities(OpenOrBegin const& heard)
+{
+    return heard.offered_capabilities.contains(symbol{"offered"})
+           && heard.desired_capabilities.contains(symbol{"desired"});
+}
+
 /// An error that is too large for its frame loses its info, and its text is cut between characters.
 inline bool is_heard_as(amqp_error const& said, amqp_error const& heard, std::size_t frame_size)
 {
@@ -165,6 +173,7 @@ inline std::string check_at_rest(e::session const& s, user_notes const& notes,
     return first_unmet(
         "at rest, a session",
         {{notes.opened_events == 1, "was not reported as begun once"},
+         {has_capabilities(s.remote_begin()), "has other capabilities than its peer stated"},
          {s.buffered_bytes() == 0 && s.waiting_frames() == 0, "holds input"},
          {s.remote_incoming_window() > 0, "has no window"},
          {ours.transfers_written == theirs.transfers_received

@@ -72,6 +72,7 @@ struct parcel {
     unsigned arrived = 0;  // whole
     bytes said{};
     bool was_told_of_end = false;
+    bool was_told_of_sending = false;  // its sender
     bool was_told_of_bytes = false;  // that it has not read yet
     bool refused_half = false;       // the receiver settled it before its end
 };

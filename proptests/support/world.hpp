@@ -153,6 +153,7 @@ private:
     e::session* peer_of(e::session const& s) const;
     e::link* peer_of(e::link const& l) const;
     parcel* parcel_of(e::incoming_delivery const& d) const;
+    void on_sent(e::event const& ev);
     void on_aborted(e::event const& ev);
     void on_outcome(e::event const& ev);
     void settle_one(e::incoming_delivery& d, unsigned how);

@@ -62,7 +62,9 @@ e::connection_options connection_options_of(world const& w, std::size_t side)
             .max_frame_size = o.max_frame_size + (w.drawn.respells ? respelling::growth_max : 0),
             .outgoing_frame_max = o.max_frame_size,
             .channel_max = 9,
-            .idle_timeout_ms = o.idle_timeout_ms};
+            .idle_timeout_ms = o.idle_timeout_ms,
+            .offered_capabilities = {"offered"},
+            .desired_capabilities = {"desired"}};
 }
 
 e::session_options session_options_of(world const& w, unsigned n)
@@ -73,7 +75,9 @@ e::session_options session_options_of(world const& w, unsigned n)
             .incoming_window = 1 + n % 9,
             .handle_max = 31,
             .buffered_bytes_max = n % 3 == 0 ? 1500u * w.drawn.scale : 1u << 20,
-            .policy = e::flow_policy::strict};
+            .policy = e::flow_policy::strict,
+            .offered_capabilities = {"offered"},
+            .desired_capabilities = {"desired"}};
 }
 
 }  // namespace
@@ -665,6 +669,15 @@ void world_end::hurry(e::link& l, amqp_error const& why)
 void world_end::check_at_rest()
 {
     expect(detaching.empty() && ending.empty(), "at rest, a detach or end has no answer");
+    expect(!engine.output_done(), "at rest, an open connection has ended its output");
+    expect(has_capabilities(engine.remote_open()), "the peer's open has other capabilities");
+    std::size_t known = 0;
+    engine.for_each_session([&](e::session& s) {
+        ++known;
+        s.for_each_link([&](auto&) { ++known; });
+    });
+    expect(known == sessions.size() + senders.size() + receivers.size(),
+           "at rest, a forgotten session or link is still there");
     for (auto* s : sessions) {
         if (auto const* const other = peer_of(*s))
             world_.object_if(prop::check_at_rest(*s, world_.notes_of(*s), *other));
@@ -791,14 +804,12 @@ void world_end::on_event(e::event const& ev)
                       "a drain that nobody waits for has ended");
     case e::event_kind::delivery:
     case e::event_kind::delivery_part: return on_arrival(ev);
-    case e::event_kind::sent:
-        if (ev.final)
-            finish(*ev.outgoing, "sent");
-        return;
+    case e::event_kind::sent: return on_sent(ev);
     case e::event_kind::outcome: return on_outcome(ev);
     case e::event_kind::aborted: return on_aborted(ev);
     case e::event_kind::drain_requested: return static_cast<e::sender*>(ev.link)->drained();
     case e::event_kind::delivery_aborted:
+        expect(ev.incoming->settled(), "an aborted delivery is not settled");
         if (!ev.final)
             std::ignore = ev.incoming->link().settle(*ev.incoming);
         return;
@@ -831,7 +842,8 @@ void world_end::authenticate(e::event const& ev)
                "the client hears another challenge");
         failed = engine.sasl_response(secret);
     } else if (ev.kind == e::event_kind::sasl_outcome) {
-        expect(same_bytes(heard, welcome), "the client hears another outcome");
+        expect(same_bytes(heard, welcome) && engine.sasl_mechanism() == "PLAIN",
+               "the client hears another outcome");
     } else {
         auto const is_first = challenges_left_ == world_.options.seed % 3;
         expect(engine.sasl_mechanism() == "PLAIN" && same_bytes(heard, secret)
@@ -943,8 +955,21 @@ void world_end::on_ended(e::event const& ev)
     engine.forget(s);
 }
 
+void world_end::on_sent(e::event const& ev)
+{
+    auto& p = world_.parcels.at(static_cast<std::uint32_t>(number_of(*ev.outgoing)));
+    expect(!std::exchange(p.was_told_of_sending, true), "a delivery is reported as sent twice");
+    expect(!ev.final || ev.outgoing->state() == e::outgoing_state::settled,
+           "a presettled delivery is not settled when it is sent");
+    if (ev.final)
+        finish(*ev.outgoing, "sent");
+}
+
 void world_end::on_aborted(e::event const& ev)
 {
+    expect(ev.outgoing->state() == e::outgoing_state::aborted
+               || ev.outgoing->state() == e::outgoing_state::withdrawn,
+           "an aborted delivery has another state");
     auto const& p = world_.parcels.at(static_cast<std::uint32_t>(number_of(*ev.outgoing)));
     auto const* const source = p.size ? nullptr : world_.sources.at(p.number).get();
     auto const size = source ? source->size() : p.body.size();
@@ -970,6 +995,11 @@ void world_end::on_outcome(e::event const& ev)
     expect(ev.outgoing->outcome() == e::kind_of(ev.outgoing->remote_state())
                && (ev.outgoing->remotely_settled() || !ev.final),
            "an outcome contradicts itself");
+    expect(!ev.final || ev.outgoing->state() == e::outgoing_state::settled,
+           "a delivery is not settled at its final outcome");
+    // Only an answer to a part of a delivery can come before its last frame.
+    expect(at == world_.parcels.end() || at->second.was_told_of_sending || at->second.refused_half,
+           "a delivery has an outcome, but was not reported as sent");
     if (ev.final)
         finish(*ev.outgoing, "outcome");
 }

@@ -38,8 +38,6 @@ void connection::start_output()
     if (options_.listener)
         return;
     queue_header(options_.sasl == sasl_mode::none ? protocol_id::amqp : protocol_id::sasl);
-    if (options_.sasl != sasl_mode::none)
-        layer_in_ = layer::header;
 }
 
 std::size_t connection::write_preamble(std::span<std::byte> out)

@@ -32,9 +32,8 @@ void session::on_begin(sluice::begin const& b, bytes_view encoded)
     bytes_view in{remote_bytes_};
     std::ignore = decode(in, remote_);
     inbox_.on_begin(b.next_outgoing_id);
-    auto const in_state = step(session_event::receive_begin);
+    [[maybe_unused]] auto const in_state = step(session_event::receive_begin);
     assert(in_state);
-    std::ignore = in_state;
     std::ignore = queue_.on_peer_window(std::nullopt, b.incoming_window);
     if (state_ != session_state::mapped)
         return;

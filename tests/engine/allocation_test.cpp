@@ -277,5 +277,113 @@ TEST(Heap, OfAnIdleConnectionWithASessionAndTwoLinksIsEightKibibytesAtMost)
     EXPECT_LE(size_of(pair.b), 8'192u) << "a listener";
 }
 
+/// A session with a sender and a receiver, which have deliveries in every state.
+struct busy_session : engine_peer {
+    void attach_links()
+    {
+        out = &open_sender();
+        in = &open_receiver(link_named("R", 10));
+        grant(4, *out);
+        auto const first = next_out;
+        for (auto i = 0; i < 6; ++i) sent.push_back(*out->send({body}));
+        std::ignore = frames();
+        next_out += 4;
+        EXPECT_FALSE(out->settle(*sent.front()));
+        for (auto const more : {false, false, true}) {
+            auto t = first_frame(next_in++, more);
+            t.handle = in->local_handle();
+            send(t, "xx");
+        }
+        // Nobody polls these two outcomes.
+        feed(disposition{.role = role::receiver,
+                         .first = delivery_number{first + 1},
+                         .last = delivery_number{first + 2},
+                         .settled = true});
+        sent.clear();
+        deliveries.clear();
+    }
+    template <class Performative>
+    void feed(Performative const& p)
+    {
+        std::ignore = engine.receive(frame_of(p), now);
+    }
+
+    enum class moment : std::uint8_t { before_any_event, after_one_event, after_all_events };
+    void poll_until(moment m)
+    {
+        if (e::event v; m == moment::after_one_event)
+            std::ignore = engine.poll_event(v);
+        if (m == moment::after_all_events)
+            std::ignore = events();
+    }
+
+    bytes body = octets_of("x");
+    e::sender* out = nullptr;
+    e::receiver* in = nullptr;
+    std::vector<e::outgoing_delivery*> sent;
+    std::uint32_t next_out = 0;
+    std::uint32_t next_in = 0;
+};
+
+/// How far the heap grows in 50 rounds, after some that fill pools and tables.
+template <class Round>
+std::size_t growth_of(Round round)
+{
+    for (auto i = 0; i < 10; ++i) round();
+    auto const before = held;
+    for (auto i = 0; i < 50; ++i) round();
+    return held - std::min(held, before);
+}
+
+constexpr busy_session::moment moments[] = {busy_session::moment::before_any_event,
+                                            busy_session::moment::after_one_event,
+                                            busy_session::moment::after_all_events};
+
+TEST(Heap, DoesNotGrowWithLinksThatEndAndAreForgotten)
+{
+    for (auto const moment : moments) {
+        for (auto const is_answered_first : {false, true}) {
+            busy_session peer;
+            peer.open_session({.buffered_bytes_max = 1});
+            auto const round = [&] {
+                peer.attach_links();
+                peer.feed(detach{.handle = peer.out->local_handle(), .closed = true});
+                peer.feed(detach{.handle = peer.in->local_handle(), .closed = true});
+                if (is_answered_first)
+                    std::ignore = peer.frames();
+                peer.poll_until(moment);
+                peer.session->forget(*peer.out);
+                peer.session->forget(*peer.in);
+                peer.forget_so_far();
+                peer.deliveries.clear();
+            };
+            EXPECT_LE(growth_of(round), 256u) << static_cast<int>(moment) << is_answered_first;
+            EXPECT_EQ(peer.session->buffered_bytes(), 0u);
+        }
+    }
+}
+
+TEST(Heap, DoesNotGrowWithSessionsThatEndAndAreForgotten)
+{
+    for (auto const moment : moments) {
+        for (auto const is_answered_first : {false, true}) {
+            busy_session peer;
+            auto const round = [&] {
+                peer.next_out = peer.next_in = 0;
+                peer.open_session({.buffered_bytes_max = 1});
+                peer.attach_links();
+                peer.feed(end{});
+                if (is_answered_first)
+                    std::ignore = peer.frames();
+                peer.poll_until(moment);
+                peer.engine.forget(*peer.session);
+                peer.forget_so_far();
+                peer.deliveries.clear();
+            };
+            EXPECT_LE(growth_of(round), 256u) << static_cast<int>(moment) << is_answered_first;
+        }
+    }
+}
+
 }  // namespace
 }  // namespace sluice::test::allocation_test

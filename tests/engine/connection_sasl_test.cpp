@@ -318,5 +318,25 @@ TEST(SaslListener, RefusesASaslHeaderIfItHasNoSaslLayer)
     EXPECT_TRUE(peer.engine.output_done());
 }
 
+TEST(SaslInitiator, NamesItsHostAndSaysWhichMechanismWasRefused)
+{
+    engine_peer peer{client()};
+    begin_exchange(peer);
+    EXPECT_FALSE(peer.engine.sasl_init("PLAIN", std::nullopt, "host"));
+    auto const frames = peer.frames();
+    EXPECT_EQ(frames.at(0).as<sasl_init>().hostname, "host");
+    peer.send_sasl(sluice::sasl_outcome{.code = sasl_code::auth});
+    EXPECT_EQ(peer.engine.error().description, "SASL outcome auth for mechanism PLAIN [5.3.3.6]");
+}
+
+TEST(SaslListener, GivesOneOutcomeOnly)
+{
+    engine_peer peer{server()};
+    peer.send_header(protocol_id::sasl);
+    peer.send_sasl(sasl_init{.mechanism = std::string_view{"ANONYMOUS"}});
+    EXPECT_FALSE(peer.engine.sasl_outcome(sasl_code::ok));
+    EXPECT_EQ(peer.engine.sasl_outcome(sasl_code::ok), error::invalid_state);
+}
+
 }  // namespace
 }  // namespace sluice::test::connection_sasl_test

@@ -360,5 +360,98 @@ TEST(Connection, EndsInEveryStateWhenTheTransportGoes)
     }
 }
 
+TEST(Connection, RaisesLimitsThatAreTooLowToWork)
+{
+    engine_peer peer{{.max_frame_size = 0, .outgoing_frame_max = 0, .events_max = 0}};
+    ASSERT_EQ(peer.engine.options().events_max, 1u);
+    peer.open();
+    EXPECT_TRUE(peer.engine.opened());
+    EXPECT_EQ(peer.engine.options().max_frame_size, 512u);
+    EXPECT_EQ(peer.engine.outgoing_frame_max(), 512u);
+}
+
+TEST(Connection, BeginsNoSessionOnceItIsClosing)
+{
+    engine_peer peer;
+    peer.open();
+    EXPECT_FALSE(peer.engine.close());
+    EXPECT_EQ(peer.engine.begin().error(), error::connection_not_open);
+    engine_peer lost;
+    lost.open();
+    lost.engine.transport_closed();
+    EXPECT_EQ(lost.engine.begin().error(), error::connection_not_open);
+}
+
+TEST(Connection, AnswersAPeersCloseWithoutTheErrorThatItHadNotWritten)
+{
+    engine_peer peer;
+    peer.open();
+    EXPECT_FALSE(peer.engine.close({.condition = "test:error", .description = {}, .info = {}}));
+    peer.send(close{});
+    EXPECT_FALSE(peer.engine.output_done());
+    EXPECT_EQ(peer.wire(), "close()");
+    EXPECT_TRUE(peer.engine.output_done());
+}
+
+TEST(Connection, CountsHeartbeatsAndItsCloseAsFramesWritten)
+{
+    engine_peer peer;
+    peer.open({.container_id = "peer", .idle_time_out = 100u});
+    std::ignore = peer.engine.tick(peer.now += e::time_point{50});
+    EXPECT_EQ(peer.wire(), "heartbeat");
+    EXPECT_FALSE(peer.engine.close());
+    EXPECT_EQ(peer.wire(), "close()");
+    EXPECT_EQ(peer.engine.counters().frames_written, 3u);
+}
+
+TEST(Connection, TakesACallWithoutInputForSilence)
+{
+    engine_peer peer{{.idle_timeout_ms = 100}};
+    peer.open();
+    EXPECT_EQ(peer.engine.receive({}, e::time_point{99}), 0u);
+    std::ignore = peer.engine.tick(e::time_point{100});
+    EXPECT_EQ(peer.events(), "connection_closed(idle_timeout amqp:resource-limit-exceeded)");
+}
+
+// Broker-J 10.1 refuses a connection in this way.
+TEST(Connection, WaitsForTheReasonBehindAnOpenWithoutLimitsUntilTheHandshakeTimesOut)
+{
+    for (auto const gives_reason : {true, false}) {
+        engine_peer peer{{.handshake_timeout_ms = 100}};
+        EXPECT_FALSE(peer.engine.open());
+        std::ignore = peer.frames();
+        peer.send_header();
+        peer.send(open{.container_id = "peer", .max_frame_size = 0, .channel_max = 0});
+        EXPECT_EQ(peer.events(), "");
+        if (gives_reason)
+            peer.send(close{.error = error_view{.condition = std::string_view{"test:full"}}});
+        std::ignore = peer.engine.tick(e::time_point{100});
+        EXPECT_EQ(peer.events(),
+                  gives_reason
+                      ? "connection_closed(closed_by_peer test:full)"
+                      : "connection_closed(handshake_timeout amqp:resource-limit-exceeded)");
+    }
+}
+
+TEST(Connection, SaysWhatIsWrongWithAFrameThatFitsNowhere)
+{
+    auto const complaint = [](std::string_view hex) {
+        engine_peer peer;
+        peer.open_session();
+        peer.send_hex(hex);
+        return peer.engine.error().description;
+    };
+    EXPECT_EQ(complaint("0000000c 02000000 00530f45"), "descriptor 15 names no performative [2.7]");
+    EXPECT_EQ(complaint("0000000c 02000000 00531945"), "descriptor 25 names no performative [2.7]");
+    EXPECT_EQ(complaint("00000009 02000000 45"), "frame body without a descriptor [2.3.2]");
+    EXPECT_EQ(complaint("00000008 02010000"), "frame of type 1; expected 0, AMQP [2.3.1]");
+
+    engine_peer listener{{.listener = true}};
+    listener.send_header();
+    listener.send(open{.container_id = "peer"}, {}, 1);
+    EXPECT_EQ(listener.engine.error().description,
+              "open on channel 1; it must use channel 0 [2.4.1]");
+}
+
 }  // namespace
 }  // namespace sluice::test::connection_test

@@ -132,5 +132,50 @@ TEST(Forgotten, AFinalEventThatIsNotToldGivesItsDeliveryBack)
     EXPECT_EQ(peer.wire(), "detach(h0 closed)");
 }
 
+TEST(Forgotten, ASessionThatThePeerHasBegunAndEndedIsNotRequested)
+{
+    engine_peer peer{{.listener = true}};
+    peer.open();
+    std::ignore = peer.engine.receive(frame_of(engine_peer::usual_begin()), peer.now);
+    std::ignore = peer.engine.receive(frame_of(end{}), peer.now);
+    peer.engine.for_each_session([&](e::session& s) { peer.engine.forget(s); });
+    EXPECT_EQ(peer.events(), "");
+}
+
+TEST(Forgotten, ASessionLeavesTheOthersInTheOrderOfTheirBegins)
+{
+    engine_peer peer;
+    auto const all = begun(peer, 3);
+    for (std::uint16_t i = 0; i < 3; ++i) {
+        auto b = engine_peer::usual_begin();
+        b.remote_channel = i;
+        peer.send(b, {}, i);
+    }
+    peer.send(end{});
+    peer.engine.forget(*all[0]);
+    peer.forget_so_far();
+    EXPECT_FALSE(peer.engine.close());
+    EXPECT_EQ(peer.wire(), "#1 end() #2 end() close()");
+}
+
+TEST(Forgotten, ALinkLeavesItsRoomToTheFramesThatWaitForIt)
+{
+    engine_peer peer;
+    auto& s = peer.open_session({.buffered_bytes_max = 10});
+    auto& a = peer.open_receiver(link_named("A", 10));
+    auto& b = peer.open_receiver(link_named("B", 10));
+    peer.send(engine_peer::first_frame(0), "123456789");
+    for (auto const id : {1u, 2u}) {
+        auto t = engine_peer::first_frame(id);
+        t.handle = b.local_handle();
+        peer.send(t, "b");
+    }
+    peer.send(detach{.handle = a.local_handle(), .closed = true});
+    peer.forget_so_far();
+    ASSERT_EQ(s.waiting_frames(), 1u);
+    s.forget(a);
+    EXPECT_EQ(peer.events(), "delivery(B 2 'b')");
+}
+
 }  // namespace
 }  // namespace sluice::test::forgotten_test

@@ -226,5 +226,116 @@ TEST(FramesAskedForBeforeThePeersOpen, EndUnsentIfThePeerDoesNotTakeThem)
     EXPECT_EQ(wire.find("begin("), wire.rfind("begin(")) << wire;
 }
 
+/// The size of the largest frame that `written_with(n)` still gives as n grows. It returns the
+/// frames of an engine whose peer takes 512 octets, and none once the engine refuses.
+template <class F>
+std::size_t largest_frame(F written_with)
+{
+    std::size_t largest = 0;
+    for (std::size_t n = 420; n < 512; ++n)
+        for (auto const& frame : written_with(n)) largest = std::max(largest, frame.octets.size());
+    return largest;
+}
+
+TEST(FrameOfExactlyThePeersLimit, IsWrittenForAnOpenAndNothingIsForALargerOne)
+{
+    EXPECT_EQ(largest_frame([](std::size_t n) {
+                  engine_peer peer{opening(std::string(n, 'i'))};
+                  auto const failed = peer.engine.open();
+                  auto frames = peer.frames();
+                  EXPECT_EQ(frames.size(), failed ? 1u : 2u);
+                  EXPECT_EQ(peer.events(), "");
+                  return frames;
+              }),
+              512u);
+}
+
+TEST(FrameOfExactlyThePeersLimit, IsWrittenForABeginWheneverItIsAskedFor)
+{
+    enum class asked : std::uint8_t { after_the_open, before_the_open, by_the_peer };
+    for (auto const when : {asked::after_the_open, asked::before_the_open, asked::by_the_peer}) {
+        auto const written_with = [when](std::size_t n) {
+            engine_peer peer{{.listener = when == asked::by_the_peer}};
+            e::session_options const options{.properties = properties_of(n)};
+            if (when == asked::before_the_open) {
+                std::ignore = peer.engine.open();
+                std::ignore = peer.engine.begin(options);
+                peer.send_header();
+                peer.send(small_frames());
+                return peer.frames();
+            }
+            peer.open(small_frames());
+            if (when == asked::after_the_open) {
+                std::ignore = peer.engine.begin(options);
+            } else {
+                peer.send(engine_peer::usual_begin());
+                std::ignore = peer.session->begin(options);
+            }
+            return peer.frames();
+        };
+        EXPECT_EQ(largest_frame(written_with), 512u) << static_cast<int>(when);
+    }
+}
+
+TEST(FrameOfExactlyThePeersLimit, IsWrittenForAnEarlyAttachAndALargerOneFreesItsHandle)
+{
+    EXPECT_EQ(largest_frame([](std::size_t n) {
+                  engine_peer peer;
+                  std::ignore = peer.engine.open();
+                  auto* const s = *peer.engine.begin();
+                  auto const* const first = *s->attach_sender(link_named(std::string(n, 'n')));
+                  peer.send_header();
+                  peer.send(small_frames());
+                  auto const* const second = *s->attach_sender(link_named("S"));
+                  EXPECT_EQ(second->local_handle().value, first->over() ? 0u : 1u);
+                  return peer.frames();
+              }),
+              512u);
+}
+
+TEST(BeginFrame, OfAListenerCanBeRefusedWhicheverFieldWasTooLarge)
+{
+    for (auto const& options : {e::session_options{.offered_capabilities = capability_of(600)},
+                                e::session_options{.desired_capabilities = capability_of(600)},
+                                e::session_options{.properties = properties_of(600)}}) {
+        engine_peer peer{{.listener = true}};
+        peer.open(small_frames());
+        peer.send(engine_peer::usual_begin());
+        EXPECT_EQ(peer.session->begin(options), error::too_large);
+        EXPECT_FALSE(peer.session->end());
+        auto const frames = peer.frames();
+        ASSERT_EQ(frames.size(), 2u);
+        EXPECT_LE(frames[0].octets.size(), 512u);
+    }
+}
+
+TEST(ErrorOfOurs, FitsItsFrameAlsoIfItComesWithASecondCall)
+{
+    for (auto const size : {300u, 600u}) {
+        amqp_error const why{.condition = "test:error",
+                             .description = std::string(size, 'd'),
+                             .info = properties_of(300)};
+        engine_peer peer;
+        peer.open(small_frames());
+        auto& session = peer.open_session();
+        auto& link = peer.open_sender();
+        auto const expect_one_frame = [&](std::string const& text) {
+            auto const frames = peer.frames();
+            ASSERT_EQ(frames.size(), 1u);
+            EXPECT_EQ(frames[0].text(), text);
+            EXPECT_LE(frames[0].octets.size(), 512u);
+        };
+        EXPECT_FALSE(link.detach());
+        EXPECT_FALSE(link.detach(true, why));
+        expect_one_frame("detach(h0 closed test:error)");
+        EXPECT_FALSE(session.end());
+        EXPECT_FALSE(session.end(why));
+        expect_one_frame("end(test:error)");
+        EXPECT_FALSE(peer.engine.close());
+        EXPECT_FALSE(peer.engine.close(why));
+        expect_one_frame("close(test:error)");
+    }
+}
+
 }  // namespace
 }  // namespace sluice::test::frame_sizes_test

@@ -218,5 +218,17 @@ TEST(FrameTrace, EscapesControlCharactersInSymbolsAndErrors)
     EXPECT_EQ(why.to_string(), "a : \\u009b");
 }
 
+TEST(FrameTrace, ShowsSettleModesAndTheInfoOfAnError)
+{
+    EXPECT_EQ(traced(attach{.name = "L", .snd_settle_mode = sender_settle_mode::settled}),
+              "-> [0] attach name=\"L\" handle=0 role=sender snd-settle-mode=settled\n");
+    EXPECT_EQ(traced(attach{.name = "L", .snd_settle_mode = sender_settle_mode::unsettled}),
+              "-> [0] attach name=\"L\" handle=0 role=sender snd-settle-mode=unsettled\n");
+    auto const info = octets_of_hex("c1 05 02 a3016b 41");
+    auto const text =
+        traced(close{.error = error_view{.condition = std::string_view{"a:b"}, .info = {info}}});
+    EXPECT_NE(text.find("true"), std::string::npos) << text;
+}
+
 }  // namespace
 }  // namespace sluice::test::frame_trace_test

@@ -86,5 +86,23 @@ TEST(GatherWrite, CopiesWhatTheListHasNoRoomFor)
     EXPECT_EQ(gathered.wire, written({body}, 40, false).wire);
 }
 
+TEST(GatherWrite, ListsOnlyTheGapsOfItsOwnCall)
+{
+    engine_pair pair;
+    pair.listener_link.credit_window = 100;
+    auto* const link =
+        *pair.open_session()->attach_sender({.name = "l", .target = encoded_target("q")});
+    pair.run();
+    auto const body = pattern(20'000);
+    e::payload_gaps gaps;
+    for (auto const gathers : {true, true, false}) {
+        ASSERT_TRUE(link->send({body}));
+        bytes out(1U << 17);
+        out.resize(gathers ? pair.a.write(out, pair.now, gaps) : pair.a.write(out, pair.now));
+        EXPECT_EQ(gaps.count, 1U);
+        EXPECT_EQ(out.back(), gathers ? std::byte{0} : body.back());
+    }
+}
+
 }  // namespace
 }  // namespace sluice::test::gather_write_test

@@ -313,5 +313,77 @@ TEST_F(InboxAtItsBorders, GivesEachDeliveryWholeInTheOrderOfItsLink)
     }
 }
 
+TEST_F(InboxAtItsBorders, KeepsTheWaitingFramesOfOthersWhenALinkFailsAmongThem)
+{
+    open(20, 1);
+    auto options = link_named("C", 10);
+    options.max_message_size = 3;
+    auto& c = peer.open_receiver(options);
+    first(*a, "a0");
+    first(c, "c0");
+    first(*a, "a1");
+    first(c, "too large");
+    first(*a, "a2");
+    first(c, "c2", true);
+    first(*a, "a3");
+    peer.forget_so_far();
+    EXPECT_FALSE(c.settle(*peer.deliveries.at(1)));
+    EXPECT_EQ(peer.events(), "link_detached(C size amqp:link:message-size-exceeded)");
+    EXPECT_EQ(c.waiting_frames(), 0u);
+    EXPECT_FALSE(c.is_mid_delivery());
+    EXPECT_FALSE(a->settle(*peer.deliveries.at(0)));
+    for (auto const* const expected :
+         {"delivery(A 2 'a1')", "delivery(A 4 'a2')", "delivery(A 6 'a3')"}) {
+        ASSERT_EQ(peer.events(), expected);
+        EXPECT_FALSE(a->settle(*peer.deliveries.back()));
+    }
+}
+
+TEST(HalfOfADelivery, ThatItsOwnerHasSeenGivesNoCreditBackWhenItsLinkEnds)
+{
+    for (auto const is_settled : {false, true}) {
+        engine_peer it;
+        it.open_session();
+        auto options = link_named("R");
+        options.streamed = true;
+        auto& link = it.open_receiver(options);
+        link.set_credit(5);
+        it.forget_so_far();
+        it.send(engine_peer::first_frame(0, true), "x");
+        if (is_settled) {
+            EXPECT_FALSE(link.settle(*it.deliveries.at(0)));
+        }
+        it.send(detach{});
+        EXPECT_EQ(link.credit(), 4u);
+        EXPECT_FALSE(link.is_mid_delivery());
+        auto left = 0;
+        link.for_each_delivery([&](auto&) { ++left; });
+        EXPECT_EQ(left, is_settled ? 0 : 1);
+    }
+}
+
+// A drain lets small messages in beyond the buffer. A large body keeps to the pace of its reader.
+TEST(DrainOfAStreamedLink, ExceedsTheBufferOnlyForSmallMessages)
+{
+    for (std::size_t const size : {15u, 17u}) {
+        engine_peer it;
+        it.open_session({.buffered_bytes_max = 1});
+        auto options = link_named("R");
+        options.streamed = options.drain_needs_window = true;
+        options.stream_buffer_max = 10;  // It applies to the mean of three messages.
+        auto& link = it.open_receiver(options);
+        auto& other = it.open_receiver(link_named("O", 10));
+        link.set_credit(3);
+        link.drain();
+        it.forget_so_far();
+        for (auto id = 0u; id < 5; ++id) {
+            auto t = engine_peer::first_frame(id);
+            t.handle = (id < 2 ? other : link).local_handle();
+            it.send(t, std::string(id < 2 ? 100 : size, 'x'));
+        }
+        EXPECT_EQ(link.waiting_frames(), size == 15 ? 0u : 2u);
+    }
+}
+
 }  // namespace
 }  // namespace sluice::test::inbox_edges_test

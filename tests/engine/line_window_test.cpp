@@ -252,5 +252,51 @@ TEST_F(LineWindow, ReportsAGapInDeliveryIdsOnlyUntilAReceiverHasEnded)
     EXPECT_EQ(mismatches_after_gap(), 1U);
 }
 
+TEST_F(LineWindow, AcceptsWhatTheFullWindowOfItsLatestFlowWould)
+{
+    open({.incoming_window = 100, .policy = e::flow_policy::strict, .line_window_bytes = 1});
+    first->set_credit(20);
+    std::ignore = flows();
+    deliver(*first, 5, 10);
+    peer.now += 2s;
+    deliver(*first, 1);
+    peer.session->request_flow();
+    EXPECT_EQ(flows(), "session: 15; ");
+    deliver(*first, 10, 10);
+    EXPECT_TRUE(peer.session->error().empty());
+    deliver(*first, 1);
+    EXPECT_EQ(peer.session->error().condition, "amqp:session:window-violation");
+}
+
+TEST_F(LineWindow, RemembersThePreviousSecond)
+{
+    open();
+    first->set_credit(51);
+    std::ignore = flows();
+    deliver(*first, 49, 1, 900);
+    peer.now += 1s;
+    deliver(*first, 1, 1, 0);
+    peer.now += 999ms;
+    deliver(*first, 1, 1, 0);
+    peer.session->request_flow();
+    EXPECT_EQ(flows(), "session: " + std::to_string(spare + 2 * 49 * 900 / frame_size) + "; ");
+}
+
+TEST_F(LineWindow, CountsNoCreditOfALinkThatHasEnded)
+{
+    open();
+    first->set_credit(20);
+    second->set_credit(100);
+    std::ignore = flows();
+    deliver(*second, 1);
+    EXPECT_FALSE(second->detach());
+    std::ignore = flows();
+    for (auto i = 0; i < 99; ++i) deliver(*second, 1);
+    std::ignore = flows();
+    deliver(*first, 20);
+    peer.session->request_flow();
+    EXPECT_EQ(flows(), "session: " + std::to_string(spare) + "; ");
+}
+
 }  // namespace
 }  // namespace sluice::test::line_window_test

@@ -376,5 +376,69 @@ TEST(Link, CutsAnErrorTextThatDoesNotFitThePeersFrames)
     EXPECT_EQ(frames[0].text(), "detach(h0 closed a:b)");
 }
 
+TEST(Link, HasTheSettleModeThatThePeerDecidesOn)
+{
+    engine_peer peer;
+    auto& s = peer.open_session();
+    auto const& out =
+        peer.open_sender(link_named("S"), {.rcv_settle_mode = receiver_settle_mode::second});
+    EXPECT_EQ(out.rcv_settle_mode(), receiver_settle_mode::second);
+    auto const* const in = *s.attach_receiver(link_named("R"));
+    std::ignore = peer.frames();
+    auto const source = some_source();
+    peer.send(attach{.name = "R",
+                     .handle = handle{1},
+                     .snd_settle_mode = sender_settle_mode::settled,
+                     .rcv_settle_mode = receiver_settle_mode::second,
+                     .source = {source},
+                     .initial_delivery_count = sequence_number{0}});
+    EXPECT_EQ(in->snd_settle_mode(), sender_settle_mode::settled);
+    EXPECT_EQ(in->rcv_settle_mode(), receiver_settle_mode::first);
+}
+
+TEST(Link, ThatIsRefusedRepeatsTheSettleModesThatWereAskedFor)
+{
+    for (std::size_t const address_size : {1u, 600u}) {
+        engine_peer peer{{.listener = true}};
+        peer.open({.container_id = "peer", .max_frame_size = 512});
+        peer.open_session();
+        auto const address = encoded(std::string_view{std::string(address_size, 'q')});
+        auto const own = encoded(target{.address = {address}});
+        peer.send(attach{.name = "L",
+                         .role = role::receiver,
+                         .snd_settle_mode = sender_settle_mode::settled,
+                         .rcv_settle_mode = receiver_settle_mode::second,
+                         .target = {own}});
+        EXPECT_EQ(peer.link->snd_settle_mode(), sender_settle_mode::settled);
+        EXPECT_EQ(peer.link->rcv_settle_mode(), receiver_settle_mode::second);
+        EXPECT_FALSE(peer.link->refuse({}));
+        auto const frames = peer.frames();
+        EXPECT_EQ(frames.at(0).as<attach>().snd_settle_mode, sender_settle_mode::settled);
+        EXPECT_EQ(frames.at(0).as<attach>().rcv_settle_mode, receiver_settle_mode::second);
+    }
+}
+
+TEST(Link, WithoutATerminusOfItsOwnIsRefusedByANullTerminusOfThePeer)
+{
+    engine_peer peer;
+    auto& s = peer.open_session();
+    auto const* const link = *s.attach_sender({.name = "S", .target = some_target()});
+    std::ignore = peer.frames();
+    peer.send(attach{.name = "S", .role = role::receiver});
+    EXPECT_FALSE(link->attached());
+    peer.send(detach{.closed = true});
+    EXPECT_EQ(peer.events(), "link_detached(S refused)");
+}
+
+TEST(Link, ThatDetachesLeavesItsRequestForAnEchoToTheSession)
+{
+    engine_peer peer;
+    peer.open_session();
+    auto& link = peer.open_receiver();
+    link.request_flow(true);
+    EXPECT_FALSE(link.detach());
+    EXPECT_EQ(peer.wire(), "detach(h0 closed) flow(nii=0 iw=2048 noi=0 echo)");
+}
+
 }  // namespace
 }  // namespace sluice::test::link_test

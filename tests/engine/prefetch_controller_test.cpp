@@ -129,5 +129,67 @@ TEST(PrefetchController, TakesCreditBackOnlyIfItWouldExceedTheBytesTwiceOver)
     EXPECT_EQ(it.grant_at(21), 10u);
 }
 
+/// A message comes every 10 ms, and its job takes no time. A larger window cannot help.
+struct light_traffic {
+    light_traffic() { controller.restart(100us); }
+    void take_one()
+    {
+        seen.waiting = true;
+        seen.credit = controller.update(seen).value_or(seen.credit);
+        seen.now += 10ms;
+        ++seen.arrived;
+        --seen.credit;
+        seen.waiting = false;
+        seen.credit = controller.update(seen).value_or(seen.credit);
+    }
+    /// @returns the number of messages until a trial has begun, or has ended; at most 1,000
+    unsigned until_trial_is(bool running)
+    {
+        unsigned count = 0;
+        for (; count < 1000 && (controller.window() >= 8) != running; ++count) take_one();
+        return count;
+    }
+
+    prefetch_controller controller;
+    engine::prefetch_observation seen;
+};
+
+TEST(PrefetchController, UndoesATrialThatDoesNotHelpAndWaitsLongerForTheNext)
+{
+    light_traffic it;
+    for (auto const messages : {32U, 64U, 128U, 256U, 256U}) {
+        EXPECT_NEAR(it.until_trial_is(true), messages, 8);
+        EXPECT_LE(it.until_trial_is(false), 48U);
+    }
+}
+
+TEST(PrefetchController, UndoesATrialAtARestartAndAtARequestToShrink)
+{
+    light_traffic it;
+    it.until_trial_is(true);
+    it.controller.shrink_to(100);
+    EXPECT_EQ(it.controller.window(), 1U);
+    EXPECT_NEAR(it.until_trial_is(true), 64, 8) << "that trial has failed";
+    it.controller.restart();
+    EXPECT_LT(it.controller.window(), 8U);
+    EXPECT_NEAR(it.until_trial_is(true), 32, 8);
+}
+
+TEST(PrefetchController, GrowsAtOnceIfItsWindowIsDoneWithinOneRoundTrip)
+{
+    prefetch_controller controller{{.messages_min = 10}};
+    engine::prefetch_observation seen{.waiting = true};
+    controller.update(seen);
+    seen.waiting = false;
+    seen.now = 60ms;
+    seen.arrived = 10;
+    for (seen.queued = 10; seen.queued > 0; --seen.queued, seen.now += 10us)
+        controller.update(seen);
+    EXPECT_EQ(controller.window(), 10U);
+    seen.waiting = true;
+    controller.update(seen);
+    EXPECT_EQ(controller.window(), 72U);
+}
+
 }  // namespace
 }  // namespace sluice::test::prefetch_controller_test

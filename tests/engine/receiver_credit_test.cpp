@@ -534,5 +534,52 @@ TEST_F(ReceiverCredit, ComesBackFromDeliveriesThatAreAborted)
               "disposition(receiver 1 settled accepted) flow(nii=3 iw=2048 noi=0 h0 dc=2 lc=2)");
 }
 
+TEST(EchoOfASender, IsReportedOnlyIfItShowsThatTheSenderHasStopped)
+{
+    struct row {
+        std::uint32_t wanted;  // after a grant of 5
+        bool drains;
+        std::uint32_t peers_credit;
+        bool peers_drain;
+        bool is_reported;
+    };
+    for (auto const& r : {row{0, false, 0, false, true}, row{0, false, 6, false, true},
+                          row{0, false, 5, false, false}, row{0, false, 1, false, false},
+                          row{0, false, 0, true, false}, row{1, false, 0, false, false},
+                          row{0, true, 0, false, false}}) {
+        engine_peer peer;
+        peer.open_session();
+        auto options = link_named("R");
+        options.reports_echoes = true;
+        auto& link = peer.open_receiver(options);
+        link.set_credit(5);
+        std::ignore = peer.frames();
+        link.set_credit(r.wanted);
+        if (r.drains)
+            link.drain();
+        peer.forget_so_far();
+        peer.grant(r.peers_credit, link, 0, r.peers_drain);
+        EXPECT_EQ(peer.events().find("link_state(R)") != std::string::npos, r.is_reported)
+            << r.wanted << r.drains << r.peers_credit << r.peers_drain;
+    }
+}
+
+TEST(PropertiesOfASendersFlow, AreReportedWhenTheyChange)
+{
+    engine_peer peer;
+    peer.open_session();
+    auto options = link_named("R", 10);
+    options.reports_sender_state = true;
+    peer.open_receiver(options);
+    auto const properties = octets_of_hex("c1 05 02 a3016b 41");
+    flow const stated{.next_incoming_id = transfer_id{0},
+                      .handle = handle{0},
+                      .delivery_count = sequence_number{0},
+                      .properties = {properties}};
+    peer.send(stated);
+    peer.send(stated);
+    EXPECT_EQ(peer.events(), "link_state(R)");
+}
+
 }  // namespace
 }  // namespace sluice::test::receiver_credit_test

@@ -331,5 +331,37 @@ TEST_F(SenderCredit, OfADeliveryThatIsSentWholeCannotBeCancelledAnyMore)
     EXPECT_EQ(s.unsettled(), 0u);
 }
 
+TEST(ManualDrain, IsRequestedOnlyByADrainAndANewTermIsReportedAsCredit)
+{
+    engine_peer peer;
+    auto options = link_named("S");
+    options.manual_drain = true;
+    auto& link = **peer.open_session().attach_sender(options);
+    std::ignore = peer.frames();
+    auto const terminus = some_target();
+    peer.send(attach{.name = "S", .role = role::receiver, .target = {terminus}});
+    peer.grant(2, link);
+    EXPECT_EQ(peer.events(), "link_attached(S) credit(S 2)");
+    auto const properties = octets_of_hex("c1 05 02 a3016b 41");
+    peer.send(flow{.next_incoming_id = transfer_id{0},
+                   .incoming_window = 10,
+                   .handle = handle{0},
+                   .properties = {properties}});
+    EXPECT_EQ(peer.events(), "credit(S 2)");
+}
+
+TEST(ManualDrain, IsNotRequestedByAListenersAnswerToAnAttach)
+{
+    engine_peer peer{{.listener = true}};
+    peer.open_session();
+    peer.send(attach{.name = "S", .role = role::receiver});
+    std::ignore = peer.events();
+    auto options = link_named("S");
+    options.manual_drain = true;
+    EXPECT_FALSE(peer.link->attach(options));
+    std::ignore = peer.frames();
+    EXPECT_EQ(peer.events(), "link_attached(S)");
+}
+
 }  // namespace
 }  // namespace sluice::test::sender_credit_test

@@ -406,5 +406,54 @@ TEST_F(Sender, RefusesAMessageBeyondThePeersMaxMessageSizeAndGoesOn)
     EXPECT_EQ(l.credit(), 1u);
 }
 
+TEST(Tags, AreNumbersOfFourOctets)
+{
+    engine_peer peer;
+    peer.open_session();
+    auto& link = peer.open_sender();
+    for (auto i = 0; i < 0x010203; ++i) {
+        std::ignore = link.cancel(**link.send(e::payload{}));
+        for (e::event v; peer.engine.poll_event(v);) {}
+    }
+    EXPECT_TRUE(same_bytes((*link.send(e::payload{}))->tag(), octets_of_hex("00010203")));
+}
+
+TEST(StateOfADelivery, IsRepeatedInLaterFramesOnlyForATransaction)
+{
+    engine_peer peer;
+    peer.open({.container_id = "peer", .max_frame_size = 512});
+    peer.open_session();
+    auto& link = peer.open_sender();
+    peer.grant(2, link);
+    bytes const body(600);
+    auto const id = octets_of("t");
+    for (auto const is_transacted : {false, true}) {
+        auto const state = is_transacted
+                               ? encoded(delivery_state{transactional_state{.txn_id = id}})
+                               : encoded(delivery_state{received{}});
+        ASSERT_TRUE(link.send({body}, {.state = {state}}));
+        auto const frames = peer.frames();
+        ASSERT_EQ(frames.size(), 2u);
+        EXPECT_EQ(frames[1].as<transfer>().state.empty(), !is_transacted);
+    }
+}
+
+TEST(AbortByDetach, WritesAFlowForTheFrameThatItHasPromised)
+{
+    engine_peer peer;
+    peer.open({.container_id = "peer", .max_frame_size = 512});
+    peer.open_session();
+    auto options = link_named("S");
+    options.aborts_by_detach = true;
+    auto& link = peer.open_sender(options);
+    peer.grant(1, link);
+    bytes const body(600);
+    auto& sent = **link.send({body});
+    std::ignore = peer.wire_once(512);
+    EXPECT_FALSE(link.cancel(sent));
+    EXPECT_EQ(peer.wire(), "flow(nii=0 iw=2048 noi=1)");
+    EXPECT_TRUE(link.needs_detach());
+}
+
 }  // namespace
 }  // namespace sluice::test::sender_test

@@ -408,5 +408,45 @@ TEST(Session, TakesItsEventsAlongWhenItIsForgotten)
     EXPECT_EQ(waiting.events(), "connection_closed(connection_lost)");
 }
 
+TEST(Session, OfAListenerHasTheOptionsThatItsOwnerAnswersWith)
+{
+    engine_peer peer{{.listener = true, .max_frame_size = 1000}};
+    peer.open();
+    peer.send(engine_peer::usual_begin());
+    EXPECT_FALSE(peer.session->begin({.next_delivery_id = delivery_number{77},
+                                      .buffered_bytes_max = 1,
+                                      .line_window_bytes = 10'000}));
+    EXPECT_EQ(peer.wire(), "begin(rc=0 noi=0 iw=11)");
+    auto& out = peer.open_sender();
+    auto& in = peer.open_receiver(link_named("R", 10));
+    peer.grant(1, out);
+    auto const body = octets_of("x");
+    ASSERT_TRUE(out.send({body}));
+    EXPECT_EQ(peer.wire(), "transfer(h0 id=77 'x')");
+    for (auto const id : {0u, 1u}) {
+        auto t = engine_peer::first_frame(id);
+        t.handle = in.local_handle();
+        peer.send(t, "xx");
+    }
+    EXPECT_EQ(peer.session->waiting_frames(), 1u);
+}
+
+TEST(Session, ReportsAWindowOfZeroAsOne)
+{
+    for (auto const listener : {false, true}) {
+        engine_peer peer{{.listener = listener}};
+        EXPECT_EQ(peer.open_session({.incoming_window = 0}).options().incoming_window, 1u);
+    }
+}
+
+TEST(Session, GivesItsOwnComplaintToItsLinks)
+{
+    engine_peer peer;
+    peer.open_session();
+    auto const& link = peer.open_sender();
+    peer.send(detach{.handle = handle{9}});
+    EXPECT_EQ(link.error().condition, "amqp:session:unattached-handle");
+}
+
 }  // namespace
 }  // namespace sluice::test::session_test

@@ -12,7 +12,7 @@ LAYERS = ('engine', 'dispatch')
 SWAPPED = {'==': '!=', '!=': '==', '<': '<=', '<=': '<', '>': '>=', '>=': '>', '&&': '||', '||': '&&'}
 OPERATOR = re.compile(r'(?<=\s)(==|!=|<=|>=|<|>|&&|\|\|)(?=\s)')
 LITERAL_OR_COMMENT = re.compile(r"""//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\])*"|(?<!\w)'(?:\\.|[^'\\])+'""", re.S)
-LEFT_ALONE = re.compile(r'^[ \t]*(?:#|template\b|requires\b)[^\n]*|\b(?:static_)?assert\([^;]*', re.M)
+LEFT_ALONE = re.compile(r'^[ \t]*(?:#|template\b|requires\b)[^\n]*|(?:\b(?:static_)?assert\(|\[\[maybe_unused\]\] auto )[^;]*', re.M)
 # What binds less tightly than `||`.
 BOUNDARY = re.compile(r'[;,?]|(?<!:):(?!:)|(?<![=!<>])=(?!=)|\b(?:co_)?return\b')
 BEFORE_STATEMENT = re.compile(r'[;{}]|\belse\b|likely\]\]|\b(?:if|for|while) \(|\b(?:case [\w:]+|default):(?!:)')

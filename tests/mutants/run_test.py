@@ -120,6 +120,7 @@ class Mechanical(unittest.TestCase):
 
     def test_assertions_texts_and_templates_are_left_alone(self):
         self.assertEqual(self.switches('    assert(a == b\n           || c == d);\n    say("a < b");\n    std::max<int>(a, b);\n')[0], [])
+        self.assertEqual(self.switches('    [[maybe_unused]] auto const for_an_assertion = a == b;\n')[0], [])
 
     def test_a_survivor_whose_line_is_gone_is_told(self):
         with tempfile.TemporaryDirectory() as folder:
