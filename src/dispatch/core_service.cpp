@@ -80,8 +80,10 @@ bool core::serve()
 
 void core::serve_now(request& r)
 {
-    if (service_ != service::idle || r.at != request::phase::queued
-        || r.kind == request_kind::barrier)  // It only waits.
+    // No listener may ask for a barrier. Without a thread, it would wait for one that cannot run.
+    if (r.kind == request_kind::barrier && std::erase(barriers_, &r) != 0)
+        return done(r, {});
+    if (service_ != service::idle || r.at != request::phase::queued)
         return;
     std::erase(queue_, &r);
     begin(r);
@@ -606,8 +608,8 @@ bool core::awaits_transaction()
     review_transaction();
     if (closed() || !connected_)
         return false;
-    return service_ == service::idle ? transaction_.at() == current_transaction::state::declaring
-                                     : !running_;
+    return transaction_.at() == current_transaction::state::declaring
+           || (service_ != service::idle && !running_);
 }
 
 /// A rollback without a caller would discard the send, and no call would report that.
@@ -625,7 +627,7 @@ void core::complete(std::error_code why)
 {
     advance(service_event::declared);
     review_all();
-    for (auto& [id, s] : seats_) grant(s, !s.how.renews_only_halves);
+    for (auto& [id, s] : seats_) grant(s, !s.how.renews_only_halves || s.on_its_way == 0);
     if (running_)
         done(*std::exchange(running_, nullptr), why);
 }

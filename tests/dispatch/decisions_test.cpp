@@ -65,6 +65,17 @@ TEST(DispatcherCredit, IsRenewedOnlyInHalvesForAPeerThatMiscountsSmallerSteps)
         }
 }
 
+// Such a peer counts a renewal of any size correctly once it has used all its credit.
+TEST(DispatcherCredit, IsWholeAgainAfterACommitForAPeerThatMiscountsButHasNoneLeft)
+{
+    recorded_core c;
+    c.add(1, {.prefetch = 3, .listens = false, .renews_only_halves = true});
+    c.arrive("abc");
+    EXPECT_EQ(c.receive(1, 1), "a");
+    EXPECT_FALSE(c.run(commit));
+    EXPECT_EQ(c.said(), "credit 1=3; retire a; commit; credit 1+1");
+}
+
 // Otherwise a batch of more than half of the prefetch could take a further round trip.
 TEST(DispatcherCredit, IsWholeAgainAfterACommitForOtherPeers)
 {
@@ -1025,6 +1036,17 @@ TEST(DispatcherRequest, LetsOthersUseTheTransactionOnlyWhileItsCallerWaits)
     EXPECT_FALSE(c->use_transaction(false));
     c->session_lost(error::connection_lost);
     EXPECT_FALSE(c->awaits_transaction());
+}
+
+TEST(DispatcherRequest, LetsOthersWaitForTheNextTransactionOnceTheOldOneIsDischarged)
+{
+    recorded_core c{reconnecting};
+    c.begin(commit);
+    c->discharged({});
+    EXPECT_TRUE(c->awaits_transaction());
+    c->declared({});
+    EXPECT_FALSE(c->awaits_transaction());
+    EXPECT_TRUE(c->use_transaction(false));
 }
 
 TEST(DispatcherEnd, InAnOutageWithdrawsOnlyTheCreditOfLinksThatCanHaveSome)

@@ -81,13 +81,13 @@ TEST_F(DispatcherHandles, AMovedDispatcherGoesOn)
     EXPECT_FALSE(second.running());
 }
 
-TEST_F(DispatcherHandles, ABarrierBeforeTheStartWaitsAndRollsNothingBack)
+TEST_F(DispatcherHandles, ABarrierBeforeTheStartReturnsAndRollsNothingBack)
 {
     dispatch::transacted_session work{session};
     auto const c = work.incoming().register_consumer(filled(1), {}, [](client::delivery const&) {});
     session.open_sender("out").send("result", work.posting()).or_throw();
     ASSERT_TRUE(eventually([&] { return c.waiting() == 1; }));
-    EXPECT_EQ(code_of([&] { work.incoming().barrier(100ms); }), error::timed_out);
+    EXPECT_FALSE(code_of([&] { work.incoming().barrier(5s); }));
     work.commit();
     EXPECT_EQ(broker.read("out").value_or(node::queue_info{}).ready, 1U);
 }

@@ -431,8 +431,9 @@ private:
     void add_credit(consumer_id of, std::uint32_t more) override
     {
         expect(!is_full(), "credit is issued beyond delivered_max");
-        expect(gets_ready_ || !renews_only_halves(of) || 2 * more >= links_[of].how.prefetch,
-               "credit is renewed before half of the prefetch is free");
+        expect(gets_ready_ || !renews_only_halves(of) || 2 * more >= links_[of].how.prefetch
+                   || links_[of].limit <= links_[of].received,
+               "credit is left, and is renewed before half of the prefetch is free");
         limit(of, links_[of].limit + more);
     }
     void drain(consumer_id of, std::uint64_t round) override

@@ -361,7 +361,8 @@ TEST(Redelivery, ByABrokerThatCanLoseAReleasedMessageIsWarnedOfOnceUnlessItWasCh
         }
 }
 
-TEST(Redelivery, IsFollowedByLessThanHalfOfThePrefetchAsCreditExceptOnClassic)
+// The drain leaves no credit, so ActiveMQ Classic counts this renewal correctly too.
+TEST(Redelivery, IsFollowedByLessThanHalfOfThePrefetchAsCredit)
 {
     for (auto const is_classic : {false, true}) {
         scene s{is_classic ? classic : unknown};
@@ -370,7 +371,7 @@ TEST(Redelivery, IsFollowedByLessThanHalfOfThePrefetchAsCreditExceptOnClassic)
                                            {.prefetch = 4, .redeliver = redelivery::local});
         s.prefetch(c, 3);
         s.expect("", [&] { d.recover(patience); });
-        EXPECT_EQ(c.credit(), is_classic ? 0U : 1U);
+        EXPECT_EQ(c.credit(), 1U);
     }
 }
 

@@ -76,7 +76,8 @@ public:
     {
         auto& r = requests_.emplace_back(kind);
         core_.ask(r);
-        core_.serve_now(r);
+        if (kind != request_kind::barrier)  // It comes from another thread.
+            core_.serve_now(r);
         return r;
     }
     /// Answers as a healthy peer would until the latest request is done, and leaves it.

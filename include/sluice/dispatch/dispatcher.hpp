@@ -120,7 +120,7 @@ public:
     void dispatch(consumer const& to, client::delivery d);
 
     /// Waits until every message that is here now was seen by its listener or went back; those of
-    /// consumers without a listener need no waiting for.
+    /// consumers without a listener need no waiting for. Before the first start() it does nothing.
     /// @throws error::timed_out; error::invalid_state in a listener; the session's end
     void barrier();
     void barrier(milliseconds timeout);

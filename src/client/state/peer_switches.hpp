@@ -409,7 +409,7 @@ inline constexpr row table[] = {
         .behaviour = "If credit is renewed in steps of less than half of the prefetch, it reserves "
                      "more and more messages for the link, which other workers then cannot get.",
         .remedy = "Renews an odd prefetch when its larger half is free: 3 of 5, instead of 2. A "
-                  "dispatcher does not renew less than half after a commit.",
+                  "dispatcher renews less than half only if no credit is left.",
         .broker = "activemq",
         .test = "ActiveMqClassicWorkers.AReceiverKeepsOnlyItsPrefetch",
     },

@@ -138,8 +138,8 @@ struct settings {
     bool waits = false;              ///< no credit before ready(): its link is not handed back yet
     bool local = false;              ///< redelivery::local
     bool sends_after_drain = false;  ///< its peer may have messages buffered when it answers
-    /// Its peer miscounts renewals of less than half of the prefetch. Other links also get their
-    /// free credit after each commit or rollback, so that the next batch need not wait for it.
+    /// While its peer has credit left, it miscounts a renewal of less than half of the prefetch.
+    /// Otherwise all free credit follows each commit or rollback, so that no batch waits for it.
     bool renews_only_halves = false;
 };
 
