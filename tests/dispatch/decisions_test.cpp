@@ -125,6 +125,19 @@ TEST(DispatcherCredit, ReplacesStaleMessages)
     EXPECT_EQ(c.said(), "credit 1+1; credit 1+1");
 }
 
+TEST(DispatcherCredit, ReplacesStaleMessagesThatWereHeldBack)
+{
+    recorded_core c{by_user};
+    prepare(c, reordered, "a", 1);
+    EXPECT_FALSE(c.run(rollback));
+    c->expect(1);
+    c.arrive("xbcdefg");
+    for (auto const content : "bcdefg"sv) c[content].is = validity::stale;
+    c.said();
+    c->link_restored(1);
+    EXPECT_EQ(c.said(), "credit 1+5");
+}
+
 TEST(DispatcherCredit, StaysAtZeroIfThePeerSendsMore)
 {
     recorded_core c{by_user};
@@ -151,6 +164,16 @@ TEST(DispatcherDelivery, ListenersTakeTurnsUnlessOneIsPaused)
     EXPECT_EQ(c->held(), 0U);
 }
 
+TEST(DispatcherDelivery, ARollbackGivesNoListenerASecondTurn)
+{
+    recorded_core c{by_user};
+    prepare(c, listens_locally, "ab");
+    c.add(2, listens_locally);
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("x", 2);
+    EXPECT_EQ(call_listeners(c, 3), "axb");
+}
+
 TEST(DispatcherDelivery, ABarrierWaitsForTheListenersMessagesAlsoIfTheyComeAgain)
 {
     recorded_core c{by_user};
@@ -164,6 +187,8 @@ TEST(DispatcherDelivery, ABarrierWaitsForTheListenersMessagesAlsoIfTheyComeAgain
         call_listeners(c, 1);
         return !was_early && barrier.at == request::phase::done;
     };
+    EXPECT_TRUE(passes_after(1));
+    EXPECT_FALSE(c.run(rollback));
     EXPECT_TRUE(passes_after(1));
     c.arrive("b");
     EXPECT_FALSE(c.run(rollback));
@@ -265,6 +290,25 @@ TEST(DispatcherDelivery, ForgetsWhatTheProgramHasSettled)
     c.said();
     c->acknowledge();
     EXPECT_EQ(c.said(), "accept k");
+}
+
+TEST(DispatcherDelivery, OfALargeBatchTakesLinearTime)
+{
+    recorded_core c{by_user};
+    prepare(c, receives, std::string(1'000, 'a'), 1'000);
+    EXPECT_LE(c.looks_at_answers, 10'000U);
+}
+
+TEST(DispatcherDelivery, HoldsNoMessageThatIsSettledWhenItsListenerReturns)
+{
+    for (auto const is_presettled : {false, true}) {
+        recorded_core c{is_presettled ? recorded_core::transacted : by_user};
+        prepare(c, {}, "a");
+        EXPECT_EQ(c.call_listener(), "a");
+        (is_presettled ? c['a'].settled : c['a'].is_answered) = true;
+        c->returned(false);
+        EXPECT_EQ(c->held(), 0U);
+    }
 }
 
 // ---- failing listeners
@@ -476,6 +520,27 @@ TEST(DispatcherCommit, ThatHasSucceededIsTheOnlyRequestThatDoesNotWaitForTheReco
 }
 
 // A peer that resumes the link would otherwise get the new credit before the releases.
+TEST(DispatcherCommit, ThatHasFailedWaitsForTheReconnect)
+{
+    recorded_core c{reconnecting};
+    auto const& r = c.begin(commit);
+    c->discharged(error::transaction_rolled_back);
+    c->connection_lost();
+    c->declared(error::connection_lost);
+    EXPECT_EQ(r.at, request::phase::running);
+    c->connection_restored();
+    EXPECT_EQ(c.finish(), error::transaction_rolled_back);
+}
+
+TEST(DispatcherCommit, EndsAtOnceAlsoIfTheDeclareIsAnsweredFirst)
+{
+    recorded_core c;
+    auto const& r = c.begin(commit);
+    c->declared({});
+    c->discharged({});
+    EXPECT_EQ(r.at, request::phase::done);
+}
+
 TEST(DispatcherRollback, ThatAnOutageInterruptsDrainsAgainUnlessItCloses)
 {
     for (auto const kind : {rollback, close}) {
@@ -532,6 +597,15 @@ TEST(DispatcherTransaction, ThatIsRefusedIsDeclaredAgainEverySecond)
     EXPECT_EQ(c.said(), "declare");
     c->declared({});
     EXPECT_EQ(c.receive(), "a");
+}
+
+TEST(DispatcherTransaction, ThatIsRefusedIsDeclaredAgainByTheNextRollback)
+{
+    recorded_core c;
+    c->transaction_lost();
+    for (auto tries = 0; tries < 2; ++tries) c->declared(error::link_detached_by_peer);
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_TRUE(c->use_transaction(false));
 }
 
 TEST(DispatcherDelivery, NothingElseBeginsWhileAListenerRuns)
@@ -743,6 +817,39 @@ TEST(DispatcherOrder, HeldBackMessagesOutlastAnOutageOnlyOnAResumedLink)
     }
 }
 
+TEST(DispatcherOrder, HeldBackMessagesThatASecondRollbackReturnsAreForgotten)
+{
+    recorded_core c{by_user};
+    prepare(c, reordered, "a", 1);
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("b");
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c->held(), 0U);
+}
+
+TEST(DispatcherOrder, NothingWaitsForARetiredMessageThatThePeerHasTakenBack)
+{
+    recorded_core c;
+    prepare(c, receives, "a", 1);
+    c.retire('a');
+    c['a'].is = validity::stale;
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("b");
+    EXPECT_EQ(c.receive(), "b");
+}
+
+TEST(DispatcherOrder, AMessageThatWasRetiredInALostTransactionKeepsItsPlaceOnAResumedLink)
+{
+    recorded_core c{reconnecting};
+    prepare(c, receives_locally, "ab", 1);
+    c.retire('a');
+    c->link_restored(1);
+    c['a'].is_in_transaction = false;  // The next transaction has begun.
+    c.arrive("a");
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c.receive(), "ab");
+}
+
 TEST(DispatcherOrder, AMessageThatIsDispatchedByHandDoesNotWaitForReturnedOnes)
 {
     recorded_core c{by_user};
@@ -861,7 +968,7 @@ TEST(DispatcherDetach, ABarrierDoesNotWaitForTheMessagesOfARemovedConsumer)
     c->remove(1);
     EXPECT_EQ(barrier.at, request::phase::done);
     c.arrive("b");
-    EXPECT_FALSE(c.run(request_kind::barrier));
+    EXPECT_EQ(c.begin(request_kind::barrier).at, request::phase::done);
     EXPECT_EQ(c.call_listener(), "");
 }
 
@@ -921,6 +1028,31 @@ TEST(DispatcherDetach, AlsoReturnsHeldBackMessages)
     EXPECT_EQ(c.said(), "stand-in 1; leave b; reattach 1");
 }
 
+// A last-value queue may have replaced the returned message.
+TEST(DispatcherDetach, EndsTheWaitForReturnedMessages)
+{
+    recorded_core c;
+    c.can_detach = true;
+    prepare(c, receives_locally, "a", 1);
+    c.retire('a');
+    c->sweep();
+    EXPECT_FALSE(c.run(rollback));
+    c.arrive("b");
+    EXPECT_EQ(c.receive(), "b");
+}
+
+TEST(DispatcherDetach, AtACloseSparesTheLinkOfAConsumerThatWasRemovedMeanwhile)
+{
+    recorded_core c{by_user};
+    c.can_detach = true;
+    prepare(c, receives, "a");
+    EXPECT_FALSE(c->is_stopping(1));
+    c.begin(close);
+    c->remove(1);
+    EXPECT_FALSE(c.finish());
+    EXPECT_EQ(c.said(), "drain 1; hand back 1; release a");
+}
+
 TEST(DispatcherDetach, IsNeedlessIfANewConsumerTakesOverTheQuietLink)
 {
     recorded_core c{by_user};
@@ -973,6 +1105,57 @@ TEST(DispatcherAdoption, RemembersThatARollbackReturnsARetiredMessage)
     EXPECT_FALSE(c.run(rollback));
     EXPECT_EQ(c.said(),
               "drain 2; stand-in 2; roll back; leave b; leave c; reattach 2; credit 2+10");
+}
+
+TEST(DispatcherAdoption, DuringARefusedCommitLetsNewerMessagesWaitForTheReturnedOnes)
+{
+    recorded_core c;
+    prepare(c, receives_locally, "a", 1);
+    c.add(3, receives);
+    c->remove(1);
+    c.complete_drains();
+    c.begin(commit);
+    c->discharged(error::transaction_rolled_back);
+    c.add(2, receives_locally);
+    c->adopt(2, 1);
+    c.arrive("b", 2);
+    EXPECT_EQ(c.finish(), error::transaction_rolled_back);
+    c.arrive("a", 2);
+    EXPECT_EQ(c.receive(2), "ab");
+}
+
+TEST(DispatcherAdoption, KeepsAMessagesPlaceUnlessThePeerHasForgottenItsLink)
+{
+    for (auto const is : {validity::valid, validity::stale}) {
+        recorded_core c{by_user};
+        prepare(c, reordered, "a", 1);
+        c->remove(1);
+        c.complete_drains();
+        c['a'].is = is;
+        c.add(2, reordered);
+        c->adopt(2, 1);
+        EXPECT_EQ(c['a'].superseded, is == validity::stale);
+        EXPECT_FALSE(c.run(rollback));
+        c.arrive("ba", 2);
+        EXPECT_EQ(c.receive(2), is == validity::stale ? "ba" : "ab");
+    }
+}
+
+TEST(DispatcherAdoption, EndsARollbacksWaitForTheOldConsumersStandIn)
+{
+    recorded_core c;
+    c.can_detach = true;
+    prepare(c, receives_locally, "a", 1);
+    c.retire('a');
+    c->sweep();
+    c.arrive("b");
+    EXPECT_EQ(c.receive(), "b");
+    c->remove(1);
+    c.complete_drains();
+    c.begin(rollback);
+    c.add(2, {.listens = false, .waits = true, .local = true});
+    c->adopt(2, 1);
+    EXPECT_EQ(c.said(), "drain 1; hand back 1; stand-in 1; forget 1; roll back");
 }
 
 TEST(DispatcherAdoption, GoesOnDuringARollbackButLeavesACloseItsDetach)
@@ -1064,6 +1247,17 @@ TEST(DispatcherEnd, InAnOutageWithdrawsOnlyTheCreditOfLinksThatCanHaveSome)
     c->close_disconnected();
     EXPECT_EQ(c.said(), "credit 2=0; credit 4=0; release a");
     EXPECT_TRUE(c->closed() && r.at == request::phase::done && !r.result);
+    EXPECT_FALSE(c->awaits_reconnect());
+}
+
+TEST(DispatcherEnd, InAnOutageReturnsWhatARunningRollbackWouldHaveKept)
+{
+    recorded_core c{{.automatic = false, .reconnects = true}};
+    prepare(c, receives_locally, "ab", 1);
+    c->connection_lost();
+    c.begin(rollback);
+    c->close_disconnected();
+    EXPECT_EQ(c.said(), "drain 1; credit 1=0; fail a; release b");
 }
 
 TEST(DispatcherEnd, InAnOutageFailsTheRequestsAheadOfTheClose)
@@ -1107,8 +1301,11 @@ TEST(DispatcherEnd, IsFinalAndKeepsItsFirstReason)
 TEST(DispatcherEnd, ForLackOfMemoryDoesNotClaimThatACommitWasRolledBack)
 {
     recorded_core c;
+    prepare(c, receives, "a");
     c.begin(commit);
     c->abandon(error::out_of_resources);
+    EXPECT_EQ(c->at(), dispatch::service::ended);
+    EXPECT_EQ(c->waiting(1) + c->credit(1), 0U);
     EXPECT_EQ(c.finish(), error::out_of_resources);
     EXPECT_EQ(c.run(commit), error::out_of_resources);
 }

@@ -28,8 +28,9 @@ TEST(HeldBackMessages, NoneWaitsForMessagesThatCameBackDuringTheCommit)
 {
     letters consumer;
     consumer.refuse_commit_of("ab", "ab");
+    EXPECT_EQ(consumer.receive(), "ab");
     consumer.arrive("c");
-    EXPECT_EQ(consumer.receive(), "abc");
+    EXPECT_EQ(consumer.receive(), "c");
 }
 
 TEST(HeldBackMessages, OneThatCameBackDuringTheCommitDoesNotEndTheWaitForTheOthers)

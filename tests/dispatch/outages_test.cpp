@@ -202,6 +202,7 @@ TEST(RedeliveryOrder, StopsWaitingForAMessageThatWentElsewhere)
     for (auto const is_source_empty : {false, true}) {
         std::array<item, 3> arrivals;
         redelivery_order order;
+        order.note({.fingerprint = 5, .arrival = 0, .is_awaited = false});
         order.note({.fingerprint = 1, .arrival = 1});
         order.note({.fingerprint = 2, .arrival = 2});
         order.begin(2);

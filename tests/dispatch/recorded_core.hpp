@@ -5,9 +5,12 @@
 #include <sluice/dispatch/detail/core.hpp>
 #include <sluice/error.hpp>
 
+#include <gtest/gtest.h>
+
 #include <array>
 #include <list>
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -21,6 +24,12 @@ struct letter final : item {
     bool is_answered = false;
     bool is_in_transaction = false;
     validity is = validity::valid;
+    std::shared_ptr<int> counted;
+};
+
+struct leak_check {
+    ~leak_check() { EXPECT_EQ(letters.use_count(), 1) << "a message has outlived the core"; }
+    std::shared_ptr<int> letters = std::make_shared<int>();
 };
 
 class recorded_core : links {
@@ -49,6 +58,7 @@ public:
         for (auto const content : contents) {
             auto m = std::make_unique<letter>();
             m->content = content;
+            m->counted = leaks_.letters;
             m->arrival = ++arrivals;
             letters_[content] = m.get();
             core_.arrived(std::move(m), to);
@@ -122,6 +132,7 @@ public:
     bool counts_releases = false;
     bool has_failed_send = false;
     char cannot_retire = 0;
+    mutable std::size_t looks_at_answers = 0;
 
 private:
     static letter const& of(item const& it) { return static_cast<letter const&>(it); }
@@ -178,7 +189,11 @@ private:
         if (!it.settled && !std::exchange(static_cast<letter&>(it).is_answered, true))
             say(names.at(static_cast<std::size_t>(a)) + content_of(it));
     }
-    bool answered(item const& it) const override { return of(it).is_answered; }
+    bool answered(item const& it) const override
+    {
+        ++looks_at_answers;
+        return of(it).is_answered;
+    }
     bool answered_in_transaction(item const& it) const override { return of(it).is_in_transaction; }
     validity validity_of(item const& it) const override { return of(it).is; }
     std::uint64_t fingerprint(item const& it) const override
@@ -200,6 +215,7 @@ private:
     std::list<consumer_id> stand_ins_;
     std::list<request> requests_;
     time_point now_{};
+    leak_check leaks_;
     core core_;
 };
 
