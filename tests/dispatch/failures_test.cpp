@@ -10,7 +10,7 @@
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/thread_pool.hpp>
-#include <gtest/gtest.h>
+#include <gmock/gmock.h>
 #include <pthread.h>
 
 #include <csignal>
@@ -281,6 +281,7 @@ TEST(DispatcherOnTheIoExecutor, RefusesCallsThatWouldBlockIt)
     asio::post(io, [&, done = std::move(done)]() mutable {
         EXPECT_EQ(code_of([&] { d.recover(1s); }), error::invalid_state);
         EXPECT_EQ(code_of([&] { c.receive(1s); }), error::invalid_state);
+        EXPECT_EQ(code_of([&] { d.stop(1s); }), error::invalid_state);
         EXPECT_FALSE(c.receive_now());
         done.set_value();
     });
@@ -324,6 +325,8 @@ TEST(DispatcherThread, ThatRunsOutOfMemoryEndsItsSessionAndLosesNoMessage)
         auto const idle = d.register_consumer(r.filled(0, "empty"));
         d.start();
         EXPECT_EQ(code_of([&] { idle.receive(patience); }), error::out_of_resources) << failing;
+        EXPECT_THAT([&] { d.start(); }, testing::ThrowsMessage<boost::system::system_error>(
+                                            testing::HasSubstr("ran out of memory")));
         // The failure also ends the connection if it strikes while this thread writes for it.
         auto const other =
             r.container.connect("amqp://127.0.0.1:" + std::to_string(r.proxy.port()));

@@ -265,6 +265,7 @@ TEST(Dispatcher, EmptyHandlesAreRefused)
 {
     rig r;
     dispatch::dispatcher d{r.session};
+    d.register_consumer(r.receiver("q"));
     using dispatch::consumer;
     EXPECT_EQ(code_of([&] { d.register_consumer(consumer{}); }), error::invalid_argument);
     EXPECT_EQ(code_of([&] { d.register_consumer(client::receiver{}); }), error::invalid_argument);

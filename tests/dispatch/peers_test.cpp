@@ -6,6 +6,7 @@
 
 #include <sluice/dispatch/dispatcher.hpp>
 
+#include <boost/asio/detached.hpp>
 #include <gmock/gmock.h>
 
 namespace sluice::test::peers_test {
@@ -301,6 +302,8 @@ TEST(PrefetchOfAnEndedSession, IsDroppedAlsoIfItWasPresettled)
             EXPECT_EQ(code_of([&] { d.barrier(); }), ends_connection
                                                          ? error::connection_closed_by_peer
                                                          : error::session_ended_by_peer);
+            EXPECT_THAT([&] { d.start(); }, testing::ThrowsMessage<boost::system::system_error>(
+                                                testing::HasSubstr(s.session.error()->text)));
             EXPECT_EQ(d.held(), 0U);
         }
         EXPECT_EQ(calls, 1);
@@ -375,6 +378,69 @@ TEST(Redelivery, IsFollowedByLessThanHalfOfThePrefetchAsCredit)
     }
 }
 
+TEST(Redelivery, FollowsTheDeliveryIdsAlsoForMessagesThatWereDispatchedByHand)
+{
+    scene s;
+    dispatch::dispatcher d{s.session, {.timeout = short_close}};
+    auto const own = s.open(with_credit(2));
+    s.send(0);
+    s.send(1);
+    std::vector const messages{own.receive(patience), own.receive(patience)};
+    for (auto const n : {1U, 0U})
+        d.dispatch(d.register_consumer(s.open(options_of(from::queue))), messages[n]);
+    s.expect("release 0; release 1", [&] { d.recover(patience); });
+}
+
+TEST(Redelivery, SkipsABrowsersCopiesWithoutAnOutcome)
+{
+    scene s;
+    dispatch::dispatcher d{s.session, {.timeout = short_close}};
+    s.prefetch(d.register_consumer(s.open(options_of(from::queue)), {.browser = true}), 1);
+    s.expect("settle 0", [&] { d.recover(patience); });
+}
+
+TEST(Redelivery, IsNotWarnedOfForAMessageThatTheProgramHasAccepted)
+{
+    scene s{artemis};
+    dispatch::dispatcher d{s.session, {.mode = acknowledge::by_user, .timeout = short_close}};
+    auto const c = d.register_consumer(s.open(options_of(from::queue)));
+    d.start();
+    s.prefetch(c, 1);
+    s.expect("accept 0", [&] {
+        c.receive(patience).accept();
+        d.recover(patience);
+    });
+    s.expect_warning("");
+}
+
+TEST(ClosingAReceiver, ReleasesWhatCameBeforeTheRegistrationButNotWhatAListenerHasSeen)
+{
+    scene s;
+    dispatch::dispatcher d{s.session, {.mode = acknowledge::by_user, .timeout = short_close}};
+    auto const link = s.open(options_of(from::queue));
+    link.add_credit(2);
+    s.send(0);
+    s.send(1);
+    s.expect("", [] {});
+    d.register_consumer(link, {}, [&](client::delivery const&) { d.stop(); });
+    d.start();
+    ASSERT_TRUE(eventually([&] { return !d.running(); }));
+    s.expect("release 1; detach 0", [&] { link.close(); });
+}
+
+TEST(ClosingAReceiver, StillCountsTheFailureOfItsRunningListener)
+{
+    scene s;
+    dispatch::dispatcher d{s.session, {.timeout = short_close}};
+    auto const link = s.open(options_of(from::queue));
+    auto const close_and_fail = [link](client::delivery const&) {
+        link.async_close(asio::detached);
+        throw std::runtime_error{"failed"};
+    };
+    s.prefetch(d.register_consumer(link, {}, close_and_fail), 1);
+    s.expect("fail 0; detach 0", [&] { d.start(); });
+}
+
 // ---- returning by a detach
 
 TEST(PrefetchOnArtemis, ReturnsByADetachWhereThatIsAllowedAndKeepsTheQueue)
@@ -436,6 +502,38 @@ TEST(PrefetchOnArtemis, NeedsNoStandInOnceItsLinkHasEnded)
     ASSERT_TRUE(eventually([&] { return c.receiver().error() != nullptr; }));
     s.expect("", [&] { d.close(); });
     s.expect_warning("");
+}
+
+TEST(PrefetchOnArtemis, PassesToTheNextConsumerOfItsReceiverWhileTheOldListenerRuns)
+{
+    scene s{artemis};
+    std::promise<void> may_return;
+    std::promise<int> next_seen;
+    std::atomic<int> old_calls = 0;
+    auto captured = std::make_shared<int>();
+    std::weak_ptr const of_old_listener = captured;
+    dispatch::dispatcher d{s.session, {.timeout = short_close}};
+    auto const link = s.open(options_of(from::queue));
+    auto c = d.register_consumer(link, {.redeliver = redelivery::local},
+                                 [&, captured = std::move(captured)](client::delivery const&) {
+                                     if (++old_calls == 1)
+                                         may_return.get_future().wait_for(patience);
+                                 });
+    s.prefetch(c, 2);
+    d.start();
+    ASSERT_TRUE(eventually([&] { return old_calls == 1; }));
+    s.expect("", [&] { d.unregister_consumer(c); });
+    s.expect("", [&] {
+        c = {};
+        c = d.register_consumer(
+            link, {.redeliver = redelivery::local},
+            [&](client::delivery const& m) { next_seen.set_value(number_of(m)); });
+        EXPECT_TRUE(eventually([&] { return c.waiting() == 1; }, patience));
+    });
+    EXPECT_FALSE(of_old_listener.expired());
+    s.expect("accept 0; accept 1", [&] { may_return.set_value(); });
+    EXPECT_EQ(get(next_seen.get_future()), 1);
+    EXPECT_TRUE(eventually([&] { return of_old_listener.expired(); }, patience));
 }
 
 // ---- stopping a link
