@@ -221,6 +221,69 @@ void refuse_the_next_transaction(scene& s)
     work.commit();
 }
 
+client::delivery foreign_message(scene& s)
+{
+    s.fill("by hand", 1);
+    auto const from = s.session.open_receiver("by hand", without_credit());
+    from.add_credit(1);
+    return from.receive();
+}
+
+void wake_a_listener(scene& s)
+{
+    s.fill("early", 1);
+    auto const early = s.session.open_receiver("early", without_credit());
+    early.add_credit(1);
+    auto const by_hand = foreign_message(s);
+    unsigned seen = 0;
+    dispatch::dispatcher d{s.session};
+    d.start();
+    s.w.rest();
+    stopwatch const call;
+    d.recover();
+    require(call.idle() <= s.w.rest_time(), "A request with nothing to wait for ends at once");
+    s.w.rest();
+    auto const c = d.register_consumer(early, {}, [&](client::delivery const&) { ++seen; });
+    s.w.rest();
+    require(seen == 1, "A message from before the registration is delivered at once");
+    d.dispatch(c, by_hand);
+    s.w.rest();
+    require(seen == 2, "A message that is dispatched by hand is delivered at once");
+}
+
+void receive_during_a_rollback(scene& s)
+{
+    s.fill("again", 1);
+    dispatch::dispatcher d{s.session, {.mode = dispatch::acknowledge::by_user}};
+    auto const c = d.register_consumer(s.session.open_receiver("again", without_credit()),
+                                       {.redeliver = dispatch::redelivery::local});
+    d.start();
+    c.receive(1s);
+    std::optional<std::error_code> result;
+    std::jthread const caller{[&] { result = code_of([&] { c.receive(2s); }); }};
+    s.w.rest();
+    d.recover();
+    s.w.rest();
+    require(result == std::error_code{}, "A waiting receive gets a kept message at once");
+}
+
+void roll_back_behind_a_close(scene& s)
+{
+    auto const on = s.container.connect(s.w.url(), drawn_connection("closing", true)).begin();
+    dispatch::dispatcher d{on};
+    d.register_consumer(on.open_receiver("closing", without_credit()));
+    d.start();
+    s.w.rest();
+    s.w.cut(1s);
+    s.w.rest();
+    std::jthread const closer{[&] { code_of([&] { d.close(); }); }};
+    s.w.rest();
+    stopwatch const call;
+    require_result(error::closed_locally, "A close ends a rollback's wait for the reconnect",
+                   [&] { d.recover(); });
+    require(call.idle() <= s.w.rest_time(), "A close ends a rollback's wait at once");
+}
+
 void wake_a_receive(scene& s, std::string const& cause)
 {
     note("a receive waits for: ", cause);
@@ -240,10 +303,16 @@ void wake_a_receive(scene& s, std::string const& cause)
     std::error_code due;
     if (cause == "message") {
         s.fill(cause, 1);
+    } else if (cause == "dispatch") {
+        d->dispatch(c, foreign_message(s));
     } else if (cause == "start") {
         d->start();
     } else if (cause == "unregister") {
-        d->unregister_consumer(c);
+        s.w.stall(2 * s.w.rest_time());  // The end of the drain would wake it too.
+        if (chance("all are unregistered", 50))
+            d->clear_consumers();
+        else
+            d->unregister_consumer(c);
         due = error::invalid_state;
     } else if (cause == "close") {
         d->close();
@@ -271,10 +340,14 @@ TEST(FormsDispatcher, ConsumersMoveBrowseAndWake)
         settle_a_kept_message(s);
         roll_back_a_backlog(s);
         refuse_the_next_transaction(s);
-        for (auto const* cause : {"message", "start", "unregister", "close", "detach", "cut"})
+        wake_a_listener(s);
+        receive_during_a_rollback(s);
+        for (auto const* cause :
+             {"message", "dispatch", "start", "unregister", "close", "detach", "cut"})
             wake_a_receive(s, cause);
         register_again_after_a_cut(s);
         work_during_a_late_rollback(s);
+        roll_back_behind_a_close(s);
     });
 }
 
