@@ -129,7 +129,8 @@ public:
         ASSERT_NE(log_.wait_for("the last line"), "");
         auto lines = log_.lines();
         std::erase_if(lines, [](auto const& l) {
-            return l.find("dispatcher") == l.npos && l.find("redeliver") == l.npos;
+            return l.find("dispatcher") == l.npos && l.find("redeliver") == l.npos
+                   && l.find("transacted") == l.npos;
         });
         ASSERT_EQ(lines.size(), part.empty() ? 0U : count) << testing::PrintToString(lines);
         for (auto const& line : lines) EXPECT_THAT(line, testing::HasSubstr(part));
