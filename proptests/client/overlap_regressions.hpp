@@ -976,6 +976,15 @@ task 1: from a plain name, to its source, prefetch 2
     begin
     (the line stalls)
 )steps", 1500273394},
+regression{"ACommitRollsBackIfAnEndWithAnErrorHasDiscardedTheOutcomeOfADetachedSend", R"steps(
+task 0: own session for links, from a plain subscription, to its source, prefetch 3
+    begin
+    send in the transaction, not awaited
+    send in the transaction, detached
+    open the receiver
+    end the session, with an error
+    commit
+)steps", 602199932},
 };
 // clang-format on
 

@@ -199,8 +199,13 @@ inline bool has_failed(record const& r, call const& send)
     auto const is_given_up = [&](call const& end) {
         return end.code && end.started < transfers.back()->answered;
     };
+    // A session that has ended with an error discards its input. [2.5.4]
+    auto const is_discarded = [](wire_delivery const& d) {
+        auto const& session = *d.on->parent;
+        return !session.own_condition.empty() && session.end_written < d.answered;
+    };
     return transfers.empty() || transfers.back()->answer.kind != outcome_kind::accepted
-           || any_end(send.link, is_given_up)
+           || is_discarded(*transfers.back()) || any_end(send.link, is_given_up)
            || (send.timeout
                && transfers.back()->answered.time - send.started.time >= *send.timeout);
 }
