@@ -183,6 +183,16 @@ private:
         review();
     }
 
+    /// Goes on after an error, because a delivery that is dropped unsettled comes again.
+    static std::error_code settle_each(deliveries const& got, bool waits)
+    {
+        std::error_code first;
+        for (auto const& d : got)
+            if (auto const code = code_of([&] { waits ? d.settle() : d.accept(); }); !first)
+                first = code;
+        return first;
+    }
+
     void settle(std::string const& name, deliveries const& got)
     {
         if (is_presettled())
@@ -195,9 +205,8 @@ private:
         if (how == "answers_together")
             together.emplace(session_);
         stopwatch const settling;
-        auto const code = how == "accept_all" ? client::accept_all(got) : code_of([&] {
-            for (auto const& d : got) how == "settle" ? d.settle() : d.accept();
-        });
+        auto const code =
+            how == "accept_all" ? client::accept_all(got) : settle_each(got, how == "settle");
         require(!code || is_closing_ || world_.cuts() > 0, "A delivery can be settled", code);
         require(world_.calm(settling) <= world_.patience() * std::ssize(got), "Settling is prompt");
         --settling_;
