@@ -54,7 +54,9 @@ public:
         for (auto& thread : threads) thread.get();
 
         auto const stopped_at = time_.now();
-        auto const next = std::array{0, 1, 1, 1, 2, 3}[random_() % 6];  // 0: nothing
+        // 0: nothing. A close seldom finds bytes that were read ahead, so reads get more closes.
+        constexpr std::array steps{0, 1, 1, 1, 2, 3, 3, 3, 3};
+        auto const next = steps.at(random_() % (form_ == form::reads ? steps.size() : 6));
         if (next == 1) {
             require(!broker_.put("probes", message{"probe"}), "the probe was refused");
             await([&] { return probes.counters().messages == 1; }, "input is stranded");
