@@ -8,6 +8,10 @@ function(sluice_precompile target)
     # file instead. A constant is enough, because ccache also sees the headers in clang's preprocessor output.
     if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
         file(CONFIGURE OUTPUT CMakeFiles/${target}.dir/cmake_pch.hxx.pch.sum CONTENT "${target}\n")
+        # The header names its sources by absolute path. An option without effect keeps ccache from serving it to another checkout.
+        string(MD5 folder "${PROJECT_BINARY_DIR}")
+        set_property(SOURCE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${target}.dir/cmake_pch.hxx.cxx APPEND
+                     PROPERTY COMPILE_OPTIONS -frandom-seed=${folder})
     endif()
 endfunction()
 
