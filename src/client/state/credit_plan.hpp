@@ -19,8 +19,7 @@ struct credit_order {
     bool operator==(credit_order const&) const = default;
 };
 
-/// Whether an odd prefetch is renewed at its larger half. Other peers get the smaller half, which
-/// keeps more credit on the line.
+/// Whether a dispatcher waits for half of its prefetch to be free while this peer has credit left.
 inline bool rounds_renewals_up(peer_profile const& peer) noexcept
 {
     return peer.miscounts_small_renewals;

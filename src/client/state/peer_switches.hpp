@@ -408,10 +408,9 @@ inline constexpr row table[] = {
         .peers = classic,
         .behaviour = "If credit is renewed in steps of less than half of the prefetch, it reserves "
                      "more and more messages for the link, which other workers then cannot get.",
-        .remedy = "Renews an odd prefetch when its larger half is free: 3 of 5, instead of 2. A "
-                  "dispatcher renews less than half only if no credit is left.",
+        .remedy = "A dispatcher renews less than half only if no credit is left.",
         .broker = "activemq",
-        .test = "ActiveMqClassicWorkers.AReceiverKeepsOnlyItsPrefetch",
+        .test = "ActiveMqClassicWorkers.ATransactedListenerKeepsOnlyItsPrefetch",
     },
     {
         SLUICE_SWITCH(limits_unsettled_bytes),

@@ -95,10 +95,7 @@ void receiver_credit::apply(std::uint64_t what)
     case credit_order::kind::none: return;
     case credit_order::kind::add: return engine()->add_credit(order.value);
     case credit_order::kind::set: return engine()->set_credit(order.value);
-    case credit_order::kind::window:
-        engine()->set_credit_window(order.value);
-        if (rounds_renewals_up(core().profile()))
-            engine()->round_renewals_up();
+    case credit_order::kind::window: return engine()->set_credit_window(order.value);
     }
 }
 
