@@ -48,6 +48,8 @@ public:
     /// Whether `name` is a dynamic node that `user` has created.
     bool is_created_by(std::string_view name, std::string const& user) const noexcept;
 
+    /// Where a message sent to `to` belongs. Either may be null.
+    std::pair<topic*, queue*> route(destination& to, address_kind kind) const noexcept;
     /// Reserves room wherever a message sent to `to` belongs. @returns why not
     amqp_error reserve(std::vector<reservation>& into, destination& to, address_kind kind,
                        message_ptr const& m, publisher const& from, transaction const* txn) const;
@@ -63,8 +65,6 @@ public:
     void clear() noexcept;
 
 private:
-    /// Where a message sent to `to` belongs. Either may be null.
-    std::pair<topic*, queue*> route(destination& to, address_kind kind) const noexcept;
     destination* find(address_kind kind, std::string_view name) const noexcept;
     std::shared_ptr<destination> create(address_kind kind, std::string const& name,
                                         queue_options const& options, lifetime life,

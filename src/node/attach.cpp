@@ -228,7 +228,9 @@ bytes answer_source(request& r, std::string const& address, destination const* a
     return encoded(s);
 }
 
-bytes answer_target(request& r, std::string const& address, destination const* at = nullptr)
+/// A target whose messages no queue keeps has the capability `topic`, even if the sender has not
+/// asked for it. The sender thus learns that a message without a subscriber is dropped.
+bytes answer_target(request& r, std::string const& address, destination* at = nullptr)
 {
     auto t = r.to;
     bytes const name = address.empty() ? bytes{} : encoded(std::string_view{address});
@@ -237,6 +239,9 @@ bytes answer_target(request& r, std::string const& address, destination const* a
     t.address = {name};
     t.durable = terminus_durability::none;
     t.dynamic_node_properties = {properties};
+    if (at && !t.capabilities.contains("topic")
+        && !r.core().addresses().route(*at, kind_asked(t)).second)
+        capabilities.emplace_back("topic");
     t.capabilities = granted(t.capabilities, at, capabilities);
     return encoded(t);
 }

@@ -329,13 +329,6 @@ void node_core::on_out_of_memory()
     });
 }
 
-void node_core::on_durable_accepted()
-{
-    if (stats_.durable_in_memory++ == 0)
-        report(options_.on_warning,
-               "durable messages are kept in memory only and are lost when the node stops");
-}
-
 void node_core::on_channel_value_kept(std::string_view channel, std::string_view queue)
 {
     warn(warning::kept_value, [&] {

@@ -122,7 +122,7 @@ public:
     channel_service& channels() noexcept { return channels_; }
     void on_stored() noexcept { ++stats_.messages; }
     void on_dropped(std::uint64_t messages) noexcept { stats_.messages -= messages; }
-    void on_durable_accepted();
+    void on_durable_accepted() noexcept { ++stats_.durable_in_memory; }
     void on_dead_letter_refused(amqp_error const& why);
     void on_channel_value_kept(std::string_view channel, std::string_view queue);
 

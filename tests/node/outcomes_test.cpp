@@ -249,7 +249,7 @@ TEST(NodeRefusal, CountsRefusedLinksUntilThePeerDetachesThem)
     t.expect_serves_others();
 }
 
-TEST(NodeOptions, WarnOnceAboutDurableMessagesAndEscapeNames)
+TEST(NodeOptions, DurableMessagesCauseNoWarningAndWarningsEscapeNames)
 {
     std::vector<std::string> warnings;
     {
@@ -264,8 +264,7 @@ TEST(NodeOptions, WarnOnceAboutDurableMessagesAndEscapeNames)
         t.said();
         EXPECT_EQ(t.node.stats().durable_in_memory, 2U);
     }
-    EXPECT_THAT(warnings,
-                testing::ElementsAre(HasSubstr("in memory only"), HasSubstr("a\\x1b\\n")));
+    EXPECT_THAT(warnings, testing::ElementsAre(HasSubstr("a\\x1b\\n")));
 }
 
 #ifndef _WIN32

@@ -39,6 +39,26 @@ TEST(NodeTopic, IsDistinctFromAQueueOfTheSameName)
     EXPECT_EQ(t.take("subscriber"), "'t' 'both'");
 }
 
+TEST(NodeTopic, TellsASenderThatNoQueueKeepsItsMessages)
+{
+    conversation t;
+    auto const is_topic = [&](std::string const& link, std::string const& address) {
+        t.sender(link, address);
+        target answer;
+        auto in = t.c->last<attach>().target.encoded;
+        EXPECT_FALSE(decode(in, answer));
+        return answer.capabilities.contains("topic");
+    };
+    ASSERT_FALSE(t.node.declare_topic("t"));
+    EXPECT_TRUE(is_topic("declared", "t"));
+    EXPECT_FALSE(is_topic("new queue", "x"));
+    t.send("new queue", {"a"});
+    t.receiver("subscriber", "x", topic);
+    EXPECT_TRUE(is_topic("beside an unused queue", "x"));
+    ASSERT_FALSE(t.node.declare("x"));
+    EXPECT_FALSE(is_topic("beside a declared queue", "x"));
+}
+
 TEST(NodeTopic, KeepsADurableSubscriptionUntilItsLinkIsClosed)
 {
     conversation t;
