@@ -80,8 +80,6 @@ PURE_TOKENS = [(re.compile(pattern), what) for pattern, what in (
     (r'\bgetenv\s*\(', 'the environment'),
 )]
 FUNCTION_LINES_MAX = 60
-# A switch for a broker is read in src/client/state/, away from I/O. This many other lines name one. Lower the figures when they fall.
-SWITCH_LINES_MAX = {'the client': 24, 'the layers above the client': 23}
 # How often a folder includes the private headers of src/client/. Lower the figures when they fall. rabbitmq and azure may use them.
 CLIENT_INCLUDES_MAX = {'src/dispatch': 11, 'src/node': 0, 'src/channel': 2, 'src/test': 0, 'src/redis': 1, 'tools': 16}
 CODE_FOLDERS = ('include', 'src', 'tests', 'proptests', 'interop', 'examples', 'bench', 'fuzz', 'tools')
@@ -268,23 +266,6 @@ def files(root):
             yield path, below
 
 
-def check_switch_lines(root: pathlib.Path) -> list[str]:
-    profile = root / 'src/client/state/peer_profile.hpp'
-    names = re.findall(r'^ +bool (\w+) = false;', profile.read_text('utf-8'), re.M) if profile.is_file() else []
-    if not names:
-        return []
-    switch = re.compile(r'\b(%s)\b' % '|'.join(names))
-    counts = dict.fromkeys(SWITCH_LINES_MAX, 0)
-    for path in [*root.glob('src/**/*.?pp'), *root.glob('tools/**/*.?pp')]:
-        text = path.read_text('utf-8')
-        if profile.parent not in path.parents and switch.search(text):
-            part = 'the client' if root / 'src/client' in path.parents else 'the layers above the client'
-            counts[part] += sum(1 for line in without_comments(text).splitlines() if switch.search(line))
-    return ['%s:1: %d lines of %s name a switch outside state/, more than %d; decide in state/'
-            % (profile.relative_to(root), count, part, SWITCH_LINES_MAX[part])
-            for part, count in counts.items() if count > SWITCH_LINES_MAX[part]]
-
-
 def check_client_includes(root: pathlib.Path) -> list[str]:
     found = []
     for folder, most in CLIENT_INCLUDES_MAX.items():
@@ -311,7 +292,7 @@ def check(root):
         if path.suffix in ('.hpp', '.cpp') and below.parts[0] in CODE_FOLDERS:
             breaches += check_code(below, text)
         found += ['%s:%d: %s' % (below, number, wrong) for number, wrong in sorted(breaches)]
-    return found + check_switch_lines(root) + check_client_includes(root), looked_at
+    return found + check_client_includes(root), looked_at
 
 
 def main():

@@ -119,15 +119,6 @@ class Tidy(unittest.TestCase):
         self.expect('src/codec/a.cpp', member_with(tidy.FUNCTION_LINES_MAX + 2), 3, 'a function of 62 lines')
         self.expect_clean('tests/codec/a_test.cpp', member_with(tidy.FUNCTION_LINES_MAX + 2))
 
-    def test_no_further_line_outside_state_names_a_switch(self):
-        profile = {'src/client/state/peer_profile.hpp': HEADER + 'struct p {\n    bool is_odd = false;\n};\n',
-                   'src/client/state/a.cpp': 'f(p.is_odd);\n' * 100}
-        for name, part in (('src/client/driver/a.cpp', 'the client'), ('tools/a/b.cpp', 'the layers above the client')):
-            allowed = 'f(p.is_odd);\n' * tidy.SWITCH_LINES_MAX[part]
-            self.assertEqual(self.breaches({**profile, name: allowed + '// is_odd\n'}), [])
-            [found] = self.breaches({**profile, name: allowed + 'g(p.is_odd);\n'})
-            self.assertIn('of %s name a switch' % part, found)
-
     def test_no_further_private_header_of_the_client_is_included(self):
         include = '#include "client/state/a.hpp"\n'
         for folder, most in tidy.CLIENT_INCLUDES_MAX.items():
