@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the linters on the files added after the baseline commit. `./dev lint` installs them and calls this."""
+"""Runs the linters on all files but those in exempt.txt. `./dev lint` installs them and calls this."""
 import argparse
 import os
 import re
@@ -9,37 +9,15 @@ from pathlib import Path
 
 from tidy_units import ClangTidy
 
-BASELINE = '2d71830'
-FROZEN = Path('tests/compat/examples/promises')
+EXEMPT = Path('tests/lint/exempt.txt')
 
 
-def git(*arguments: str) -> list[str]:
-    output = subprocess.run(['git', *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
-    return [name for name in output.split('\0') if name]
-
-
-def old_files(baseline: str) -> set[str]:
-    """The current names of the baseline's files. Renames are followed one commit at a time, because a file that was
-    moved and later edited may no longer resemble its original."""
-    names = set(git('ls-tree', '-z', '-r', '--name-only', baseline))
-    options = ['-z', '--name-status', '--find-renames', '-l0', '--diff-filter=R']
-    renames = git('log', '--reverse', '--first-parent', '--format=', *options, f'{baseline}..HEAD', '--')
-    renames += git('diff', *options, 'HEAD', '--')
-    for before, after in zip(renames[1::3], renames[2::3], strict=True):
-        if before in names:
-            names.remove(before)
-            names.add(after)
-    return names
-
-
-def new_files(baseline: str) -> list[Path]:
-    """Added files, committed or not."""
-    try:
-        old = old_files(baseline)
-    except subprocess.CalledProcessError:
-        sys.exit(f'lint: commit {baseline} is required; in a shallow clone, run git fetch --unshallow')
-    added = map(Path, set(git('ls-files', '-z', '--cached', '--others', '--exclude-standard')) - old)
-    return sorted(path for path in added if path.is_file() and not path.is_relative_to(FROZEN))
+def checked_files() -> list[Path]:
+    """Committed or not."""
+    listed = subprocess.run(['git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'],
+                            check=True, stdout=subprocess.PIPE, text=True).stdout
+    names = set(listed.split('\0')) - set(EXEMPT.read_text().splitlines())
+    return sorted(path for path in map(Path, names) if path.is_file())
 
 
 def language(path: Path) -> str | None:
@@ -72,15 +50,14 @@ def mypy(files: list[Path]) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog='./dev lint', description=__doc__)
-    parser.add_argument('paths', nargs='*', type=Path, help='check only the new files among these files and folders')
+    parser.add_argument('paths', nargs='*', type=Path, help='check only these files and folders')
     parser.add_argument('--jobs', type=int, default=os.cpu_count())
-    parser.add_argument('--baseline', default=BASELINE)
     parser.add_argument('--format', action='store_true', help='only apply clang-format')
     options = parser.parse_args()
     for path in options.paths:
         if not path.exists():
             parser.error(f'no such file or folder: {path}')
-    files = [path for path in new_files(options.baseline)
+    files = [path for path in checked_files()
              if any(path.resolve().is_relative_to(wanted.resolve()) for wanted in options.paths or [Path()])]
     cpp, python, shell = ([path for path in files if language(path) == name] for name in ('c++', 'python', 'shell'))
     clang_format = os.environ.get('CLANG_FORMAT', 'clang-format')

@@ -1,4 +1,4 @@
-"""Each linter fails the run for a finding in a new file, and only in a new file."""
+"""Each linter fails the run for a finding in any file that is not exempt."""
 import json
 import os
 import shutil
@@ -25,43 +25,27 @@ class Lint(unittest.TestCase):
         for name in ('.clang-format', '.clang-tidy', '.gitignore', 'ruff.toml'):
             shutil.copy(HERE.parents[1] / name, self.root)
         self.write('build/lint/compile_commands.json', json.dumps([{'command': f'c++ -I{self.root}/include'}]))
-        self.commit()
+        self.write('tests/lint/exempt.txt', '')
+        subprocess.run(['git', 'init'], cwd=self.root, check=True, capture_output=True)
 
     def write(self, name, text):
         (self.root / name).parent.mkdir(parents=True, exist_ok=True)
         (self.root / name).write_text(text)
 
-    def commit(self):
-        for command in ('init', 'add .', '-c user.name=test -c user.email=test@localhost commit -m baseline'):
-            subprocess.run(['git', *command.split()], cwd=self.root, check=True, capture_output=True)
-
-    def expect(self, tool, *paths, baseline='HEAD'):
-        done = subprocess.run([sys.executable, '-B', HERE / 'lint.py', '--baseline', baseline, *paths],
+    def expect(self, tool, *paths):
+        done = subprocess.run([sys.executable, '-B', HERE / 'lint.py', *paths],
                               cwd=self.root, env={**os.environ, 'XDG_CACHE_HOME': str(self.root / '.cache')},
                               capture_output=True, text=True)
         self.assertEqual((done.returncode, done.stdout.rpartition('files: ')[2].strip()),
                          (1, f'findings from {tool}') if tool else (0, 'no findings'), done.stdout + done.stderr)
 
-    def test_findings_count_in_new_files_only(self):
+    def test_findings_count_unless_the_file_is_exempt(self):
         for name, (text, tool) in FINDINGS.items():
             self.write(name, text)
             self.expect(tool, name)
-        self.commit()
+        self.write('tests/lint/exempt.txt', '\n'.join(FINDINGS))
         self.write('src/a/user.cpp', '#include <sluice/a/null.hpp>\n')
-        self.write('tests/compat/examples/promises/frozen.cpp', 'int  one();\n')
         self.expect(None)
-
-    def test_an_old_file_stays_exempt_after_moves_and_edits(self):
-        self.write('first.py', 'import os\n')
-        self.commit()
-        (self.root / 'first.py').rename(self.root / 'second.py')
-        self.commit()
-        self.write('second.py', 'import sys\n')
-        self.commit()
-        subprocess.run(['git', 'mv', 'second.py', 'third.py'], cwd=self.root, check=True)
-        self.expect(None, baseline='HEAD~2')
-        self.write('first.py', 'import re\n')  # a new file under the old name
-        self.expect('ruff', baseline='HEAD~2')
 
     def test_the_cache_notices_a_changed_include_and_keeps_no_finding(self):
         self.write('src/a/type.hpp', '#pragma once\nusing type = int;\n')
