@@ -31,8 +31,6 @@ jobs:
           apt-get install -y -qq --no-install-recommends bzip2 ca-certificates curl git zstd
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # The linters find the exempt files in the history, and the tests the frozen examples.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

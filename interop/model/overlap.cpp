@@ -1,5 +1,5 @@
 // Programs whose calls overlap, against a real broker behind a relay that delays and stalls.
-// tests/support/overlap/runner.hpp has the promises. `./dev released` builds this file too.
+// tests/support/overlap/runner.hpp has the promises.
 #include "broker.hpp"
 #include "support/overlap/generator.hpp"
 #include "support/overlap/runner.hpp"

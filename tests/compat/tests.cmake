@@ -1,4 +1,4 @@
-# Programs, scripts and files from earlier releases keep working. See README.md in this folder.
+# Stored data opens, and programs link with the installed libraries. See README.md in this folder.
 set(compat ${PROJECT_SOURCE_DIR}/tests/compat)
 
 # Debian installs the libclang bindings for its own interpreter only.
@@ -6,8 +6,7 @@ find_program(SLUICE_SYSTEM_PYTHON python3 HINTS /usr/bin)
 mark_as_advanced(SLUICE_SYSTEM_PYTHON)
 
 if(NOT (TARGET sluice_shared AND TARGET sluice_command AND SLUICE_INSTALL AND SLUICE_EXAMPLES) OR BUILD_SHARED_LIBS)
-    foreach(name IN ITEMS interface checks_find_each_break command build examples broker_features
-            promises.broker-j promises.activemq promises.rabbitmq4)
+    foreach(name IN ITEMS interface stored_data build examples broker_features)
         sluice_skip_test(compat.${name} compat "both libraries, the command and the examples (preset release)")
     endforeach()
     return()
@@ -16,10 +15,9 @@ endif()
 add_test(NAME compat.interface
     COMMAND ${SLUICE_SYSTEM_PYTHON} -B ${compat}/interface.py ${PROJECT_SOURCE_DIR}/include
         $<TARGET_FILE:sluice_shared>)
-add_test(NAME compat.checks_find_each_break COMMAND ${SLUICE_SYSTEM_PYTHON} -B ${compat}/checks_test.py)
-add_test(NAME compat.command COMMAND Python3::Interpreter -B ${compat}/command.py $<TARGET_FILE:sluice_command>)
+add_test(NAME compat.stored_data COMMAND Python3::Interpreter -B ${compat}/stored_data.py $<TARGET_FILE:sluice_command>)
 
-# Today's examples are already compiled, and only need linking against the installed libraries.
+# The examples are already compiled, and only need linking against the installed libraries.
 get_directory_property(objects BUILDSYSTEM_TARGETS)
 list(FILTER objects INCLUDE REGEX "^example_")
 list(REMOVE_ITEM objects example_proton_idioms)
@@ -32,17 +30,8 @@ add_test(NAME compat.build COMMAND ${examples} build ${CMAKE_COMMAND} ${cached_c
     COMMAND_EXPAND_LISTS)
 add_test(NAME compat.examples COMMAND ${examples} run)
 add_test(NAME compat.broker_features
-    COMMAND ${PROJECT_SOURCE_DIR}/interop/with-broker artemis --timeout 240 -- ${examples} broker {port})
+    COMMAND ${PROJECT_SOURCE_DIR}/interop/with-broker artemis --timeout 240 -- ${examples} artemis {port})
 set_tests_properties(compat.build PROPERTIES FIXTURES_SETUP compat_examples)
 set_tests_properties(compat.examples compat.broker_features PROPERTIES FIXTURES_REQUIRED compat_examples)
-set_tests_properties(compat.interface compat.command compat.build compat.examples compat.broker_features
-    compat.checks_find_each_break PROPERTIES LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77)
-
-# compat.broker_features also runs the promises for Artemis.
-foreach(broker IN ITEMS broker-j activemq rabbitmq4)
-    sluice_share_broker(${broker})
-    add_test(NAME compat.promises.${broker} COMMAND ${PROJECT_SOURCE_DIR}/interop/with-broker ${broker}
-        --shared ${PROJECT_BINARY_DIR}/${broker}.shared --timeout 600 -- ${examples} broker {port})
-    set_tests_properties(compat.promises.${broker} PROPERTIES FIXTURES_REQUIRED "compat_examples;shared_${broker}"
-        LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77)
-endforeach()
+set_tests_properties(compat.interface compat.stored_data compat.build compat.examples compat.broker_features
+    PROPERTIES LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77)

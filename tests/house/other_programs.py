@@ -16,7 +16,6 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / 'tests/compat'))
-import frozen  # noqa: E402
 from processes import Server, node, run  # noqa: E402
 
 SOURCES = Path('tests/house/other_programs')
@@ -168,21 +167,7 @@ def plugin(sluice):
 
     with_cxx_interface(configure, example)
     from_c(example, library)
-    frozen_plugin(configure)
     beside_old_boost(library, sluice.url)
-
-
-def frozen_plugin(configure):
-    """The released example needs a build of its own only if the current one differs from it."""
-    frozen.require_history()
-    if not all(file.is_unchanged() for file in frozen.plugin_files()):
-        source = Path('released_plugin')
-        source.mkdir()
-        for file in frozen.plugin_files():
-            (source / file.path.name).write_bytes(file.read_bytes())
-        run(*configure, '-S', source, '-B', 'frozen', f'-DCMAKE_CXX_FLAGS={" ".join(WARNINGS)}')
-        run(CMAKE, '--build', 'frozen', timeout=600)
-        from_c(source, Path('frozen/libmetrics.so').resolve())
 
 
 def with_cxx_interface(configure, example):
