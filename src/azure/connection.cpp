@@ -97,7 +97,7 @@ detail::task<sender> connection::open_sender_task(service_ptr on, std::string en
     auto const name = on->entity_name(std::move(entity));
     auto const token = co_await on->authorize(name);
     client::sender_options options;
-    options.require_accepted = true;
+    options.durable = false;  // The service stores every message.
     auto const session = co_await on->amqp.async_begin();
     auto const link = co_await session.async_open_sender(name, options);
     co_return sender{std::make_shared<detail::entity>(on, token, name, link.name()), link};

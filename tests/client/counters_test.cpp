@@ -36,7 +36,7 @@ TEST(Counters, ASendIsCountedByItsOutcomeBeforeItsCallReturns)
         rig.peer.skip_to<transfer>();
         EXPECT_EQ(sender.counters().unsettled, 1u);
         rig.peer.settle(i, i, states[i]);
-        EXPECT_TRUE(get(sending).value);
+        EXPECT_EQ(get(sending).value.has_value(), i == 0);
         EXPECT_EQ(sender.counters().messages(), i + 1);
     }
     sender.send(encoded_message{message}, {.settled = true});
@@ -49,7 +49,7 @@ TEST(Counters, ASendIsCountedByItsOutcomeBeforeItsCallReturns)
     EXPECT_EQ(c.presettled, 1u);
     EXPECT_EQ(c.otherwise + c.failed + c.aborted + c.unsettled, 0u);
     EXPECT_EQ(c.messages(), 5u);
-    EXPECT_EQ(c.octets, 5 * message.size());
+    EXPECT_EQ(c.octets, 4 * durable_message("hello").size() + message.size());
     EXPECT_EQ(rig.session.counters().sent.messages(), 5u);
     EXPECT_EQ(rig.connection.counters().sent.octets, c.octets);
 }

@@ -155,7 +155,7 @@ TEST(Endurance, ALateReplyNeverPoisonsTheNextCallInTenThousandRounds)
 {
     constexpr int rounds = 10'000;
     client_rig rig;
-    auto opening = in_background([&] { return rig.session.open_sender("q"); });
+    auto opening = in_background([&] { return rig.session.open_sender("q", any_outcome()); });
     rig.peer.attach_link();
     rig.peer.grant(rounds, 0, 2 * rounds);
     auto const sender = get(opening).value.value();
@@ -256,7 +256,7 @@ TEST(Endurance, AHundredThousandCallsThatTimeOutLeaveTheHeapFlat)
     auto next = in_background(
         [&] { return without_credit.send(client::encoded_message{data_message("next")}); });
     auto const t = rig.peer.skip_to<transfer>();
-    EXPECT_TRUE(same_bytes(t.payload, data_message("next")));
+    EXPECT_TRUE(same_bytes(t.payload, durable_message("next")));
     rig.peer.settle(t->delivery_id->value(), t->delivery_id->value());
     EXPECT_TRUE(get(next).value);
 }

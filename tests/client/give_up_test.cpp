@@ -43,7 +43,7 @@ TEST(GiveUp, ASendThatWaitsForCreditIsWithdrawn)
         in_background([&] { return sender.send(client::encoded_message{data_message("next")}); });
     auto const t = rig.peer.skip_to<transfer>();
     EXPECT_EQ(t->delivery_id, delivery_number{0});  // no id was used
-    EXPECT_TRUE(same_bytes(t.payload, data_message("next")));
+    EXPECT_TRUE(same_bytes(t.payload, durable_message("next")));
     rig.peer.settle(0, 0);
     EXPECT_TRUE(get(next).value->accepted());
     EXPECT_EQ(rig.session.counters().transfers_written, 1u);
@@ -236,7 +236,7 @@ TEST(GiveUp, AMillisecondDeadlineOftenLeavesNothingBehind)
     rig.peer.grant(10, 0);
     auto next =
         in_background([&] { return sender.send(client::encoded_message{data_message("next")}); });
-    EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, data_message("next")));
+    EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, durable_message("next")));
     rig.peer.settle(0, 0);
     EXPECT_TRUE(get(next).value);
 }

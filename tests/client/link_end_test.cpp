@@ -104,14 +104,6 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
     if ((is_orderly || cause == attach_given_up) && peer.fails_on_end_with_detach
         && link.is_receiver && link.phase == phase::recovering && link.awaits_attach
         && plan.detach != end_plan::frame::none && !plan.detach_awaits_attach)
-        return 9;
-    if (plan.awaits_commit) {  // The other promises apply when the link meets its cause again.
-        auto const keeps_accept =
-            plan.detach == end_plan::frame::none && plan.pending == end_plan::work::continues
-            && plan.link != end_plan::result::fails && plan.link != end_plan::result::ends;
-        return is_orderly && link.awaits_commit && keeps_accept ? 0 : 8;
-    }
-    if (works && is_orderly && link.awaits_commit)
         return 8;
     if (works && cause == session_end && peer.drops_frames_at_end
         && plan.link != end_plan::result::awaits_peer)
@@ -131,9 +123,9 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
 TEST(LinkEnd, KeepsItsPromisesForAllFacts)
 {
     for (unsigned cause = 0; cause < causes; ++cause)
-        for (unsigned bits = 0; bits < phases << 16; ++bits) {
+        for (unsigned bits = 0; bits < phases << 15; ++bits) {
             auto const bit = [&](unsigned n) { return (bits >> n & 1) != 0; };
-            end_facts link{static_cast<phase>(bits >> 16),
+            end_facts link{static_cast<phase>(bits >> 15),
                            bit(0),
                            bit(1),
                            bit(2),
@@ -145,11 +137,10 @@ TEST(LinkEnd, KeepsItsPromisesForAllFacts)
                            bit(8),
                            bit(11),
                            bit(12)};
-            link.awaits_commit = bit(14);
             peer_profile peer{.fails_prefetch_without_detach = bit(9)};
             peer.drops_frames_at_end = bit(10);
             peer.fails_crossing_messages = bit(13);
-            peer.fails_on_end_with_detach = link.awaits_attach = bit(15);
+            peer.fails_on_end_with_detach = link.awaits_attach = bit(14);
             ASSERT_EQ(broken_promise(static_cast<end_cause>(cause), link, peer), 0)
                 << "cause " << cause << ", facts " << bits;
         }

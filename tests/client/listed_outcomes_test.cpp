@@ -41,8 +41,6 @@ TEST(ListedOutcomes, ChangeNothingForAServerOrTheApplicationsOwnChoice)
         listed_outcomes listed{asked, is_server, detaching_peer};
         EXPECT_EQ(listed.source_for_attach(asked.source, 4'096).outcomes, asked.source.outcomes);
         EXPECT_FALSE(listed.hides(mixed, true, {}));
-        EXPECT_FALSE(
-            listed.on_outcome(outcome{outcome_kind::rejected}, false, false).dooms_transaction);
     };
     expect_unchanged({}, true);
     for (auto const& asked : own_choices()) expect_unchanged(asked, false);
@@ -55,11 +53,11 @@ TEST(ListedOutcomes, GiveARejectionTheEffectsOfTheDetachThatItReplaces)
         for (auto const is_hidden : {false, true}) {
             listed_outcomes listed{{}, false, detaching_peer};
             auto const effects = listed.on_outcome(outcome{kind}, is_hidden, false);
-            EXPECT_EQ(effects.dooms_transaction, kind == rejected);
+            EXPECT_EQ(effects.dooms_transaction, kind != accepted);
             EXPECT_EQ(effects.refuses_link, kind == rejected && is_hidden);
         }
     listed_outcomes elsewhere{{}, false, standard_peer};
-    EXPECT_FALSE(elsewhere.on_outcome(outcome{rejected}, false, false).dooms_transaction);
+    EXPECT_TRUE(elsewhere.on_outcome(outcome{rejected}, false, false).dooms_transaction);
     EXPECT_FALSE(elsewhere.hides(mixed, true, {}));
 }
 

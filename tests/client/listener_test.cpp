@@ -91,7 +91,7 @@ struct Listener : testing::Test {
 TEST_F(Listener, TakesMessagesFromALinkThatItAccepts)
 {
     listen({.on_link = [&](link_request r) { receivers.add(r.accept_receiver()); }});
-    auto const out = connect().open_sender("orders");
+    auto const out = connect().open_sender("orders", any_outcome());
     auto const in = receivers.next();
     EXPECT_EQ(out.address(), "orders");
     auto sending = in_background([&] { return out.send("one"); });

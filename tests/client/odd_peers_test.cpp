@@ -415,20 +415,7 @@ TEST(OddPeers, ASenderOfAPeerThatTakesSettledOnlySendsSettled)
     EXPECT_TRUE(get(sending).value);
 }
 
-TEST(OddPeers, SettlingWithoutAnOutcomeEndsASend)
-{
-    client_rig rig;
-    auto const sender = rig.sender(1);
-    auto sending = in_background([&] { return sender.send("x"); });
-    rig.peer.skip_to<transfer>();
-    rig.peer.send(
-        disposition{.role = role::receiver, .first = delivery_number{0}, .settled = true});
-    auto const out = get(sending);
-    ASSERT_TRUE(out.value) << out.what;
-    EXPECT_FALSE(out.value->accepted());
-}
 
-// The outcome comes first and is settled later, by whom does not matter. [2.6.12]
 TEST(OddPeers, ADispositionForTheOtherRoleTouchesNoSend)
 {
     auto rig = lenient_rig();

@@ -143,13 +143,15 @@ TEST_F(OrdinaryUse, ADurableSenderMarksEveryMessageAndKeepsItsHeader)
         EXPECT_EQ(d.message().body_text(), body);
         EXPECT_EQ(d.message().header.effective_priority(), body == "x" ? 7 : 4);
     }
-    expect_error(error::invalid_argument, "durable", [&] { durable.stream(); });
+    expect_error(error::invalid_argument, "durable",
+                 [&] { durable.stream({.message_format = 1}); });
 }
 
 TEST_F(OrdinaryUse, TextAsDataChangesOnlyAStringBody)
 {
     client::sender_options options;
     options.text_as_data = true;
+    options.durable = false;
     auto const as_data = session.open_sender("q", options);
     auto const from = session.open_receiver("q");
     auto const sent = [&](message const& m) {

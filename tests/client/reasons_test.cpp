@@ -29,7 +29,7 @@ struct Reasons : testing::Test {
         connection = connect({.on_link = [this](client::link_request const& request) {
             accepted.set_value(request.accept_receiver());
         }});
-        auto out = connection.open_sender("q");
+        auto out = connection.open_sender("q", any_outcome());
         in = get(accepted.get_future());
         return out;
     }

@@ -26,7 +26,7 @@ TEST(Recovery, ASendThatWaitsGoesOutOnTheNextConnection)
     EXPECT_FALSE(theirs->unsettled.empty());  // an empty map: the link is resumed, not begun anew
     rig.peer.grant(1, 0);
     auto const t = rig.peer.skip_to<transfer>();
-    EXPECT_TRUE(same_bytes(t.payload, data_message("x")));
+    EXPECT_TRUE(same_bytes(t.payload, durable_message("x")));
     rig.peer.settle(0, 0);
     auto const out = get(sending);
     ASSERT_TRUE(out.value) << out.what;
@@ -55,7 +55,7 @@ TEST(Recovery, ASendWithoutAnOutcomeIsSentAgainFirstAndSaysSo)
         in_background([&] { return sender.send(client::encoded_message{data_message("3")}); });
     rig.peer.grant(10, 0);
     for (auto const* text : {"1", "2", "3"})
-        EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, data_message(text))) << text;
+        EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, durable_message(text))) << text;
     rig.peer.settle(0, 2);
     EXPECT_TRUE(get(first).value->possible_duplicate());
     EXPECT_TRUE(get(second).value->possible_duplicate());
@@ -140,7 +140,7 @@ TEST(Recovery, AnOutcomeInThePeersUnsettledMapIsTheSendsOutcome)
     EXPECT_TRUE(told->settled.value_or(false));
     EXPECT_TRUE(told.payload.empty());
     auto const again = rig.peer.skip_to<transfer>();
-    EXPECT_TRUE(same_bytes(again.payload, data_message("2")));
+    EXPECT_TRUE(same_bytes(again.payload, durable_message("2")));
     rig.peer.send(disposition{
         .role = role::receiver, .first = delivery_number{1}, .state = {encoded_accepted}});
     EXPECT_FALSE(get(second).value->possible_duplicate());  // in mode second: it never had it
@@ -160,7 +160,7 @@ TEST(Recovery, AnOutcomeTooLongToBeSentBackIsSettledWithoutIt)
     amqp_error const why{.condition = "amqp:not-allowed", .description = std::string(4'000, 'x')};
     auto const outcome = encoded(delivery_state{rejected{.error = why.view()}});
     attach_knowing(rig.peer, theirs, tag, outcome);
-    EXPECT_TRUE(get(sending).value->rejected());
+    EXPECT_EQ(get(sending).code, error::rejected);
     rig.peer.grant(10, 0);
     auto const told = rig.peer.skip_to<transfer>();
     EXPECT_TRUE(told->resume);
@@ -469,8 +469,8 @@ TEST(Recovery, ALinkThatIsDetachedButNotClosedComesBackWithItsSends)
     EXPECT_EQ(fact.why->error.condition, "amqp:internal-error");
     auto const back = rig.attach_forgetful();
     rig.peer.grant(10, 1, 2048, 0, back->handle);
-    EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, data_message("1")));
-    EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, data_message("2")));
+    EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, durable_message("1")));
+    EXPECT_TRUE(same_bytes(rig.peer.skip_to<transfer>().payload, durable_message("2")));
     rig.peer.settle(1, 2);
     EXPECT_TRUE(get(unsettled).value->possible_duplicate());
     EXPECT_FALSE(get(waiting).value->possible_duplicate());
@@ -553,7 +553,7 @@ TEST(Recovery, ASendInATransactionThatLosesItsLinkAloneIsNotSaidToBeRolledBack)
     auto const back = rig.attach_forgetful();
     rig.peer.grant(10, 1, 2048, 0, back->handle);
     auto const t = rig.peer.skip_to<transfer>();
-    EXPECT_TRUE(same_bytes(t.payload, data_message("2")));
+    EXPECT_TRUE(same_bytes(t.payload, durable_message("2")));
     EXPECT_FALSE(t->state.empty());
     rig.peer.settle(1, 1);
     EXPECT_TRUE(get(waiting).value);
@@ -691,7 +691,7 @@ struct unsettled_rig : recovery_rig {
         peer.grant(5, 0);
         auto const again = peer.skip_to<transfer>();
         EXPECT_FALSE(again->resume);
-        EXPECT_TRUE(same_bytes(again.payload, data_message("x")));
+        EXPECT_TRUE(same_bytes(again.payload, durable_message("x")));
         peer.send(disposition{
             .role = role::receiver, .first = delivery_number{0}, .state = {encoded_accepted}});
         return get(sending).value.value();

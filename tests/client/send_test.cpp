@@ -21,7 +21,7 @@ bytes encoded_state(delivery_state const& s)
 TEST(Send, CompletesWithTheOutcome)
 {
     client_rig rig;
-    auto const sender = rig.sender(10);
+    auto const sender = rig.sender(10, any_outcome());
     std::vector<std::future<outcome>> calls;
     for (int i = 0; i < 4; ++i)
         calls.push_back(sender.async_send("hello", boost::asio::use_future));
@@ -136,7 +136,7 @@ TEST(Send, ALargeMessageGoesOutInFrames)
             break;
     }
     EXPECT_EQ(frames, 4);
-    EXPECT_EQ(all, data_message(body));
+    EXPECT_EQ(all, durable_message(body));
     rig.peer.settle(0, 0);
     EXPECT_TRUE(get(call).accepted());
 }

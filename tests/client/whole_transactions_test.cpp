@@ -96,23 +96,57 @@ TEST_F(WholeTransaction, RollsBackIfAStreamFailedUnnoticed)
     expect_rollback();
 }
 
-TEST_F(WholeTransaction, CommitsAfterTheApplicationHasSeenEachFailure)
+TEST_F(WholeTransaction, RollsBackAfterARejectionThatTheApplicationHasSeen)
 {
-    auto const rejected = full.send("blocking", tx.posting());
-    EXPECT_TRUE(rejected.rejected());
-    EXPECT_TRUE(get(full.async_send("future", tx.posting(), asio::use_future)).rejected());
-    latch seen{2};
-    auto const see = [&](error_code, client::outcome const&) { seen.count_down(); };
-    full.async_send("callback", tx.posting(), see);
-    full.async_send("\xff", tx.posting(), see);
-    seen.wait();
+    EXPECT_EQ(get(in_background([&] { full.send("credit", tx.posting()); })).code, error::rejected);
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, RollsBackAfterARejectionThatASendHasReturned)
+{
+    EXPECT_TRUE(session.open_sender("full", any_outcome()).send("credit", tx.posting()).rejected());
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, RollsBackAfterARejectionThatAFlushHasReported)
+{
     client::send_pipeline const pipeline{full, {.send = tx.posting()}};
-    pipeline.push("pipelined");
-    auto const flushed = pipeline.flush();
-    EXPECT_EQ(flushed.failures.size(), 1u);
-    auto const finished = full.stream(tx.posting());
-    finished.write(octets("streamed"));
-    EXPECT_TRUE(finished.finish().rejected());
+    pipeline.push("credit");
+    EXPECT_EQ(pipeline.flush().failures.size(), 1u);
+    expect_rollback();
+}
+
+TEST_F(WholeTransaction, RollsBackOrMovesIfAnErrorEndsTheSessionOfItsAccept)
+{
+    fill("in", 1);
+    auto const other = connection.begin();
+    auto const from = other.open_receiver("in");
+    auto const d = from.receive(20s);
+    auto const unrelated = other.begin_transaction();
+    // A handler's calls reach the engine together, so that the end overtakes the accept.
+    auto const ended = std::make_shared<std::promise<void>>();
+    fill("trigger", 1);
+    auto const trigger = session.open_receiver("trigger");
+    trigger.on_message([&, ended](client::delivery const& go) {
+        go.accept();
+        tx.accept(d);
+        other.async_end({.condition = "app:failed"}, [ended](error_code) { ended->set_value(); });
+    });
+    get(ended->get_future());
+    auto const commit = get(in_background([&] { tx.commit(); })).code;
+    connection.close();
+    EXPECT_EQ(length("q"), commit ? 0u : 1u);
+    EXPECT_EQ(length("in"), commit ? 1u : 0u);
+}
+
+TEST_F(WholeTransaction, CommitsAfterTheApplicationHasSeenThatASendNeverWentOut)
+{
+    EXPECT_EQ(get(in_background([&] { to.send("\xff", tx.posting()); })).code,
+              error::invalid_argument);
+    latch seen{1};
+    to.async_send("\xff", tx.posting(),
+                  [&](error_code, client::outcome const&) { seen.count_down(); });
+    seen.wait();
     auto const aborted = to.stream(tx.posting());
     aborted.abort();
     expect_commit();

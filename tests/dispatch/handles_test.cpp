@@ -355,7 +355,7 @@ TEST_F(DispatcherHandles, ACommitThatAFailedSendRulesOutKeepsLocalMessages)
     auto const out = session.open_sender("full");
     client::send_pipeline unflushed{out, {.send = work.posting()}};
     unflushed.push(message{"result"});
-    EXPECT_TRUE(out.send("behind it").rejected());
+    EXPECT_EQ(code_of([&] { out.send("behind it"); }), error::rejected);
     EXPECT_EQ(code_of([&] { work.commit(); }), error::transaction_rolled_back);
     EXPECT_EQ(take(c, 1), numbers{1});
     EXPECT_EQ(broker.stats().delivered, 1U);

@@ -81,6 +81,20 @@ inline bytes data_message(std::string_view text)
     message_writer{out}.data(text);
     return out;
 }
+/// What a sender with default options makes of data_message().
+inline bytes durable_message(std::string_view text)
+{
+    bytes out;
+    message_writer{out}.header({.durable = true}).data(text);
+    return out;
+}
+/// For a sender whose calls return refusals as outcomes.
+inline client::sender_options any_outcome()
+{
+    client::sender_options o;
+    o.require_accepted = false;
+    return o;
+}
 inline std::string text_of(bytes_view b)
 {
     return {reinterpret_cast<char const*>(b.data()), b.size()};

@@ -293,11 +293,13 @@ struct sender_options : link_options {
     /// Of a requester: where its replies come from. What is sent anew on another connection asks
     /// for them at the address that this has then.
     std::weak_ptr<detail::link_core> replies{};
-    /// Sets `durable` in the header of every message, so that the broker stores it on disk. A
-    /// streamed message or another message format cannot be changed, and is refused.
-    bool durable = false;
-    /// A send whose outcome is rejected, released or modified fails, as with outcome::or_throw().
-    bool require_accepted = false;
+    /// Unset: messages are sent durable, so that the broker stores them on disk. Exempt are those
+    /// whose header says `durable = false`, presettled ones, other message formats, and the
+    /// messages of a requester or responder. True: every message is durable, and another message
+    /// format is refused. False: each message goes out as it is.
+    std::optional<bool> durable{};
+    /// A send fails unless the peer accepts it. If false, the call returns the peer's outcome.
+    bool require_accepted = true;
     /// Once sends without an outcome hold this many bytes, an asynchronous send fails with
     /// error::queue_full; sender::wait_for_room() waits instead. Blocking sends are never refused
     /// for it. 0: half of the process's memory limit.

@@ -16,9 +16,9 @@ namespace sluice::client {
 
 using engine::outcome_kind;
 
-/// The peer's word on a delivery. That it was rejected, released or modified is a value and not an
-/// error of the call: the call did what it was asked to. Cheap to move. Distinct objects: safe to
-/// use concurrently.
+/// The peer's outcome for a message. A send that is not accepted also fails, unless
+/// sender_options::require_accepted is off. Cheap to move. Distinct objects: safe to use
+/// concurrently.
 class SLUICE_EXPORT outcome {
 public:
     outcome() noexcept = default;

@@ -22,7 +22,7 @@ class transaction_controller;
 class transaction_core;
 }  // namespace detail
 
-/// Octets that are an encoded message already, moved in and sent as they are.
+/// Octets that are an encoded message already, moved in and sent without a check.
 struct encoded_message {
     bytes octets;
 };
@@ -32,6 +32,7 @@ namespace detail {
 struct prepared_message {
     bytes octets{};
     failure_ptr refusal{};
+    bool is_request_or_reply = false;  ///< exempt from the default of sender_options::durable
 };
 }  // namespace detail
 
@@ -42,10 +43,11 @@ struct prepared_message {
 /// @pre of all members but valid(): valid(). One that is default-constructed is not.
 ///
 /// **async_send / send** wait while there is no credit (until send_options::total_timeout, if set),
-/// then for the outcome (with send_options::timeout). They complete with the outcome; rejected,
-/// released and modified are outcomes and no errors.
+/// then for the outcome (with send_options::timeout). They fail unless the peer accepts the
+/// message, or sender_options::require_accepted is off.
 ///
 /// Errors after which the peer does not have the message:
+///  - error::rejected, error::released, error::modified: its outcome, which a handler also gets
 ///  - error::message_size_exceeded, error::queue_full (sender_options::outstanding_max),
 ///    error::invalid_argument (a message or send_options that the standard forbids; an
 ///    encoded_message is not checked), error::out_of_resources
@@ -54,7 +56,7 @@ struct prepared_message {
 ///  - error::link_detached_by_peer and the like: the link ended, with the cause in error()
 ///
 /// After error::outcome_unknown the peer may have it: the call was cancelled or ran out of time, or
-/// the link ended, once its last frame was written.
+/// the link ended, once its last frame was written; or the peer settled it without an outcome.
 class SLUICE_EXPORT sender {
 public:
     sender() noexcept = default;

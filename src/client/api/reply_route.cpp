@@ -87,7 +87,7 @@ sender reply_route::open_link(sender_options options) const
 
 void reply_route::send_on(sender const& link, pending p)
 {
-    prepared_message m{encoded(p.reply)};
+    prepared_message m{.octets = encoded(p.reply), .is_request_or_reply = true};
     auto sent = [self = shared_from_this(), link, p = std::move(p)](
                     std::error_code code, failure_ptr const& why, outcome const& o) mutable {
         self->on_sent(link, std::move(p), code, why, o);

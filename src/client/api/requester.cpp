@@ -198,7 +198,7 @@ void requester_core::add(request_call c, bytes payload, milliseconds timeout)
     };
     // A responder may settle only when it has replied: the usual time comes on top.
     auto const patience = std::clamp<milliseconds>(timeout, {}, net::never) + default_timeout;
-    to_.start_send({std::move(payload)}, {.timeout = patience}, false,
+    to_.start_send({.octets = std::move(payload), .is_request_or_reply = true}, {.timeout = patience}, false,
                    continue_with<outcome>(std::move(sent), sending));
 }
 

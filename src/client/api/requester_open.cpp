@@ -51,6 +51,7 @@ void requester_core::open(session const& on, std::string address, requester_opti
 {
     choose_reply_route(options, address, *on.core_->connection());
     options.sender.target.address = std::move(address);
+    options.sender.require_accepted = false;  // The reply is the proof.
     auto const cancelling = step_canceller::of(r.get(), true);
     auto finish = [on, options, r = std::move(r)](std::error_code code, failure_ptr why,
                                                   receiver from, sender to) mutable {

@@ -182,6 +182,7 @@ void responder::start_open(session const& on, std::string address, handler h,
     auto const cancelling = detail::step_canceller::of(r.get(), true);
     options.receiver.source.address = std::move(address);
     options.sender.target.address.clear();
+    options.sender.require_accepted = false;  // reply_route reads the outcome.
     auto reopen = options.replies ? std::nullopt : std::optional{options.sender};
     auto finish = [on, reopen = std::move(reopen), skips_expired = options.skip_expired,
                    h = std::move(h), r = std::move(r)](std::error_code code, failure_ptr why,

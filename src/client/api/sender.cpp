@@ -22,25 +22,6 @@ failure_ptr no_memory_for_message()
                                 "out of memory while encoding the message");
 }
 
-/// Sets `durable` in the header section, which is added if there is none. [3.2.1]
-failure_ptr make_durable(bytes& encoded_sections, std::uint32_t message_format)
-try {
-    constexpr std::uint64_t header_code = 0x70;
-    header first;
-    bytes_view rest{encoded_sections};
-    if (message_format != 0 || (peek_descriptor(rest) == header_code && decode(rest, first)))
-        return detail::refusal("sender_options::durable needs a well-formed message of format 0");
-    if (first.is_durable())
-        return nullptr;
-    first.durable = true;
-    auto changed = encoded(first);
-    changed.insert(changed.end(), rest.begin(), rest.end());
-    encoded_sections = std::move(changed);
-    return nullptr;
-} catch (std::bad_alloc const&) {
-    return no_memory_for_message();
-}
-
 /// Replaces a body that is one string by a data section. [3.2.6]
 failure_ptr make_text_data(bytes& encoded_sections, std::uint32_t message_format)
 try {
@@ -62,31 +43,31 @@ try {
     return no_memory_for_message();
 }
 
-bool changes_messages(sender_options const& options) noexcept
-{
-    return options.durable || options.text_as_data;
-}
-
-/// @returns false if the send is refused, and `r` is completed
-[[gnu::noinline]] bool check_and_adapt(detail::sender_core& link, detail::prepared_message& m,
-                                       send_options const& options, detail::reply_ptr<outcome>& r)
+[[gnu::noinline]] void check_and_adapt(detail::sender_core const& link, detail::prepared_message& m,
+                                       send_options const& options)
 {
     if (!m.refusal && detail::may_have_fault(options))
         m.refusal = detail::refusal(detail::fault_in(options));
-    if (!m.refusal && link.options().durable)
-        m.refusal = make_durable(m.octets, options.message_format);
     if (!m.refusal && link.options().text_as_data)
         m.refusal = make_text_data(m.octets, options.message_format);
-    if (!m.refusal)
-        return true;
+}
+
+constexpr char const* cannot_be_durable =
+    "sender_options::durable = true needs a well-formed message of format 0";
+
+[[gnu::cold]] [[gnu::noinline]] void refuse_send(detail::sender_core& link, failure_ptr why,
+                                                 send_options const& options,
+                                                 detail::reply_ptr<outcome> r)
+{
+    if (!why)
+        why = detail::refusal(cannot_be_durable);
     if (r->is_detached())
-        link.note_unseen_failure(m.refusal->text);
+        link.note_unseen_failure(why->text);
     if (options.posts && (r->is_detached() || r->is_future()))  // The caller may never look.
-        options.posts->doom_for_send(m.refusal);
+        options.posts->doom_for_send(why);
     else if (options.posts)
-        m.refusal = options.posts->note_failure(m.refusal);
-    detail::refuse(*link.completions(), std::move(r), m.refusal);
-    return false;
+        why = options.posts->note_failure(why);
+    detail::refuse(*link.completions(), std::move(r), why);
 }
 
 }  // namespace
@@ -163,9 +144,8 @@ void sender::start_wait_for_room(milliseconds timeout, detail::reply_ptr<> r) co
 
 body_stream sender::stream(send_options options, std::size_t buffer_max) const
 {
-    if (core_->options().durable)
-        detail::require_none("sender_options::durable cannot change a streamed message; use a "
-                             "sender without it, and write a durable header first");
+    if (core_->options().durable == true && options.message_format != 0)
+        detail::require_none(cannot_be_durable);
     if (core_->options().text_as_data)
         detail::require_none("sender_options::text_as_data cannot change a streamed message; use a "
                              "sender without it, and write data sections");
@@ -201,10 +181,18 @@ executor const& sender::get_executor() const noexcept
 SLUICE_FLATTEN void sender::start_send(detail::prepared_message&& m, send_options const& options,
                                        bool only_with_credit, detail::reply_ptr<outcome> r) const
 {
-    auto const usual =
-        !m.refusal && !detail::needs_extras(options) && !changes_messages(core_->options());
-    if (usual || check_and_adapt(*core_, m, options, r))
-        core_->start_send(std::move(m.octets), options, only_with_credit, std::move(r));
+    using detail::durability;
+    if (detail::needs_extras(options) || core_->options().text_as_data) [[unlikely]]
+        check_and_adapt(*core_, m, options);
+    auto const wanted =
+        detail::durability_of(core_->options(), options.settled || m.is_request_or_reply, options.message_format);
+    detail::leading_header header;
+    auto const is_readable =
+        options.message_format == 0
+        && detail::make_durable(m.octets, wanted, header) == detail::message_start::read;
+    if (m.refusal || (!is_readable && wanted == durability::always)) [[unlikely]]
+        return refuse_send(*core_, std::move(m.refusal), options, std::move(r));
+    core_->start_send(std::move(m.octets), header, options, only_with_credit, std::move(r));
 }
 
 void sender::start_close(amqp_error why, detail::reply_ptr<> r) const

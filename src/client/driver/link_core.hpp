@@ -166,7 +166,7 @@ public:
     /// @param why for the calls that fail; null: closed by this side
     /// @param error for the detach
     void end_for(end_cause cause, failure_ptr why = nullptr, amqp_error error = {});
-    /// See end_plan::awaits_stop and awaits_commit.
+    /// See end_plan::awaits_stop.
     bool is_stopping() const noexcept { return is_stopping_; }
     /// Whether a close() is pending, which also deletes a durable subscription.
     bool unsubscribes() const noexcept { return !closing_.empty() && !abandoned(); }

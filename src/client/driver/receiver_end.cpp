@@ -41,7 +41,7 @@ void receiver_end::on_attached()
 
 void receiver_end::tell_link() noexcept
 {
-    link_.set_stopping(stop_.is_stopping() || awaits_commit_);
+    link_.set_stopping(stop_.is_stopping());
 }
 
 bool receiver_end::drains() const { return stops_by_drain(asked_, link_.core().profile()); }
@@ -56,7 +56,6 @@ void receiver_end::carry_out(end_cause cause, end_facts facts, failure_ptr const
     facts.is_dynamic = asked_.source.dynamic || owns_source_;
     facts.is_stopping = stop_.is_stopping();
     facts.stops_by_drain = drains();
-    facts.awaits_commit = unsettled_.transacted().has_accept_behind_commit();
     auto const plan = plan_end(cause, facts, link_.core().profile());
     wind_down(plan, why);
     if (error.empty() && detach_needs_error(plan, asked_.source, link_.core().profile()))
@@ -130,23 +129,12 @@ void receiver_end::after(end_plan const& plan)
         return link_.ended() ? leave() : void();
     if (plan.detach_awaits_attach)  // A successor has to wait for the answer to it.
         on_attached();
-    awaits_commit_ = plan.awaits_commit || (awaits_commit_ && !link_.ended());
-    tell_link();
     if (plan.awaits_stop)
         on(stop_event::stop);
     else if (plan.detach == frame::closing || plan.detach == frame::non_closing
              || plan.pending == end_plan::work::closing || plan.pending == end_plan::work::failed)
         on(stop_event::detach);
     place_.publish_stage();
-}
-
-void receiver_end::on_transaction_over()
-{
-    if (!std::exchange(awaits_commit_, false))
-        return;
-    tell_link();
-    link_.end_for(link_.closing() ? end_cause::close : end_cause::session_end);
-    link_.session()->resume_close();
 }
 
 bool receiver_end::resume_after_attach()
@@ -424,7 +412,6 @@ void receiver_end::leave()
 {
     link_.core().disarm(timer_);
     std::ignore = stop_.on(stop_event::link_gone);
-    awaits_commit_ = false;
     tell_link();
     place_.leave();
 }

@@ -49,7 +49,6 @@ public:
     void turn_away(engine::incoming_delivery& d);
     /// Detaches a stopped or dropped receiver if no delivery or transaction keeps it.
     void close_if_done();
-    void on_transaction_over();
     /// See link_step::completing.
     void on_closed(failure_ptr const& why);
     /// The engine's link is gone, or will not be made for now.
@@ -66,7 +65,7 @@ private:
     {
         return unsettled_.transacted().joined();
     }
-    /// Updates link_core::is_stopping(). Call it after each change of `stop_` or `awaits_commit_`.
+    /// Updates link_core::is_stopping(). Call it after each change of `stop_`.
     void tell_link() noexcept;
 
     /// These three are end_facts.
@@ -99,8 +98,6 @@ private:
     receiver_place place_;
     /// Whether the source ends with this receiver, as of the latest attach.
     bool owns_source_ = false;
-    /// Set while the end has begun, and waits because an accept has to follow a commit.
-    bool awaits_commit_ = false;
     /// Set at the end if a durable subscription outlasts the link, until that has been logged.
     std::atomic<bool> stays_subscribed_{false};
     /// Becomes `late_link_end` if the detach has to wait for a delivery that is in use.

@@ -3,6 +3,8 @@
 
 #include "client/driver/call.hpp"
 #include "client/driver/control_call.hpp"
+#include "client/state/leading_header.hpp"
+#include "client/threads/endpoint.hpp"
 
 #include <sluice/client/outcome.hpp>
 #include <sluice/engine/delivery.hpp>
@@ -45,6 +47,13 @@ inline failure_ptr as_unknown(failure_ptr const& cause)
     return std::make_shared<failure const>(std::move(unknown));
 }
 
+/// The error of a send that `link` has made, and whose outcome is a refusal.
+inline failure_ptr refusal_of(std::string const& link, outcome const& o)
+{
+    return make_failure(o.code(), link + (o.rejected() ? ": rejected" : ": " + o.to_string()),
+                        o.error());
+}
+
 struct send_call {
     reply_ptr<outcome> reply{};
     bytes payload{};
@@ -57,7 +66,15 @@ struct send_call {
     bool generated_tag = false;
     bool hides_outcome = false;  ///< presettled for the caller, but unsettled on the wire
     std::uint16_t weight = 0;    ///< in the connection's traffic_watch
+    leading_header header{};
 
+    /// The whole message. It refers to `payload`.
+    engine::payload wire() const noexcept
+    {
+        if (header.adds == leading_header::kind::none)
+            return {payload};
+        return {header.added(), bytes_view{payload}.subspan(header.skipped)};
+    }
     send_extras& make_extras()
     {
         if (!extras)

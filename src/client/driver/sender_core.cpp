@@ -3,7 +3,7 @@
 
 #include "client/driver/stream_core.hpp"
 #include "client/driver/transaction_posts.hpp"
-#include "client/state/leading_header.hpp"
+#include "client/state/send_verdict.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 #include "codec/flatten.hpp"
@@ -24,11 +24,8 @@ void return_payload(send_call& call) noexcept { call.reply->spent.swap(call.payl
         return;
     if (call.stream())
         return call.stream()->add_missing_header();
-    auto& payload = call.payload;
-    if (payload.size() < large_message_min || !lacks_leading_section(payload))
-        return;
-    payload.reserve(payload.size() + empty_header_section.size());
-    payload.insert(payload.begin(), empty_header_section.begin(), empty_header_section.end());
+    if (call.payload.size() >= large_message_min && lacks_leading_section(call.wire().head))
+        call.header.adds = leading_header::kind::empty;
 }
 
 }  // namespace
@@ -64,7 +61,7 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
     auto const* const reply = call.reply.get();
     if (call.extras || core().observed() || (reply && reply->cancellable()))
         connect_extras(call);
-    call.counted_bytes = call.payload.size();
+    call.counted_bytes = call.wire().size();
     auto const excess = limits_.add(call.counted_bytes);
     auto const blocks = reply && !reply->batched() && reply->blocks();
     // A blocked caller cannot add more, and a stream has its own bounded buffer.
@@ -79,13 +76,14 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
         core().push_send(*this, std::move(call));
 }
 
-void sender_core::start_send(bytes&& payload, send_options const& options, bool only_with_credit,
-                             reply_ptr<outcome>&& r)
+void sender_core::start_send(bytes&& payload, leading_header header, send_options const& options,
+                             bool only_with_credit, reply_ptr<outcome>&& r)
 {
     send_call call{.reply = std::move(r),
                    .payload = std::move(payload),
                    .settled = options.settled,
-                   .only_with_credit = only_with_credit};
+                   .only_with_credit = only_with_credit,
+                   .header = header};
     if (needs_extras(options)) [[unlikely]]
         add_extras(call, options);
     start(std::move(call));
@@ -103,7 +101,8 @@ void sender_core::start_command(encoded_message m, reply_ptr<outcome> r,
 body_stream sender_core::start_stream(send_options const& options, std::size_t buffer_max)
 {
     auto made = std::make_shared<stream_core>(
-        std::static_pointer_cast<sender_core>(shared_from_this()), buffer_max);
+        std::static_pointer_cast<sender_core>(shared_from_this()), buffer_max,
+        durability_of(options_, options.settled, options.message_format));
     send_call call{.settled = options.settled};
     add_extras(call, options);
     auto& extras = call.make_extras();
@@ -180,11 +179,11 @@ void sender_core::refuse_as_full(send_call& call, send_limits::excess what)
         results_.publish({.code = code, .outcome = o});
     if (options_.require_accepted && !code && o.code()) {
         code = o.code();
-        why = make_failure(code, refers_to() + ": " + o.to_string(), o.error());
+        why = refusal_of(refers_to(), o);
     }
     if ((code || o.code()) && call.reply && call.reply->is_detached() && !results_.wanted())
         note_unseen_failure(why ? why->text : code ? code.message() : o.to_string());
-    auto unseen = call.posts() ? transacted_.on_result(call, code, why, o) : nullptr;
+    auto unseen = call.posts() ? transacted_.on_result(call, code, why) : nullptr;
     if (auto* const stream = call.stream())
         stream->on_done(code, std::move(why), std::move(o), std::move(unseen));
     else
@@ -368,7 +367,7 @@ void sender_core::hand_over(send& s)
     }
     call.hides_outcome =
         call.settled && outcomes_.replaces_detach()
-        && outcomes_.hides(link.snd_settle_mode(), call.stream() != nullptr, call.payload);
+        && outcomes_.hides(link.snd_settle_mode(), call.stream() != nullptr, call.wire().head);
     engine::send_options const o{
         .settled = call.settled && !call.hides_outcome,
         .notify_sent = call.settled || link.snd_settle_mode() == sender_settle_mode::settled,
@@ -384,7 +383,7 @@ void sender_core::hand_over(send& s)
             if (call.stream() || call.payload.size() > long_send_bytes) [[unlikely]]
                 watch_length(s.id);
             return call.stream() ? link.send(*call.stream(), o)
-                                 : link.send(engine::payload{call.payload}, o);
+                                 : link.send(call.wire(), o);
         } catch (std::bad_alloc const&) {
             return unexpected{error::out_of_resources};
         }
@@ -422,7 +421,7 @@ send_length sender_core::length_of_send(key id)
          .is_finished = stream && stream->is_finished(),
          .is_presettled =
              s->call.settled || engine()->snd_settle_mode() == sender_settle_mode::settled,
-         .size = s->call.payload.size(),
+         .size = s->call.wire().size(),
          .sent = s->call.delivery->sent_bytes()});
 }
 
@@ -521,8 +520,10 @@ void sender_core::cancel(key id, std::error_code why)
         text += core().why_late(why);
     if (live)
         std::ignore = engine()->cancel(*call.delivery);
-    if (live && call.delivery->sent_bytes() >= call.payload.size())
+    if (live && call.delivery->sent_bytes() >= call.wire().size()) {
         call.payload = bytes{};  // The send stays until the peer settles, if it ever does.
+        call.header = {};
+    }
     fail(*s, written ? make_error_code(error::outcome_unknown) : why, text);
 }
 
@@ -569,7 +570,8 @@ void sender_core::release(send& s)
         prefetch<reply_base::handed_size>(soon->call.reply.get());
     auto const kind = e.outgoing->outcome();
     auto const accepted = kind == outcome_kind::accepted;
-    if (!e.final || (!accepted && kind != outcome_kind::none) || s.state != send_state::queued
+    auto const is_presettled = kind == outcome_kind::none && e.kind == engine::event_kind::sent;
+    if (!e.final || (!accepted && !is_presettled) || s.state != send_state::queued
         || s.waits_for_credit || s.possible_duplicate || s.call.extras || !s.call.reply
         || results_.wanted() || abandoned() || !resender_.is_flowing())
         return false;
@@ -639,13 +641,33 @@ void sender_core::on_outcome(engine::event const& e, send& s)
                      ? outcome{kind, e.final}
                      : outcome::from(kind, e.final || settles_here, e.outgoing->remote_state());
     apply_effects(s.call, given);
-    finish(s, nullptr, std::move(given));
+    auto why = e.kind == engine::event_kind::outcome ? why_unknown(s.call, given) : nullptr;
+    finish(s, std::move(why), std::move(given));
     if (settles_here) {
         e.outgoing->context = nullptr;
         std::ignore = engine()->settle(*e.outgoing);
     }
     if (e.final || settles_here)
         release(s);
+}
+
+/// @returns null if the send's result is `given`
+failure_ptr sender_core::why_unknown(send_call const& call, outcome const& given) const
+{
+    auto const is_ending = closes() || !engine()->attached()
+                           || engine()->session().state() != engine::session_state::mapped;
+    if (call.control()
+        || verdict_on({.kind = given.kind(),
+                       .requires_accepted = options_.require_accepted,
+                       .is_link_ending = is_ending})
+               == send_verdict::stands)
+        return nullptr;
+    return make_failure(error::outcome_unknown,
+                        refers_to() + ": the peer settled the message without accepting it"
+                            + (is_ending ? ", as the link was closing; wait for outcomes before "
+                                           "you close"
+                                         : "; if that is its habit, turn off "
+                                           "sender_options::require_accepted"));
 }
 
 void sender_core::apply_effects(send_call const& call, outcome const& given)

@@ -29,8 +29,8 @@ public:
     // ---- any thread
 
     void start_open(std::shared_ptr<sender_core> user, reply_ptr<client::sender> r);
-    void start_send(bytes&& payload, send_options const& options, bool only_with_credit,
-                    reply_ptr<outcome>&& r);
+    void start_send(bytes&& payload, leading_header header, send_options const& options,
+                    bool only_with_credit, reply_ptr<outcome>&& r);
     /// Sends to a coordinator; the timeout (0 for the link's) runs even without credit.
     void start_command(encoded_message m, reply_ptr<outcome> r,
                        std::unique_ptr<control_call> control, milliseconds timeout);
@@ -140,6 +140,7 @@ private:
 
     bool try_complete_plainly(engine::event const& e, send& s);
     [[gnu::noinline]] void on_outcome(engine::event const& e, send& s);
+    failure_ptr why_unknown(send_call const& call, outcome const& given) const;
     void apply_effects(send_call const& call, outcome const& given);
     [[gnu::noinline]] void on_aborted(engine::event const& e, send& s);
     void count_outcome(send_call const& call, tally::what kind, std::uint64_t size) noexcept;

@@ -367,6 +367,8 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
         advance(life_event::close_requested);
     }
     if (action.frame != manner::none && engine_) {
+        if (!why.empty())
+            transactions_->before_error_end(*this);
         std::ignore = engine_->end(std::move(why), action.frame == manner::overtaking);
         transactions_->lose_all();
     }

@@ -1,8 +1,6 @@
 // Streamed bodies: writers on one side, the engine on the other.
 #include "client/driver/stream_core.hpp"
 
-#include "client/state/leading_header.hpp"
-
 #include <algorithm>
 #include <cstring>
 #include <limits>
@@ -29,9 +27,11 @@ std::size_t section_header(std::size_t size, std::array<std::byte, 8>& out) noex
 
 }  // namespace
 
-stream_core::stream_core(std::shared_ptr<sender_core> link, std::size_t buffer_max)
+stream_core::stream_core(std::shared_ptr<sender_core> link, std::size_t buffer_max,
+                         durability wanted)
     : link_{std::move(link)},
-      capacity_{std::clamp<std::size_t>(buffer_max, 1024, std::size_t{1} << 30)}
+      capacity_{std::clamp<std::size_t>(buffer_max, 1024, std::size_t{1} << 30)},
+      durability_{wanted}
 {
 }
 
@@ -191,16 +191,35 @@ void stream_core::tell_strand() noexcept
 
 // ---- strand
 
-void stream_core::add_missing_header() noexcept { missing_header_ = empty_header_section; }
+void stream_core::add_missing_header() noexcept { needs_leading_section_ = true; }
 
-/// @pre locked, and the buffer begins with the message's first bytes
+/// @pre locked, and nothing has been pulled
+/// @returns false if it needs more of the message's first section
+bool stream_core::choose_header(bool is_complete) noexcept
+{
+    constexpr std::size_t header_size_max = 64;
+    std::span const start{buffer_.get(), size_};
+    leading_header header;
+    auto const is_read = make_durable(start, durability_, header) == message_start::read;
+    auto const may_be_cut =
+        start.empty() || (!is_read && start.front() == std::byte{0} && size_ < header_size_max);
+    if (may_be_cut && !is_complete)
+        return false;
+    if (header.adds == leading_header::kind::none && needs_leading_section_
+        && lacks_leading_section(start))
+        header.adds = leading_header::kind::empty;
+    head_ = header.skipped;
+    size_ -= header.skipped;
+    pulled_ = header.skipped;
+    added_header_ = header.added();
+    return true;
+}
+
 std::size_t stream_core::pull_header(std::span<std::byte> into) noexcept
 {
-    if (!lacks_leading_section({buffer_.get(), size_}))
-        missing_header_ = {};
-    auto const n = std::min(into.size(), missing_header_.size());
-    std::copy_n(missing_header_.begin(), n, into.begin());
-    missing_header_ = missing_header_.subspan(n);
+    auto const n = std::min(into.size(), added_header_->size());
+    std::copy_n(added_header_->begin(), n, into.begin());
+    added_header_ = added_header_->subspan(n);
     return n;
 }
 
@@ -214,6 +233,12 @@ engine::pull_result stream_core::pull(std::span<std::byte> into) noexcept
     if (aborted_)
         return {.status = engine::pull_status::failed};
     auto const is_complete = finished_ && writers_ == 0;
+    if (!added_header_ && !choose_header(is_complete)) {
+        starved_ = true;
+        return {.status = engine::pull_status::not_ready};
+    }
+    if (auto const added = pull_header(into); added > 0)
+        return {.status = engine::pull_status::bytes, .size = added};
     auto const n = framing_.take({.size = size_, .capacity = capacity_, .is_complete = is_complete},
                                  into.size(), link_->core().profile());
     if (n == 0) {  // A later write or finish tells the engine.
@@ -222,8 +247,6 @@ engine::pull_result stream_core::pull(std::span<std::byte> into) noexcept
         starved_ = true;
         return {.status = engine::pull_status::not_ready};
     }
-    if (auto const added = missing_header_.empty() ? 0 : pull_header(into); added > 0)
-        return {.status = engine::pull_status::bytes, .size = added};
     auto const first = std::min(n, capacity_ - head_);
     std::memcpy(into.data(), buffer_.get() + head_, first);
     std::memcpy(into.data() + first, buffer_.get(), n - first);

@@ -13,7 +13,7 @@ namespace sluice::client::detail {
 class stream_core final : public engine::body_source,
                           public std::enable_shared_from_this<stream_core> {
 public:
-    stream_core(std::shared_ptr<sender_core> link, std::size_t buffer_max);
+    stream_core(std::shared_ptr<sender_core> link, std::size_t buffer_max, durability wanted);
 
     // ---- any thread
 
@@ -59,6 +59,7 @@ private:
     void give_up_finish(call<outcome> c, std::error_code why);
     failure_ptr take_cause();
     std::size_t put(bytes_view data) noexcept;
+    bool choose_header(bool is_complete) noexcept;
     std::size_t pull_header(std::span<std::byte> into) noexcept;
     void tell_strand() noexcept;
     void feed_engine();
@@ -85,7 +86,9 @@ private:
     // strand
     std::optional<std::uint64_t> send_;
     std::uint64_t pulled_ = 0;
-    bytes_view missing_header_;  // the part that is yet to be pulled
+    durability const durability_;
+    bool needs_leading_section_ = false;
+    std::optional<bytes_view> added_header_;  // once it is chosen: the part that is yet to be pulled
     call_list<write_call> writing_{link_->core().deadlines(), retraction::impossible,
                                    std::bind_front(&stream_core::give_up_write, this)};
     call_list<call<outcome>> finishing_{link_->core().deadlines(), retraction::impossible,

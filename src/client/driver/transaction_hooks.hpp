@@ -9,6 +9,7 @@ namespace sluice::client::detail {
 
 class connection_core;
 class link_core;
+class session_core;
 class transaction_posts;
 struct send_call;
 
@@ -23,6 +24,8 @@ public:
     virtual void before_end() = 0;
     /// Whether such a rollback still waits for credit or for the socket.
     virtual bool delays_end() = 0;
+    /// Dooms the transactions of any session whose accepts the end of `ending` may overtake.
+    virtual void before_error_end(session_core& ending) = 0;
     /// The control link or its session ends, while the connection stays.
     virtual void lose_all() = 0;
     /// The session has ended, or is lost.
@@ -32,7 +35,6 @@ public:
 
     virtual std::shared_ptr<transaction_posts> find_for(send_call const& call) = 0;
     virtual std::shared_ptr<transaction_posts> find_open(bytes_view id) = 0;
-    virtual bool can_withdraw_commit(transaction_posts const& of) = 0;
     virtual void withdraw_commit(transaction_posts const& doomed) = 0;
     virtual void review_receivers(transaction_posts const& of) = 0;
 

@@ -57,14 +57,11 @@ void transaction_posts::count_unseen_failure() noexcept
         failed_ = unseen_.front();
 }
 
-failure_ptr transaction_posts::end(std::error_code code, failure_ptr const& why, outcome const& o)
+failure_ptr transaction_posts::end(std::error_code code, failure_ptr const& why)
 {
     failure_ptr unseen;
     if (code)
         unseen = note_failure(why ? why : make_failure(code, code.message()));
-    else if (o.rejected() || o.released() || o.modified())
-        unseen = note_failure(make_failure(make_error_code(sluice::error::rejected),
-                                           "the peer " + o.to_string(), o.error()));
     std::function<void()> then;
     {
         std::lock_guard const lock{mutex_};

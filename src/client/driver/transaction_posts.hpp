@@ -34,7 +34,7 @@ public:
     /// As doom(), for a send whose failure the application will not see.
     void doom_for_send(failure_ptr const& why) noexcept;
     /// A send is over. @returns as note_failure() if it failed, else null
-    failure_ptr end(std::error_code code, failure_ptr const& why, outcome const& o);
+    failure_ptr end(std::error_code code, failure_ptr const& why);
     /// @returns a copy of `why`, to be released when the application sees the failure. A commit
     ///     that is called before that rolls back.
     failure_ptr note_failure(failure_ptr const& why);

@@ -84,11 +84,6 @@ public:
     {
         return has_begun_commit() && !peer.commits_despite_partial_send;
     }
-    /// A commit is with the engine or the peer, and its caller still waits.
-    bool is_committing() const noexcept
-    {
-        return link_ == link_stage::commit_released && !is_over();
-    }
     bool is_irrevocable() const noexcept { return is_irrevocable_; }
     bool is_lost() const noexcept { return is_lost_; }
 

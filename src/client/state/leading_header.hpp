@@ -1,28 +1,72 @@
-// The empty header for peer_profile::needs_header_on_large_message.
+// Decides which header section a message is sent with, without copying the message. [3.2.1]
 #pragma once
 
-#include <sluice/codec/codec.hpp>
+#include <sluice/client/options.hpp>
+#include <sluice/codec/types.hpp>
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <span>
 
 namespace sluice::client::detail {
 
-inline constexpr std::array empty_header_section{std::byte{0x00}, std::byte{0x53}, std::byte{0x70},
-                                                 std::byte{0x45}};
+enum class durability : std::uint8_t {
+    as_written,
+    unless_refused,  ///< durable, unless the message's header says `durable = false`
+    always,
+};
+
+/// What sender_options::durable means for one send.
+/// @param is_transient it is presettled, a request or a reply
+inline durability durability_of(sender_options const& link, bool is_transient,
+                                std::uint32_t message_format) noexcept
+{
+    if (link.durable)
+        return *link.durable ? durability::always : durability::as_written;
+    auto const is_exempt = is_transient || link.snd_settle_mode == sender_settle_mode::settled
+                           || message_format != 0 || !link.encoded_target.empty();
+    return is_exempt ? durability::as_written : durability::unless_refused;
+}
+
+/// The message goes out as added(), followed by its own bytes without the first `skipped`.
+struct leading_header {
+    enum class kind : std::uint8_t { none, empty, durable };
+    kind adds = kind::none;
+    std::uint8_t skipped = 0;  ///< the size of a header without fields, which added() replaces
+
+    bytes_view added() const noexcept;
+};
+
+enum class message_start : std::uint8_t {
+    read,
+    unreadable,  ///< malformed, or cut off inside the header; nothing has been changed
+};
+
+/// Sets `durable` in the header with which `start` begins, or else sets `out` to add a header.
+///
+/// Promise: the message on the wire decodes to the same message, except for `header.durable`.
+/// A second call changes nothing.
+/// @param start the message, or its first bytes
+message_start make_durable(std::span<std::byte> start, durability wanted,
+                           leading_header& out) noexcept;
 
 /// Artemis stores a message as large from 100 KiB by default, and that limit can be lowered.
 inline constexpr std::size_t large_message_min = 1'024;
 
-/// Whether a message begins with a section other than the header or the properties. [3.2]
-inline bool lacks_leading_section(bytes_view start) noexcept
+/// Whether a message begins with a section other than the header or the properties. It then gets
+/// an empty header if peer_profile::needs_header_on_large_message. [3.2]
+bool lacks_leading_section(bytes_view start) noexcept;
+
+inline bytes_view leading_header::added() const noexcept
 {
-    constexpr std::uint64_t header_code = 0x70;
-    constexpr std::uint64_t properties_code = 0x73;
-    constexpr std::uint64_t footer_code = 0x78;
-    auto const first = peek_descriptor(start);
-    return first > header_code && first < footer_code && first != properties_code;
+    using b = std::byte;
+    static constexpr std::array empty_list{b{0x00}, b{0x53}, b{0x70}, b{0x45}};
+    static constexpr std::array list_of_true{b{0x00}, b{0x53}, b{0x70}, b{0xc0},
+                                             b{0x02}, b{0x01}, b{0x41}};
+    if (adds == kind::none)
+        return {};
+    return adds == kind::durable ? bytes_view{list_of_true} : bytes_view{empty_list};
 }
 
 }  // namespace sluice::client::detail

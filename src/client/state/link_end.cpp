@@ -79,13 +79,6 @@ end_plan after_stop(end_plan plan, end_facts const& link, peer_profile const& pe
     return plan;
 }
 
-end_plan after_commit(end_plan plan, end_facts const& link, end_plan::result meanwhile) noexcept
-{
-    if (!link.awaits_commit || link.is_detached || plan.pending != end_plan::work::closing)
-        return plan;
-    return {.unseen = plan.unseen, .awaits_commit = true, .link = meanwhile};
-}
-
 end_plan after_attach(end_plan plan, end_facts const& link, peer_profile const& peer) noexcept
 {
     plan.detach_awaits_attach = end_awaits_attach(peer) && link.is_receiver && link.awaits_attach
@@ -93,12 +86,10 @@ end_plan after_attach(end_plan plan, end_facts const& link, peer_profile const& 
     return plan;
 }
 
-/// An orderly end also waits for a stop, a commit or the peer's attach, where that is needed.
-end_plan in_order(end_plan plan, end_facts const& link, peer_profile const& peer,
-                  end_plan::result during_commit) noexcept
+/// An orderly end also waits for a stop or the peer's attach, where that is needed.
+end_plan in_order(end_plan plan, end_facts const& link, peer_profile const& peer) noexcept
 {
-    return after_attach(after_commit(after_stop(plan, link, peer), link, during_commit), link,
-                        peer);
+    return after_attach(after_stop(plan, link, peer), link, peer);
 }
 
 }  // namespace
@@ -114,12 +105,9 @@ end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& pe
         return {.unseen = messages::release_and_drop,
                 .pending = cause == end_cause::stop ? work::stopped : work::continues,
                 .detach = end_plan::frame::when_idle};
-    case end_cause::close:
-        return in_order(plan_close(link, true), link, peer, end_plan::result::awaits_peer);
+    case end_cause::close: return in_order(plan_close(link, true), link, peer);
     case end_cause::close_with_error: return plan_close(link, false);
-    case end_cause::session_end:
-        return in_order(plan_session_end(link, true, peer), link, peer,
-                        end_plan::result::unchanged);
+    case end_cause::session_end: return in_order(plan_session_end(link, true, peer), link, peer);
     case end_cause::session_abort: return plan_session_end(link, false, peer);
     case end_cause::attach_given_up: return after_attach(plan_withdrawal(link, false), link, peer);
     case end_cause::close_given_up: return plan_withdrawal(link, true);
@@ -144,8 +132,7 @@ bool delays_session_end(end_facts const& link, peer_profile const& peer) noexcep
 bool can_delay_session_end(peer_profile const& peer) noexcept
 {
     return peer.fails_crossing_messages || peer.keeps_locks_of_ended_links
-           || peer.drops_frames_at_end || peer.fails_on_end_with_detach
-           || peer.ties_session_to_coordinator;
+           || peer.drops_frames_at_end || peer.fails_on_end_with_detach;
 }
 
 }  // namespace sluice::client::detail

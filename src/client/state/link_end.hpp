@@ -39,7 +39,6 @@ struct end_facts {
     bool is_stopping = false;  ///< see end_plan::awaits_stop
     bool awaits_attach = false;
     bool stops_by_drain = false;
-    bool awaits_commit = false;  ///< an accept has to follow the answer to a commit that is written
 };
 
 /// The link carries out the members in their order.
@@ -76,8 +75,6 @@ struct end_plan {
     /// The credit is withdrawn, and what still arrives is released until the peer's echo. The
     /// session's end waits for that, and a link that is closing then meets `close` again. [2.6.10]
     bool awaits_stop = false;
-    /// The link meets the same cause again when the commit is over. The session's end waits.
-    bool awaits_commit = false;
     frame detach = frame::none;
     bool overtakes = false;             ///< the detach does not wait for queued transfers
     bool detach_awaits_attach = false;  ///< the peer would answer neither, and keep the link
@@ -93,8 +90,7 @@ struct end_plan {
 ///  6. Every other detach closes its link, so the peer keeps nothing that the program cannot find.
 ///  7. If the peer would count crossing messages as failed or keep them locked, an orderly end
 ///     first stops the receiver, unless its detach deletes the source. No other end has a stop.
-///  8. An orderly end does not separate a commit from an accept that has to follow it.
-///  9. If the peer could hang, an orderly end detaches a receiver only after the peer's attach.
+///  8. If the peer could hang, an orderly end detaches a receiver only after the peer's attach.
 end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& peer) noexcept;
 
 /// Whether the peer would keep a receiver's unsettled messages locked, unless the planned detach

@@ -14,8 +14,8 @@ namespace sluice::client::detail {
 /// With it, Broker-J rejects instead, and its memory store drops a presettled durable message in
 /// silence. A send with a hidden outcome is presettled for its caller, but unsettled on the wire.
 ///
-/// Promise: the default list hides no refusal. Where a rejection replaces the detach, it fails the
-/// send's transaction, and the link of a presettled message.
+/// Promise: the default list hides no refusal. Every refusal fails the send's transaction. Where
+/// a rejection replaces the detach, it also fails the link of a presettled message.
 class listed_outcomes {
 public:
     /// The sender carries out the members in their order, and then reports the outcome.
@@ -57,7 +57,7 @@ public:
     effects on_outcome(outcome const& given, bool is_hidden, bool is_streamed) noexcept
     {
         stores_durable_ = stores_durable_ || (is_hidden && given.accepted() && !is_streamed);
-        return {.dooms_transaction = given.rejected() && replaces_detach(),
+        return {.dooms_transaction = static_cast<bool>(given.code()),
                 .refuses_link = given.rejected() && is_hidden};
     }
 

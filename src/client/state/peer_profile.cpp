@@ -166,6 +166,9 @@ std::string remedy_for(amqp_error const& why)
                                             && text.find("on Queue 'qpidsub_") != text.npos)
         return "this queue remains on the broker and collects messages, so delete it; a "
                "subscriber needs a CONSUME rule for the queues qpidsub*";
+    if (why.description.find("store cannot accept durable message") != std::string::npos)
+        return "this virtual host of Broker-J keeps messages only in memory; give it a store, or "
+               "set sender_options::durable = false and send messages that are not durable";
     if (why.description.starts_with("Requested idle timeout of "))  // Broker-J
         return "set idle_timeout to at least 2 s, because the client advertises half of it";
     if (why.description.find("too_many_message_sections") != std::string::npos)  // RabbitMQ 4

@@ -760,8 +760,8 @@ inline constexpr row table[] = {
         .behaviour = "Suppose that transaction T1 has sent a message on a session, and T2 uses "
                      "another control link. T2 then [cannot commit or roll back accepts on that "
                      "session](../guides/activemq-classic.md#transactions-of-several-sessions).",
-        .remedy = "Writes T2's outcomes on that session only after T2 has ended, and logs a "
-                  "warning. Those outcomes are therefore not atomic with the commit.",
+        .remedy = "Rolls T2 back if it has an accept on that session, and returns its messages "
+                  "after the rollback.",
         .broker = "activemq",
         .test = "ActiveMqClassicTransactions.OfTwoSessionsStayApartOnTheLinksOfAThird",
     },

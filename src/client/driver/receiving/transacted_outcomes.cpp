@@ -121,7 +121,6 @@ void transacted_outcomes::on_over(transaction_posts const* which)
     if (link_.end().asked().rcv_settle_mode == receiver_settle_mode::second)
         link_.unsettled().forget_rolled_back();
     after_discharge();
-    link_.end().on_transaction_over();
     if (link_.abandoned())
         link_.on_events_done();
 }
@@ -179,11 +178,10 @@ void transacted_outcomes::resume_deferred(delivery_ref const& d, outcome_action 
     write_as(d, action);
 }
 
-bool transacted_outcomes::has_accept_behind_commit() const
+bool transacted_outcomes::has_deferred_accept_in(transaction_posts const& which) const
 {
     return std::ranges::any_of(deferred_, [&](auto const& d) {
-        return d->transaction->state().is_committing() && is_transactional_accept(*d)
-               && !link_.session()->transactions().can_withdraw_commit(*d->transaction);
+        return d->transaction.get() == &which && is_transactional_accept(*d);
     });
 }
 
@@ -203,22 +201,10 @@ void transacted_outcomes::before_discharge(transaction_posts& of, bool is_sessio
         auto const is_accept = is_transactional_accept(*d);
         auto const action =
             of.state().before_discharge(link_.core().profile(), is_accept, is_session_shared);
-        if (action == outcome_action::defer && is_accept)
-            warn_of_late_accept();
         if (d->incoming && action == outcome_action::in_transaction && !is_accept)
             of.set_irrevocable();
         resume_deferred(d, action);
     }
-}
-
-void transacted_outcomes::warn_of_late_accept()
-{
-    if (!std::exchange(warned_of_late_accept_, true))
-        link_.warn("accepts after commits",
-                   ": transactions of several sessions use its session, which this broker cannot "
-                   "keep apart, so accepts follow their commit and a crash in between repeats the "
-                   "message; begin all transactions on one session, or give the receiver a session "
-                   "without senders");
 }
 
 void transacted_outcomes::after_discharge()
@@ -248,7 +234,8 @@ void transacted_outcomes::on_link_ending()
         if (end_dooms_transactions(link_.core().profile()))
             doom(*t, " ended before the commit, and the peer forgets its settlements; commit "
                      "before closing the receiver");
-    review_accepts(link_.engine() && link_.engine()->session().ended_by_peer());
+    auto const* const session = link_.engine() ? &link_.engine()->session() : nullptr;
+    review_accepts(session && (session->ended_by_peer() || !session->error().empty()));
 }
 
 /// A detach without an error can be the answer to ours.

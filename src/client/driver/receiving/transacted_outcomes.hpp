@@ -31,6 +31,8 @@ public:
     void on_stopped() { doom_doubtful(false); }
     /// The peer's detach has been read. The link may end later, when its reason is known.
     void on_detached(std::error_code code);
+    /// An error ends its session, and that end overtakes the outcomes that are not written yet.
+    void on_outcomes_overtaken() { doom_doubtful(true); }
     /// An outcome that was deferred after the link's end would keep the link for ever.
     void on_link_gone() noexcept { deferred_.clear(); }
 
@@ -41,9 +43,8 @@ public:
     }
     /// How many outcomes wait for the discharge of their transaction, or for its result.
     std::size_t deferred() const noexcept { return deferred_.size(); }
-    /// Whether an accept waits for the answer to a commit that is written.
-    bool has_accept_behind_commit() const;
     bool has_deferred_in(transaction_posts const& which) const noexcept;
+    bool has_deferred_accept_in(transaction_posts const& which) const;
 
 private:
     bool try_enlist_encoded(delivery_core const& d);
@@ -57,13 +58,11 @@ private:
     void write_as(delivery_ref const& d, outcome_action action);
     void resume_deferred(delivery_ref const& d, outcome_action action);
     void give_up_deferred(delivery_ref const& d);
-    void warn_of_late_accept();
 
     receiver_core& link_;
     std::vector<std::shared_ptr<transaction_posts>> transactions_;
     std::vector<std::shared_ptr<transaction_posts>> accepted_in_;  // also after this side's detach
     std::vector<delivery_ref> deferred_;
-    bool warned_of_late_accept_ = false;
 };
 
 }  // namespace sluice::client::detail

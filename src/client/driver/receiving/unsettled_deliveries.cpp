@@ -117,7 +117,7 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
     if (d == awaiting_last_frame_ && std::exchange(awaiting_last_frame_, nullptr)->transaction) {
         if (status == delivery_status::stale)
             d->transaction->doom(stale_failure());
-        d->transaction->end({}, nullptr, {});
+        d->transaction->end({}, nullptr);
     }
     if (is_away(status))
         return;
@@ -350,7 +350,7 @@ void unsettled_deliveries::write_awaiting_outcome()
     awaiting_last_frame_ = nullptr;
     write_or_defer(d);
     if (d->transaction)
-        d->transaction->end({}, nullptr, {});
+        d->transaction->end({}, nullptr);
     if (!d->incoming)
         complete_settle(d, nullptr);
 }

@@ -43,12 +43,11 @@ void transacted_sends::enlist(send_call& call)
 void transacted_sends::doom(send_call const& call, outcome const& refusal)
 {
     if (auto const posts = link_.session()->transactions().find_for(call))
-        posts->doom(make_failure(make_error_code(error::rejected),
-                                 link_.refers_to() + ": " + refusal.to_string(), refusal.error()));
+        posts->doom(refusal_of(link_.refers_to(), refusal));
 }
 
 failure_ptr transacted_sends::on_result(send_call const& call, std::error_code code,
-                                        failure_ptr const& why, outcome const& o)
+                                        failure_ptr const& why)
 {
     auto& posts = *call.posts();
     if (call.is_partial()) {
@@ -56,12 +55,11 @@ failure_ptr transacted_sends::on_result(send_call const& call, std::error_code c
         link_.core().order().on_leading_frame_queued();
     }
     if (call.stream() && call.stream()->was_aborted())  // The application knows of it.
-        return posts.end({}, nullptr, {});
+        return posts.end({}, nullptr);
     // A send that reports a rollback fails the commit, even if the control link is still open.
-    if (code == error::transaction_rolled_back
-        || (call.reply && call.reply->is_detached() && (code || o.code())))
-        posts.doom_for_send(why ? why : make_failure(code ? code : o.code(), "a send failed"));
-    return posts.end(code, why, o);
+    if (code == error::transaction_rolled_back || (code && call.reply && call.reply->is_detached()))
+        posts.doom_for_send(why ? why : make_failure(code, "a send failed"));
+    return posts.end(code, why);
 }
 
 /// A send that the peer has whole keeps its outcome.

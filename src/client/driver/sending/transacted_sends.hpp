@@ -25,8 +25,7 @@ public:
     void doom(send_call const& call, outcome const& refusal);
     /// Any thread, if the engine never had the send. @pre it has posts()
     /// @returns as transaction_posts::end()
-    failure_ptr on_result(send_call const& call, std::error_code code, failure_ptr const& why,
-                          outcome const& o);
+    failure_ptr on_result(send_call const& call, std::error_code code, failure_ptr const& why);
     /// Takes back the sends of a transaction that has ended, as far as they have not begun.
     void withdraw(transaction_posts const& of);
     /// Whether a send of that transaction has failed when it was partly written, and neither its

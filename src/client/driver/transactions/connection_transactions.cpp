@@ -89,11 +89,30 @@ void connection_transactions::before_discharge(session_core const& owner,
         return;
     for_each_receiver([&](receiver_core& receiver) {
         auto& outcomes = receiver.unsettled().transacted();
-        auto const shares_session = [&](auto const& other) {
-            return other.get() != &owner && controller_of(*other).has_sent_on(*receiver.session());
-        };
         if (outcomes.has_deferred_in(of))
-            outcomes.before_discharge(of, std::ranges::any_of(on_.sessions(), shares_session));
+            outcomes.before_discharge(of, is_shared(*receiver.session(), owner));
+    });
+}
+
+bool connection_transactions::would_miss_accept(session_core const& owner,
+                                                transaction_posts const& of) const
+{
+    auto misses = false;
+    if (of.has_settlements() && on_.profile().ties_session_to_coordinator)
+        for_each_receiver([&](receiver_core& receiver) {
+            misses = misses
+                     || (receiver.unsettled().transacted().has_deferred_accept_in(of)
+                         && is_shared(*receiver.session(), owner));
+        });
+    return misses;
+}
+
+/// Whether a transaction that was not begun on `owner` has sent on `session`.
+bool connection_transactions::is_shared(session_core const& session,
+                                        session_core const& owner) const
+{
+    return std::ranges::any_of(on_.sessions(), [&](auto const& other) {
+        return other.get() != &owner && controller_of(*other).has_sent_on(session);
     });
 }
 
@@ -122,14 +141,6 @@ bool connection_transactions::is_aborting(session_core const& owner,
         return session.get() != &owner && std::ranges::any_of(session->links(), aborts);
     };
     return of.has_partial_send() && std::ranges::any_of(on_.sessions(), has_abort);
-}
-
-bool connection_transactions::can_withdraw_commit(transaction_posts const& of) const
-{
-    return std::ranges::any_of(on_.sessions(), [&](auto const& session) {
-        auto const link = controller_of(*session).current_link();
-        return link.sender && link.discharges->can_withdraw(of);
-    });
 }
 
 void connection_transactions::withdraw_commit(transaction_posts const& doomed) const

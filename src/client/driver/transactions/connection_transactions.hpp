@@ -27,13 +27,14 @@ public:
     /// Writes the outcomes that were deferred until the discharge of `of`.
     /// @param owner the session on which it was begun
     void before_discharge(session_core const& owner, transaction_posts& of) const;
+    /// Whether the peer would commit `of` without one of its accepts.
+    bool would_miss_accept(session_core const& owner, transaction_posts const& of) const;
     /// Writes the outcomes that have waited for a discharge beyond its timeout.
     void on_late_answer() const;
     void withdraw_sends(transaction_posts const& of) const;
     /// See transacted_sends::is_aborting(). The links of `owner` do not count, because a session
     /// writes an abort before a later commit.
     bool is_aborting(session_core const& owner, transaction_posts const& of) const;
-    bool can_withdraw_commit(transaction_posts const& of) const;
     /// Takes back the commit of `doomed` if the engine has not written it.
     void withdraw_commit(transaction_posts const& doomed) const;
     /// A commit has begun or ceased to wait for its sends, which concerns the dropped receivers
@@ -41,6 +42,7 @@ public:
     void review_receivers(transaction_posts const& of) const;
 
 private:
+    bool is_shared(session_core const& session, session_core const& owner) const;
     template <class F>
     void for_each_receiver(F f) const;
 

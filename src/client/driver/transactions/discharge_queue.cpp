@@ -74,11 +74,20 @@ void discharge_queue::for_each_pending(F f)
     }
 }
 
-discharge_step discharge_queue::next_step(transaction_posts const& of) const
+discharge_step discharge_queue::next_step(entry const& discharge) const
 {
-    return of.state().next_step({.has_failed = of.failed() != nullptr,
-                                 .awaits_sends = of.waits(),
-                                 .is_other_pending = all_.is_other_pending(of)});
+    auto& of = *discharge.posts;
+    auto const step = of.state().next_step({.has_failed = of.failed() != nullptr,
+                                            .awaits_sends = of.waits(),
+                                            .is_other_pending = all_.is_other_pending(of)});
+    if (step != discharge_step::write || !discharge.commits()
+        || !all_.would_miss_accept(*link_.session(), of))
+        return step;
+    of.doom(make_failure(error::invalid_state,
+                         "this broker cannot commit an accept on a session on which a transaction "
+                         "of another session has sent; begin all transactions on one session, or "
+                         "give the receiver a session without senders"));
+    return discharge_step::fail;
 }
 
 /// A rollback withdraws the sends that wait, because credit would let them out after its end.
@@ -88,7 +97,7 @@ bool discharge_queue::hold(entry& discharge)
     discharges_.emplace(*discharge.id, &discharge);
     auto& posts = *discharge.posts;
     posts.hold(discharge.commits());
-    auto const step = next_step(posts);
+    auto const step = next_step(discharge);
     if (step == discharge_step::fail) {
         fail(discharge);
         return true;
@@ -111,7 +120,7 @@ void discharge_queue::review()
         if (!discharge.is_held())
             return;
         auto& posts = *discharge.posts;
-        auto const step = next_step(posts);
+        auto const step = next_step(discharge);
         if (step == discharge_step::await_sends)
             return;
         if (step == discharge_step::fail)
@@ -170,16 +179,6 @@ bool discharge_queue::has_released(transaction_posts const& of)
     auto found = false;
     for_each_pending([&](entry const& discharge) {
         found |= discharge.posts.get() == &of && link_.pending(*discharge.id)->delivery;
-    });
-    return found;
-}
-
-bool discharge_queue::can_withdraw(transaction_posts const& of)
-{
-    auto found = false;
-    for_each_pending([&](entry const& discharge) {
-        auto const& call = *link_.pending(*discharge.id);
-        found |= discharge.posts.get() == &of && call.delivery && !call.is_written();
     });
     return found;
 }

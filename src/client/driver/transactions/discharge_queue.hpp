@@ -28,8 +28,6 @@ public:
               control_message discharges, milliseconds timeout);
     /// Whether the engine has the discharge of `of`.
     bool has_released(transaction_posts const& of);
-    /// Whether the engine has it, but has not written it.
-    bool can_withdraw(transaction_posts const& of);
     /// Fails the commit of `doomed` if the engine has it, but has not written it.
     void withdraw_commit(transaction_posts const& doomed);
 
@@ -38,7 +36,7 @@ private:
 
     template <class F>
     void for_each_pending(F f);
-    discharge_step next_step(transaction_posts const& of) const;
+    discharge_step next_step(entry const& discharge) const;
     bool hold(entry& discharge);
     void review();
     bool try_release(transaction_posts& of, discharge_step step);

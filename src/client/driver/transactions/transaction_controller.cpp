@@ -1,6 +1,7 @@
 // The control link, and the transactions that the peer ends by itself.
 #include "client/driver/transactions/transaction_controller.hpp"
 
+#include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_core.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -113,6 +114,7 @@ void transaction_controller::open(std::shared_ptr<session_core> const& session,
         encoded(coordinator{.capabilities = symbols{std::span{local_transactions}}});
     options.source.outcomes = {"amqp:accepted:list", "amqp:rejected:list", "amqp:declared:list"};
     options.snd_settle_mode = sender_settle_mode::unsettled;
+    options.require_accepted = false;
     // It has no handle of the session, which therefore ends with the application's last one.
     auto const core = std::make_shared<sender_core>(session->shared_from_this(), nullptr, nullptr,
                                                     std::move(options));
@@ -177,6 +179,16 @@ void transaction_controller::on_detached(link_core const& link)
     if (std::lock_guard const lock{mutex_}; link_.sender.core_.get() != &link)
         return;
     lose_all();
+}
+
+/// The end of a session without a coordinator lets transactional outcomes go first. [rule W4]
+void transaction_controller::before_error_end(session_core& ending)
+{
+    if (!current_link().sender || on_.engine().answers_waiting() == 0)
+        return;
+    for (auto const& link : ending.links().snapshot())
+        if (link->is_receiver())
+            static_cast<receiver_core&>(*link).unsettled().transacted().on_outcomes_overtaken();
 }
 
 void transaction_controller::lose_all()

@@ -63,6 +63,7 @@ private:
     void on_detached(link_core const& link) override;
     void before_end() override;
     bool delays_end() override;
+    void before_error_end(session_core& ending) override;
     void lose_all() override;
     void forget() noexcept override;
     std::shared_ptr<transaction_posts> find_for(send_call const& call) override
@@ -72,10 +73,6 @@ private:
     std::shared_ptr<transaction_posts> find_open(bytes_view id) override
     {
         return all_.find_open(id);
-    }
-    bool can_withdraw_commit(transaction_posts const& of) override
-    {
-        return all_.can_withdraw_commit(of);
     }
     void withdraw_commit(transaction_posts const& doomed) override { all_.withdraw_commit(doomed); }
     void review_receivers(transaction_posts const& of) override { all_.review_receivers(of); }
