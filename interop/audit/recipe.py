@@ -34,7 +34,7 @@ class Recipe(ScriptTest):
         # Depending on timing, Broker-J exceeds this receiver's session window.
         client = f'''"$SLUICE" send {queue} --size 200k --count 20
                      "$SLUICE" send {queue} --size 3M
-                     "$SLUICE" recv {queue} --count 21 -o json >/dev/null'''
+                     "$SLUICE" recv {queue} --count 21 --format json >/dev/null'''
         self.assertEqual(self.run_recipe('sh', '-ec', client), 0)
         self.assertLessEqual(set(self.not_passed()), {'stalls'})  # which a busy machine can cause
 

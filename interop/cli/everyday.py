@@ -101,7 +101,7 @@ class Everyday(unittest.TestCase):
         begin = time.monotonic()
         sent = self.send('q', '--count', MESSAGES, '--size', 100)
         middle = time.monotonic()
-        _, received = self.recv('q', '--count', MESSAGES, '--output', 'none')
+        _, received = self.recv('q', '--count', MESSAGES, '--format', 'none')
         end = time.monotonic()
         self.assertEqual((sent['sent'], sent['accepted']), (MESSAGES, MESSAGES))
         self.assertEqual((received['received'], received['answered']), (MESSAGES, MESSAGES))
@@ -113,7 +113,7 @@ class Everyday(unittest.TestCase):
 
     def test_a_receiver_takes_as_many_as_it_was_asked_to_and_no_more(self):
         self.send('q', '--count', 100, '--body', 'x')
-        self.recv('q', '--count', 30, '--credit', 7)
+        self.recv('q', '--count', 30, '--prefetch', 7)
         self.recv('q', '--count', 30)
         self.assertEqual(self.metric('sluice_node_messages'), 40)
         self.assertEqual(self.metric('sluice_node_delivered_total'), 60)
@@ -122,7 +122,7 @@ class Everyday(unittest.TestCase):
         for credit, count in ((1, 3), (5, 10), (5, 11), (500, 0), (500, 1200)):
             if count:
                 self.send('q', '--count', count, '--body', 'x')
-            got, summary = self.recv('q', '--drain', '--credit', credit)
+            got, summary = self.recv('q', '--drain', '--prefetch', credit)
             self.assertEqual((len(got), summary['received']), (count, count), 'credit %d' % credit)
 
     def test_drain_ends_with_its_answer_and_not_at_the_next_look_around(self):
@@ -186,7 +186,7 @@ class Everyday(unittest.TestCase):
 
     def test_the_messages_alone_are_json_lines(self):
         self.send('q', '-', stdin=b'one\ntwo\n')
-        p = run('recv', self.node.url('q'), '--drain', '-o', 'json')
+        p = run('recv', self.node.url('q'), '--drain', '--format', 'json')
         self.assertEqual([json.loads(line)['value'] for line in p.stdout.splitlines()], ['one', 'two'])
         self.assertIn(b'received 2: 2 accepted', p.stderr)
 
@@ -206,7 +206,7 @@ class Everyday(unittest.TestCase):
             else:
                 sent = self.send('q', '--file', '-', stdin=content)
             self.assertEqual((sent['accepted'], sent['octets']), (1, size))
-            got, received = self.recv('q', '--output', target)
+            got, received = self.recv('q', '--output-file', target, '--overwrite')
             self.assertEqual((received['received'], received['octets']), (1, size))
             with open(target, 'rb') as f:
                 self.assertEqual(hashlib.sha256(f.read()).digest(), hashlib.sha256(content).digest())
@@ -215,12 +215,12 @@ class Everyday(unittest.TestCase):
     def test_raw_output_is_the_bodies_and_nothing_else(self):
         self.send('q', '--body', 'abc')
         self.send('q', '--file', '-', stdin=b'\x00\xff')
-        p = run('recv', self.node.url('q'), '--count', 2, '--output', 'raw')
+        p = run('recv', self.node.url('q'), '--count', 2, '--format', 'raw')
         self.assertEqual((p.returncode, p.stdout), (0, b'abc\x00\xff'))
 
     def test_files_can_be_numbered(self):
         self.send('q', '-', stdin=b'one\ntwo\n')
-        self.recv('q', '--count', 2, '--output', os.path.join(self.folder, 'm{}'))
+        self.recv('q', '--count', 2, '--output-file', os.path.join(self.folder, 'm{}'))
         for name, content in (('m1', 'one'), ('m2', 'two')):
             with open(os.path.join(self.folder, name)) as f:
                 self.assertEqual(f.read(), content)
@@ -278,8 +278,8 @@ class Everyday(unittest.TestCase):
                 (['channel', 'stat', 'c1'], 'URL is required'),
                 (['send', self.node.url('small'), '--file', '/nonexistent'], '/nonexistent'),
                 (['send', self.node.url('small'), '--count', 'x'], '--count'),
-                (['recv', self.node.url('small'), '--count', '2', '--output', 'f'], '{}'),
-                (['recv', self.node.url('small'), '--json', '--output', 'text'], 'mix'),
+                (['recv', self.node.url('small'), '--count', '2', '--output-file', 'f'], '{}'),
+                (['recv', self.node.url('small'), '--json', '--format', 'text'], 'mix'),
                 (['recv', self.node.url('small'), '--ack', 'maybe'], 'accept'),
                 (['recv', self.node.url('small'), '--selector', 'a = = 1'], 'selector'),
                 (['node', '--listen', '127.0.0.1:99999'], 'HOST:PORT'),
@@ -332,7 +332,7 @@ class Everyday(unittest.TestCase):
     def test_what_could_not_be_printed_is_no_success(self):
         self.assertEqual(run('channel', 'send', 'c', self.node.url(''), '--capacity', 4, '--body', 'v').returncode, 0)
         for command, status in (('--help', 1), ('send --help', 1), ('--version', 1), ('send $1 --body x --json', 1),
-                                ('recv $1 --drain -o none --json', 1), ('channel stat c $2', 1), ('audit --rules', 2)):
+                                ('recv $1 --drain --format none --json', 1), ('channel stat c $2', 1), ('audit --rules', 2)):
             for to in ('>/dev/full', '>&-'):
                 err = self.shell('sluice=$1; shift; $sluice %s %s' % (command, to), status)
                 self.assertIn('cannot write standard output', err, command)
@@ -378,7 +378,7 @@ class Everyday(unittest.TestCase):
                 ('send', url, '--count', '0x10'), ('send', url, '--count', ''), ('send', url, '--ttl', -5),
                 ('send', url, '--ttl', 1 << 32), ('send', url, '--priority', 256), ('send', url, '--rate', 'nan'),
                 ('send', url, '--rate', '-1'), ('send', url, '--window', -1), ('recv', url, '--timeout', 'inf'),
-                ('recv', url, '--count', -1), ('recv', url, '--credit', '-1'), ('node', '--idle-timeout', 'nan'),
+                ('recv', url, '--count', -1), ('recv', url, '--prefetch', '-1'), ('node', '--idle-timeout', 'nan'),
                 ('node', '--connections-max', -1), ('node', '--stop-timeout', '-0.5'),
                 ('node', '--queues-max', '99999999999999999999'), ('audit', '--seconds', 0), ('audit', '--seconds', 'nan'),
                 ('audit', '--seconds', '1e300'), ('audit', '--findings', -1), ('audit', '--port', 65536),
@@ -460,7 +460,7 @@ class Everyday(unittest.TestCase):
             self.assertTrue(summary['interrupted'])
             self.assertGreater(summary['accepted'], 0)
             self.assertEqual((summary['unknown'], summary['sent']), (0, summary['accepted']))
-            _, got = self.recv(by.name, '--drain', '--output', 'none')
+            _, got = self.recv(by.name, '--drain', '--format', 'none')
             self.assertEqual(got['received'], summary['accepted'])
 
     def test_a_sender_that_gets_no_credit_can_be_interrupted(self):

@@ -160,7 +160,7 @@ class RabbitMQ(Shell):
 
     def test_move_fails_if_another_consumer_is_the_only_active_one(self):
         self.sh("sluice rabbitmq declare $Q --argument x-single-active-consumer=true; sluice send $Q -s 1M -c 5")
-        self.start("exec sluice recv $Q --credit 1").stdout.read(1)
+        self.start("exec sluice recv $Q --prefetch 1").stdout.read(1)
         self.sh("sluice move $Q $H/queues/classic", 1, "does not deliver")
 
     def test_a_stream_is_deleted_only_on_evidence(self):

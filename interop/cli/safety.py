@@ -141,7 +141,7 @@ class Shell(unittest.TestCase):
         return self.finish(self.start(line), status, says, stdin)
 
     def drain(self, options=""):
-        messages = [json.loads(line) for line in self.sh(f"sluice recv $Q --drain -o json {options}").splitlines()]
+        messages = [json.loads(line) for line in self.sh(f"sluice recv $Q --drain --format json {options}").splitlines()]
         return [{key: m[key] for key in m if key != "delivery_tag"} for m in messages]
 
     def values(self, options=""):
@@ -170,9 +170,9 @@ class Shell(unittest.TestCase):
     def check_move_behind_a_group(self):
         send = "sluice send $Q --capability queue --group-id g"
         self.sh(f"{send} -s 90k")
-        self.start("exec sluice recv $Q --capability queue --credit 1").stdout.read(1)
+        self.start("exec sluice recv $Q --capability queue --prefetch 1").stdout.read(1)
         self.sh(f"{send} -c 20; sluice move $Q $Q.to", 1, "does not deliver")
-        self.sh("sluice recv $Q --drain --capability queue", says="still has messages")
+        self.sh("sluice recv $Q --drain --capability queue", 1, "still has messages")
 
     def check_move_beside_a_producer(self, options, source="$Q", backlog=100):
         self.sh(f"seq {backlog} | sluice send $Q - --capability queue")
@@ -221,7 +221,7 @@ class Shell(unittest.TestCase):
             for row in rows:
                 ours.send(row)
         self.finish(sender, stdin=None)
-        message = json.loads(self.sh("sluice recv $Q --capability queue -c 1 -o json"))
+        message = json.loads(self.sh("sluice recv $Q --capability queue -c 1 --format json"))
         self.assertEqual(base64.b64decode(message["data"]), b"".join(rows))
         return message["types"]["data"]
 
@@ -268,20 +268,20 @@ class Embedded(Shell):
 
     def test_an_unreadable_message_stays_in_the_queue(self):
         self.inject("005377 a104 636166e9")
-        for options in ("-c 1 --ack release", "-c 1 --ack modify", "-c 1 --ack none", "--drain", "--drain -o json"):
-            self.sh(f"sluice recv $Q {options}", 1, "-o raw")
-        self.assertEqual(self.sh("sluice recv $Q --drain -o raw"), b"caf\xe9")
+        for options in ("-c 1 --ack release", "-c 1 --ack modify", "-c 1 --ack none", "--drain", "--drain --format json"):
+            self.sh(f"sluice recv $Q {options}", 1, "--format raw")
+        self.assertEqual(self.sh("sluice recv $Q --drain --format raw"), b"caf\xe9")
 
     def test_a_body_that_is_not_bytes_does_not_block_raw_output(self):
         body = ["x" * 3_000_000]
         self.sh("sluice send $Q --input json -; sluice send $Q -b next", stdin=json.dumps({"value": body}).encode())
-        self.assertEqual(self.sh("sluice recv $Q --drain -o raw", 1, "1 not readable"), b"next")
+        self.assertEqual(self.sh("sluice recv $Q --drain --format raw", 1, "1 not readable"), b"next")
         self.assertEqual(self.values(), [body])
 
     def test_a_message_without_a_body_is_zero_bytes(self):
         self.inject("005377 40")
         self.inject("005373 c00401 a10161")
-        self.assertEqual(self.sh("sluice recv $Q -c 2 -o raw", says="2 accepted"), b"")
+        self.assertEqual(self.sh("sluice recv $Q -c 2 --format raw", says="2 accepted"), b"")
 
     def test_an_adaptive_prefetch_takes_no_more_than_the_count(self):
         self.sh("seq 3000 | sluice send $Q -")
@@ -292,7 +292,7 @@ class Embedded(Shell):
     def test_returned_messages_are_shown_once(self):
         self.sh("seq 3 | sluice send $Q -")
         for ack in ("release", "modify", "none"):
-            self.assertEqual(self.values(f"--ack {ack} --credit 2"), ["1", "2", "3"])
+            self.assertEqual(self.values(f"--ack {ack} --prefetch 2"), ["1", "2", "3"])
         receiver = self.start("exec sluice recv $Q --ack modify --trace")
         self.assertEqual([receiver.stdout.readline() for _ in range(3)], [b"1\n", b"2\n", b"3\n"])
         receiver.send_signal(signal.SIGINT)
@@ -301,18 +301,18 @@ class Embedded(Shell):
         self.assertEqual([m["header"]["delivery_count"] for m in self.drain()], [2, 2, 2])
 
     def test_existing_files_are_kept(self):
-        self.sh("printf mine > m1.part; for b in a b; do sluice send $Q -b $b; sluice recv $Q --drain -o 'm{}'; done")
+        self.sh("printf mine > m1.part; for b in a b; do sluice send $Q -b $b; sluice recv $Q --drain --output-file 'm{}'; done")
         self.assertEqual(self.sh("cat m1 m2 m1.part"), b"abmine")
         self.sh("sluice send $Q -b c; sluice recv $Q --output-file m1", 2, "already exists")
-        self.sh("sluice recv $Q --output-file missing/m", 1, "cannot write")
+        self.sh("sluice recv $Q --output-file missing/m", 2, "cannot write")
         self.assertEqual(self.sh("sluice recv $Q --output-file m1 --overwrite; cat m1", says="replacing"), b"c")
 
     def test_concurrent_receivers_share_a_file_pattern(self):
-        self.sh("seq 200 | sluice send $Q -; for i in 1 2; do sluice recv $Q -c 100 -o 'm{}' & done; wait")
+        self.sh("seq 200 | sluice send $Q -; for i in 1 2; do sluice recv $Q -c 100 --output-file 'm{}' & done; wait")
         self.assertEqual(sorted(int(f.read_text()) for f in self.folder.iterdir()), list(range(1, 201)))
 
     def test_format_and_file_are_separate_options(self):
-        self.sh("seq 4 | sluice send $Q -; sluice recv $Q -c 1 -o jsno", says="to the file jsno")
+        self.sh("seq 2 4 | sluice send $Q -; sluice recv $Q -c 1 -o f", 2, "unknown option '-o'")
         self.sh("sluice recv $Q --format jsno", 2, "json")
         self.assertEqual(self.sh("sluice recv $Q -n 2 --timeout 1m --format text --output-file f; cat f"), b"2\n3\n")
         self.assertIn(b'"value":"4"', self.sh("sluice recv $Q --drain --format json --output-file 'j{}'; cat j1"))
@@ -337,7 +337,7 @@ class Embedded(Shell):
                          for at in (1000, 2000, 0, 4_000_000_000_000))
         out = self.sh("sluice send $Q --input json - --json", says="2 messages had expired", stdin=dump.encode())
         self.assertEqual(json.loads(out)["summary"]["expired"], 2)
-        self.sh("sluice send $Q --input json -", stdin=self.sh("sluice recv $Q --drain -o json"))
+        self.sh("sluice send $Q --input json -", stdin=self.sh("sluice recv $Q --drain --format json"))
         self.assertNotIn("warning", self.errors)
 
     def test_lines_are_read_as_editors_save_them(self):
@@ -482,7 +482,7 @@ class Embedded(Shell):
     def test_control_characters_are_escaped_on_terminals_only(self):
         body = "a\x1b[31m\x9b\u00e9"
         self.sh(f"sluice send $Q -b '{body}'; sluice channel send c $H --capacity 1 --body '{body}'")
-        for command in (*(f"recv $Q --browse -c 1 -o {f}" for f in ("text", "json", "raw")), "channel recv c $H -n 1"):
+        for command in (*(f"recv $Q --browse -c 1 --format {f}" for f in ("text", "json", "raw")), "channel recv c $H -n 1"):
             self.assertRegex(self.on_terminal(f"sluice {command}"), r"a\\(x|u00)1b\[31m\\u009b\u00e9", command)
         self.assertEqual(self.sh("sluice recv $Q -c 1").decode(), body + "\n")
 
@@ -534,32 +534,82 @@ class Embedded(Shell):
             self.sh(f"sluice bench $H --seconds 0.2 --rate 100 {options}")
         self.assertNotIn(b"bench", self.sh("sluice node list $H"))
 
-    def test_a_raw_file_warns_that_it_takes_one_message(self):
-        self.sh("seq 3 | sluice send $Q -; sluice recv $Q --drain --output-file f", says="--format json, or put {}")
-        self.assertEqual(self.values(), ["2", "3"])
+    def test_draining_into_one_raw_file_is_refused(self):
+        self.sh("seq 3 | sluice send $Q -; sluice recv $Q --drain --output-file f", 2, "--format json, put {}")
+        self.assertEqual(self.values(), ["1", "2", "3"])
+
+    def test_a_message_stays_in_the_queue_until_it_has_left_the_pipe(self) -> None:
+        self.sh("seq 1000 | sluice send $Q -")
+        for options in "--drain", "--drain --format raw", "-c 5", "--ack reject":
+            self.sh(f"sluice recv $Q {options} | sleep 1", 1, "Broken pipe")
+        self.sh("sluice recv $Q --drain | (sleep 1; dd bs=1 count=5 status=none)", 1, ": 2 accepted")
+        self.assertEqual(self.values(), [str(n) for n in range(3, 1001)])
+
+    def test_a_slow_reader_gets_each_message_once(self) -> None:
+        for options in "--drain", "-c 1000", "--timeout 0.3":
+            self.assertEqual(self.sh(f"seq 1000 | sluice send $Q -; sluice recv $Q {options} | (sleep 1; wc -l)"), b"1000\n")
+            self.assertEqual(self.values(), [])
+
+    def test_a_file_that_cannot_grow_ends_with_the_last_accepted_message(self) -> None:
+        for output in "--format text --output-file f --overwrite", "> f":
+            self.sh(f"seq 1000 2999 | sluice send $Q -; ulimit -f 1; sluice recv $Q --drain {output}", 1, "cannot write")
+            self.assertEqual((self.folder / "f").read_text(), "".join(f"{n}\n" for n in range(1000, 1204)))
+            self.assertEqual(self.values(), [str(n) for n in range(1204, 3000)])
+
+    def test_a_message_is_not_accepted_before_its_file_is_synced(self) -> None:
+        (self.folder / "sync.c").write_text("#include <errno.h>\nint fsync(int f) { errno = EIO; return -1; }\n")
+        self.sh("cc -shared -fPIC sync.c -o sync.so; seq 3 | sluice send $Q -")
+        failing = "ASAN_OPTIONS=verify_asan_link_order=0 LD_PRELOAD=./sync.so sluice recv $Q"
+        for output in "--drain --format json --output-file a", "--drain > b", "--output-file c", "--drain --output-file 'd{}'":
+            self.sh(f"{failing} {output}", 1, "Input/output error")
+        self.assertEqual(self.values(), ["1", "2", "3"])
+
+    def test_interrupted_raw_output_has_exactly_the_accepted_messages(self) -> None:
+        self.sh("seq -f %099.0f 3000 | sluice send $Q -")
+        receiver = self.start("exec sluice recv $Q --format raw")
+        first = receiver.stdout.read(1)
+        receiver.send_signal(signal.SIGINT)
+        shown = first + self.finish(receiver)
+        self.assertEqual(len(shown) + 99 * self.length(), 99 * 3000)
+
+    def test_the_limit_on_unsettled_messages_ends_only_a_run_that_holds_them(self) -> None:
+        node = Node("--unsettled-max", "10")
+        self.addCleanup(node.kill)
+        self.environment["Q"] = node.url("q")
+        self.sh("seq 50 | sluice send $Q - -P k=1")
+        for options in "--count 20", "--drain", "--timeout 0.5 --selector k=1":
+            self.sh(f"sluice recv $Q --ack release {options}", 1, "unsettled_max")
+        self.assertEqual(self.sh("sluice recv $Q --drain > f; wc -l < f"), b"50\n")
+
+    def test_a_large_body_is_dumped_whole(self) -> None:
+        text = 'a"\u00e9\n\U0001f600' * 30_000
+        binary = base64.b64encode(text.encode()).decode()
+        messages = [{"value": text}, {"value": {"@binary": binary}}, {"data": binary, "types": {"data": [1, 269_999]}}]
+        self.sh("sluice send $Q --input json -", stdin="\n".join(map(json.dumps, messages)).encode())
+        self.assertEqual([{key: m[key] for key in m if key != "header"} for m in self.drain()], messages)
 
     def test_a_dash_is_standard_output(self):
         self.sh("seq 4 | sluice send $Q -")
-        self.assertEqual(self.sh("sluice recv $Q -o -"), b"1")
+        self.assertEqual(self.sh("sluice recv $Q --output-file -"), b"1")
         self.assertIn(b'"value":"2"', self.sh("sluice recv $Q -c 1 --format json --output-file -"))
-        self.assertEqual(self.sh("sluice recv $Q --drain -o -"), b"34")
+        self.assertEqual(self.sh("sluice recv $Q --drain --output-file -"), b"34")
         self.assertEqual(list(self.folder.iterdir()), [])
 
     def test_a_replaced_file_keeps_its_mode(self):
         for mode in ("600", "664"):
-            line = f"touch f; chmod {mode} f; sluice send $Q -b x; sluice recv $Q -o f; stat -c %a f; cat f; ls"
+            line = f"touch f; chmod {mode} f; sluice send $Q -b x; sluice recv $Q --output-file f --overwrite; stat -c %a f; cat f; ls"
             self.assertEqual(self.sh(line).decode(), f"{mode}\nxf\n")
 
-    def test_draining_warns_of_messages_above_the_size_limit(self):
+    def test_draining_fails_at_messages_above_the_size_limit(self):
         self.sh("sluice send $Q -b a; sluice recv $Q --drain --message-size-max 1k")
         self.assertNotIn("warning", self.errors)
-        self.sh("sluice send $Q -s 5k; sluice recv $Q --drain --message-size-max 1k", says="larger than 1,000 bytes")
+        self.sh("sluice send $Q -s 5k; sluice recv $Q --drain --message-size-max 1k", 1, "larger than 1,000 bytes")
         self.assertEqual(self.length(), 1)
 
     def test_a_json_body_may_have_a_byte_order_mark(self):
         body = b'\xef\xbb\xbf{"a":1}'
         self.sh("sluice send $Q --file - --content-type application/json", stdin=body)
-        self.sh("sluice recv $Q --drain -o json > dump; sluice send $Q --input json dump")
+        self.sh("sluice recv $Q --drain --format json > dump; sluice send $Q --input json dump")
         (message,) = self.drain()
         self.assertEqual((message["json"], base64.b64decode(message["data"])), ({"a": 1}, body))
         self.sh("sluice send $Q --input json missing", 2, "cannot read missing")
@@ -607,7 +657,7 @@ class Embedded(Shell):
             (self.folder / "f").write_bytes(random.Random(size).randbytes(size))
             summary = self.send_across_a_cut("--file f")
             self.assertEqual((summary["sent"], summary["accepted"], summary["octets"]), (1, 1, size))
-            self.sh("sluice recv $Q --drain -o raw | cmp - f")
+            self.sh("sluice recv $Q --drain --format raw | cmp - f")
         self.assertEqual(self.send_across_a_cut("--file <(cat f)", 1)["accepted"], 0)
         self.assertEqual(self.drain(), [])
 
@@ -623,7 +673,7 @@ class Embedded(Shell):
         self.finish(patient, 1, "interrupted")
 
     def test_draining_goes_on_after_a_reconnect(self):
-        for options in ("", "--credit 50"):
+        for options in ("", "--prefetch 50"):
             self.sh("seq 2000 | sluice send $Q -")
             relay = self.relay("R")
             relay.allow(0)
@@ -983,11 +1033,11 @@ class StockArtemis(Shell):
         self.assertNotIn("warning", self.errors)
         self.sh("sluice recv $Q -c 10 --ack modify --capability queue", says="deletes the messages of a last-value queue")
 
-    def test_draining_warns_if_another_consumer_owns_the_queue(self):
+    def test_draining_fails_if_another_consumer_owns_the_queue(self):
         self.declare({"exclusive": True})
         self.sh("sluice send $Q -s 90k --capability queue")
-        self.start("exec sluice recv $Q --capability queue --credit 1").stdout.read(1)
-        self.sh("sluice send $Q -c 9 --capability queue; sluice recv $Q --drain --capability queue", says="still has messages")
+        self.start("exec sluice recv $Q --capability queue --prefetch 1").stdout.read(1)
+        self.sh("sluice send $Q -c 9 --capability queue; sluice recv $Q --drain --capability queue", 1, "still has messages")
 
     def test_the_queue_capability_creates_a_queue(self):
         self.sh("sluice send $Q -b hello --capability queue")
@@ -1124,7 +1174,7 @@ class ActiveMQ(Shell):
         self.sh("sluice send $Q -b x; sluice move $Q $H --to-address topic://nobody -c 1", says="no subscriber")
 
     def test_drain_takes_every_message(self):
-        for options in ("", "--credit 7", "--credit 5000"):
+        for options in ("", "--prefetch 7", "--prefetch 5000"):
             self.sh("seq 3000 | sluice send $Q -")
             values = self.values(options)
             self.assertEqual(len(values), 3000, options)
@@ -1203,7 +1253,7 @@ class BrokerJ(Shell):
         self.declare(messageGroupType="STANDARD")
         self.declare(".to")
         self.sh("sluice send $Q --group-id g -s 90k")
-        self.start("exec sluice recv $Q --credit 1").stdout.read(1)
+        self.start("exec sluice recv $Q --prefetch 1").stdout.read(1)
         self.sh("sluice send $Q --group-id g -s 2M")
         for command in "move $R $Q.to --timeout 1", "recv $R --drain":
             with self.subTest(command):
@@ -1220,7 +1270,7 @@ class BrokerJ(Shell):
             self.sh("seq 3 | sluice send $Q - --group-id g; sluice move $Q $Q.to", says="moved 3 to")
             self.assertNotIn("warning", self.errors)
             self.sh("sluice send $Q --group-id g -s 90k")
-            self.start("exec sluice recv $Q --credit 1").stdout.read(1)
+            self.start("exec sluice recv $Q --prefetch 1").stdout.read(1)
             self.sh("sluice send $Q --group-id g -c 9; sluice move $Q $Q.to", says="some counted messages did not come")
 
     def test_a_move_to_a_full_queue_prints_no_advice_for_programmers(self):
@@ -1289,7 +1339,7 @@ class BrokerJ(Shell):
                          for n, more in enumerate(annotations)).encode()
 
     def annotations_in(self, queue):
-        messages = map(json.loads, self.sh(f"sluice recv {queue} --drain -o json").splitlines())
+        messages = map(json.loads, self.sh(f"sluice recv {queue} --drain --format json").splitlines())
         return [(m["value"], m["message_annotations"]) for m in messages]
 
     def test_a_delivery_time_that_has_passed_is_removed_only_for_a_queue_that_refuses_it(self):

@@ -83,7 +83,7 @@ class Guides(SafeQueue):
         return numbers_in(self.output.read_text())
 
     def arrived(self) -> set[int]:
-        return self.handled() | numbers_in(output_of(SLUICE, 'recv', f'{URL}/orders', '--drain', '-o', 'json'))
+        return self.handled() | numbers_in(output_of(SLUICE, 'recv', f'{URL}/orders', '--drain', '--format', 'json'))
 
     def test_a_killed_broker_loses_no_order(self) -> None:
         producer, consumer = self.start_both()
@@ -125,7 +125,7 @@ class Guides(SafeQueue):
     def test_a_streamed_message_is_durable_and_has_its_property(self) -> None:
         output_of(SLUICE, 'send', f'{URL}/orders', '--body', 'The example reads this one, and leaves its own.')
         output_of(STREAMING, URL, 'orders', '1')
-        message = json.loads(output_of(SLUICE, 'recv', f'{URL}/orders', '--count', '1', '-o', 'json'))
+        message = json.loads(output_of(SLUICE, 'recv', f'{URL}/orders', '--count', '1', '--format', 'json'))
         self.assertTrue(message['header']['durable'])
         self.assertEqual(message['application_properties'], {'name': 'scan'})
 

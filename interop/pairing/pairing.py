@@ -328,7 +328,7 @@ class Echo:
             # before it whose acceptance was not written any more. Our client is told.
             cell = self.arguments[0]
             for ends in (('--count', '1', '--timeout', '5'), ('--drain',)):
-                cell.sluice('recv', url_of(self.node_port, self.arguments[3]), *ends, '--output', 'none')
+                cell.sluice('recv', url_of(self.node_port, self.arguments[3]), *ends, '--format', 'none')
             cell.sluice('send', url_of(self.node_port, self.to), '--body', 'the client fails: ' +
                         said(err)[:90])
             self.agent = Agent(*self.arguments, watched=True, to=self.to)
@@ -471,7 +471,7 @@ def client_killed(c):
     relay.wait_until_full()
     sends.process.kill()
     relay.cut()
-    got = c.sluice('recv', url_of(port, 'large'), '--drain', '--output', 'none', '--json').stdout
+    got = c.sluice('recv', url_of(port, 'large'), '--drain', '--format', 'none', '--json').stdout
     c.fact('a sender that is killed in a message of 20 MiB',
            '%d come' % json.loads(got.splitlines()[-1])['summary']['received'], '0 come')
     agents = {'sends': Agent(c, port, 'send', 'more', count=1000000, snd='unsettled'),

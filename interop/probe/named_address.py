@@ -25,7 +25,7 @@ def unknown_product(frame: bytes) -> bytes:
 @contextlib.contextmanager
 def consumer(queue: str, got: list[str]) -> Iterator[None]:
     """Runs a consumer, and then adds the probe's messages that it received to `got`."""
-    with subprocess.Popen([SLUICE, 'recv', queue, '-o', 'json'], stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen([SLUICE, 'recv', queue, '--format', 'json'], stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout
             sluice('send', queue, '--body', 'first')

@@ -91,7 +91,7 @@ TEST(BodyExtractor, SaysWhatItCannotTakeOut)
         encode(m, encoded);
         return body_of(encoded, 3);
     };
-    EXPECT_NE(fault(message{value{5}}).find("--output json"), std::string::npos);
+    EXPECT_NE(fault(message{value{5}}).find("--format json"), std::string::npos);
     EXPECT_EQ(fault(message{nullptr}), "");
     message sequence;
     sequence.body = sequence_body{.sections = {{1}}};

@@ -30,7 +30,7 @@ void add_bench(CLI::App& program, action& chosen)
         ->capture_default_str();
     app.add_flag("--settled", s->settled, "send presettled");
     app.add_flag("--durable", s->durable, "send durable messages");
-    app.add_option("--credit", s->credit, "prefetch of each receiver")
+    app.add_option("--prefetch", s->credit, "messages that each receiver requests ahead")
         ->check(CLI::Range(1, 1'000'000))
         ->default_str("adaptive");
     app.add_option("--window", s->window, "messages in flight per sender")

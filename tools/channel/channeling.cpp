@@ -5,7 +5,7 @@
 #include "tools/common/interrupt.hpp"
 #include "tools/common/line_reader.hpp"
 #include "tools/common/safe_text.hpp"
-#include "tools/messages/message_output.hpp"
+#include "tools/messages/output_stream.hpp"
 #include "tools/platform/platform.hpp"
 
 #include <sluice/channel/channel.hpp>

@@ -27,6 +27,7 @@ struct source_report {
     std::optional<std::uint64_t> other_consumers{};  ///< a lost link of ours is one
     bool is_estimate = false;                        ///< browsed with the filter; may be too low
     std::optional<source_listing> listing{};         ///< of a count by browsing
+    bool orders_by_priority = false;  ///< so new messages can take the place of counted ones
 };
 
 }  // namespace sluice::tools

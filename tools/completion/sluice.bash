@@ -44,9 +44,6 @@ _sluice() {
         -f | --*file | --html | --users | --*tls-ca | --*tls-cert | --*tls-key | --tls-client-ca | --listen-tls)
             mapfile -t COMPREPLY < <(compgen -f -- "$word")
             return ;;
-        -o | --output)
-            mapfile -t COMPREPLY < <(compgen -W 'text json raw none' -- "$word"; compgen -f -- "$word")
-            return ;;
         --*)
             local values
             values=$(_sluice_values "$previous" "${called[@]}")

@@ -158,7 +158,7 @@ std::string dump_line(message const& m, json_object first)
         first.add_json("json", *body);
     if (auto const hints = message_hints(m); !hints.empty())
         first.add_json("types", hints.text());
-    return first.text();
+    return std::move(first).text();
 }
 
 }  // namespace sluice::tools

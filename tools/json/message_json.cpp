@@ -204,13 +204,16 @@ void add_body(json_object& o, message const& m)
 {
     std::string json;
     if (auto const* const v = m.body_value()) {
-        append_json(json, *v);
-        o.add_json("value", json);
+        if (auto const* const text = v->get_if<std::string>()) {
+            o.add("value", *text);
+        } else if (auto const* const binary = v->get_if<bytes>()) {
+            o.add_base64("value", {binary, 1}, R"({"@binary":")", "\"}");
+        } else {
+            append_json(json, *v);
+            o.add_json("value", json);
+        }
     } else if (auto const* const data = std::get_if<data_body>(&m.body)) {
-        bytes all;
-        for (auto const& section : data->sections)
-            all.insert(all.end(), section.begin(), section.end());
-        o.add("data", base64(all));
+        o.add_base64("data", data->sections);
     } else if (auto const* const sequence = std::get_if<sequence_body>(&m.body)) {
         json += '[';
         for (auto const& list : sequence->sections) {

@@ -4,9 +4,12 @@
 #include <sluice/codec/types.hpp>
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace sluice::tools {
 
@@ -25,6 +28,9 @@ void append_json(std::string& to, std::string_view text);
 void append_json(std::string& to, double number);
 
 std::string base64(bytes_view octets);
+
+/// Takes text in parts.
+using text_sink = std::function<void(std::string_view)>;
 
 /// A JSON object on one line, its members in the order in which they are added.
 ///
@@ -51,12 +57,26 @@ public:
     json_object& add(std::string_view name, double number);
     /// A member whose value is JSON already.
     json_object& add_json(std::string_view name, std::string_view json);
+    /// A member whose value is the base64 of all `parts` together, between the JSON
+    /// texts `before` and `after`.
+    json_object& add_base64(std::string_view name, std::span<bytes const> parts,
+                            std::string_view before = "\"", std::string_view after = "\"");
 
-    bool empty() const noexcept { return text_.size() == 1; }
-    std::string text() const { return text_ + '}'; }
+    /// Lets long values go to `sink` while they are added, so that they are not kept in memory.
+    /// text() is then only the rest. `sink` must outlive the additions.
+    void write_to(text_sink const& sink) noexcept { sink_ = &sink; }
+
+    bool empty() const noexcept { return is_empty_; }
+    std::string text() const& { return text_ + '}'; }
+    std::string text() && { return std::move(text_ += '}'); }
 
 private:
+    void add_name(std::string_view name);
+    void pass_on();
+
     std::string text_ = "{";
+    bool is_empty_ = true;
+    text_sink const* sink_ = nullptr;
 };
 
 }  // namespace sluice::tools

@@ -97,12 +97,12 @@ bool body_extractor::start_section()
         return fail(
             fmt::format("the message is malformed: no section has the code {:#x} [3.2]", section));
     if (section == sequence_code)
-        return fail("the body is a sequence of lists, not bytes; use --output json");
+        return fail("the body is a sequence of lists, not bytes; use --format json");
     is_body_ = section == data_code || section == value_code;
     auto const octets = constructor >> 4 == 0xa || constructor >> 4 == 0xb;  // binary and texts
     auto const null_data = constructor == 0x40;  // also how JMS sends a message without a body
     if (is_body_ && !octets && !null_data)
-        return fail("the body is neither text nor bytes; use --output json");
+        return fail("the body is neither text nor bytes; use --format json");
     left_ = width ? big_endian(header_, constructor_at + 1, *width) : fixed_width(constructor);
     header_.clear();
     return true;

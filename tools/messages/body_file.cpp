@@ -1,7 +1,7 @@
 // Reading a body ahead of sending it.
 #include "tools/messages/body_file.hpp"
 
-#include "tools/messages/message_output.hpp"
+#include "tools/messages/output_stream.hpp"
 #include "tools/platform/platform.hpp"
 
 #include <algorithm>

@@ -1,12 +1,9 @@
 // Bodies as text, messages as JSON lines.
 #include "tools/messages/message_output.hpp"
 
-#include "tools/common/safe_text.hpp"
 #include "tools/json/dump_writer.hpp"
-#include "tools/platform/platform.hpp"
 
-#include <cerrno>
-#include <system_error>
+#include <utility>
 
 namespace sluice::tools {
 
@@ -30,59 +27,21 @@ std::string body_for_people(message const& m)
     return {};
 }
 
-message_output::message_output(format f, std::string const& file, bool overwrite)
-    : format_{f},
-      name_{file.empty() ? "standard output" : file},
-      descriptor_{platform::standard_output}
+void write_line(client::delivery const& d, output_format format, text_sink const& out)
 {
-    // Written in place, unlike a body: these lines must survive once their messages are accepted.
-    if (!file.empty())
-        descriptor_ = platform::open_file(file, overwrite ? platform::open_mode::truncate
-                                                          : platform::open_mode::append);
-    if (descriptor_ < 0)
-        throw std::system_error{errno, std::generic_category(), "cannot write " + name_};
-    is_terminal_ = platform::is_terminal(descriptor_);
-}
-
-message_output::~message_output()
-{
-    if (descriptor_ != platform::standard_output)
-        platform::close_file(descriptor_);
-}
-
-void message_output::add(client::delivery const& d)
-{
-    if (format_ == format::none)
+    if (format == output_format::none)
         return;
     auto const m = d.message();
-    if (format_ == format::text)
-        return add_line(body_for_people(m));
+    if (format == output_format::text)
+        return out(body_for_people(m) += '\n');
     json_object o;
     o.add("delivery_tag", base64(d.tag()));
     if (d.settled())
         o.add("settled", true);
     if (d.message_format() != 0)
         o.add("message_format", std::uint64_t{d.message_format()});
-    add_line(dump_line(m, std::move(o)));
-}
-
-void message_output::flush()
-{
-    if (is_terminal_)
-        buffer_ = terminal_text(buffer_);
-    write_all(descriptor_, std::as_bytes(std::span{buffer_}), name_);
-    buffer_.clear();
-}
-
-void write_all(int descriptor, bytes_view octets, std::string const& name)
-{
-    while (!octets.empty()) {
-        auto const n = platform::write_file(descriptor, octets.data(), octets.size());
-        if (n < 0 && errno != EINTR)
-            throw std::system_error{errno, std::generic_category(), "cannot write " + name};
-        if (n > 0)
-            octets = octets.subspan(static_cast<std::size_t>(n));
-    }
+    o.write_to(out);
+    out(dump_line(m, std::move(o)) += '\n');
 }
 
 }  // namespace sluice::tools

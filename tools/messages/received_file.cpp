@@ -3,7 +3,7 @@
 
 #include "tools/common/safe_text.hpp"
 #include "tools/messages/body_extractor.hpp"
-#include "tools/messages/message_output.hpp"
+#include "tools/messages/output_stream.hpp"
 #include "tools/platform/platform.hpp"
 
 #include <boost/asio/error.hpp>
@@ -58,7 +58,7 @@ received_file::received_file(file_names& names) : names_{names}, name_{names.nex
         if (descriptor_ >= 0)
             std::filesystem::permissions(part_, status.permissions() & std::filesystem::perms::all,
                                          ignored);
-    } else if (!name_.empty()) {
+    } else {
         // Another receiver may be writing NAME.part.
         for (unsigned attempt = 0; attempt == 0 || (descriptor_ < 0 && errno == EEXIST);
              ++attempt) {
@@ -73,38 +73,29 @@ received_file::received_file(file_names& names) : names_{names}, name_{names.nex
 
 received_file::~received_file()
 {
-    if (!name_.empty() && descriptor_ >= 0)
+    if (descriptor_ >= 0)
         platform::close_file(descriptor_);
     if (!part_.empty())
         std::remove(part_.c_str());
 }
 
-void received_file::write(bytes_view octets)
+void received_file::write(std::string_view part)
 {
-    if (!is_terminal_)
-        return write_all(descriptor_, octets, name_.empty() ? "standard output" : name_);
-    unshown_.append(reinterpret_cast<char const*>(octets.data()), octets.size());
-    auto size = unshown_.size();
-    for (std::size_t back = 1; back <= 3 && back <= unshown_.size(); ++back)
-        if ((unshown_[unshown_.size() - back] & 0xc0) == 0xc0)  // its rest may be in the next part
-            size = unshown_.size() - back;
-    show(size);
-}
-
-void received_file::show(std::size_t size)
-{
-    auto const text = terminal_text(std::string_view{unshown_}.substr(0, size));
-    write_all(descriptor_, std::as_bytes(std::span{text}), "the terminal");
-    unshown_.erase(0, size);
+    auto const shown = is_terminal_ ? terminal_text(part) : std::string{};
+    write_all(descriptor_, std::as_bytes(std::span{is_terminal_ ? std::string_view{shown} : part}),
+              name_);
 }
 
 void received_file::keep()
 {
-    show(unshown_.size());
-    if (!name_.empty() && platform::close_file(std::exchange(descriptor_, -1)) != 0)
+    if ((!part_.empty() && !platform::sync_file(descriptor_))
+        || platform::close_file(std::exchange(descriptor_, -1)) != 0)
         fail_to_write(name_);
-    if (!part_.empty())
+    if (!part_.empty()) {
         publish();
+        if (!platform::sync_directory(directory_of(name_)))
+            fail_to_write(name_);
+    }
     ++names_.number;
 }
 
@@ -126,31 +117,47 @@ void received_file::publish()
     part_.clear();
 }
 
-std::uint64_t copy_body(client::delivery const& from, received_file& to,
-                        std::function<void(std::uint64_t)> const& seen)
+body_copier::body_copier(client::receiver from, interrupt const& stop)
+    : watcher_{[this, from = std::move(from), &stop, ended = ended_.get_future()] {
+          for (auto was_asked = false; ended.wait_for(glance) != std::future_status::ready;)
+              if (std::exchange(was_asked, stop.requested()) && is_reading_)
+                  return from.async_close([](client::error_code) {});
+      }}
 {
-    body_extractor body;
-    bytes in(std::size_t{256} << 10);
-    bytes out;
-    std::uint64_t octets = 0;
-    for (;;) {
-        std::size_t size = 0;
-        try {
-            size = from.read_some(in);
-        } catch (boost::system::system_error const& e) {
-            if (e.code() != boost::asio::error::eof)
-                throw;
-            if (!body.finish())
-                throw unwanted_body{body.fault()};
-            return octets;
-        }
-        out.clear();
-        if (!body.feed(bytes_view{in}.first(size), out))
-            continue;  // to its end, or the unread rest would block the link
-        to.write(out);
-        octets += out.size();
-        seen(octets);
+}
+
+body_copier::~body_copier()
+{
+    ended_.set_value();
+    watcher_.join();
+}
+
+bytes_view body_copier::read_some(client::delivery const& from)
+{
+    is_reading_ = true;
+    auto const size = from.read_some(encoded_);
+    is_reading_ = false;
+    return bytes_view{encoded_}.first(size);
+}
+
+void body_copier::copy(client::delivery const& from, text_sink const& out)
+{
+    body_extractor extractor;
+    auto const pass_on = [&](bytes_view part) {
+        body_.clear();
+        if (extractor.feed(part, body_))
+            out({reinterpret_cast<char const*>(body_.data()), body_.size()});
+    };
+    // Even an unwanted body is read to its end, or the rest would block the link.
+    try {
+        for (;;) pass_on(read_some(from));
+    } catch (boost::system::system_error const& e) {
+        is_reading_ = false;
+        if (e.code() != boost::asio::error::eof)
+            throw;
     }
+    if (!extractor.finish())
+        throw unwanted_body{extractor.fault()};
 }
 
 }  // namespace sluice::tools

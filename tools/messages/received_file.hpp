@@ -1,12 +1,17 @@
 // A file that is there once all of it has come, and not before.
 #pragma once
 
-#include <sluice/client/delivery.hpp>
+#include "tools/common/interrupt.hpp"
+#include "tools/json/text.hpp"
 
+#include <sluice/client/receiver.hpp>
+
+#include <atomic>
 #include <cstdint>
-#include <functional>
+#include <future>
 #include <stdexcept>
 #include <string>
+#include <thread>
 
 namespace sluice::tools {
 
@@ -24,30 +29,29 @@ struct file_names {
 /// Whether `name` is a regular file, or a link to one.
 bool is_existing_file(std::string const& name);
 
-/// Written as NAME.part and given its name by keep(). What exists and is no regular file (a pipe, a
+/// Written as NAME.part; keep() syncs it and gives it its name. What exists and is no regular file (a pipe, a
 /// device) is written to as it is. Not thread-safe.
 class received_file {
 public:
+    /// @pre the pattern is not empty
     /// @throws std::runtime_error that names the file
     explicit received_file(file_names& names);
     ~received_file();  ///< removes what keep() was not called for
     received_file(received_file const&) = delete;
     received_file& operator=(received_file const&) = delete;
 
-    void write(bytes_view octets);
+    void write(std::string_view part);
     void keep();
     std::string const& name() const noexcept { return name_; }
 
 private:
     void publish();
-    void show(std::size_t size);
 
     file_names& names_;
     bool is_terminal_ = false;
-    std::string unshown_;  // for a terminal: the start of a character
     std::string name_;
-    std::string part_;    // empty: written in place
-    int descriptor_ = 1;  // standard output
+    std::string part_;  // empty: written in place
+    int descriptor_ = -1;
 };
 
 /// A message without a body of octets.
@@ -55,12 +59,28 @@ struct unwanted_body : std::runtime_error {
     using std::runtime_error::runtime_error;
 };
 
-/// Reads a streamed delivery to its end and writes its body.
-/// @param seen called now and then with the octets so far
-/// @returns how many octets
-/// @throws boost::system::system_error if the delivery ends early, std::system_error if writing
-///     fails, unwanted_body
-std::uint64_t copy_body(client::delivery const& from, received_file& to,
-                        std::function<void(std::uint64_t)> const& seen);
+/// Only closing the link ends a read that waits for the sender, and that also returns the messages
+/// which are written but not yet accepted. So after Ctrl-C, the link is closed only if a read is
+/// still running a moment later. Not thread-safe.
+class body_copier {
+public:
+    body_copier(client::receiver from, interrupt const& stop);
+    ~body_copier();
+    body_copier(body_copier const&) = delete;
+    body_copier& operator=(body_copier const&) = delete;
+
+    /// Reads a streamed delivery to its end, and passes its body to `out` in parts.
+    /// @throws boost::system::system_error if the delivery ends early, or unwanted_body
+    void copy(client::delivery const& from, text_sink const& out);
+
+private:
+    bytes_view read_some(client::delivery const& from);
+
+    bytes encoded_ = bytes(std::size_t{256} << 10);
+    bytes body_;
+    std::atomic<bool> is_reading_{false};
+    std::promise<void> ended_;
+    std::thread watcher_;
+};
 
 }  // namespace sluice::tools

@@ -1,5 +1,5 @@
-// `sluice recv`: one loop that takes, writes and then answers, so that nothing is answered that was
-// not written.
+// `sluice recv`: one loop that takes, writes and then answers, so that nothing is answered that has
+// not arrived in the output.
 #include "tools/messages/receiving.hpp"
 
 #include "io/memory_limit.hpp"
@@ -12,9 +12,11 @@
 #include "tools/common/rabbitmq_text.hpp"
 #include "tools/common/terminal.hpp"
 #include "tools/json/text.hpp"
+#include "tools/messages/output_stream.hpp"
 #include "tools/messages/queue_drain.hpp"
 #include "tools/messages/received_file.hpp"
 #include "tools/messages/source_inspector.hpp"
+#include "tools/messages/unconfirmed_output.hpp"
 #include "tools/platform/platform.hpp"
 
 #include <sluice/rabbitmq/address.hpp>
@@ -22,16 +24,22 @@
 
 #include <fmt/format.h>
 
+#include <filesystem>
 #include <memory>
 #include <stdexcept>
+#include <thread>
 #include <utility>
-#include <vector>
 
 namespace sluice::tools {
 namespace {
 
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
+
+/// A pause that ends a batch. The broker may be waiting for the batch's settlements.
+constexpr auto batch_pause = 2ms;
+/// How long a queue may have messages without delivering one, before they count as withheld.
+constexpr auto withheld_patience = 3s;
 
 struct recv_totals {
     std::uint64_t received = 0;
@@ -45,7 +53,7 @@ public:
     int execute()
     {
         auto const address = s_.peer.target();
-        std::ignore = files_.next();  // refuses before a message is taken
+        check_files();
         container_ = s_.peer.container();
         auto peer = s_.peer;
         peer.frame_size = s_.selection.frame_size(peer.frame_size);
@@ -53,7 +61,6 @@ public:
         connection_ = peer.connect(*container_);
         broker_ = connection_.remote();
         address_ = s_.peer.address_on(connection_, address);
-        note(transient_queue_warning(broker_, address_));
         subscribe_to_exchange();
         receiver_ = connection_.open_receiver(address_, link());
         if (s_.ack != answer::accept && s_.ack != answer::reject)
@@ -61,17 +68,21 @@ public:
         if (s_.ack == answer::modify && !s_.selection.browse)
             note(modify_warning(broker_));
         auto const lines_file = streamed() || files_.numbered() ? std::string{} : files_.pattern;
-        output_.emplace(s_.format, lines_file, files_.overwrite);
+        output_.emplace(lines_file, files_.overwrite);
         if (!lines_file.empty())
             out_.note("writing to the file " + lines_file);
         stop_.emplace();
         began_ = last_ = clock::now();
         if (s_.drain)
             drain_.emplace(connection_, s_.peer.reconnect);
+        inspector_.emplace(inspected_source());
+        if (streamed())
+            copier_.emplace(receiver_, *stop_);
         receive_all();
+        copier_.reset();
+        complete_output();
         explain_empty_stream();
         warn_of_skipped_messages();
-        warn_of_withheld_messages();
         if (s_.drain && !over())
             note(s_.selection.paging_warning(broker_));
         finish();
@@ -86,8 +97,22 @@ public:
 private:
     bool streamed() const
     {
-        return s_.format == message_output::format::raw
-               || s_.format == message_output::format::file;
+        return s_.format == output_format::raw || s_.format == output_format::file;
+    }
+
+    /// Whether the output may become the only copy of a message.
+    bool removes() const
+    {
+        return (s_.ack == answer::accept || s_.ack == answer::reject) && !s_.selection.browse;
+    }
+
+    /// Refuses before the command waits for the broker, or takes a message.
+    void check_files()
+    {
+        std::error_code ignored;
+        if (auto const name = files_.next();
+            !std::filesystem::is_directory(directory_of(name), ignored))
+            throw std::invalid_argument{"cannot write " + name + ": there is no such directory"};
     }
 
     client::receiver_options link() const
@@ -134,51 +159,101 @@ private:
                  "stored ones");
     }
 
-    /// A broker may pass over a message that exceeds the link's size limit, and say nothing.
+    /// A broker may pass over a message that exceeds the link's size limit, and say nothing. The
+    /// brokers that report what is left in a queue need no warning.
     void warn_of_skipped_messages()
     {
-        constexpr std::uint64_t default_limit = std::uint64_t{1} << 30;
-        auto const is_explicit = s_.max_message_size != 0;
-        std::uint64_t const limit =
-            is_explicit ? s_.max_message_size : io::process_memory_limit() / 4;
-        if (!s_.drain || over() || (!is_explicit && (streamed() || limit >= default_limit)))
-            return;
-        auto const queue = find_node_queue(connection_, address_);
-        if (queue && queue->status == 200
-                ? number_in(queue->body, "ready") != 0 && number_in(queue->body, "bytes") > limit
-                : is_explicit)
-            note(fmt::format("warning: messages larger than {} may still be in the queue; raise "
-                             "--message-size-max, or use --format raw",
-                             counted(limit, "byte")));
+        if (s_.drain && !over() && s_.max_message_size != 0 && !is_inspectable())
+            note(fmt::format("warning: messages larger than {} may still be in the queue",
+                             counted(s_.max_message_size, "byte")));
     }
 
-    /// A drain does not bring the messages that wait for another consumer.
-    void warn_of_withheld_messages()
+    // ---- messages that the broker keeps back
+
+    source_inspector::source inspected_source()
     {
-        auto const& capabilities = s_.peer.capabilities;
-        auto const can_peek = drains_prematurely(broker_);
-        if (!drain_ || !drain_->check().is_empty() || over() || s_.selection.browse
-            || settlements_.held() != 0 || is_topic(address_, capabilities)
-            || (!can_peek && !rabbitmq::is_supported(broker_)))
-            return;
-        auto open_browser = [&](source_inspector::view, std::string const&) {
-            auto browsing = s_.selection;
+        auto open_browser = [this](source_inspector::view which, std::string const&) {
+            auto browsing =
+                which == source_inspector::view::unfiltered ? source_selection{} : s_.selection;
             browsing.browse = true;
             client::receiver_options o;
             o.credit_window = 0;
-            o.source.capabilities = capabilities;
+            o.source.capabilities = s_.peer.capabilities;
             return connection_.begin().open_receiver(
                 address_, browsing.apply(std::move(o), connection_, address_));
         };
-        source_inspector inspector{{.connection = connection_,
-                                    .address = address_,
-                                    .can_peek = can_peek,
-                                    .open_browser = open_browser,
-                                    .is_interrupted = [this] { return stop_->requested(); }}};
-        if (auto const report = inspector.report(false);
-            report.ready > 0u && report.other_consumers != 0u)
-            note("warning: the queue still has messages; another consumer may own them or their "
-                 "group, or they have just arrived");
+        auto const is_filtered = !s_.selection.selector.empty();
+        return {.connection = connection_,
+                .address = address_,
+                .is_browsed = s_.selection.browse,
+                .can_peek = needs_peek(broker_) || (is_filtered && is_sluice_node(broker_)),
+                .can_list = is_inspectable(),
+                .is_filtered = is_filtered,
+                .open_browser = open_browser,
+                .is_interrupted = [this] { return stop_->requested(); }};
+    }
+
+    /// A browser of ActiveMQ Classic also sees the messages that this command holds.
+    bool is_inspectable() const
+    {
+        return !s_.selection.browse && !is_topic(address_, s_.peer.capabilities)
+               && (is_sluice_node(broker_) || rabbitmq::is_supported(broker_)
+                   || (needs_peek(broker_) && settlements_.held() == 0));
+    }
+
+    /// Why the queue has messages that the broker does not deliver; empty if it has none.
+    std::string withheld_messages()
+    {
+        if (!is_inspectable())
+            return {};
+        auto const report = inspector_->report(false);
+        if (report.ready.value_or(0) == 0)
+            return {};
+        auto const limit =
+            s_.max_message_size != 0 ? s_.max_message_size : io::process_memory_limit() / 4;
+        if (auto const queue = find_node_queue(connection_, address_);
+            queue && number_in(queue->body, "bytes") > limit && settlements_.held() == 0)
+            return fmt::format("the queue still has messages, which may be larger than {}; raise "
+                               "--message-size-max, or use --format raw",
+                               counted(limit, "byte"));
+        if (settlements_.held() != 0)
+            return fmt::format("the queue has more messages, but the broker delivers none while "
+                               "{} are unsettled{}; use --browse",
+                               grouped(settlements_.held()),
+                               is_sluice_node(broker_) ? " (its limit is unsettled_max)" : "");
+        return "the queue still has messages that the broker does not deliver; another consumer "
+               "may own them or their group, or they may be too large";
+    }
+
+    /// Messages that have only just arrived are no failure, so they get time to be delivered.
+    bool is_really_empty()
+    {
+        auto const cause = withheld_messages();
+        if (cause.empty()) {
+            if (inspector_->may_hide_messages())
+                fail(source_inspector::hidden_messages);
+            return true;
+        }
+        if (!withheld_since_ || *withheld_since_ < last_)
+            withheld_since_ = clock::now();
+        if (clock::now() - *withheld_since_ > withheld_patience)
+            fail(cause);
+        else
+            std::this_thread::sleep_for(glance);
+        return false;
+    }
+
+    /// Without --drain, a broker's limit on unsettled messages looks like an empty queue.
+    /// @returns whether the queue may have messages that this limit keeps back
+    bool is_at_unsettled_limit(bool is_ending)
+    {
+        if (settlements_.held() == 0 || over() || checked_at_ == totals_.received
+            || (!is_ending && clock::now() - last_ < 1s))
+            return false;
+        if (!is_really_empty())
+            return true;
+        checked_at_ = totals_.received;
+        return false;
     }
 
     /// Where a later run can continue a stream.
@@ -199,7 +274,7 @@ private:
     {
         progress live{out_, "received", "", s_.count};
         auto const watched = !platform::is_terminal(platform::standard_output)
-                             || s_.format == message_output::format::none || streamed();
+                             || s_.format == output_format::none || streamed();
         auto& d = in_hand_;
         try {
             if (adaptive_ && drains()) {  // Its first credit shows whether there is a backlog.
@@ -214,7 +289,7 @@ private:
                     if (watched)
                         live.show(totals_.received);
                     restore_credit(was_draining);
-                    if (is_empty() || is_late())
+                    if (is_at_end())
                         break;
                     continue;
                 }
@@ -231,10 +306,30 @@ private:
                 if (watched && totals_.received % 256 == 0)
                     live.show(totals_.received);
             }
-            flush();
+        } catch (std::system_error const& e) {
+            fail_output(e);
         } catch (std::exception const& e) {
             fail(plain_text(e));
         }
+    }
+
+    /// Call it when no message has come. Unsettled messages can keep the broker from delivering
+    /// more, so they are settled before the queue counts as empty.
+    bool is_at_end()
+    {
+        auto const seems_empty = is_empty();
+        auto const is_ending = seems_empty || is_late();
+        if (!unconfirmed_.empty()) {
+            if (is_ending)
+                confirm_all();
+            else if (clock::now() - last_ >= batch_pause)
+                confirm(0ms);
+            return false;
+        }
+        if (!seems_empty)
+            return !is_at_unsettled_limit(is_ending) && is_ending;
+        drain_->check().repeat();
+        return is_really_empty();
     }
 
     // ---- credit
@@ -308,7 +403,9 @@ private:
 
     bool is_late() const
     {
-        return s_.timeout && clock::now() - last_ > std::chrono::duration<double>{*s_.timeout};
+        return s_.timeout
+               && clock::now() - std::max(last_, settled_at_)
+                      > std::chrono::duration<double>{*s_.timeout};
     }
 
     // ---- one message
@@ -317,7 +414,9 @@ private:
     {
         if (auto d = receiver_.try_receive())
             return d;
-        flush();
+        output_->flush();
+        if (!unconfirmed_.empty() && (!output_->needs_sync() || !removes()))
+            confirm(0ms);
         try {
             return is_draining() ? drain_->receive(receiver_, totals_.received != granted_)
                                  : receiver_.receive(patience());
@@ -332,33 +431,43 @@ private:
     std::chrono::milliseconds patience() const
     {
         if (!adaptive_ || !drains())
-            return glance;
+            return !unconfirmed_.empty() && clock::now() - last_ < batch_pause ? batch_pause
+                                                                               : glance;
         return std::chrono::ceil<std::chrono::milliseconds>(3 * receiver_.counters().round_trip)
                + 10ms;
     }
 
-    void take(client::delivery d)
+    void take(client::delivery& d)
     {
+        inspector_->on_taken(d.body());
         ++totals_.received;
-        if (streamed())
-            return stream(std::move(d));
+        auto const has_file = s_.format == output_format::file || files_.numbered();
         try {
-            output_->add(d);
+            has_file ? write_file(d) : write(d, to_output_);
+        } catch (unwanted_body const& e) {
+            return unreadable(std::move(d), e.what());
         } catch (boost::system::system_error const& e) {
-            return unreadable(std::move(d), e.code().message() + "; -o raw shows its body");
+            if (!streamed())
+                return unreadable(std::move(d),
+                                  e.code().message() + "; --format raw shows its body");
+            --totals_.received;
+            if (!drains())
+                --granted_;  // its credit is spent, and another message is wanted
+            if (stop_->requested() || e.code() != make_error_code(error::delivery_aborted))
+                throw;
+            return out_.note(
+                has_file ? "the sender aborted a message; its partial file is removed"
+                         : "the sender aborted a message; the output may contain its first part");
         }
-        if (files_.numbered()) {
-            received_file to{files_};
-            auto const line = output_->take();
-            to.write(std::as_bytes(std::span{line}));
-            keep(to, line.size());
-            return settlements_.written(std::move(d));
-        }
-        waiting_bytes_ += d.body().size();
-        waiting_.push_back(std::move(d));
-        if (output_->full() || waiting_bytes_ >= message_output::buffered_max
-            || waiting_.size() >= std::max<std::size_t>(credit_ / 4, 1))
-            flush();
+        auto const size = d.body().size() + delivery_overhead_bytes;
+        unconfirmed_.add(std::move(d), output_->position(), size, last_);
+        constexpr std::size_t synced_batch = 4096;
+        auto const batch =
+            output_->needs_sync() ? synced_batch : std::max<std::size_t>(credit_ / 4, 1);
+        if (!unconfirmed_.is_due(batch, last_))
+            return;
+        output_->flush();
+        for (confirm(0ms); unconfirmed_.is_full();) confirm(1ms);
     }
 
     void unreadable(client::delivery d, std::string const& why)
@@ -368,56 +477,103 @@ private:
                               settlements_.unreadable(std::move(d), why), why));
     }
 
-    void stream(client::delivery d)
+    void write(client::delivery const& d, text_sink const& out)
     {
-        // Only closing the link ends a read that waits for the sender.
-        stop_->on_request([r = receiver_] { r.async_close([](client::error_code) {}); });
-        save(std::move(d));
-        stop_->on_request({});
+        if (!streamed())
+            return write_line(d, s_.format, out);
+        std::optional<progress> live;
+        std::uint64_t size = 0;
+        copier_->copy(d, [&](std::string_view part) {
+            out(part);
+            size += part.size();
+            if (size == part.size())  // Most bodies have one part.
+                return;
+            output_->flush();
+            confirm(0ms);
+            if (!live)
+                live.emplace(out_, "received", "bytes", std::nullopt);
+            live->show(size);
+        });
+        octets_ += size;
     }
 
-    void save(client::delivery d)
+    void write_file(client::delivery const& d)
     {
-        received_file to{files_};
-        progress live{out_, "received", "bytes", std::nullopt};
-        try {
-            keep(to, copy_body(d, to, [&](std::uint64_t n) { live.show(n); }));
-        } catch (boost::system::system_error const& e) {
-            --totals_.received;
-            if (!drains())
-                --granted_;  // its credit is spent, and another message is wanted
-            if (!stop_->requested() && e.code() == make_error_code(error::delivery_aborted))
-                return out_.note(
-                    to.name().empty()
-                        ? "the sender aborted a message; the output may contain its first part"
-                        : "the sender aborted a message; its partial file is removed");
-            throw;
-        } catch (unwanted_body const& e) {
-            return unreadable(std::move(d), e.what());
-        }
-        settlements_.written(std::move(d));
-    }
-
-    void keep(received_file& file, std::uint64_t size)
-    {
+        received_file file{files_};
+        std::uint64_t size = 0;
+        write(d, [&](std::string_view part) {
+            file.write(part);
+            size += part.size();
+        });
         auto const replaces = files_.overwrite && is_existing_file(file.name());
         file.keep();
-        octets_ += size;
-        if (!file.name().empty())
-            out_.note(fmt::format("wrote {} to the file {}{}", counted(size, "byte"), file.name(),
-                                  replaces ? ", replacing its previous content" : ""));
+        out_.note(fmt::format("wrote {} to the file {}{}", counted(size, "byte"), file.name(),
+                              replaces ? ", replacing its previous content" : ""));
     }
 
-    void flush()
+    // ---- settling what has arrived in the output
+
+    /// @pre the output has been flushed, or has failed
+    void settle_arrived()
+    {
+        auto const now = clock::now();
+        auto const position = removes() || has_failed_ ? output_->arrived() : output_->position();
+        auto has_settled = false;
+        unconfirmed_.on_arrived(position, now, [&](client::delivery d) {
+            last_written_ = d;
+            settlements_.written(std::move(d));
+            has_settled = true;
+        });
+        if (!has_settled)
+            return;
+        settled_at_ = clock::now();
+        if (drain_)  // The broker may deliver more now.
+            drain_->check().on_traffic(settled_at_);
+    }
+
+    /// @param pause how long to wait for the reader of a pipe, if it is behind
+    void confirm(std::chrono::milliseconds pause)
+    {
+        settle_arrived();
+        if (!unconfirmed_.empty())
+            output_->await_reader(pause);
+    }
+
+    /// Like a write to a full pipe, it waits for the reader without a limit.
+    void confirm_all()
     {
         output_->flush();
-        if (!waiting_.empty()) {
-            last_written_ = waiting_.back();
-            restart_silence();
+        auto const began = clock::now();
+        for (auto pause = 1ms; !unconfirmed_.empty(); pause = std::min(2 * pause, glance / 4)) {
+            confirm(pause);
+            if (clock::now() - std::max(began, settled_at_) > 5s
+                && !std::exchange(told_of_reader_, true))
+                note("waiting for the reader of the output; unread messages are not accepted");
         }
-        for (auto& d : waiting_) settlements_.written(std::move(d));
-        waiting_.clear();
-        waiting_bytes_ = 0;
+    }
+
+    /// Leaves exactly the settled messages in a file.
+    void complete_output()
+    {
+        try {
+            if (!has_failed_)
+                confirm_all();
+        } catch (std::exception const& e) {
+            fail_output(e);
+        }
+        try {
+            settle_arrived();
+        } catch (std::system_error const& e) {
+            fail_output(e);
+        }
+        if (has_failed_ || in_hand_)
+            output_->truncate(unconfirmed_.confirmed_end());
+    }
+
+    void fail_output(std::exception const& e)
+    {
+        has_failed_ = true;
+        fail(plain_text(e));
     }
 
     // ---- the end
@@ -436,7 +592,8 @@ private:
     {
         took_ = last_ - began_;
         stop_->on_request({});
-        if (s_.drain && settlements_.held() != 0 && wants_more())
+        if (s_.drain && settlements_.held() != 0 && wants_more() && !is_inspectable()
+            && !s_.selection.browse)
             out_.note("sluice recv: the queue may have more messages, because brokers limit how "
                       "many a receiver holds unsettled");
         if (adaptive_ || receiver_.credit() != 0)
@@ -445,7 +602,7 @@ private:
         if (problem_.empty())
             problem_ = settlements_.refusal();
         receiver_ = {};  // First, so that the others go back as at the end of a link.
-        waiting_.clear();
+        unconfirmed_ = {};
         in_hand_ = last_written_ = {};
         auto const earlier_end = connection_.error();
         try {
@@ -461,8 +618,7 @@ private:
     /// Only the reply to a close shows that the broker has read the settlements before it.
     void warn_of_unconfirmed_settlements()
     {
-        if (!confirmed_ && settlements_.succeeded() != 0 && !s_.selection.browse
-            && (s_.ack == answer::accept || s_.ack == answer::reject))
+        if (!confirmed_ && settlements_.succeeded() != 0 && removes())
             note("warning: a connection did not close cleanly, so the broker may have missed "
                  "settlements, and those messages may be delivered again");
     }
@@ -510,7 +666,10 @@ private:
     /// Messages in flight at the switch to a drain could exceed a count.
     bool adaptive_ = !s_.credit && !streamed() && (!s_.count || (*s_.count > credit_ && !s_.drain));
     terminal out_{stdout, stderr, terminal::when_full::wait};
-    std::optional<message_output> output_;
+    std::optional<output_stream> output_;
+    text_sink const to_output_ = [this](std::string_view part) { output_->append(part); };
+    bool has_failed_ = false;  // the output
+    bool told_of_reader_ = false;
     std::optional<queue_drain> drain_;
     std::unique_ptr<client::container> container_;
     client::connection connection_;
@@ -522,8 +681,12 @@ private:
     client::delivery last_written_;
     std::uint64_t reconnects_ = 0;
     std::optional<interrupt> stop_;
-    std::vector<client::delivery> waiting_;  // to be written, then answered
-    std::size_t waiting_bytes_ = 0;
+    std::optional<body_copier> copier_;
+    std::optional<source_inspector> inspector_;
+    std::optional<clock::time_point> withheld_since_;
+    std::uint64_t checked_at_ = 0;  // messages received when the queue was last found empty
+    unconfirmed_output<client::delivery> unconfirmed_;
+    clock::time_point settled_at_;
     settlements settlements_{s_.ack};
     file_names files_ = s_.files;
     std::uint64_t granted_ = 0;

@@ -16,7 +16,7 @@ struct recv_settings {
     std::optional<std::uint64_t> count;  ///< unset: until something else ends it
     std::optional<std::uint32_t> credit;
     answer ack = answer::accept;
-    message_output::format format = message_output::format::text;
+    output_format format = output_format::text;
     file_names files;
     source_selection selection;
     bool drain = false;

@@ -1,8 +1,6 @@
 // `sluice recv`: messages to standard output or files.
 #include "tools/command.hpp"
-#include "tools/common/nearest_word.hpp"
 #include "tools/common/option_text.hpp"
-#include "tools/common/safe_text.hpp"
 #include "tools/messages/receiving.hpp"
 
 #include <fmt/format.h>
@@ -15,7 +13,6 @@ namespace sluice::tools {
 namespace {
 
 struct recv_arguments : recv_settings {
-    std::string output;
     std::string format_name;
     std::string size_limit;
     std::string answer_name = "accept";
@@ -25,26 +22,17 @@ std::vector<std::string> const format_names{"text", "json", "raw", "none"};
 
 void choose_output(recv_arguments& s)
 {
-    using format = message_output::format;
+    using format = output_format;
     static std::map<std::string_view, format> const formats{{"text", format::text},
                                                             {"json", format::json},
                                                             {"raw", format::raw},
                                                             {"none", format::none}};
-    if (formats.contains(s.output)) {
-        s.format_name = s.output;
-    } else if (s.output == "-" || s.files.pattern == "-") {
+    if (s.files.pattern == "-") {
         s.files.pattern.clear();
         if (s.format_name.empty() && !s.json)
             s.format_name = "raw";
         if (s.format_name == "raw" && !s.drain && !s.timeout)
             s.count = s.count.value_or(1);
-    } else if (!s.output.empty()) {
-        s.files.pattern = s.output;
-        s.files.overwrite |= !s.files.numbered();  // scripts rely on -o FILE to replace the file
-        if (auto const meant = nearest_word(s.output, format_names); !meant.empty())
-            fmt::print(stderr,
-                       "sluice recv: warning: -o {} names a file; did you mean --format {}?\n",
-                       safe_text(s.output), meant);
     }
     if (s.files.pattern.empty()) {
         s.format = formats.at(!s.format_name.empty() ? s.format_name : s.json ? "json" : "text");
@@ -67,33 +55,26 @@ void choose_output(recv_arguments& s)
                         "the files, as in {}.{{}}",
                         *s.count, s.files.pattern)};
     if (!s.count && s.drain)
-        fmt::print(stderr,
-                   "sluice recv: warning: a raw file takes one message, so --drain leaves the "
-                   "others; use --format json, or put {{}} in the name to number the files\n");
+        throw std::invalid_argument{
+            "recv: a raw file takes one message, so --drain would leave the others; use --format "
+            "json, put {} in the name to number the files, or give --count 1"};
     s.count = 1;
 }
 
 void add_output_options(CLI::App& app, recv_arguments& s)
 {
     auto const group = "Output";
-    auto* const format =
         app.add_option("--format", s.format_name,
                        "text: one body per line (default); json: one message per line, for 'send "
                        "--input json'; raw: the bytes of the bodies; none: only count")
             ->check(CLI::IsMember(format_names))
             ->group(group);
-    auto* const file =
         app.add_option("--output-file", s.files.pattern,
                        "write one raw body to this file, or all lines with --format text or json. "
                        "With {} in the name, each message gets a file with the next free number; - "
                        "is standard output")
             ->group(group);
     app.add_flag("--overwrite", s.files.overwrite, "replace existing files")->group(group);
-    app.add_option("-o,--output", s.output,
-                   "a format, or else a file name; a file without {} is replaced")
-        ->excludes(format)
-        ->excludes(file)
-        ->group(group);
     app.add_flag("--json", s.json,
                  "print the summary as a last line of JSON, and make json the default format")
         ->group(group);
@@ -106,10 +87,10 @@ void add_recv(CLI::App& program, action& chosen)
     auto s = std::make_shared<recv_arguments>();
     auto& app = *program.add_subcommand(
         "recv", "Receive messages and write them to standard output or files\n"
-                "A message is accepted only after it has been written. The others stay in the "
-                "queue, also after Ctrl-C.\n"
-                "Exit status: 0 success; 1 fewer messages than --count, a message could not be "
-                "read or written, or the connection was lost; 2 could not run.");
+                "A message is accepted only when it is on the disk, or has been read from the "
+                "pipe. The others stay in the queue, also after Ctrl-C.\n"
+                "Exit status: 0 success; 1 fewer messages than --count, --drain left messages, a "
+                "message could not be read or written, or the connection was lost; 2 could not run.");
     s->peer.add_to(app);
     s->peer.add_capability_to(app);
     app.get_option("URL")->required();
@@ -125,7 +106,7 @@ void add_recv(CLI::App& program, action& chosen)
     s->peer.add_failover_to(app, "Connection");
     app.add_flag("--browse", s->selection.browse,
                  "leave the messages in the queue; fails if the broker cannot browse");
-    app.add_option("--credit,--prefetch", s->credit, "maximum number of messages requested ahead")
+    app.add_option("--prefetch", s->credit, "maximum number of messages requested ahead")
         ->check(CLI::Range(1, 1'000'000))
         ->default_str("adaptive");
     app.add_option("--ack", s->answer_name,

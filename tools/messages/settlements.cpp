@@ -41,7 +41,6 @@ void settlements::finish()
 
 void settlements::hold(entry e)
 {
-    constexpr std::size_t delivery_overhead_bytes = 512;
     held_bytes_ += e.delivery.body().size() + delivery_overhead_bytes;
     held_.push_back(std::move(e));
 }

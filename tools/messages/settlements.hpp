@@ -9,6 +9,9 @@
 
 namespace sluice::tools {
 
+/// The memory that a held delivery needs in addition to its message.
+inline constexpr std::size_t delivery_overhead_bytes = 512;
+
 enum class answer : std::uint8_t { accept, release, reject, modify, none };
 
 /// Accepts and rejects at once. A message that returns to its queue is held until the run ends:

@@ -9,6 +9,7 @@
 #include "tools/messages/source_selection.hpp"
 
 #include <sluice/codec/messaging.hpp>
+#include <sluice/engine/workarounds.hpp>
 
 #include <algorithm>
 #include <limits>
@@ -40,6 +41,13 @@ bool is_refusal(boost::system::system_error const& e)
     return true;
 }
 
+bool is_broker_j(client::remote_open const& broker)
+{
+    return engine::identify_peer(broker.product, broker.version) == engine::known_peer::broker_j;
+}
+
+}  // namespace
+
 std::uint8_t priority_of(bytes_view encoded_message)
 {
     sluice::header first;
@@ -48,7 +56,10 @@ std::uint8_t priority_of(bytes_view encoded_message)
     return first.effective_priority();
 }
 
-}  // namespace
+bool needs_peek(client::remote_open const& broker)
+{
+    return drains_prematurely(broker) || is_broker_j(broker);
+}
 
 bool is_topic(std::string const& address, std::vector<std::string> const& capabilities)
 {
@@ -60,6 +71,29 @@ bool is_topic(std::string const& address, std::vector<std::string> const& capabi
 std::uint64_t listing_fingerprint(bytes_view encoded_message)
 {
     return client::detail::fingerprint_of(encoded_message, false) + priority_of(encoded_message);
+}
+
+source_inspector::source_inspector(source s)
+    : source_{std::move(s)}, is_broker_j_{is_broker_j(source_.connection.remote())}
+{
+}
+
+void source_inspector::on_taken(bytes_view encoded_message)
+{
+    if (++taken_ == 1 && is_broker_j_)
+        first_taken_ = listing_fingerprint(encoded_message);
+    if (!source_.is_browsed || !is_broker_j_)
+        return;
+    taken_rewinds_.on_message(priority_of(encoded_message));
+    refuse_rewind(taken_rewinds_);
+}
+
+void source_inspector::refuse_rewind(rewind_check& check) const
+{
+    if (check.is_rewound([this](rewind_check::queue_start start) { return starts_with(start); }))
+        throw std::runtime_error{
+            "a message of a higher priority has arrived, so the broker would show the queue again "
+            "from there; stop such producers, and run the command again"};
 }
 
 source_report source_inspector::report(bool must_count)
@@ -95,7 +129,11 @@ source_report source_inspector::report(bool must_count)
 
 bool source_inspector::may_hide_messages() const
 try {
-    if (!reads_only_first_page(source_.connection) || !source_.is_filtered || !source_.can_list)
+    if (!reads_only_first_page(source_.connection))
+        return false;
+    if (source_.is_browsed)
+        return taken_ == browser_page;
+    if (!source_.is_filtered || !source_.can_list)
         return false;
     return !browse(view::unfiltered, {.messages = selector_page}, {});
 } catch (boost::system::system_error const& e) {
@@ -106,21 +144,27 @@ try {
 source_report source_inspector::ask(bool& is_stream) const
 {
     constexpr std::chrono::seconds timeout{5};
-    auto const counted = [&](std::uint64_t ready, std::uint64_t consumers) -> source_report {
+    auto const counted = [&](std::uint64_t ready, std::uint64_t consumers, bool has_priorities) {
+        source_report out{.ready = ready, .orders_by_priority = has_priorities};
         if (consumers == 0)
-            return {.answered = source_.is_browsed, .ready = ready};
-        return {.ready = ready, .other_consumers = consumers - 1};
+            out.answered = source_.is_browsed;
+        else
+            out.other_consumers = consumers - 1;
+        return out;
     };
     if (auto const queue = get_rabbitmq_queue(source_.connection, source_.address, timeout)) {
         is_stream = queue->type == "stream";
-        return is_stream ? source_report{} : counted(queue->message_count, queue->consumer_count);
+        auto const has_priorities =
+            queue->type == "quorum" || queue->arguments.contains("x-max-priority");
+        return is_stream ? source_report{}
+                         : counted(queue->message_count, queue->consumer_count, has_priorities);
     }
     if (!is_sluice_node(source_.connection.remote()))
         return {};
     auto const reply = ask_node(source_.connection, "read", source_.address, timeout);
     if (reply.status != 200)
         return {};
-    return counted(number_in(reply.body, "ready"), number_in(reply.body, "consumers"));
+    return counted(number_in(reply.body, "ready"), number_in(reply.body, "consumers"), true);
 }
 
 /// A drain does not bring messages that wait for another consumer, such as those of its group.
@@ -131,23 +175,41 @@ try {
     auto const goes_on = [this, until = std::chrono::steady_clock::now() + closing_patience] {
         return !source_.is_interrupted() || std::chrono::steady_clock::now() < until;
     };
-    for (int round = 0; round < 3 && found == 0; ++round) {
-        found = scan_source(source_.connection, browser, 1, {}, goes_on);
+    // A non-destructive queue of Broker-J still starts with the first message that was taken.
+    auto is_kept = false;
+    auto const visit = [&](client::delivery const& d) {
+        is_kept = is_broker_j_ && taken_ != 0 && listing_fingerprint(d.body()) == first_taken_;
+    };
+    auto const rounds = drains_prematurely(source_.connection.remote()) ? 3 : 1;
+    for (int round = 0; round < rounds && found == 0; ++round) {
+        found = scan_source(source_.connection, browser, 1, visit, goes_on);
         if (!goes_on())
             return {.answered = false};
     }
     browser.close();
-    return {.ready = found, .is_estimate = true};
+    return {.ready = is_kept ? 0 : found, .is_estimate = true};
 } catch (boost::system::system_error const& e) {
     return {.answered = is_refusal(e)};
 }
 
 /// This count is not checked by a second one, so it ends only at a pause.
-source_report source_inspector::count(view which) const
+source_report source_inspector::count(view which)
 {
     std::uint64_t length = 0;
-    browse(which, {.messages = source_.wanted.value_or(std::numeric_limits<std::uint64_t>::max())},
-           [&](client::delivery const&) { ++length; });
+    auto const is_rewound = [this] {
+        if (is_broker_j_)
+            refuse_rewind(rewinds_);
+        return false;
+    };
+    rewinds_.begin_listing();
+    browse(which,
+           {.messages = source_.wanted.value_or(std::numeric_limits<std::uint64_t>::max()),
+            .is_rewound = is_rewound},
+           [&](client::delivery const& d) {
+               ++length;
+               rewinds_.on_message(priority_of(d.body()));
+           });
+    is_rewound();
     return {.ready = length, .is_estimate = which != view::stream};
 }
 

@@ -20,6 +20,11 @@ bool is_topic(std::string const& address, std::vector<std::string> const& capabi
 /// Identifies a message in a source_listing.
 std::uint64_t listing_fingerprint(bytes_view encoded_message);
 
+std::uint8_t priority_of(bytes_view encoded_message);
+
+/// Whether only a browser shows the messages that its queues keep back for other consumers.
+bool needs_peek(client::remote_open const& broker);
+
 /// Its calls block. Not thread-safe.
 class source_inspector {
 public:
@@ -42,15 +47,23 @@ public:
         std::function<bool()> is_interrupted;
     };
 
-    explicit source_inspector(source s) : source_{std::move(s)} {}
+    explicit source_inspector(source s);
+
+    /// Call it with each message that the command receives.
+    /// @throws std::runtime_error if the source is browsed, and the broker has started again
+    void on_taken(bytes_view encoded_message);
 
     /// @param must_count browse if the broker has no count
     /// @pre the command has a receiver on the source
     /// @throws std::exception if browsing is interrupted, or is refused where a loop is likely
     source_report report(bool must_count);
-    /// Whether matches may remain behind the part of the queue that the broker searches.
+    /// Whether messages may remain behind the part of the queue that the broker searches or shows.
     /// False if browsing is refused.
     bool may_hide_messages() const;
+    static constexpr char const* hidden_messages =
+        "the result cannot be confirmed, because this broker applies a selector only to the start "
+        "of a long queue, and shows a browser only its start; take the other messages too, or "
+        "raise maxPageSize or maxBrowsePageSize and use --count";
 
 private:
     struct extent {
@@ -62,7 +75,8 @@ private:
 
     source_report ask(bool& is_stream) const;
     source_report peek() const;
-    source_report count(view which) const;
+    source_report count(view which);
+    void refuse_rewind(rewind_check& check) const;
     source_report list();
     bool has_old(source_listing const& seen, std::chrono::steady_clock::duration since_first);
     bool starts_with(rewind_check::queue_start start) const;
@@ -70,6 +84,10 @@ private:
                 std::function<void(client::delivery const&)> const& visit) const;
 
     source source_;
+    bool is_broker_j_;
+    std::uint64_t taken_ = 0;
+    std::uint64_t first_taken_ = 0;  // its fingerprint
+    rewind_check taken_rewinds_;
     rewind_check rewinds_;
     std::optional<std::chrono::steady_clock::time_point> first_listing_;
     std::unordered_multiset<std::uint64_t>

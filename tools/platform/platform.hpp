@@ -15,7 +15,8 @@ inline constexpr int standard_output = 1;
 inline constexpr int standard_error = 2;
 
 /// Call first. Afterwards the standard streams pass bytes unchanged, using a closed stream or pipe
-/// is an error, and no other file can get the number of a closed stream.
+/// or exceeding the file size limit is an error, and no other file can get the number of a closed
+/// stream.
 void prepare_standard_streams() noexcept;
 
 bool is_terminal(int descriptor) noexcept;
@@ -34,7 +35,16 @@ bool wait_for_input(int descriptor, int wake, std::chrono::milliseconds timeout)
 int duplicate_file(int descriptor) noexcept;
 /// As lseek(2).
 std::int64_t seek_file(int descriptor, std::int64_t offset, int origin) noexcept;
+/// Also succeeds where the file system has nothing to sync.
 bool sync_file(int descriptor) noexcept;
+/// Syncs the names in a directory, if the system and the permissions allow that.
+bool sync_directory(std::string const& directory) noexcept;
+bool truncate_file(int descriptor, std::uint64_t size) noexcept;
+
+/// The bytes that wait in a pipe, asked at its write end. Only Linux tells; elsewhere it is 0.
+std::uint64_t unread_in_pipe(int descriptor) noexcept;
+/// Waits at most `timeout` for the last reader to close a pipe. @returns whether it has
+bool wait_for_broken_pipe(int descriptor, std::chrono::milliseconds timeout) noexcept;
 
 /// Creates a file that only this user can read, and appends its unique suffix to `name`.
 /// @returns a descriptor, or -1

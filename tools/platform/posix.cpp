@@ -8,6 +8,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -29,6 +30,7 @@ void prepare_standard_streams() noexcept
             std::ignore =  // gets the lowest number, which is i
                 ::open("/dev/null", i == 0 ? O_WRONLY : O_RDONLY);
     std::signal(SIGPIPE, SIG_IGN);
+    std::signal(SIGXFSZ, SIG_IGN);
 }
 
 bool is_terminal(int descriptor) noexcept { return ::isatty(descriptor) == 1; }
@@ -62,7 +64,33 @@ std::int64_t seek_file(int descriptor, std::int64_t offset, int origin) noexcept
     return ::lseek(descriptor, static_cast<::off_t>(offset), origin);
 }
 
-bool sync_file(int descriptor) noexcept { return ::fsync(descriptor) == 0; }
+bool sync_file(int descriptor) noexcept { return ::fsync(descriptor) == 0 || errno == EINVAL; }
+
+bool sync_directory(std::string const& directory) noexcept
+{
+    file_guard const opened{::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+    return opened.descriptor < 0 ? errno == EACCES : sync_file(opened.descriptor);
+}
+
+bool truncate_file(int descriptor, std::uint64_t size) noexcept
+{
+    return ::ftruncate(descriptor, static_cast<::off_t>(size)) == 0;
+}
+
+std::uint64_t unread_in_pipe([[maybe_unused]] int descriptor) noexcept
+{
+#ifdef __linux__
+    if (int size = 0; ::ioctl(descriptor, FIONREAD, &size) == 0)
+        return static_cast<std::uint64_t>(size);
+#endif
+    return 0;
+}
+
+bool wait_for_broken_pipe(int descriptor, std::chrono::milliseconds timeout) noexcept
+{
+    pollfd wait{descriptor, 0, 0};
+    return ::poll(&wait, 1, static_cast<int>(timeout.count())) > 0;
+}
 
 int create_private_file(std::string& name)
 {

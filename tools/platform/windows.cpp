@@ -127,6 +127,17 @@ std::int64_t seek_file(int descriptor, std::int64_t offset, int origin) noexcept
 
 bool sync_file(int descriptor) noexcept { return ::_commit(descriptor) == 0; }
 
+bool sync_directory(std::string const&) noexcept { return true; }
+
+bool truncate_file(int descriptor, std::uint64_t size) noexcept
+{
+    return ::_chsize_s(descriptor, static_cast<std::int64_t>(size)) == 0;
+}
+
+std::uint64_t unread_in_pipe(int) noexcept { return 0; }
+
+bool wait_for_broken_pipe(int, std::chrono::milliseconds) noexcept { return false; }
+
 int create_private_file(std::string& name)
 {
     return create_unique_file(name, FILE_ATTRIBUTE_NORMAL);

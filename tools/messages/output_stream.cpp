@@ -1,0 +1,140 @@
+// Buffering, syncing, and watching the reader of a pipe.
+#include "tools/messages/output_stream.hpp"
+
+#include "tools/common/safe_text.hpp"
+#include "tools/json/text.hpp"
+#include "tools/platform/platform.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+namespace sluice::tools {
+namespace {
+
+/// The size of `text` without a last character whose rest may follow.
+std::size_t whole_characters(std::string_view text)
+{
+    for (std::size_t back = 1; back <= std::min<std::size_t>(3, text.size()); ++back)
+        if (auto const at = text.size() - back; (text[at] & 0xc0) == 0xc0)
+            return utf8_character(text.substr(at)) == 0 ? at : text.size();
+    return text.size();
+}
+
+}  // namespace
+
+output_stream::output_stream(std::string const& file, bool overwrite)
+    : name_{file.empty() ? "standard output" : file},
+      descriptor_{platform::standard_output},
+      is_new_{!file.empty()}
+{
+    // Written in place, unlike a body: these lines must survive once their messages are accepted.
+    if (!file.empty())
+        descriptor_ = opened_.descriptor = platform::open_file(
+            file, overwrite ? platform::open_mode::truncate : platform::open_mode::append);
+    if (descriptor_ < 0)
+        fail(errno);
+    is_terminal_ = platform::is_terminal(descriptor_);
+    if (auto const about = platform::status_of(descriptor_)) {
+        type_ = about->type;
+        initial_size_ = about->size;
+    }
+}
+
+void output_stream::fail(int error) const
+{
+    throw std::system_error{error, std::generic_category(), "cannot write " + name_};
+}
+
+void output_stream::append(std::string_view text)
+{
+    if (text.size() >= buffered_max && !is_terminal_) {
+        flush();
+        return write(text);
+    }
+    buffer_ += text;
+    if (buffer_.size() < buffered_max)
+        return;
+    auto const rest = buffer_.substr(is_terminal_ ? whole_characters(buffer_) : buffer_.size());
+    buffer_.resize(buffer_.size() - rest.size());
+    flush();
+    buffer_ = rest;
+}
+
+void output_stream::flush()
+{
+    write(buffer_);
+    buffer_.clear();
+}
+
+void output_stream::write(std::string_view text)
+{
+    if (is_terminal_) {
+        auto const shown = terminal_text(text);
+        write_all(descriptor_, std::as_bytes(std::span{shown}), name_);
+        written_ += text.size();
+        return;
+    }
+    while (!text.empty()) {
+        auto const n = platform::write_file(descriptor_, text.data(), text.size());
+        if (n < 0 && errno != EINTR)
+            fail(errno);
+        auto const size = static_cast<std::size_t>(std::max<std::ptrdiff_t>(n, 0));
+        written_ += size;
+        text.remove_prefix(size);
+    }
+}
+
+std::uint64_t output_stream::arrived()
+{
+    auto unread = std::uint64_t{0};
+    if (type_ == platform::file_type::pipe)
+        unread = std::min(written_, platform::unread_in_pipe(descriptor_));
+    // Linux reports a failed sync only once, so a second one would prove nothing.
+    if (needs_sync() && arrived_ != written_ && sync_error_ == 0
+        && (!platform::sync_file(descriptor_)
+            || (std::exchange(is_new_, false) && !platform::sync_directory(directory_of(name_)))))
+        sync_error_ = errno;
+    if (sync_error_ != 0)
+        fail(sync_error_);
+    return arrived_ = std::max(arrived_, written_ - unread);
+}
+
+void output_stream::await_reader(std::chrono::milliseconds pause)
+{
+    if (type_ == platform::file_type::pipe && platform::wait_for_broken_pipe(descriptor_, pause)
+        && arrived() != written_)
+        fail(EPIPE);
+}
+
+void output_stream::truncate(std::uint64_t position) noexcept
+{
+    auto const about = platform::status_of(descriptor_);
+    if (!needs_sync() || position >= written_ || !about || about->size != initial_size_ + written_
+        || !platform::truncate_file(descriptor_, initial_size_ + position))
+        return;
+    platform::seek_file(descriptor_, 0, SEEK_END);  // The summary may follow.
+    written_ = arrived_ = position;
+    buffer_.clear();
+}
+
+void write_all(int descriptor, bytes_view octets, std::string const& name)
+{
+    while (!octets.empty()) {
+        auto const n = platform::write_file(descriptor, octets.data(), octets.size());
+        if (n < 0 && errno != EINTR)
+            throw std::system_error{errno, std::generic_category(), "cannot write " + name};
+        if (n > 0)
+            octets = octets.subspan(static_cast<std::size_t>(n));
+    }
+}
+
+std::string directory_of(std::string const& name)
+{
+    auto const parent = std::filesystem::path{name}.parent_path();
+    return parent.empty() ? "." : parent.string();
+}
+
+}  // namespace sluice::tools

@@ -1,0 +1,63 @@
+// A file, pipe or terminal that tells how much of what was written to it has arrived.
+#pragma once
+
+#include "net/platform/platform.hpp"
+
+#include <sluice/codec/types.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace sluice::tools {
+
+/// Positions count the bytes that were appended. A byte has *arrived* when it is on the disk, has
+/// left the pipe, or was written to any other kind of output. Not thread-safe.
+class output_stream {
+public:
+    static constexpr std::size_t buffered_max = std::size_t{64} << 10;
+
+    /// @param file empty: standard output
+    /// @throws std::system_error if it cannot be created
+    output_stream(std::string const& file, bool overwrite);
+
+    /// These write when the buffer is full. @throws std::system_error
+    void append(std::string_view text);
+    void flush();
+
+    std::uint64_t position() const noexcept { return written_ + buffer_.size(); }
+    /// Whether arrived() is slow, and should therefore be called once for a batch.
+    bool needs_sync() const noexcept { return type_ == platform::file_type::regular; }
+    /// The position up to which the bytes have arrived. It does not flush.
+    /// @throws std::system_error if a file cannot be synced; so does every later call
+    std::uint64_t arrived();
+    /// Gives the reader of a pipe time. @throws std::system_error if it has left bytes unread
+    void await_reader(std::chrono::milliseconds pause);
+    /// Removes what follows `position` from a file, unless another process has written to it too.
+    void truncate(std::uint64_t position) noexcept;
+
+private:
+    void write(std::string_view text);
+    [[noreturn]] void fail(int error) const;
+
+    std::string name_;
+    platform::file_guard opened_;
+    int descriptor_;
+    platform::file_type type_ = platform::file_type::other;
+    bool is_terminal_ = false;
+    bool is_new_ = false;  // its name has not been synced
+    int sync_error_ = 0;
+    std::uint64_t initial_size_ = 0;
+    std::uint64_t written_ = 0;
+    std::uint64_t arrived_ = 0;
+    std::string buffer_;
+};
+
+/// Writes all of it. @throws std::system_error that names `name`
+void write_all(int descriptor, bytes_view octets, std::string const& name);
+
+/// The directory that has the file `name`.
+std::string directory_of(std::string const& name);
+
+}  // namespace sluice::tools
