@@ -48,6 +48,14 @@ if(SLUICE_UNITY AND SLUICE_HAS_NETWORK AND NOT CMAKE_POSITION_INDEPENDENT_CODE
         <boost/asio/dispatch.hpp> <boost/asio/ip/tcp.hpp> <boost/asio/strand.hpp> <boost/asio/use_future.hpp>)
 endif()
 
+# The first ids and the auditing that the test programs choose. Examples and benchmarks keep the library's.
+function(sluice_add_harder_defaults target)
+    add_library(${target} OBJECT EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/tests/support/harder_defaults.cpp)
+    target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)
+    target_link_libraries(${target} PRIVATE sluice_codec)
+endfunction()
+sluice_add_harder_defaults(sluice_harder_defaults)
+
 # A program of our own: warnings, C++20, and the folder of its kind as the place of the file.
 function(sluice_add_program target)
     cmake_parse_arguments(PARSE_ARGV 1 program "" "NAME;FOLDER" "SOURCES;LIBRARIES")
@@ -60,6 +68,9 @@ function(sluice_add_program target)
     target_link_libraries(${target} PRIVATE ${program_LIBRARIES})
     if(TARGET sluice_relay AND NOT target MATCHES "^(example|fuzz|sluice_(codec|engine|audit))_")
         target_link_libraries(${target} PRIVATE sluice_relay)
+    endif()
+    if(target MATCHES "^(sluice|interop)_")
+        target_link_libraries(${target} PRIVATE sluice_harder_defaults)
     endif()
     target_link_options(${target} PRIVATE $<$<BOOL:${SLUICE_HAS_GOLD}>:-fuse-ld=gold>)
     sluice_set_warnings(${target})

@@ -1,4 +1,5 @@
 // The auditor inside a connection: told, counted, and fatal if asked for.
+#include "client/state/unset_options.hpp"
 #include "support/client_rig.hpp"
 
 #include <gmock/gmock.h>
@@ -115,7 +116,22 @@ TEST(Audit, CostsNothingWhenItIsOff)
     EXPECT_EQ(rig.connection.audited().violations, 0u);
 }
 
-TEST(Audit, IsOnInABuildWithAssertionsUnlessSomebodySaysOtherwise)
+TEST(Audit, IsOffAndIdsBeginAtZeroByDefaultInEveryBuild)
+{
+    struct library_defaults {
+        client::detail::unset_option_values of_tests =
+            std::exchange(client::detail::unset_options, {});
+        ~library_defaults() { client::detail::unset_options = of_tests; }
+    } const defaults{};
+    client_rig rig{{}, {}};
+    send_wrong_flow(rig, 7);
+    auto second = in_background([&] { return rig.connection.begin(); });
+    EXPECT_EQ(rig.peer.begin_session()->next_outgoing_id, transfer_id{0});
+    std::ignore = get(second);
+    EXPECT_EQ(rig.connection.audited().violations, 0u);
+}
+
+TEST(Audit, IsOnInTheTestsOfABuildWithAssertions)
 {
     client_rig rig{{.next_outgoing_id = transfer_id{0}, .next_delivery_id = delivery_number{0}},
                    {}};

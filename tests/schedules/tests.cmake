@@ -29,7 +29,9 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" OR CMAKE_CXX_FLAGS_DEBUG MATCHES "NDEBU
     target_compile_options(sluice_asserting_client PRIVATE -O0 -g0 -UNDEBUG)
     target_link_libraries(sluice_asserting_client PRIVATE sluice_engine sluice_net sluice_audit)
     sluice_unite(sluice_asserting_client 0)
-    target_link_libraries(sluice_schedules_tests PRIVATE sluice_asserting_client)
+    sluice_add_harder_defaults(sluice_asserting_defaults)
+    target_compile_options(sluice_asserting_defaults PRIVATE -UNDEBUG)
+    target_link_libraries(sluice_schedules_tests PRIVATE sluice_asserting_client sluice_asserting_defaults)
 endif()
 gtest_discover_tests(sluice_schedules_tests
     TEST_PREFIX schedules.

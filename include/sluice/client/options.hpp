@@ -171,7 +171,7 @@ struct connection_options {
     std::size_t input_buffer_size = std::size_t{512} * 1024;  ///< octets; 1 to 1 GiB
     /// TCP_NODELAY: frames are batched already.
     bool no_delay = true;
-    /// Unset: on in a build of the library with assertions, else off.
+    /// Unset: off.
     std::optional<audit_mode> audit{};
     /// Called with each finding where handlers run, never by the I/O thread; 64 at most wait for
     /// it. Default: a warning in the log. No finding has credentials in it.
@@ -203,7 +203,7 @@ struct connection_options {
 
 /// Settings of a session: its window and its limits.
 struct session_options {
-    /// The ids to begin with. Unset: 0; in a build of the library with assertions just below 2^32.
+    /// The ids to begin with. Unset: 0.
     std::optional<transfer_id> next_outgoing_id{};
     std::optional<delivery_number> next_delivery_id{};
     std::uint32_t incoming_window = 2048;  ///< transfer frames that may wait here

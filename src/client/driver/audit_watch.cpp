@@ -1,18 +1,15 @@
 // Findings on their way to the user.
 #include "client/driver/audit_watch.hpp"
 
+#include "client/state/unset_options.hpp"
+
 #include <exception>
 
 namespace sluice::client::detail {
 
 audit_mode audit_watch::mode_of(connection_options const& o) noexcept
 {
-#ifdef NDEBUG
-    constexpr auto otherwise = audit_mode::off;
-#else
-    constexpr auto otherwise = audit_mode::on;
-#endif
-    return o.audit.value_or(otherwise);
+    return o.audit.value_or(unset_options.audits ? audit_mode::on : audit_mode::off);
 }
 
 // Our own clock tells when octets were read, not when they came: being busy is no violation.

@@ -38,8 +38,6 @@ public:
     static constexpr unsigned waiting_max = 64;
     static constexpr std::uint64_t lines_max = 20;
 
-    /// Whether connections are audited if nobody says so: in a build of the library with
-    /// assertions.
     static audit_mode mode_of(connection_options const& o) noexcept;
 
     audit_watch(connection_options const& o, bool is_server, std::string where,

@@ -3,18 +3,12 @@
 
 #include "client/driver/blame.hpp"
 #include "client/driver/link_core.hpp"
+#include "client/state/unset_options.hpp"
 
 #include <cstring>
 
 namespace sluice::client::detail {
 namespace {
-
-/// In a build with assertions every program crosses the wrap soon after it begins.
-#ifdef NDEBUG
-constexpr std::uint32_t first_id = 0;
-#else
-constexpr std::uint32_t first_id = 4294967040;
-#endif
 
 constexpr milliseconds stall_reported_after{5'000};
 
@@ -24,8 +18,8 @@ engine::session_options session_core::to_engine() const
 {
     auto const& o = options_;
     engine::session_options out;
-    out.next_outgoing_id = o.next_outgoing_id.value_or(transfer_id{first_id});
-    out.next_delivery_id = o.next_delivery_id.value_or(delivery_number{first_id});
+    out.next_outgoing_id = o.next_outgoing_id.value_or(transfer_id{unset_options.first_id});
+    out.next_delivery_id = o.next_delivery_id.value_or(delivery_number{unset_options.first_id});
     out.incoming_window = o.incoming_window;
     set_session_switches(out, connection_->profile());
     out.handle_max = o.handle_max;
