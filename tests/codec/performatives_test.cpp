@@ -331,5 +331,12 @@ TEST(Performatives, ADispositionRoundTrips)
     EXPECT_TRUE(std::holds_alternative<accepted>(state));
 }
 
+TEST(Performatives, PrintTheirSerialNumbersAndHandlesAsNumbers)
+{
+    EXPECT_EQ(testing::PrintToString(transfer_id{4294967295}), "4294967295");
+    EXPECT_EQ(testing::PrintToString(delivery_number{7}), "7");
+    EXPECT_EQ(testing::PrintToString(handle{3}), "3");
+}
+
 }  // namespace
 }  // namespace sluice::test::performatives_test

@@ -14,6 +14,13 @@ namespace sluice {
 struct handle {
     std::uint32_t value = 0;
     friend constexpr auto operator<=>(handle, handle) noexcept = default;
+
+    template <class Traits>
+    friend std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& out,
+                                                        handle h)
+    {
+        return out << h.value;
+    }
 };
 
 enum class role : bool { sender = false, receiver = true };  ///< [2.8.1]

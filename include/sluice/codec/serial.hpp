@@ -4,6 +4,7 @@
 #include <sluice/codec/detail/cxx20.hpp>
 
 #include <cstdint>
+#include <iosfwd>
 
 namespace sluice {
 
@@ -44,6 +45,13 @@ public:
     friend constexpr bool precedes(serial a, serial b) noexcept { return distance(a, b) > 0; }
 
     friend constexpr bool operator==(serial, serial) noexcept = default;
+
+    template <class Traits>
+    friend std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& out,
+                                                        serial number)
+    {
+        return out << number.value_;
+    }
 
 private:
     std::uint32_t value_ = 0;
