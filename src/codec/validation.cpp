@@ -403,13 +403,4 @@ std::optional<std::string> find_violation(value const& v, std::string_view name)
     return violation;
 }
 
-std::optional<std::string> find_annotation_violation(value_map const& annotations,
-                                                     std::string_view name)
-{
-    std::optional<std::string> violation;
-    if (validator rules{violation}; !rules.check_annotations(annotations, false))
-        rules.within(name);
-    return violation;
-}
-
 }  // namespace sluice

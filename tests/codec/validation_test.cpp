@@ -138,8 +138,6 @@ TEST(Validation, RefusesReservedAnnotationKeys)
                   name + "[\"x-é\"] has a key that is not ASCII");
         EXPECT_EQ(of_section(section, {{"x-a", latin1}}), name + "[\"x-a\"] is not valid UTF-8");
     }
-    EXPECT_FALSE(find_annotation_violation({{"x-opt-why", "no"}}, "notes"));
-    EXPECT_TRUE(find_annotation_violation({{"why", "no"}}, "notes")->starts_with("notes[\"why\"]"));
 }
 
 TEST(Validation, AllowsAnErrorAsTheDeliveryAnnotationRejected)

@@ -28,9 +28,4 @@ SLUICE_EXPORT std::optional<std::string> find_violation(message const& m);
 /// Checks one value. `name` stands for it in the result.
 SLUICE_EXPORT std::optional<std::string> find_violation(value const& v, std::string_view name);
 
-/// Checks message annotations that travel outside a message, as in `modified`. String keys pass,
-/// so write the map with encode_annotations(). `name` stands for the map in the result.
-SLUICE_EXPORT std::optional<std::string> find_annotation_violation(value_map const& annotations,
-                                                                   std::string_view name);
-
 }  // namespace sluice
