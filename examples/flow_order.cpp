@@ -57,7 +57,7 @@ void verify(audit::checker& checker, sluice::bytes_view written, sluice::bytes_v
 // [checker]
 
 struct connected_engines {
-    engine::connection client{{}};
+    engine::connection client{{.container_id = "flow_order"}};
     engine::connection server{{.listener = true, .max_frame_size = 512}};
     engine::frame_trace trace{""};
     audit::checker checker{};

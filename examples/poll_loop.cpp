@@ -6,7 +6,6 @@
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/message.hpp>
 #include <sluice/engine/connection.hpp>
-#include <sluice/engine/workarounds.hpp>
 
 namespace engine = sluice::engine;
 // [includes]
@@ -111,7 +110,6 @@ private:
     // [attach]
     void attach()
     {
-        check(engine::apply_workarounds(connection_));
         auto const session = connection_.begin();
         if (!session)
             return;  // The connection has ended already, and connection_closed follows.
@@ -253,10 +251,10 @@ struct socket_io {
     }
 };
 
-/// Returns after the event connection_closed. False if the socket ended first.
-bool run(engine::connection& c, socket_io io, work& w)
+/// Returns after the event connection_closed.
+void run(engine::connection& c, socket_io io, work& w)
 {
-    for (bool closed = false, connected = true;;) {
+    for (bool closed = false;;) {
         auto const wake_at = c.tick(now());
         if (engine::event e; c.poll_event(e)) {
             closed = closed || e.kind == engine::event_kind::connection_closed;
@@ -269,9 +267,8 @@ bool run(engine::connection& c, socket_io io, work& w)
             io.unsent = {io.out.data(), c.write(io.out, now())};
         } else if (closed) {
             io.exchange(now());  // Sends our close frame, without waiting.
-            return connected;
+            return;
         } else if (!io.exchange(wake_at)) {
-            connected = false;
             c.transport_closed();
         }
     }
@@ -316,11 +313,9 @@ try {
     if (auto const failed = connection.open())
         throw std::system_error{failed};
     work w{connection, given};
-    auto const connected = run(connection, {.fd = socket.get()}, w);
+    run(connection, {.fd = socket.get()}, w);
     if (!w.failure().empty())
         throw std::runtime_error{w.failure()};
-    if (!connected)
-        throw std::runtime_error{"the connection was lost before the broker confirmed the close"};
     // [open]
     std::cout << given.count << (given.presettled ? " sent" : " sent, accepted")
               << " and received\n";

@@ -144,6 +144,7 @@ extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size
     auto const flags = data[0];
     auto const cut = std::size_t{data[1]} + 1;
     e::connection_options o;
+    o.container_id = "sluice";
     o.listener = (flags & 1) != 0;
     o.sasl = (flags & 2) == 0 ? e::sasl_mode::none
              : o.listener     ? e::sasl_mode::accepted

@@ -55,6 +55,7 @@ private:
     static engine::connection_options options(bool listener)
     {
         engine::connection_options o;
+        o.container_id = "bench";
         o.listener = listener;
         o.max_frame_size = o.outgoing_frame_max = buffer_size;
         return o;

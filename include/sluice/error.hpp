@@ -64,6 +64,7 @@ enum class error {
     invalid_argument = 49,              ///< An argument outside its documented range.
     resource_limit_exceeded = 50,       ///< A limit named `..._max` was reached.
     already_settled = 51,  ///< The delivery is settled; nothing more can be said of it.
+    container_id_missing = 52,  ///< An engine that connects has no container id. [2.7.1]
 
     // SASL [5]
     sasl_no_common_mechanism = 60,  ///< The peer offers none of the mechanisms we may use.

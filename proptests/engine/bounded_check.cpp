@@ -421,7 +421,7 @@ private:
     }
 
     std::deque<message> messages_;
-    e::connection engine_{{.outgoing_frame_max = frame_size}};
+    e::connection engine_{{.container_id = "sluice", .outgoing_frame_max = frame_size}};
     e::session* session_ = nullptr;
     std::array<e::sender*, 2> senders_{};
     e::receiver* receiver_ = nullptr;

@@ -10,7 +10,8 @@ namespace {
 class answering_end {
 public:
     answering_end(bool listener, bool authenticates)
-        : engine{{.listener = listener,
+        : engine{{.container_id = "sluice",
+                  .listener = listener,
                   .sasl = authenticates ? e::sasl_mode::required : e::sasl_mode::none,
                   .max_frame_size = 11'000,
                   .channel_max = 9}}

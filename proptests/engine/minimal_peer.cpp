@@ -359,7 +359,7 @@ private:
     }
 
     setup given_;
-    engine::connection engine_{{}};
+    engine::connection engine_{{.container_id = "sluice"}};
     engine::session* session_ = nullptr;
     frame_reader reader_;
     bytes buffer_ = bytes(4'096);

@@ -504,7 +504,7 @@ private:
         give(in);
     }
 
-    e::connection a_{{}};
+    e::connection a_{{.container_id = "sluice"}};
     e::time_point now_{0};
     e::session* session_ = nullptr;
     std::array<e::sender*, 2> links_{};

@@ -39,6 +39,7 @@ public:
     {
         draw(o.events_max, {1, 3, 1024});
         draw(o.spare_bytes_max, {0, 16u << 20});
+        draw(o.applies_workarounds, {true, true, true, false});
         if (on_) {
             bytes properties;
             map_writer{properties}

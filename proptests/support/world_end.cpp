@@ -481,7 +481,7 @@ void world_end::tune(unsigned n)
         r->stop_drain();
         break;
     case 2: r->repeat_drain(); break;
-    case 3: amount < 3 ? r->expect_overruns() : r->round_renewals_up(); break;
+    case 3: r->expect_overruns(); break;
     case 4: r->session().separate_session_flows(); break;
     case 5: s->set_available(amount); break;
     case 6: engine.free_spare(); break;
@@ -783,8 +783,7 @@ void world_end::on_event(e::event const& ev)
     case e::event_kind::connection_requested:
     case e::event_kind::session_requested:
     case e::event_kind::link_requested: return accept(ev);
-    case e::event_kind::connection_opened:
-        return expect(!e::apply_workarounds(engine), "the workarounds cannot be applied");
+    case e::event_kind::connection_opened: return;
     case e::event_kind::connection_closed:
         blame(engine.error(), "the connection");
         if (peer_closes_with_ && !closing)
@@ -859,7 +858,9 @@ void world_end::on_attached(e::link& l)
 {
     ++world_.notes_of(l).opened_events;
     world_.object_if(check_remote_attach(l));
-    auto const needed = e::workarounds_for(world_.tuned.peer());
+    auto const needed = engine.options().applies_workarounds
+                            ? e::workarounds_for(world_.tuned.peer())
+                            : e::workarounds{};
     auto const& has = l.options();
     expect(l.role() == role::sender ? has.separates_presettled >= needed.separates_presettled
                                           && has.aborts_by_detach >= needed.aborts_by_detach

@@ -81,6 +81,9 @@ char const* frame_text(error e) noexcept
     case error::handshake_timeout:
         return "the peer did not complete the handshake in time; check that it supports AMQP 1.0, "
                "or raise the timeout";
+    case error::container_id_missing:
+        return "the connection has no container id; set connection_options::container_id to a name "
+               "that no other running program uses";
     case error::channel_max_exceeded:
         return "no channel is free below the negotiated channel-max; end a session or open another "
                "connection";

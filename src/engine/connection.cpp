@@ -17,6 +17,8 @@ connection::connection(connection_options options) : options_{std::move(options)
     options_.outgoing_frame_max = std::max(options_.outgoing_frame_max, frame_size_min_max);
     options_.events_max = std::max(options_.events_max, 1u);
     channel_max_ = options_.channel_max;
+    if (options_.listener && options_.container_id.empty())
+        options_.container_id = "sluice";
 }
 
 connection::~connection() = default;
@@ -35,6 +37,12 @@ std::error_code connection::open()
         return make_error_code(error::invalid_state);
     if (options_.listener && state_ != connection_state::open_received)
         return make_error_code(error::invalid_state);
+    if (options_.container_id.empty()) {
+        // An owner that ignores the result would otherwise wait for the handshake's timeout.
+        end_output(error::container_id_missing, "connection_options::container_id is empty [2.7.1]",
+                   condition::invalid_field);
+        return make_error_code(error::container_id_missing);
+    }
     open_wanted_ = true;
     // Until the peer has said what it takes, that is 512 octets. [2.4.1, 2.7.1]
     if (open_frame().size() <= outgoing_frame_max_)
@@ -65,7 +73,6 @@ std::error_code connection::close(amqp_error why, bool overtake)
     close_overtakes_ = overtake || !why.empty() || state_ != connection_state::opened;
     detail::fit(why, outgoing_frame_max_);
     close_error_ = std::move(why);
-    close_code_ = make_error_code(error::closed_locally);
     if (error_.empty())
         error_ = close_error_;
     if (!close_overtakes_)
@@ -429,7 +436,7 @@ try {
 void connection::transport_closed(std::error_code why)
 {
     output_ended_ = true;
-    auto const clean = state_ == connection_state::ended || (close_wanted_ && close_error_.empty());
+    auto const clean = state_ == connection_state::ended;  // only the peer's close confirms ours
     step(connection_event::transport_lost);
     finish(clean ? std::error_code{} : why);
 }

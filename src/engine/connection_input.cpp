@@ -3,6 +3,7 @@
 #include "codec/wording.hpp"
 #include "detail/body_assembler.hpp"
 #include "detail/creation_order.hpp"
+#include "detail/workaround_switches.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
@@ -321,6 +322,8 @@ void connection::on_open(bytes_view body)
     for (map_reader in{remote_.properties}; auto const e = in.next();)
         if (as_text(e->key) == failed_open)
             close_announced_ = as<bool>(e->value).value_or(false);
+    if (options_.applies_workarounds)
+        detail::workaround_switches::enable(*this);
     if (state_ == connection_state::opened)
         tell_opened();
     else if (!open_wanted_)

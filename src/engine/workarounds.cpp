@@ -30,6 +30,7 @@ known_peer identify_peer(std::string_view product, std::string_view version) noe
     return product == "sluice" ? known_peer::sluice : known_peer::unknown;
 }
 
+// tests/mutants/switches.py parses this table for the manual.
 workarounds workarounds_for(known_peer peer) noexcept
 {
     switch (peer) {
@@ -63,18 +64,15 @@ std::error_code apply_workarounds(connection& c)
 
 void detail::workaround_switches::enable(connection& c)
 {
-    c.applies_workarounds_ = true;
-    if (needed_by_peer_of(c).ignores_late_flows)
+    c.workarounds_ = needed_by_peer_of(c);
+    if (c.workarounds_.ignores_late_flows)
         c.ignore_late_flows();
     c.for_each_session([](session& s) { s.for_each_link(&workaround_switches::apply); });
 }
 
 void detail::workaround_switches::apply(link& l)
 {
-    auto const& c = l.session().connection();
-    if (!c.applies_workarounds_)
-        return;
-    auto const needed = needed_by_peer_of(c);
+    auto const& needed = l.session().connection().workarounds_;
     if (l.role() == role::sender) {
         l.options_.separates_presettled |= needed.separates_presettled;
         l.options_.aborts_by_detach |= needed.aborts_by_detach;

@@ -276,11 +276,6 @@ inline void write_queue::wake() noexcept
 void write_queue::push_attach(link& l) { session_->control_.push_attach(l); }
 void write_queue::push_detach(link& l) noexcept { session_->control_.push_detach(l); }
 void write_queue::push_end(bool overtake) noexcept { session_->control_.push_end(overtake); }
-void write_queue::push_disposition(role of, delivery_number id, bool settled, raw_value state)
-{
-    session_->control_.push_disposition(of, id, settled, state);
-}
-std::size_t write_queue::answers_waiting() const noexcept { return session_->control_.size(); }
 
 [[gnu::noinline]] void write_queue::request_flow(link* l, bool echo)
 {

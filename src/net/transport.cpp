@@ -288,14 +288,6 @@ private:
 
 }  // namespace
 
-std::shared_ptr<tcp_connect> connect_transport(asio::any_io_executor executor, url const& where,
-                                               tcp_options const& tcp,
-                                               tls_client_options const& tls,
-                                               std::function<void(connect_result)> done)
-{
-    return connect_transport(std::move(executor), where, tcp, tls, {}, std::move(done));
-}
-
 std::string check_http_options(http_options const& options)
 {
     auto fault = check_http_headers(options.websocket_headers);

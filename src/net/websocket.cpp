@@ -308,14 +308,6 @@ private:
 
 std::shared_ptr<tcp_connect> start_websocket_client(std::unique_ptr<byte_stream> stream,
                                                     std::string host, std::string path,
-                                                    std::function<void(connect_result)> done)
-{
-    return start_websocket_client(std::move(stream), std::move(host), std::move(path), {},
-                                  std::move(done));
-}
-
-std::shared_ptr<tcp_connect> start_websocket_client(std::unique_ptr<byte_stream> stream,
-                                                    std::string host, std::string path,
                                                     http_headers headers,
                                                     std::function<void(connect_result)> done)
 {

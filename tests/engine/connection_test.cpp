@@ -310,18 +310,39 @@ TEST(Connection, ReportsALostTransportOnceAndSaysSoToSessionsAndLinks)
     EXPECT_EQ(peer.wire(), "");
     EXPECT_EQ(s.state(), e::session_state::ended);
     EXPECT_EQ(l.state(), e::link_state::ended);
-    EXPECT_EQ(l.send({octets_of("x")}).error(), error::link_not_attached);
+    EXPECT_EQ(l.send({}).error(), error::link_not_attached);
     EXPECT_EQ(peer.engine.tick(peer.now), e::time_point::max());
 }
 
-TEST(Connection, EndsCleanlyIfTheTransportGoesAfterItsCloseWasAsked)
+TEST(Connection, ReportsALostTransportUntilThePeerHasConfirmedItsClose)
 {
+    for (auto const is_written : {false, true}) {
+        engine_peer peer;
+        peer.open();
+        std::ignore = peer.engine.close();
+        if (is_written)
+            peer.forget_so_far();
+        peer.engine.transport_closed();
+        EXPECT_EQ(peer.events(), "connection_closed(connection_lost)") << is_written;
+    }
     engine_peer peer;
     peer.open();
     std::ignore = peer.engine.close();
     peer.forget_so_far();
+    peer.send(close{});
     peer.engine.transport_closed();
     EXPECT_EQ(peer.events(), "connection_closed()");
+}
+
+TEST(Connection, DoesNotConnectWithoutAContainerId)
+{
+    e::connection nameless{{}};
+    EXPECT_EQ(nameless.open(), error::container_id_missing);
+    EXPECT_FALSE(nameless.wants_write());
+    e::event end;
+    ASSERT_TRUE(nameless.poll_event(end));
+    EXPECT_EQ(end.kind, e::event_kind::connection_closed);
+    EXPECT_EQ(end.code, error::container_id_missing);
 }
 
 TEST(Connection, EndsInEveryStateWhenTheTransportGoes)

@@ -8,11 +8,12 @@ namespace {
 
 TEST(EventOrder, OfWithdrawnDeliveriesFollowsTheOrderOfAttaches)
 {
+    auto const body = octets_of("m");
     engine_peer peer;
     auto& session = peer.open_session();
     auto& first = peer.open_sender(link_named("first"));
     for (auto const* const name : {"a", "b"})
-        ASSERT_TRUE(peer.open_sender(link_named(name)).send({.head = octets_of("m")}));
+        ASSERT_TRUE(peer.open_sender(link_named(name)).send({.head = body}));
     peer.send(detach{.handle = first.local_handle(), .closed = true});
     peer.forget_so_far();
     session.forget(first);

@@ -147,7 +147,7 @@ TEST_F(ReceiverCredit, CountsDeliveriesThatItsOwnerHolds)
     EXPECT_EQ(r->held() + r->credit(), 10u);
 }
 
-TEST_F(ReceiverCredit, OfAnOddWindowIsRenewedAtItsSmallerHalfUnlessItIsRoundedUp)
+TEST_F(ReceiverCredit, OfAnOddWindowIsRenewedAtItsSmallerHalf)
 {
     attached(5);
     std::uint32_t count = 0;
@@ -161,11 +161,6 @@ TEST_F(ReceiverCredit, OfAnOddWindowIsRenewedAtItsSmallerHalfUnlessItIsRoundedUp
         return count - first;
     };
     EXPECT_EQ(deliveries_until_renewal(), 2u);
-    r->round_renewals_up();
-    EXPECT_EQ(deliveries_until_renewal(), 3u);
-    EXPECT_EQ(deliveries_until_renewal(), 3u);
-    r->set_credit_window(5);
-    peer.wire();
     EXPECT_EQ(deliveries_until_renewal(), 2u);
 }
 

@@ -455,5 +455,22 @@ TEST(AbortByDetach, WritesAFlowForTheFrameThatItHasPromised)
     EXPECT_TRUE(link.needs_detach());
 }
 
+template <class Bytes>
+constexpr bool is_sendable = requires(e::sender& link) {
+    link.send(e::payload{std::declval<Bytes>()});
+} || requires(e::sender& link) { link.send({.head = {}, .tail = std::declval<Bytes>()}); };
+
+TEST(Payload, CannotReferToATemporary)
+{
+    EXPECT_TRUE(is_sendable<bytes&>);
+    EXPECT_TRUE(is_sendable<bytes const&>);
+    EXPECT_TRUE(is_sendable<bytes_view>);
+    EXPECT_TRUE(is_sendable<std::span<std::byte>>);
+    EXPECT_TRUE((is_sendable<std::array<std::byte, 4>&>));
+    EXPECT_FALSE(is_sendable<bytes>);
+    EXPECT_FALSE(is_sendable<bytes const>);
+    EXPECT_FALSE((is_sendable<std::array<std::byte, 4>>));
+}
+
 }  // namespace
 }  // namespace sluice::test::sender_test

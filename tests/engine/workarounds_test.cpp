@@ -1,4 +1,4 @@
-// apply_workarounds() sets the switches of the broker that the peer's open names.
+// The engine sets the switches of the broker that the peer's open names.
 #include "support/engine_peer.hpp"
 
 #include <sluice/codec/writer.hpp>
@@ -57,17 +57,24 @@ TEST(Workarounds, ApplyToLinksThatAttachLater)
     for (auto const& b : brokers) {
         engine_peer peer;
         open_as(peer, b.product, b.version);
-        ASSERT_FALSE(e::apply_workarounds(peer.engine));
         peer.open_session();
         auto& r = peer.open_receiver();
         EXPECT_EQ(switches_of(peer, r, peer.open_sender()), b.switches) << b.product;
     }
 }
 
-TEST(Workarounds, ApplyToExistingLinks)
+TEST(Workarounds, ApplyToLinksThatWereAttachedBeforeThePeersOpen)
+{
+    engine_peer peer;
+    auto const& early = **(*peer.engine.begin())->attach_sender(link_named("s"));
+    open_as(peer, "qpid");
+    EXPECT_TRUE(early.options().separates_presettled);
+}
+
+TEST(Workarounds, CanBeTurnedOnLaterForExistingLinks)
 {
     for (auto const& b : brokers) {
-        engine_peer peer;
+        engine_peer peer{{.applies_workarounds = false}};
         open_as(peer, b.product, b.version);
         peer.open_session();
         auto& r = peer.open_receiver();
@@ -81,17 +88,16 @@ TEST(Workarounds, ApplyToLinksThatThePeerAttaches)
 {
     engine_peer peer{{.listener = true}};
     open_as(peer, "RabbitMQ");
-    ASSERT_FALSE(e::apply_workarounds(peer.engine));
     peer.open_session();
     peer.send(attach{.name = "r", .role = role::receiver});
     ASSERT_FALSE(peer.link->attach(link_named("r")));
     EXPECT_TRUE(peer.link->options().aborts_by_detach);
 }
 
-TEST(Workarounds, StayOffUnlessAppliedAfterThePeersOpen)
+TEST(Workarounds, CanBeTurnedOff)
 {
     for (auto const& b : brokers) {
-        engine_peer peer;
+        engine_peer peer{{.applies_workarounds = false}};
         EXPECT_EQ(e::apply_workarounds(peer.engine), error::invalid_state);
         open_as(peer, b.product, b.version);
         peer.open_session();
@@ -104,7 +110,6 @@ TEST(Workarounds, KeepTheOwnersSwitchesForAPeerWithoutProperties)
 {
     engine_peer peer;
     peer.open_session();
-    ASSERT_FALSE(e::apply_workarounds(peer.engine));
     auto options = link_named("L");
     options.separates_presettled = options.aborts_by_detach = options.repeats_drain = true;
     auto& r = peer.open_receiver(options);
@@ -116,9 +121,8 @@ template <class Performative>
 bool survives(std::string_view product, bool applied, Performative const& frame,
               std::uint16_t channel, std::uint16_t channel_max = 255)
 {
-    engine_peer peer{{.channel_max = channel_max}};
+    engine_peer peer{{.channel_max = channel_max, .applies_workarounds = applied}};
     open_as(peer, product);
-    EXPECT_FALSE(applied && e::apply_workarounds(peer.engine));
     peer.open_session();
     peer.send(frame, {}, channel);
     return peer.engine.error().condition.empty();
@@ -141,7 +145,6 @@ TEST(Workarounds, KeepTheFlowsOfASessionOnTheLastChannel)
 {
     engine_peer peer{{.channel_max = 65535}};
     open_as(peer, "apache-activemq-artemis");
-    ASSERT_FALSE(e::apply_workarounds(peer.engine));
     ASSERT_TRUE(peer.engine.begin());
     peer.forget_so_far();
     peer.send(begin{.remote_channel = std::uint16_t{0}}, {}, 65535);

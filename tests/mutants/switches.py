@@ -15,6 +15,7 @@ import sys
 from collections.abc import Iterator, Sequence
 
 TABLE = 'src/client/state/peer_switches.hpp'
+ENGINE_TABLE = 'src/engine/workarounds.cpp'
 MANUAL = 'docs/internals/workarounds.md'
 GENERATED = re.compile(r'(?<=<!-- switches -->\n).*(?=<!-- /switches -->)', re.S)
 STRING = r'"(?:\\.|[^"\\])*"'
@@ -56,6 +57,13 @@ class Program:
     file: str  # in the build folder
 
 
+def engine_groups(root: pathlib.Path, switch: str) -> str:
+    """The groups for which the engine's table has a switch, written as in the client's table."""
+    cases = re.findall(r'case known_peer::(\w+):\s+return \{(.*?)\};', (root / ENGINE_TABLE).read_text('utf-8'), re.S)
+    peers = ' | '.join(peer for peer, switches in cases if f'.{switch} = true' in switches)
+    return peers.replace('activemq_classic', 'classic').replace('rabbitmq3 | rabbitmq4', 'rabbitmq')
+
+
 def load(root: pathlib.Path) -> list[Switch]:
     head, _, rows = (root / TABLE).read_text('utf-8').partition(' table[] = {')
     groups = dict(re.findall(r'^ +(\w+) = [^\n]*///< (.+)$', head.partition('struct row')[0], re.M))
@@ -64,6 +72,8 @@ def load(root: pathlib.Path) -> list[Switch]:
         if heading:
             topic = heading
             continue
+        body = re.sub(r'\.engine_switch = &engine::workarounds::(\w+)',
+                      lambda found: '.peers = ' + engine_groups(root, found[1]), body)
         fields = {key: ''.join(map(json.loads, re.findall(STRING, value))) if value.startswith('"')
                   else ', '.join(groups[group.strip()] for group in value.split('|'))
                   for key, value in FIELD.findall(body)}

@@ -25,7 +25,7 @@ struct websocket_rig : memory_pair {
     void start_client(std::string const& path = "/$servicebus/websocket")
     {
         client_handshake =
-            start_websocket_client(client_end(), "host:5672", path, [this](connect_result r) {
+            start_websocket_client(client_end(), "host:5672", path, {}, [this](connect_result r) {
                 at_client = std::move(r);
                 ++client_calls;
             });

@@ -2,6 +2,8 @@
 // moves.
 #pragma once
 
+#include "engine_options.hpp"
+
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/scalars.hpp>
 #include <sluice/engine/connection.hpp>
@@ -37,7 +39,7 @@ inline bytes encoded_target(std::string_view address)
 class engine_pair {
 public:
     explicit engine_pair(e::connection_options initiator = {}, e::connection_options listener = {})
-        : a{initiator}, b{as_listener(listener)}
+        : a{with_id(initiator)}, b{as_listener(listener)}
     {
     }
 

@@ -2,6 +2,7 @@
 // the engine wrote.
 #pragma once
 
+#include "engine_options.hpp"
 #include "engine_text.hpp"
 
 #include <functional>
@@ -49,7 +50,7 @@ bytes frame_of(P const& performative, std::string_view payload = {}, std::uint16
 /// both as text.
 class engine_peer {
 public:
-    explicit engine_peer(e::connection_options options = {}) : engine{std::move(options)} {}
+    explicit engine_peer(e::connection_options options = {}) : engine{with_id(std::move(options))} {}
 
     e::connection engine;
     e::time_point now{0};

@@ -242,7 +242,7 @@ asio::awaitable<void> audit_proxy::serve(tcp::socket client, std::string name)
         where.port = options_.forward_port;
         where.tls = options_.forward_tls.has_value();
         return net::connect_transport(io_.get_executor(), where, {},
-                                      options_.forward_tls.value_or(net::tls_client_options{}),
+                                      options_.forward_tls.value_or(net::tls_client_options{}), {},
                                       std::move(done));
     });
     if (stopped_)

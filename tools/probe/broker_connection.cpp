@@ -24,7 +24,8 @@ broker_connection::broker_connection(broker_target const& target, std::string co
         .sasl = target.sasl ? engine::sasl_mode::required : engine::sasl_mode::none,
         .max_frame_size = frame_size,
         .outgoing_frame_max = frame_size,
-        .idle_timeout_ms = 0};
+        .idle_timeout_ms = 0,
+        .applies_workarounds = false};  // They would hide the faults that the probe looks for.
     wire_.emplace(io_, std::move(stream_), std::move(options),
                   [this](engine::event const& e) { this->on_event(e); });
     if (engine().open())
@@ -41,7 +42,7 @@ void broker_connection::connect()
     std::optional<net::connect_result> result;
     auto const attempt =
         net::connect_transport(io_.get_executor(), target_.url, {.timeout = patience}, target_.tls,
-                               [&](net::connect_result r) { result = std::move(r); });
+                               {}, [&](net::connect_result r) { result = std::move(r); });
     while (!result && !stop_signals::overdue()) io_.run_one_for(milliseconds{10});
     if (!result)
         throw cannot_probe{"interrupted"};

@@ -63,7 +63,8 @@ engine::connection_options demanding_broker::some_options()
             .sasl = engine::sasl_mode::accepted,
             .max_frame_size = frame,
             .outgoing_frame_max = frame,
-            .channel_max = 63};
+            .channel_max = 63,
+            .applies_workarounds = false};
 }
 
 bool demanding_broker::generous() const noexcept

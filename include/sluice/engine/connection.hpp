@@ -7,6 +7,7 @@
 #include <sluice/engine/detail/pool.hpp>
 #include <sluice/engine/detail/sasl_exchange.hpp>
 #include <sluice/engine/session.hpp>
+#include <sluice/engine/workarounds.hpp>
 #include <sluice/export.hpp>
 
 // Qt defines `emit` as a macro.
@@ -47,8 +48,6 @@ struct payload_gaps {
 /// Commands, receive(), write() and tick() can all raise events, so poll again before sleeping.
 /// The same calls in the same order give the same bytes.
 ///
-/// No workaround for a broker is on by default; see apply_workarounds().
-///
 /// Distinct objects: safe to use concurrently. Shared object: unsafe. Throws only std::bad_alloc.
 class SLUICE_EXPORT connection {
 public:
@@ -65,7 +64,7 @@ public:
     /// only while events_max events wait; poll them and hand the rest in again.
     std::size_t receive(bytes_view in, time_point now);
     /// The transport is gone, both ways. Everything ends; connection_closed follows if it has not
-    /// come yet.
+    /// come yet. It reports `why` even after close(), because the last frames may be lost.
     void transport_closed(std::error_code why = make_error_code(error::connection_lost));
     /// Sees to heartbeats and time-outs, and frees spare buffers. @returns when to call again at
     /// the latest; time_point::max() if never.
@@ -97,7 +96,8 @@ public:
     /// its outcome.
     /// @returns error::invalid_state if it was called before, or the peer's open was refused;
     /// error::too_large if our open does not fit the 512 octets that every peer takes (listener:
-    /// what this peer takes; then the connection has ended).
+    /// what this peer takes; then the connection has ended); error::container_id_missing, which
+    /// also ends the connection.
     std::error_code open();
     /// Closes. Without an error, sessions are ended first, each after the deliveries that it has
     /// begun and its dispositions; with one, or `overtake`, at once. Refuses a peer's open that
@@ -321,9 +321,8 @@ private:
     bool output_ended_ = false;
     bool heartbeat_due_ = false;
     bool must_write_first_ = false;
-    bool applies_workarounds_ = false;
     bool ignores_late_flows_ = false;
-    std::error_code close_code_;
+    workarounds workarounds_;  // for every link
     amqp_error close_error_;  // ours, to be sent
     amqp_error error_;
     sluice::open remote_;

@@ -57,11 +57,22 @@ struct SLUICE_EXPORT delivery_tag {
     }
 };
 
+/// A view that outlives the statement in which it is made, so it cannot be made from a temporary.
+struct lasting_view : bytes_view {
+    using bytes_view::bytes_view;
+    constexpr lasting_view() noexcept = default;
+    constexpr lasting_view(bytes_view view) noexcept : bytes_view{view} {}
+    lasting_view(bytes&&) = delete;  // Keep the bytes in a variable until they are sent.
+    lasting_view(bytes const&&) = delete;
+    template <std::size_t Size>
+    lasting_view(std::array<std::byte, Size> const&&) = delete;
+};
+
 /// The encoded message to send; both parts stay valid until the delivery is sent and, for a later
 /// resume, settled. Two parts, so that sections and a body of yours need not be joined.
 struct payload {
-    bytes_view head;
-    bytes_view tail = {};
+    lasting_view head;
+    lasting_view tail = {};
     std::size_t size() const noexcept { return head.size() + tail.size(); }
 };
 

@@ -99,11 +99,9 @@ protected:
     bool overtake_ = false;
     bool refused_ = false;  // a terminus that the other side decides on is null
     bool closed_by_peer_ = false;
-    bool reported_ = false;              // link_detached was raised
-    bool forgotten_ = false;             // by its owner
-    bool gone_ = false;                  // and by both peers: see connection::free_gone()
-    bool& flow_pending_ = flow_pending;  // these two: released names of the write slot's flags
-    bool& echo_pending_ = echo_pending;
+    bool reported_ = false;       // link_detached was raised
+    bool forgotten_ = false;      // by its owner
+    bool gone_ = false;           // and by both peers: see connection::free_gone()
     sluice::error early_code_{};  // of `error_`, if it failed before its answer
     amqp_error detach_error_;     // ours, to be sent
     amqp_error error_;

@@ -31,7 +31,9 @@ enum class sasl_mode : std::uint8_t {
 };
 
 struct connection_options {
-    std::string container_id = "sluice";
+    /// Required unless `listener`. No other running program may use it, because a peer gives a link
+    /// to whoever attaches last under the same container id and link name. [2.6.1]
+    std::string container_id{};
     std::string hostname{};  ///< sent in open if not empty
     bool listener = false;   ///< the peer begins
     sasl_mode sasl = sasl_mode::none;
@@ -58,6 +60,9 @@ struct connection_options {
     /// Bytes of buffers that are kept for later large deliveries. connection::tick() frees those
     /// that have not been used for one to two seconds. 0: none are kept.
     std::size_t spare_bytes_max = 16u << 20;
+    /// Sets the switches of workarounds_for() when the peer's open arrives. Turn it off to examine
+    /// a broker's faults, or to set each switch yourself.
+    bool applies_workarounds = true;
 };
 
 struct session_options {

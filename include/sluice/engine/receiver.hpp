@@ -22,10 +22,6 @@ public:
     /// Automatic credit: deliveries held by the owner and credit outstanding are kept at `window`
     /// together.
     void set_credit_window(std::uint32_t window);
-    /// Renews the present window only when its larger half is free: 3 of 5, instead of 2. ActiveMQ
-    /// Classic otherwise reserves more and more messages for the link. It can lower the rate,
-    /// so call it only for that broker, after each set_credit_window().
-    void round_renewals_up() noexcept { credit_.round_renewals_up(); }
     /// Frees the place of `delivery` in that window now, instead of when it is settled. It no
     /// longer counts in held().
     void exclude_from_window(incoming_delivery& delivery);

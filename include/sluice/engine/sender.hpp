@@ -135,9 +135,6 @@ private:
     bool last_presettled_ = false;
     bool awaits_flow_ = false;
     bytes flow_properties_;
-
-public:
-    using ready_list = detail::turn_list;
 };
 
 }  // namespace sluice::engine

@@ -37,10 +37,11 @@ struct workarounds {
     bool drain_needs_window = false;       ///< link_options::drain_needs_window
 };
 
+/// The one table of these switches. Sluice's client takes them from here too.
 SLUICE_EXPORT workarounds workarounds_for(known_peer peer) noexcept;
 
 /// Turns on the switches that the peer of `c` needs, for its present and future links. It turns
-/// none off. Call it on event_kind::connection_opened.
+/// none off. Unless connection_options::applies_workarounds is off, the engine does so itself.
 /// @returns error::invalid_state, with no change, if the peer's open has not arrived.
 SLUICE_EXPORT std::error_code apply_workarounds(connection& c);
 

@@ -34,8 +34,6 @@ public:
     void restart(session_options const& options) noexcept;
 
     void push_attach(link& l);
-    /// Merges with the previous disposition if it gives adjacent deliveries the same state.
-    void push_disposition(role of, delivery_number id, bool settled, raw_value state);
     void push_detach(link& l) noexcept;
     void push_end(bool overtake) noexcept;
 
@@ -65,8 +63,6 @@ public:
 
     /// False only if write_next() would return idle.
     bool wants_write() const noexcept;
-    /// The number of queued attaches and dispositions.
-    std::size_t answers_waiting() const noexcept;
 
     transfer_id next_outgoing_id() const noexcept { return next_outgoing_id_; }
     std::uint32_t remote_incoming_window() const noexcept { return remote_window_; }

@@ -8,13 +8,6 @@
 
 namespace sluice::net {
 
-/// Connects as the scheme of `where` says. `done` is called once, on `executor`, never from within
-/// this call. Its time limit is that of `tcp` and covers all steps. Errors: those of connect_tcp(),
-/// make_tls_client(), start_tls_client() and start_websocket_client().
-SLUICE_EXPORT std::shared_ptr<tcp_connect> connect_transport(
-    boost::asio::any_io_executor executor, url const& where, tcp_options const& tcp,
-    tls_client_options const& tls, std::function<void(connect_result)> done);
-
 /// A client's settings for the HTTP exchanges before AMQP.
 struct http_options {
     proxy_options proxy{};
@@ -24,7 +17,9 @@ struct http_options {
 /// Returns the name of an invalid member and the reason, or an empty string. Quotes no secret.
 SLUICE_EXPORT std::string check_http_options(http_options const& options);
 
-/// As above, with a proxy or WebSocket headers. Further errors: error::invalid_argument, and
+/// Connects as the scheme of `where` says. `done` is called once, on `executor`, never from within
+/// this call. Its time limit is that of `tcp` and covers all steps. Errors: those of connect_tcp(),
+/// make_tls_client(), start_tls_client() and start_websocket_client(), error::invalid_argument, and
 /// error::connect_failed with the HTTP status if the proxy refuses the tunnel.
 SLUICE_EXPORT std::shared_ptr<tcp_connect> connect_transport(
     boost::asio::any_io_executor executor, url const& where, tcp_options const& tcp,

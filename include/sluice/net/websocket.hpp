@@ -21,12 +21,9 @@ namespace sluice::net {
 /// out: its end is asio::error::eof only after a close frame; a text message or a breach of the
 /// protocol ends it.
 /// @param host for the Host field, with the port if that is not the scheme's
-/// @param path "/" or as in the URL
-SLUICE_EXPORT std::shared_ptr<tcp_connect> start_websocket_client(
-    std::unique_ptr<byte_stream> stream, std::string host, std::string path,
-    std::function<void(connect_result)> done);
-/// As above, with extra request headers. A query in `path` never appears in an error text.
-/// Fails with error::invalid_argument, before sending anything, if the request would be malformed.
+/// @param path "/" or as in the URL; its query never appears in an error text
+/// @param headers added to the request. If that would be malformed, the call fails with
+///     error::invalid_argument before it sends anything.
 SLUICE_EXPORT std::shared_ptr<tcp_connect> start_websocket_client(
     std::unique_ptr<byte_stream> stream, std::string host, std::string path, http_headers headers,
     std::function<void(connect_result)> done);

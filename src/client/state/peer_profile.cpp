@@ -66,13 +66,16 @@ unsigned groups_of_product(remote_open const& peer) noexcept
 struct switch_rule {
     bool peer_profile::*member = nullptr;
     unsigned peers = 0;
+    bool engine::workarounds::*engine_switch = nullptr;
 };
 
 /// The table without its texts, which a release build therefore does not contain.
 constexpr auto switch_rules = [] {
     std::array<switch_rule, std::size(switches::table)> rules{};
-    for (std::size_t i = 0; i < rules.size(); ++i)
-        rules[i] = {switches::table[i].member, switches::table[i].peers};
+    for (std::size_t i = 0; i < rules.size(); ++i) {
+        auto const& row = switches::table[i];
+        rules[i] = {row.member, row.peers, row.engine_switch};
+    }
     return rules;
 }();
 
@@ -98,7 +101,10 @@ peer_profile profile_of_groups(unsigned groups, remote_open const& peer) noexcep
     if (peer.offers("SHARED-SUBS"))
         groups |= switches::offering_shared_subs;
     peer_profile p;
-    for (auto const& rule : switch_rules) p.*rule.member = (rule.peers & groups) != 0;
+    auto const needed = engine::workarounds_for(engine::identify_peer(peer.product, peer.version));
+    for (auto const& rule : switch_rules)
+        p.*rule.member =
+            rule.engine_switch ? needed.*rule.engine_switch : (rule.peers & groups) != 0;
     turn_off_switch_under_test(p);
     return p;
 }

@@ -16,7 +16,7 @@ struct receiver_options;
 namespace sluice::client::detail {
 
 /// The default describes a peer that follows the standard. Members are named for a behaviour. The
-/// table in peer_switches.hpp describes each, and alone says which products have it.
+/// table in peer_switches.hpp describes each, and says which products have it.
 struct peer_profile {
     // ---- connections and sessions
 

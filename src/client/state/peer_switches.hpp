@@ -1,11 +1,13 @@
 // The table of switches: which peers have which behaviour, and the test that shows it.
 //
-// A new switch is a member of peer_profile and a row here, and only state/ reads it.
+// A new switch is a member of peer_profile and a row here.
 // tests/mutants/switches.py parses this file. `./dev mutants --switches` runs each row's test with
 // its switch off, and `./dev docs` writes the rows into docs/internals/workarounds.md.
 #pragma once
 
 #include "client/state/peer_profile.hpp"
+
+#include <sluice/engine/workarounds.hpp>
 
 #include <string_view>
 
@@ -32,6 +34,8 @@ struct row {
     std::string_view name{};
     bool peer_profile::*member = nullptr;
     unsigned peers = 0;
+    /// In place of `peers`: the peers are those for which the engine's table has this switch.
+    bool engine::workarounds::*engine_switch = nullptr;
     std::string_view behaviour{};  ///< of the peer, in one sentence
     std::string_view remedy{};     ///< what Sluice does
     /// For `test`: a folder of interop/brokers/, and after a space any version but the default.
@@ -308,7 +312,7 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(mishandles_aborted),
-        .peers = rabbitmq | classic,
+        .engine_switch = &engine::workarounds::aborts_by_detach,
         .behaviour = "RabbitMQ [delivers an aborted "
                      "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), and Classic "
                      "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort).",
@@ -329,7 +333,7 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(confirms_in_order_of_completion),
-        .peers = rabbitmq3,
+        .engine_switch = &engine::workarounds::keeps_turn,
         .behaviour =
             "It confirms deliveries as one range of ids, assuming that they finish in the order of "
             "their ids. The range is wrong if the frames of two links interleave.",
@@ -361,7 +365,7 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(answers_drain_early),
-        .peers = artemis | classic,
+        .engine_switch = &engine::workarounds::repeats_drain,
         .behaviour = "It can [end a drain "
                      "early](scoreboard.md#proton-j-ends-a-drain-in-the-middle-of-a-message). It "
                      "also leaves a drain unanswered if its messages have used all the credit. "
@@ -374,7 +378,7 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(answers_drain_after_end),
-        .peers = artemis | classic,
+        .engine_switch = &engine::workarounds::ignores_late_flows,
         .behaviour =
             "It can answer a drain after the session has ended, with a flow on channel 65535.",
         .remedy = "Ignores that flow.",
@@ -383,7 +387,7 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(overruns_credit),
-        .peers = artemis | classic | rabbitmq3,
+        .engine_switch = &engine::workarounds::expects_overruns,
         .behaviour = "It can send beyond its credit, or stop in the middle of a message, if the "
                      "credit changes while messages are in flight.",
         .remedy = "Answers a message beyond the credit with a flow, which stops the broker. "
@@ -425,7 +429,7 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(needs_session_flow_to_resume),
-        .peers = broker_j,
+        .engine_switch = &engine::workarounds::separates_session_flows,
         .behaviour = "If a full session window is reopened by a flow that names a link, the broker "
                      "resumes sending only on that link.",
         .remedy = "Extends the session window only in flows that name no link.",
@@ -434,7 +438,7 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(fails_on_mixed_settlement),
-        .peers = broker_j,
+        .engine_switch = &engine::workarounds::separates_presettled,
         .behaviour =
             "It [drops the "
             "connection](scoreboard.md#broker-j-drops-a-connection-that-mixes-settle-modes) "
@@ -457,7 +461,7 @@ inline constexpr row table[] = {
     },
     {
         SLUICE_SWITCH(ends_drain_at_closed_window),
-        .peers = broker_j,
+        .engine_switch = &engine::workarounds::drain_needs_window,
         .behaviour = "It ends a drain when the session window is used up, although it has messages "
                      "and credit.",
         .remedy = "If the draining receiver's messages filled the window, repeats the drain. If "

@@ -32,7 +32,7 @@ void copy_large(bytes_view from, std::byte* to) noexcept
                                       std::byte* to, payload_gaps* gaps,
                                       std::byte const* origin) noexcept
 {
-    for (auto part : {p.head, p.tail}) {
+    for (bytes_view part : {p.head, p.tail}) {
         auto const skipped = std::min(from, part.size());
         from -= skipped;
         part = part.subspan(skipped, std::min(count, part.size() - skipped));

@@ -1,4 +1,4 @@
-// Sets the switches of apply_workarounds() in a connection and its links.
+// Sets the switches of workarounds_for() in a connection and its links.
 #pragma once
 
 #include <sluice/engine/connection.hpp>

@@ -59,8 +59,6 @@ public:
     void set(std::uint32_t credit) noexcept;
     void add(std::uint32_t more) noexcept;
     void set_window(std::uint32_t window) noexcept;
-    /// Until the next set_window(), half of an odd window is rounded up instead of down.
-    void round_renewals_up() noexcept { renew_at_ = window_ / 2; }
     needs_flow drain(situation now) noexcept;
     needs_flow stop_drain() noexcept;
     needs_flow repeat_drain(situation now) const noexcept;
