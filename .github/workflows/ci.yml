@@ -22,9 +22,7 @@ jobs:
       matrix:
         part: >-
           ${{ fromJSON(github.event_name != 'schedule' && '["short", "rest", "asan", "tsan", "lint"]' || '["check",
-          "soak properties", "soak threads", "soak compilers", "soak model", "soak calls", "soak queues",
-          "soak interruptions", "soak endings", "soak outages", "soak clusters", "soak rest",
-          "soak fuzz", "soak switches", "soak mutants", "soak sanitizers"]') }}
+          "soak properties", "soak brokers", "soak chaos", "soak mutants", "soak builds"]') }}
     steps:
       - run: |
           apt-get update -qq
