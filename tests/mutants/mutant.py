@@ -3,7 +3,7 @@
 A file `NAME.mutant` reads
 
     wrong: what the changed library does wrong
-    seeded: yes                                     (a fault of the engine: the report runs its property tests)
+    seeded: yes                                     (a fault of the engine: the soak tries all of these)
     caught by: engine Flows.WrittenTogetherCarryTheSameId
     caught by: property NextOutgoingId.*            (a program of PROGRAMS and a GoogleTest filter)
     --- src/engine/write_queue.cpp
@@ -15,7 +15,6 @@ A file `NAME.mutant` reads
 with as many of the three-part changes as it takes.
 """
 import dataclasses
-import hashlib
 import pathlib
 import re
 
@@ -68,7 +67,6 @@ class Mutant:
     seeded: bool = False
     catchers: list = dataclasses.field(default_factory=list)  # (program, filter)
     changes: list = dataclasses.field(default_factory=list)
-    digest: str = ''
 
     def apply(self, root):
         """The changed texts, by file. Nothing is written."""
@@ -96,7 +94,7 @@ def layer_of(file):
 
 def parse(name, text):
     head, *rest = re.split(r'^--- (.*)\n', text, flags=re.M)
-    mutant = Mutant(name=name, wrong='', digest=hashlib.sha256(text.encode()).hexdigest()[:16])
+    mutant = Mutant(name=name, wrong='')
     for line in filter(None, head.splitlines()):
         key, colon, value = line.partition(':')
         value = value.strip()

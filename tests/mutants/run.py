@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Proves that the tests can fail: builds the library with a fault in it and expects them to notice.
 
-    run.py [NAME...] [--cases N] [--seed S] [--write-docs]     the seeded mutants (*.mutant), or those named
+    run.py [NAME...] [--cases N] [--seed S]                    the seeded mutants (*.mutant), or those named
     run.py --mechanical [PLACE...] [--sample N] [--seed S]     changed operators and deleted statements
     run.py --probe [NAME...]                                   does `sluice probe` find those in on_the_wire.txt?
     run.py --switches [NAME...]                                does a test need each switch? uses build/quick
@@ -11,7 +11,6 @@ Works on a copy in build/mutants/. Exit status: 0 if each was caught, 1 if one s
 """
 import argparse
 import collections
-import json
 import pathlib
 import random
 import runpy
@@ -20,7 +19,6 @@ import time
 
 sys.dont_write_bytecode = True
 
-import docs
 import mechanical
 import mechanical_trials
 import mutant as mutants_of
@@ -32,34 +30,17 @@ from workshop import BuildFailed, Workshop
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-RESULTS = ROOT / 'build' / 'mutants' / 'results.json'
 # The share of a sample that may survive. survivors.txt explains only some of the mutants that have no effect.
 SAMPLE_SURVIVORS_MAX = 0.25
-# The properties that drive an engine directly.
-ENGINE_PROPERTIES = ('*-Codec*:Channel*:Dispatcher*:ClientSimulation*:Consumer*:HandlerOrder*:Objections*:OtherHosts*'
-                     ':DischargeState*:ReconnectSteps*:SendStalls*:WorkSharing*')
 
 
 def say(text):
     print(text, flush=True)
 
 
-def read_results():
-    return json.loads(RESULTS.read_text()) if RESULTS.is_file() else {}
-
-
-def keep_result(section, name, result):
-    everything = read_results()
-    everything.setdefault(section, {})[name] = result
-    RESULTS.parent.mkdir(parents=True, exist_ok=True)
-    RESULTS.write_text(json.dumps(everything, indent=1, sort_keys=True))
-
-
 def cases_for(tests: str, asked: int | None) -> int:
     """A property that must catch a mutant gets as many cases as ./dev proptest gives it."""
-    if asked or tests == ENGINE_PROPERTIES:
-        return asked or 300
-    return int(runpy.run_path(str(ROOT / 'proptests/run.py'))['usual_cases'](tests))
+    return asked or int(runpy.run_path(str(ROOT / 'proptests/run.py'))['usual_cases'](tests))
 
 
 def expect_clean(shop, runs, cases, seed):
@@ -76,38 +57,25 @@ def required_runs(mutant: mutants_of.Mutant) -> list[tuple[str, str]]:
     return [(program, pattern) for program, patterns in mutant.catchers for pattern in patterns.split(':')]
 
 
-def report_runs(mutant: mutants_of.Mutant) -> list[tuple[str, str]]:
-    """Further runs that show the report what else catches it. Those of the other layers would take too long."""
-    runs = [('property', ENGINE_PROPERTIES)] if mutant.seeded else []
-    return runs + [(layer, '*') for layer in ('codec', 'engine') if layer == mutant.layer()]
-
-
-def try_mutant(shop, mutant, further, cases, seed):
-    """What the required and the `further` runs say to one mutant, as a dictionary for the results."""
+def try_mutant(shop, mutant, cases, seed):
+    """What the required runs say to one mutant."""
     required = required_runs(mutant)
     shop.change(mutant.apply(shop.tree))
     try:
-        shop.build(sorted({program for program, _ in required + further}))
-        result = {'digest': mutant.digest, 'caught': {}, 'missed': [], 'also': {}, 'ended': {},
-                  'seed': seed, 'cases': cases_for(ENGINE_PROPERTIES, cases)}
+        shop.build(sorted({program for program, _ in required}))
+        result = {'caught': {}, 'missed': [], 'ended': {}}
         for program, tests in required:
             run = shop.run(program, tests, seed, cases_for(tests, cases))
-            if program == 'property':
-                result['cases'] = run.cases
             result['ended'][program] = run.ended
             result['caught'].setdefault(program, []).extend(run.failed)
             if not run.failed:
                 result['missed'].append('%s %s' % (program, tests))
-        for program, tests in further:
-            failed = shop.run(program, tests, seed, cases_for(tests, cases)).failed
-            result['also'][program] = [one for one in failed if one not in result['caught'].get(program, [])]
-        result['properties'] = result['caught'].get('property', []) + result['also'].pop('property', [])
         return result
     finally:
         shop.restore()
 
 
-def run_seeded(names, cases, seed, jobs, sample, for_report):
+def run_seeded(names, cases, seed, jobs, sample):
     all_mutants = mutants_of.load(HERE)
     for name in names:
         if name not in all_mutants:
@@ -118,8 +86,7 @@ def run_seeded(names, cases, seed, jobs, sample, for_report):
     wrong = mutants_of.check(ROOT, {one.name: one for one in chosen})
     if wrong:
         raise Unusable('\n'.join(wrong))
-    further = {one.name: report_runs(one) if for_report else [] for one in chosen}
-    runs = sorted({run for one in chosen for run in required_runs(one) + further[one.name]})
+    runs = sorted({run for one in chosen for run in required_runs(one)})
     shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'tree', jobs)
     say('building the copy, and testing it without a mutant; seed %d' % seed)
     shop.prepare({change.file for one in all_mutants.values() for change in one.changes})
@@ -130,14 +97,13 @@ def run_seeded(names, cases, seed, jobs, sample, for_report):
     for number, one in enumerate(chosen, 1):
         begin = time.monotonic()
         try:
-            result = try_mutant(shop, one, further[one.name], cases, seed)
+            result = try_mutant(shop, one, cases, seed)
         except BuildFailed as reason:
             say('%s: %s' % (one.name, reason))
             survivors.append(one.name)
             continue
-        keep_result('seeded', one.name, result)
         first = next((found[0] for found in result['caught'].values() if found), 'nothing')
-        others = sum(len(found) for found in result['caught'].values()) + sum(map(len, result['also'].values())) - 1
+        others = sum(len(found) for found in result['caught'].values()) - 1
         text = 'SURVIVED: not noticed by ' + ', '.join(result['missed']) if result['missed'] else \
             'caught by %s%s' % (first, ' and %d more' % others if others > 0 else '')
         text += ''.join('; %s: %s' % end for end in result['ended'].items() if end[1] != 'well')
@@ -168,7 +134,6 @@ def run_mechanical(names: list[str], cases: int | None, seed: int, jobs: int, sa
         for one in of_layer:
             begin = time.monotonic()
             run = trials.first_failure(one, units_only=one.key() in known)
-            keep_result('mechanical', one.key(), {'caught': run.failed[:3] if run else [], 'program': run and run.program})
             if run:
                 verdicts['caught by unit tests' if run.program == layer else 'caught by properties'] += 1
                 text = 'caught by %s%s' % (run.failed[0], '' if run.ended == 'well' else ' (%s)' % run.ended)
@@ -214,7 +179,6 @@ def main():
     parser.add_argument('--seed', type=int, help='of the sample and the properties; otherwise one is picked and shown')
     parser.add_argument('--jobs', type=int, default=2, help='compile jobs')
     parser.add_argument('--check', action='store_true', help='only whether the mutants fit the sources')
-    parser.add_argument('--write-docs', action='store_true', help='write build/mutants/report.md from the results so far')
     options = parser.parse_args()
     if options.sample is not None and (options.sample < 1 or options.switches or options.probe):
         parser.error('--sample takes a positive number, and applies to seeded and mechanical mutants')
@@ -223,19 +187,16 @@ def main():
         if options.check:
             return run_check()
         if options.switches:
-            if options.mechanical or options.probe or options.write_docs or options.seed is not None:
+            if options.mechanical or options.probe or options.seed is not None:
                 parser.error('--switches takes only names')
             return run_switches(options.names)
         if options.probe:
-            if options.mechanical or options.write_docs or options.seed is not None:
+            if options.mechanical or options.seed is not None:
                 parser.error('--probe takes only names and --jobs')
             shop = Workshop(ROOT, ROOT / 'build' / 'mutants' / 'probe', options.jobs)
             return on_the_wire.run(shop, mutants_of.load(HERE), options.names)
         settings = (options.names, options.cases, seed, options.jobs, options.sample)
-        status = run_mechanical(*settings) if options.mechanical else run_seeded(*settings, options.write_docs)
-        if options.write_docs:
-            docs.write(ROOT, HERE, read_results())
-        return status
+        return run_mechanical(*settings) if options.mechanical else run_seeded(*settings)
     except (Unusable, BuildFailed) as reason:
         print('mutants: %s' % reason, file=sys.stderr)
         return 2

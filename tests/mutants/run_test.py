@@ -48,7 +48,7 @@ class Mutants(unittest.TestCase):
             shop = mock.Mock(tree=self.root)
             shop.run.side_effect = lambda program, tests='*', *_, failing=failing: Run(
                 program, [name for name in failing if name == tests], 'well')
-            self.assertEqual(run.try_mutant(shop, twice, [], 1, 1)['missed'], missed)
+            self.assertEqual(run.try_mutant(shop, twice, 1, 1)['missed'], missed)
 
     def test_a_test_that_is_slow_without_a_mutant_is_no_hang(self):
         shop = Workshop(self.root, self.root, 1)
