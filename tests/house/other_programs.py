@@ -116,6 +116,7 @@ def compiler_options(sluice):
     sluice.works('-DBOOST_ASIO_NO_DEPRECATED -D_GLIBCXX_ASSERTIONS -fvisibility=hidden')
     sluice.runs('views', '-fno-exceptions -fno-rtti')
     sluice.works_without_exceptions()
+    sluice.runs('no_coroutines', '-DBOOST_ASIO_DISABLE_CO_AWAIT')
     for header in ('client/lean.hpp', 'engine/connection.hpp', 'node/node.hpp', 'audit/finding.hpp'):
         sluice.stops_the_compiler('-std=c++17', header, 'Sluice needs C++20')
     run(COMPILER, '-std=c++17', *sluice.cflags, '-fsyntax-only', ROOT / 'tests/house/consumer/main.cpp')
