@@ -48,6 +48,20 @@ bool is_azure_connection_string(std::string_view text)
                                [&](char const* key) { return compact.find(key) != compact.npos; });
 }
 
+/// Whether `text` has the form of Qpid's C++ messaging API, "amqp:ssl:host:port", with or without
+/// "amqp:" or the transport. With an '@', "amqp:" may be a user name.
+bool is_qpid_url(std::string_view text)
+{
+    auto const begins = [](std::string_view part, std::string_view prefix) {
+        return part.starts_with(prefix)
+               && part.find_first_not_of("0123456789", prefix.size()) < part.find_first_of("/?");
+    };
+    auto const host = text.substr(text.rfind('@') + 1);
+    return text.find("://") == text.npos
+           && std::ranges::any_of(std::array{"amqp:", "amqps:", "tcp:", "ssl:"},
+                                  [&](char const* prefix) { return begins(host, prefix); });
+}
+
 class parser {
 public:
     explicit parser(std::string_view text) : text_{text} {}
@@ -274,7 +288,10 @@ result<url> parse_url(std::string_view text, std::string* fault)
     try {
         return parser{text}.run();
     } catch (failed_at const& f) {
-        if (fault)
+        if (fault && is_qpid_url(text))
+            *fault = "invalid URL: write amqps://HOST:PORT for TLS, or amqp://HOST:PORT, in place "
+                     "of amqp:ssl:HOST:PORT or amqp:tcp:HOST:PORT";
+        else if (fault)
             *fault = "invalid URL at character " + std::to_string(f.position + 1) + ": " + f.what;
         return unexpected{error::invalid_url};
     }

@@ -75,20 +75,33 @@ TEST(Connecting, TheErrorHasTheCodeAndReasonOfAWebSocketClose)
     EXPECT_THAT(connect_error("ws://" + server.address()), HasSubstr("code 1008: quota"));
 }
 
-TEST(Connecting, VhostSetsTheHostnameAndAnIgnoredPathIsLogged)
+TEST(Connecting, VhostSetsTheHostnameAndMayBeRepeatedAsThePath)
 {
     std::promise<std::string> hostname;
-    recorded_log log;
     client::container server;
     auto const listener = server.listen("127.0.0.1", 0, {}, {.on_connection = [&](auto request) {
                                             hostname.set_value(request.hostname());
                                             request.refuse({.condition = "amqp:not-allowed"});
                                         }});
-    client::container container{client::container_options{.log = log.sink()}};
-    container.async_connect("amqp://" + listener.address() + "/sales?vhost=eu%2Fsales",
+    client::container container;
+    container.async_connect("amqp://" + listener.address() + "/eu%2Fsales?vhost=eu%2Fsales",
                             [](auto, auto) {});
     EXPECT_EQ(hostname.get_future().get(), "vhost:eu/sales");
-    EXPECT_THAT(log.wait_for("is ignored"), HasSubstr("?vhost=NAME"));
+}
+
+TEST(Connecting, APathIsRefusedUnlessItNamesTheDefaultVirtualHost)
+{
+    http_peer const server{unavailable};
+    auto const url = "amqp://" + server.address();
+    EXPECT_THAT(connect_error(url + "/sales"), HasSubstr("?vhost=NAME"));
+    EXPECT_THAT(connect_error(url + "/sales?vhost=other"), HasSubstr("?vhost=NAME"));
+    EXPECT_THAT(
+        connect_error(url, {.reconnect = client::reconnect_options{.urls = {url + "/sales"}}}),
+        HasSubstr("?vhost=NAME"));
+    client::container container;
+    auto const listener = container.listen("127.0.0.1", 0, {}, {});
+    for (auto const* const path : {"/", "/%2F"})
+        EXPECT_EQ(container.connect("amqp://" + listener.address() + path).error(), nullptr);
 }
 
 TEST(Connecting, AnOptionThatCannotApplyIsRefused)
@@ -96,6 +109,7 @@ TEST(Connecting, AnOptionThatCannotApplyIsRefused)
     http_peer const server{unavailable};
     auto const url = "amqp://" + server.address();
     EXPECT_THAT(connect_error(url + "?tenant=1"), HasSubstr("'tenant' is unknown"));
+    EXPECT_THAT(connect_error(url + "?sasl=none", {.user = "u"}), HasSubstr("turn SASL on"));
     EXPECT_THAT(connect_error(url + "?vhost=a&hostname=b"), HasSubstr("use only one"));
     EXPECT_THAT(connect_error(url, {.websocket_headers = {{"X-Tenant", "1"}}}),
                 HasSubstr("does not use WebSocket"));

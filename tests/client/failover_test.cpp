@@ -655,18 +655,14 @@ TEST(BlockingSend, IsWrittenByItsCallerWhileTheIoThreadIsBusy)
     EXPECT_EQ(rig.peer.expect<transfer>()->settled, true);
 }
 
-TEST(Container, WarnsOfCredentialsThatItDoesNotSend)
+TEST(Container, RefusesNewCredentialsThatItWouldNotSend)
 {
     scripted_peer peer;
-    std::promise<std::string> line;
-    client::container container{
-        client::container_options{.log = [&](client::log_level, std::string_view text) {
-            line.set_value(std::string{text});
-        }}};
+    client::container container;
     auto options = strict();
-    options.user = "u";
-    connected(container, peer, options);
-    EXPECT_THAT(get(line.get_future()), HasSubstr("SASL is turned off"));
+    options.sasl = client::sasl_choice::none;
+    auto const connection = connected(container, peer, options);
+    EXPECT_THROW(connection.set_credentials("u", "p"), boost::system::system_error);
 }
 
 TEST(Container, TakesDesignatedOptionsInBraces)

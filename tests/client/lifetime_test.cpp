@@ -165,7 +165,6 @@ TEST(Lifetime, WhatAConnectionIsGivenGoesOnNoIoThread)
     auto const given = [&] {
         auto o = strict();
         o.on_finding = [h = held.another()](auto const&) {};
-        o.token = [h = held.another()] { return std::string{}; };
         auto const observer = std::make_shared<observing>();
         observer->held = held.another();
         o.observer = observer;

@@ -133,8 +133,8 @@ TEST(LoginChoice, UsesEachSecretOrSaysWhyNot)
 TEST(LoginChoice, APasswordWithoutAUserNeedsOne)
 {
     situation const s{.who = {.password = "secret"}, .offered = {"PLAIN", "ANONYMOUS"}};
-    EXPECT_EQ(s.choose().mechanism, "ANONYMOUS");
-    EXPECT_THAT(s.choose().unused, HasSubstr("needs a user"));
+    EXPECT_EQ(s.choose().code, error::invalid_argument);
+    EXPECT_THAT(s.choose().fault, HasSubstr("needs a user"));
 }
 
 TEST(LoginChoice, SaysHowToPreferThePasswordToTheCertificate)

@@ -136,6 +136,10 @@ TEST(Url, FaultsNameTheCharacterAndTheWayOut)
     EXPECT_NE(fault_of("amqp://[::1").find("without its ']'"), std::string::npos);
     EXPECT_NE(fault_of("amqp://[::1]x").find("after the ']'"), std::string::npos);
     EXPECT_NE(fault_of("amqp://::1").find("IPv6 address in brackets"), std::string::npos);
+    for (auto const* const qpid : {"amqp:ssl:h:5671", "amqp:tcp:h", "ssl:h:5671", "amqp:h:5672",
+                                   "amqp:u/secret@ssl:h:5671", "amqps:h"})
+        EXPECT_NE(fault_of(qpid).find("amqps://HOST:PORT"), std::string::npos) << qpid;
+    EXPECT_NE(fault_of("amqp:99999").find("a port"), std::string::npos);
     EXPECT_NE(fault_of("amqp://h/%4").find("at character 10: a '%'"), std::string::npos);
     EXPECT_NE(fault_of("amqp://h/%zz").find("%25"), std::string::npos);
     EXPECT_NE(fault_of("amqp://h/a b").find("blank"), std::string::npos);

@@ -83,7 +83,7 @@ struct users_rig : node_rig {
         client::container container;
         try {
             auto const c =
-                container.connect("amqp://" + who + "@127.0.0.1:" + std::to_string(port) + query);
+                container.connect("amqp://" + who + (who.empty() ? "" : "@") + "127.0.0.1:" + std::to_string(port) + query);
             c.close();
             return "open";
         } catch (boost::system::system_error const& e) {
@@ -115,7 +115,7 @@ TEST(NodeUsers, LogInByEveryMechanismThatIsOffered)
                 << name << " " << wrong;
     }
     EXPECT_THAT(n.connect("ada:lovelace", "?sasl=anonymous"), HasSubstr("no common SASL"));
-    EXPECT_THAT(n.connect("ada:lovelace", "?sasl=none"), HasSubstr("SASL"));
+    EXPECT_THAT(n.connect("", "?sasl=none"), HasSubstr("SASL"));
     EXPECT_THAT(n.connect("ada:lovelace", "?sasl=SCRAM-SHA-1"), HasSubstr("no common SASL"));
 }
 

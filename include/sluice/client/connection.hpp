@@ -187,7 +187,7 @@ public:
     /// How often it has come back (see reconnect_options).
     std::uint64_t reconnects() const noexcept;
     /// Credentials for the next time that it connects; those that it was opened with stay in force
-    /// until then.
+    /// until then. @throws boost::system::system_error with error::invalid_state if SASL is off
     void set_credentials(std::string user, std::string password) const;
 
     /// Registers a step between each reconnect and the return of the links, for example to put a

@@ -40,8 +40,8 @@ public:
     /// Options of the URL, as in `?sasl=none&channel_max=10`: `sasl` (none, anonymous, plain, or
     /// the name of a mechanism such as SCRAM-SHA-256), `vhost` (RabbitMQ), `hostname`,
     /// `max_frame_size`, `idle_timeout_ms`, `channel_max`. Any other is sent in the WebSocket
-    /// upgrade request, or is error::invalid_url without WebSocket. The path of an `amqp://` or
-    /// `amqps://` URL is ignored with a warning. See docs/guides/connecting.md.
+    /// upgrade request, or is error::invalid_url without WebSocket. So is a path in an `amqp://`
+    /// or `amqps://` URL. See docs/guides/connecting.md.
     ///
     /// Errors, each with a text that says what was wrong and what to do. An asynchronous call finds
     /// it in error() of the connection that comes with the code.

@@ -166,6 +166,20 @@ void reject_unused_options(std::vector<net::url> const& urls, connection_options
         reject_option("websocket_headers" + unused + "WebSocket; use ws:// or wss://");
     if (o.connector && (!o.proxy.url.empty() || !o.websocket_headers.empty()))
         reject_option("connector cannot be combined with proxy or websocket_headers");
+    if (o.sasl == sasl_choice::none && (o.user || o.password || o.token))
+        reject_option("sasl is none, so the credentials would not be sent; remove them, or turn "
+                      "SASL on");
+}
+
+/// The path is not quoted, because it may be the rest of a password with an unescaped '/'. "/%2F"
+/// is how RabbitMQ URLs name the default virtual host.
+void reject_unused_path(net::url const& where, connection_options const& o)
+{
+    auto const& path = where.path;
+    if (!path.empty() && path != "/" && o.hostname != path && o.hostname != "vhost:" + path)
+        reject_url("the path in the URL for " + where.to_string()
+                   + " selects nothing; for a virtual host, use ?vhost=NAME (RabbitMQ) or "
+                     "?hostname=NAME, and give a queue to open_sender() or open_receiver()");
 }
 
 }  // namespace
@@ -185,21 +199,11 @@ connect_plan plan_connect(std::string_view url, connection_options& options)
             for (auto const& text : options.reconnect->urls)
                 plan.urls.push_back(failover_url(text, plan.urls.front()));
         reject_unused_options(plan.urls, options);
+        for (auto const& where : plan.urls) reject_unused_path(where, options);
     } catch (plan_fault const& fault) {
         plan.code = make_error_code(fault.code);
         plan.fault = fault.text;
-        return plan;
     }
-    if (options.sasl == sasl_choice::none && (options.user || options.password || options.token))
-        plan.warnings.push_back("the credentials for " + plan.urls.front().to_string()
-                                + " are not sent, because SASL is turned off");
-    // The path is not quoted, because it may be the rest of a password with an unescaped '/'.
-    // "/%2F" is how RabbitMQ URLs name the default virtual host.
-    for (auto const& where : plan.urls)
-        if (!where.path.empty() && where.path != "/")
-            plan.warnings.push_back("the path in the URL for " + where.to_string()
-                                    + " is ignored; to select a virtual host, use ?vhost=NAME "
-                                      "(RabbitMQ) or ?hostname=NAME");
     return plan;
 }
 

@@ -16,7 +16,6 @@ struct connect_plan {
     std::vector<net::url> urls{};
     std::error_code code{};  ///< error::invalid_url or error::invalid_argument
     std::string fault{};     ///< the text for `code`
-    std::vector<std::string> warnings{};
 };
 
 /// Moves the URL's credentials and options into `options`. No text in the result has a secret.

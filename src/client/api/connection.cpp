@@ -20,6 +20,10 @@ failure_ptr connection::error() const { return core_->failure(); }
 std::uint64_t connection::reconnects() const noexcept { return core_->reports().reconnects(); }
 void connection::set_credentials(std::string user, std::string password) const
 {
+    if (core_->options().sasl == sasl_choice::none)
+        throw boost::system::system_error{make_error_code(error::invalid_state),
+                                          "the credentials would not be sent, because "
+                                          "connection_options::sasl is none"};
     core_->credentials().set_credentials(std::move(user), std::move(password));
 }
 step_registration connection::on_reconnect(std::function<void(reconnect_step)> step) const

@@ -68,8 +68,7 @@ executor container::get_executor() const { return core_->completions().get_execu
 void container::start_connect(std::shared_ptr<detail::container_core> const& core, std::string url,
                               connection_options options, detail::reply_ptr<connection> r)
 {
-    auto [places, code, fault, warnings] = detail::plan_connect(url, options);
-    for (auto const& warning : warnings) core->log()->write(log_level::warning, "URL", warning);
+    auto [places, code, fault] = detail::plan_connect(url, options);
     auto const made =
         std::make_shared<detail::connection_core>(core, std::move(places), std::move(options));
     if (code)

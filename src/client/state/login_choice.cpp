@@ -55,6 +55,10 @@ public:
             out.mechanism = net::sasl_choose(widest, offered_);
         if (out.mechanism.empty())
             return refusal(widest);
+        if (out.mechanism == "ANONYMOUS" && has_password_ && order_.empty())
+            return {.code = make_error_code(error::invalid_argument),
+                    .fault = "the password would not be sent, because "
+                             + why_not(out.mechanism, login_secret::password)};
         out.secret = secret_of(out.mechanism);
         if (has_password_ && out.secret != login_secret::password)
             out.unused = "the password is not sent, because "

@@ -19,8 +19,6 @@ login::login(connection_handle& owner, connection_options const& options,
 
 void login::set_credentials(std::string user, std::string password)
 {
-    if (options_.sasl == sasl_choice::none)
-        warn("the new credentials are not sent, because SASL is turned off");
     std::lock_guard const lock{mutex_};
     next_ = {std::move(user), std::move(password)};
 }
