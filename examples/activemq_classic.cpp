@@ -16,11 +16,9 @@ try {
     auto const consumer = container.connect(url, {.container_id = "shop-consumer"});
 
     auto const orders = consumer.open_receiver("orders");
-    auto const news = consumer.open_receiver("topic://news");
-    client::sender_options durable;
-    durable.durable = true;
-    producer.open_sender("orders", durable).send("one tea").or_throw();
-    producer.open_sender("topic://news").send("tea is ready").or_throw();
+    auto const news = consumer.open_receiver(client::topic_address("news"));
+    producer.open_sender("orders").send("one tea");
+    producer.open_sender(client::topic_address("news")).send("tea is ready");
 
     for (auto const& receiver : {orders, news}) {
         auto const delivery = receiver.receive(30s);

@@ -15,14 +15,12 @@ try {
     client::container container{"shop"};  // The broker finds the subscription by this id.
     auto const connection = container.connect(url);
 
-    client::sender_options durable;
-    durable.durable = true;
-    connection.open_sender(client::queue_address("orders"), durable).send("one tea").or_throw();
-    auto const orders = connection.open_receiver(client::queue_address("orders"));
+    connection.open_sender("orders").send("one tea");
+    auto const orders = connection.open_receiver("orders");
 
     auto const news =
         connection.open_receiver("news", client::subscribe({.name = "audit", .durable = true}));
-    connection.open_sender(client::topic_address("news"), durable).send("tea is ready").or_throw();
+    connection.open_sender(client::topic_address("news")).send("tea is ready");
 
     for (auto const& receiver : {orders, news}) {
         auto const delivery = receiver.receive(30s);

@@ -33,12 +33,12 @@ void durable(std::string const& url, std::string const& topic)
     auto const connection = container.connect(url, settings);
 
     auto const options = client::subscribe({.name = "audit", .durable = true});
-    connection.open_receiver(topic, options).stop();  // The subscription stays.
+    connection.open_receiver(topic, options).close();  // The subscription stays.
     connection.open_sender(topic).send("while nobody listened").or_throw();
     auto const receiver = connection.open_receiver(topic, options);
     auto const kept = receiver.receive(10s);
     kept.accept();
-    receiver.close();  // This unsubscribes.
+    receiver.unsubscribe();  // This deletes it.
     // [durable]
     expect(text_of(kept) == "while nobody listened", "a durable subscription keeps messages");
     connection.close();

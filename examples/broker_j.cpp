@@ -2,8 +2,6 @@
 //   broker_j amqp://user:password@host VIRTUAL_HOST QUEUE
 #include <sluice/client/client.hpp>
 #include <sluice/client/source_filters.hpp>
-#include <sluice/codec/codec.hpp>
-#include <sluice/codec/writer.hpp>
 
 #include <iostream>
 
@@ -19,9 +17,7 @@ try {
     client::container container;
     auto const connection = container.connect(url, {.hostname = virtual_host});
 
-    client::sender_options durable;
-    durable.durable = true;
-    connection.open_sender(queue, durable).send("one tea").or_throw();
+    connection.open_sender(queue).send("one tea");
     auto const orders = connection.open_receiver(queue);
 
     client::receiver_options options;
@@ -29,7 +25,7 @@ try {
     auto const news = connection.open_receiver("amq.topic", options);
     sluice::message m{"tea is ready"};
     m.properties.subject = "news.kitchen";  // the routing key
-    connection.open_sender("amq.topic", durable).send(m).or_throw();
+    connection.open_sender("amq.topic").send(m);
 
     for (auto const& receiver : {orders, news}) {
         auto const delivery = receiver.receive(30s);
@@ -37,17 +33,6 @@ try {
         delivery.accept();
     }
     // [main]
-
-    // [temporary queue]
-    client::receiver_options temporary;
-    temporary.source.dynamic = true;
-    auto const policy = sluice::encoded(sluice::delete_on_close{});
-    sluice::map_writer{temporary.source.dynamic_node_properties}
-        .add(sluice::symbol{"lifetime-policy"}, sluice::raw_value{policy})
-        .finish();
-    auto const replies = connection.open_receiver("", temporary);
-    replies.close();  // deletes the queue
-    // [temporary queue]
 } catch (std::exception const& e) {
     std::cerr << e.what() << '\n';
     return 1;

@@ -75,10 +75,11 @@ TEST_F(AnyBrokerCrossing, NoOrderlyEndCountsAsAFailure)
 TEST_F(BrokerJCrossing, NoStopOfADurableSubscriberCountsAsAFailure)
 {
     address = topic;
+    connection = container.connect(url, sole(name));
     options = client::subscribe({.name = "audit", .durable = true});
     connection.open_receiver(address, options).stop();
     expect_no_failures_from_stops();
-    connection.open_receiver(address, options).close();
+    connection.open_receiver(address, options).unsubscribe();
 }
 
 TEST_F(BrokerJCrossing, AnExclusiveQueueTakesTheSuccessorOfADroppedReceiver)

@@ -433,6 +433,7 @@ TEST_F(ArtemisQueue, AClosedDispatcherKeepsAPurgingQueueThatAllowsOneConsumer)
 
 TEST_F(ArtemisQueue, AClosedDispatcherKeepsItsSubscriptionToAMulticastAddress)
 {
+    auto const creator = connection.open_sender(client::topic_address("multicast." + name));
     expect_order_across_dispatchers("multicast." + name);
 }
 

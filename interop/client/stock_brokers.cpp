@@ -166,7 +166,9 @@ void expect_subscription_to_survive_a_large_message(client::container& container
     auto options = client::subscribe({.name = "strict", .durable = true});
     options.max_message_size = 1000;
     std::string const large(2000, 'x');
-    auto const first = container.connect(broker_url());
+    client::connection_options const sole{.desired_capabilities = {"sole-connection-for-container"},
+                                          .container_id = "strict"};
+    auto const first = container.connect(broker_url(), sole);
     auto const strict = first.open_receiver(topic, options);
     auto const to = first.open_sender(client::topic_address(topic));
     to.send(large).or_throw();
@@ -176,13 +178,13 @@ void expect_subscription_to_survive_a_large_message(client::container& container
     first.close();
 
     options.max_message_size = 10'000;
-    auto const from = container.connect(broker_url()).open_receiver(topic, options);
+    auto const from = container.connect(broker_url(), sole).open_receiver(topic, options);
     for (auto const& body : {large, std::string{"behind"}}) {
         auto const kept = from.receive(10s);
         EXPECT_EQ(kept.message().body_text(), body);
         kept.accept();
     }
-    from.close();
+    from.unsubscribe();
 }
 
 TEST_F(Artemis, KeepsADurableSubscriptionWhoseLinkFails)

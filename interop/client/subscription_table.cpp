@@ -11,15 +11,17 @@ namespace sluice::test::topics::table {
 namespace {
 
 struct AnyBrokerSubscriptionTable : topic_rig {
-    std::string support_for(client::receiver_options const& options) const
+    bool is_supported(client::receiver_options const& options)
     {
-        recorded_log warnings;
-        {
-            auto const id = unique_name();
-            client::container own{client::container_options{.id = id, .log = warnings.sink()}};
-            own.connect(url).open_receiver(topic_named(id), options).close();
+        auto const id = unique_name();
+        auto const own = connect_as(id);
+        try {
+            own.open_receiver(topic_named(id), options).unsubscribe();
+            return true;
+        } catch (boost::system::system_error const& e) {
+            EXPECT_EQ(e.code(), make_error_code(error::precondition_failed)) << e.what();
+            return false;
         }
-        return warnings.lines().empty() ? "yes" : "no";
     }
 
     /// Artemis deletes an unused shared queue in the background, so a backlog that is not durable
@@ -34,18 +36,18 @@ struct AnyBrokerSubscriptionTable : topic_rig {
         return kept && keeps_backlog(options, how, 5s);
     }
 
-    /// The manual's word for the results of the five endings, or those results if it has none.
+    /// The manual's word for the results of the six endings, or those results if it has none.
     std::string cell_for(client::subscription const& kind)
     {
-        if (support_for(client::subscribe(kind)) == "no")
+        if (!is_supported(client::subscribe(kind)))
             return " **unsupported**";
         std::string results;
-        for (auto const how : {ending::close, ending::stop, ending::last_handle,
-                               ending::connection_close, ending::crash})
+        for (auto const how : {ending::unsubscribe, ending::close, ending::stop,
+                               ending::last_handle, ending::connection_close, ending::crash})
             results += is_kept(kind, how) ? " kept" : " ends";
-        if (results == " ends ends ends ends ends")
+        if (results == " ends ends ends ends ends ends")
             return " ends";
-        if (results == " ends kept kept kept kept")
+        if (results == " ends kept kept kept kept kept")
             return " kept";
         return results;
     }

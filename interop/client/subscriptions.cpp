@@ -1,4 +1,4 @@
-// What keeps a subscription, what ends it, and the warnings where a broker has none.
+// What keeps a subscription, what ends it, and the refusals where a broker has none.
 #include "broker_j_rest.hpp"
 #include "topic_rig.hpp"
 
@@ -24,8 +24,7 @@ client::receiver_options audit() { return client::subscribe({.name = "audit", .d
 struct BrokerJSubscription : topic_rig {
     client::connection_options reconnecting() const
     {
-        client::connection_options options;
-        options.container_id = name;
+        auto options = sole(name);
         options.reconnect.emplace().max_delay = 200ms;
         return options;
     }
@@ -44,7 +43,7 @@ struct BrokerJSubscription : topic_rig {
                 << testing::PrintToString(log.lines());
         }
         expect_numbers(from, 0, 20);
-        from.close();
+        from.unsubscribe();
     }
 };
 
@@ -70,9 +69,12 @@ struct BrokerJSubscriptionHost : BrokerJSubscription {
         };
         return eventually(has_them, 10s);
     }
-    client::connection subscriber()
+    client::connection subscriber(bool is_sole = true)
     {
-        return container.connect(url_at(line.port()) + query, reconnecting());
+        auto options = reconnecting();
+        if (!is_sole)
+            options.desired_capabilities.clear();
+        return container.connect(url_at(line.port()) + query, options);
     }
 
     std::string const host = name + '/' + name;
@@ -85,22 +87,35 @@ TEST_F(BrokerJSubscription, AReconnectBeforeTheBrokerNoticesTheLossKeepsTheBackl
                                    publisher(topic));
 }
 
-TEST_F(BrokerJSubscription, TheWaitForThePreviousConnectionIsLoggedAndFollowsTheRetryPolicy)
+TEST_F(BrokerJSubscription, AReconnectThatClosesThePreviousConnectionKeepsTheBacklog)
 {
     auto options = reconnecting();
-    options.reconnect->max_attempts = 3;
-    auto const subscriber = container.connect(url_at(line.port()), options);
-    auto const from = subscriber.open_receiver(topic, audit());
-    line.reset_all(10min);
-    EXPECT_THAT(failure_of([&] { take(from); }), HasSubstr("dropped the previous connection"));
-    EXPECT_THAT(log.wait_for("dropped the previous connection"), HasSubstr("retrying"));
-    EXPECT_TRUE(subscriber.open_sender(topic).send("other links work").accepted());
+    options.properties =
+        encoded(value{value_map{{symbol{"sole-connection-enforcement-policy"}, 1U}}});
+    expect_backlog_to_outlast_cuts(container.connect(url_at(line.port()), options),
+                                   publisher(topic));
+}
+
+TEST_F(BrokerJSubscription, ASecondInstanceIsRefusedAndTheBacklogStays)
+{
+    auto const first = connect_as(name);
+    first.open_receiver(topic, audit()).close();
+    send_numbers(publisher(topic), 0, 5);
+    first.close();
+    auto const unprotected = container.connect(url, {.container_id = name});
+    EXPECT_THAT(failure_of([&] { unprotected.open_receiver(topic, audit()); }),
+                HasSubstr("sole-connection-for-container"));
+    unprotected.close();
+    auto const from = connect_as(name).open_receiver(topic, audit());
+    client::container second{client::container_options{.id = name}};
+    EXPECT_NE(failure_of([&] { second.connect(url).open_receiver(topic, audit()); }), "");
+    expect_numbers(from, 0, 5);
+    from.unsubscribe();
 }
 
 TEST_F(BrokerJSubscription, ANewInstanceWithTheGuidesOptionsWaitsForTheOldOne)
 {
     auto options = reconnecting();
-    options.desired_capabilities = {"sole-connection-for-container"};
     options.reconnect->retry_first_connect = true;
     auto const old = container.connect(url, options);
     auto const from = old.open_receiver(topic, audit());
@@ -115,12 +130,13 @@ TEST_F(BrokerJSubscription, ANewInstanceWithTheGuidesOptionsWaitsForTheOldOne)
     send_numbers(to, 10, 20);
     auto const next = successor.get();
     expect_numbers(next, 5, 20);
-    next.close();
+    next.unsubscribe();
 }
 
 TEST_F(BrokerJSubscription, AnotherSessionTakesItOverWithItsBacklog)
 {
-    for (auto const& subscriber : {connection, container.connect(url, reconnecting())}) {
+    for (auto const& subscriber :
+         {connect_as(name + ".plain"), container.connect(url, reconnecting())}) {
         auto from = subscriber.open_receiver(topic, audit());
         send_numbers(publisher(topic), 0, 20);
         expect_numbers(from, 0, 5);
@@ -132,19 +148,21 @@ TEST_F(BrokerJSubscription, AnotherSessionTakesItOverWithItsBacklog)
         from = {};
         from = subscriber.begin().open_receiver(topic, audit());
         expect_numbers(from, 10, 20);
-        from.close();
+        from.unsubscribe();
     }
 }
 
 TEST_F(BrokerJSubscription, AnotherConnectionOfTheContainerTakesItOverWithItsBacklog)
 {
-    auto const first = connection.open_receiver(topic, audit());
+    auto const global =
+        client::subscribe({.name = name, .durable = true, .shared = true, .global = true});
+    auto const first = connection.open_receiver(topic, global);
     send_numbers(publisher(topic), 0, 20);
     expect_numbers(first, 0, 5);
-    auto const second = container.connect(url).open_receiver(topic, audit());
+    auto const second = container.connect(url).open_receiver(topic, global);
     EXPECT_EQ(first.error()->error.condition, "amqp:link:stolen");
     expect_numbers(second, 5, 20);
-    second.close();
+    second.unsubscribe();
 }
 
 TEST_F(BrokerJSubscription, AStopReturnsTheMessagesThatCrossItsDetach)
@@ -159,48 +177,51 @@ TEST_F(BrokerJSubscription, AStopReturnsTheMessagesThatCrossItsDetach)
     }
     auto const from = subscriber.open_receiver(topic, audit());
     expect_numbers(from, 0, 50);
-    from.close();
+    from.unsubscribe();
 }
 
 TEST_F(BrokerJSubscription, AStopThatTimesOutReturnsTheMessageInHand)
 {
+    connection = connect_as(name);
     auto const first = connection.open_receiver(topic, audit());
     send_numbers(publisher(topic), 0, 3);
     auto const in_hand = first.receive(20s);
     EXPECT_THAT(failure_of([&] { first.stop(100ms); }), HasSubstr("unsettled deliveries"));
     auto const from = connection.begin().open_receiver(topic, audit());
     expect_numbers(from, 0, 3);
-    from.close();
+    from.unsubscribe();
 }
 
-TEST_F(BrokerJSubscription, ACloseThatCannotUnsubscribeGetsAWarning)
+TEST_F(BrokerJSubscriptionHost, AnUnsubscribeWithoutTheRightToDeleteFails)
 {
-    auto options = reconnecting();
-    options.reconnect = {.initial_delay = 1h, .max_delay = 1h};
-    auto const subscriber = container.connect(url_at(line.port()), options);
-    subscriber.open_receiver(topic, client::subscribe({.name = "closed", .durable = true})).close();
-    auto const stopped =
-        subscriber.open_receiver(topic, client::subscribe({.name = "stopped", .durable = true}));
-    auto const from = subscriber.open_receiver(topic, audit());
-    line.reset_all(10min);
-    ASSERT_TRUE(eventually([&] { return !log.lines().empty(); }));
-    stopped.stop();
-    from.close();
-    EXPECT_THAT(log.wait_for("to unsubscribe"), HasSubstr("'audit'"));
+    auto const from = subscriber().open_receiver(topic, audit());
+    manage("PUT", "virtualhostaccesscontrolprovider/" + host + "/rules",
+           R"({"type": "RuleBased", "defaultResult": "ALLOWED", "rules": [
+               {"identity": "ALL", "objectType": "QUEUE", "operation": "DELETE",
+                "outcome": "DENY", "attributes": {}}]})");
+    EXPECT_THAT(failure_of([&] { from.unsubscribe(); }), HasSubstr("may still collect"));
+    EXPECT_TRUE(comes_to_have_queues(1));
+    manage("DELETE", "virtualhostaccesscontrolprovider/" + host + "/rules");
 }
 
-TEST_F(BrokerJSubscription, ACloseAfterTheConnectionHasEndedGetsThatWarningToo)
+TEST_F(BrokerJSubscriptionHost, ATemporaryQueueEndsWithItsReceiver)
 {
-    auto const subscriber = container.connect(url_at(line.port()));
-    auto const closed =
-        subscriber.open_receiver(topic, client::subscribe({.name = "closed", .durable = true}));
-    closed.close();
-    closed.close();
-    auto const from = subscriber.open_receiver(topic, audit());
-    line.reset_all();
-    ASSERT_TRUE(eventually([&] { return from.error() != nullptr; }));
-    from.close();
-    EXPECT_THAT(log.wait_for("to unsubscribe"), HasSubstr("'audit'"));
+    client::receiver_options temporary;
+    temporary.source.dynamic = true;
+    auto const stays = connection.open_receiver("", temporary);
+    for (int i = 0; i < 5; ++i) connection.open_receiver("", temporary).close();
+    std::ignore = connection.open_receiver("", temporary);
+    EXPECT_TRUE(comes_to_have_queues(1));
+}
+
+TEST_F(BrokerJSubscriptionHost, ARefusedSourceThatNeverExpiresLeavesNoQueue)
+{
+    client::receiver_options options;
+    options.name = "audit";
+    options.source.expiry_policy = "never";
+    EXPECT_THAT(failure_of([&] { connection.open_receiver(topic, options); }),
+                HasSubstr("container_options::id"));
+    EXPECT_TRUE(comes_to_have_queues(0));
 }
 
 TEST_F(BrokerJSubscriptionHost, ASharedDurableOneOutlastsReconnectsAndLeavesNoQueue)
@@ -209,23 +230,6 @@ TEST_F(BrokerJSubscriptionHost, ASharedDurableOneOutlastsReconnectsAndLeavesNoQu
         subscriber(), connection.open_sender(topic),
         client::subscribe({.name = "audit", .durable = true, .shared = true}));
     EXPECT_TRUE(comes_to_have_queues(0));
-}
-
-TEST_F(BrokerJSubscriptionHost, AReconnectGoesOnWhereEveryQueueIsCreatedOnDemand)
-{
-    manage("POST", "virtualhost/" + host, R"({"nodeAutoCreationPolicies": [{"pattern": "[^/]*",
-        "nodeType": "queue", "createdOnPublish": true, "createdOnConsume": true,
-        "attributes": {}}]})");
-    expect_backlog_to_outlast_cuts(subscriber(), connection.open_sender(topic));
-}
-
-TEST_F(BrokerJSubscriptionHost, AUserWithoutRightsToTemporaryQueuesCanSubscribe)
-{
-    manage("PUT", "virtualhostaccesscontrolprovider/" + host + "/rules",
-           R"({"type": "RuleBased", "defaultResult": "ALLOWED", "rules": [
-               {"identity": "ALL", "objectType": "QUEUE", "operation": "ALL", "outcome": "DENY",
-                "attributes": {"NAME": "TempQueue*"}}]})");
-    expect_backlog_to_outlast_cuts(subscriber(), connection.open_sender(topic));
 }
 
 TEST_F(BrokerJSubscriptionHost, AClosedSubscriberLeavesNoQueue)
@@ -241,7 +245,7 @@ TEST_F(BrokerJSubscriptionHost, AClosedSubscriberLeavesNoQueue)
 
 TEST_F(BrokerJSubscriptionHost, APlainSubscriberLeavesNoQueueAfterAQuickReconnect)
 {
-    auto const cut = subscriber();
+    auto const cut = subscriber(false);
     auto const unnamed = cut.open_receiver(topic);
     auto const named = cut.open_receiver(topic, client::subscribe({.name = "news"}));
     line.reset_all(1s);
@@ -259,7 +263,7 @@ TEST_F(BrokerJSubscriptionHost, APlainSubscriberLeavesNoQueueAfterAQuickReconnec
 
 TEST_F(BrokerJSubscriptionHost, AClosedOrCutRequesterLeavesNoQueue)
 {
-    auto const cut = subscriber();
+    auto const cut = subscriber(false);
     auto const session = cut.begin();
     auto const stays = client::requester::open(session, "amq.fanout");
     client::requester::open(session, "amq.fanout").close();
@@ -286,21 +290,22 @@ TEST_F(BrokerJSubscription, ADirectBindingChoosesByTheSubject)
     EXPECT_EQ(take(from), name);
 }
 
-TEST_F(BrokerJSubscription, ASubscriptionToAQueueGetsAWarning)
+TEST_F(BrokerJSubscription, ASubscriptionToAQueueIsRefused)
 {
-    connection.open_receiver(name, client::subscribe({})).close();
-    EXPECT_THAT(log.wait_for("a queue and not a topic"), HasSubstr(name));
+    EXPECT_THAT(failure_of([&] { connection.open_receiver(name, client::subscribe({})); }),
+                HasSubstr("a queue and not a topic"));
 }
 
-TEST_F(AnyBrokerSubscription, ASharedOneOutlastsItsFirstMemberOrGetsAWarning)
+TEST_F(AnyBrokerSubscription, ASharedOneOutlastsItsFirstMemberOrIsRefused)
 {
     auto const workers = client::subscribe({.name = name, .shared = true, .global = true});
     auto const first = connect_as(name);
-    auto const leaving = first.open_receiver(topic, without_prefetch(workers));
     if (broker == "activemq" || broker.starts_with("rabbitmq")) {
-        EXPECT_THAT(log.wait_for("no shared subscriptions"), HasSubstr(topic));
+        EXPECT_THAT(failure_of([&] { first.open_receiver(topic, workers); }),
+                    HasSubstr("no shared subscriptions"));
         return;
     }
+    auto const leaving = first.open_receiver(topic, without_prefetch(workers));
     auto const staying = connection.open_receiver(topic, without_prefetch(workers));
     send_numbers(publisher(topic), 0, 10);
     leaving.add_credit(3);
@@ -310,18 +315,19 @@ TEST_F(AnyBrokerSubscription, ASharedOneOutlastsItsFirstMemberOrGetsAWarning)
     expect_numbers(staying, 3, 10);
 }
 
-TEST_F(AnyBrokerSubscription, ADurableSourceWithTheDefaultExpiryIsKeptOrGetsAWarning)
+TEST_F(AnyBrokerSubscription, ADurableSourceWithTheDefaultExpiryIsKeptOrRefused)
 {
     auto options = client::subscribe({.name = "audit"});
     options.source.durable = terminus_durability::unsettled_state;
     if (broker == "broker-j" || broker.starts_with("rabbitmq")) {
-        EXPECT_FALSE(keeps_backlog(options, ending::connection_close));
-        EXPECT_THAT(log.wait_for("not durable"), HasSubstr("receiver from"));
+        EXPECT_THAT(failure_of([&] { connect_as(name).open_receiver(topic, options); }),
+                    HasSubstr("durable on this broker"));
         return;
     }
-    for (auto const how : {ending::connection_close, ending::stop, ending::last_handle})
+    for (auto const how :
+         {ending::connection_close, ending::close, ending::stop, ending::last_handle})
         EXPECT_TRUE(keeps_backlog(options, how)) << static_cast<int>(how);
-    EXPECT_FALSE(keeps_backlog(options, ending::close));
+    EXPECT_FALSE(keeps_backlog(options, ending::unsubscribe));
 }
 
 TEST_F(ArtemisSubscription, ADurableSourceWithoutACapabilityOutlastsAStopAndALinkError)
@@ -329,6 +335,7 @@ TEST_F(ArtemisSubscription, ADurableSourceWithoutACapabilityOutlastsAStopAndALin
     client::receiver_options options;
     options.name = "audit";
     options.source.durable = terminus_durability::configuration;
+    connection = connect_as(name);
     auto const to = publisher(topic);
     connection.open_receiver(topic, options).stop();
     std::string const large(2000, 'x');
@@ -341,7 +348,7 @@ TEST_F(ArtemisSubscription, ADurableSourceWithoutACapabilityOutlastsAStopAndALin
     session.end();
     auto const from = connection.open_receiver(topic, options);
     EXPECT_EQ(take(from), large);
-    from.close();
+    from.unsubscribe();
 }
 
 TEST_F(BrokerJSubscription, ASourceThatOnlyNeverExpiresOutlastsAStop)
@@ -354,22 +361,24 @@ TEST_F(BrokerJSubscription, ASourceThatOnlyNeverExpiresOutlastsAStop)
 
 TEST_F(RabbitMq4Subscription, ADurableOneGetsTheAdviceToBindAQueue)
 {
-    connect_as(name).open_receiver(topic, audit()).close();
-    EXPECT_THAT(log.wait_for("not durable"), HasSubstr("declare a queue and bind it"));
+    EXPECT_THAT(failure_of([&] { connect_as(name).open_receiver(topic, audit()); }),
+                HasSubstr("declare a queue and bind it"));
 }
 
-TEST_F(RabbitMq4Subscription, ATopicWithAPlainNameGetsAWarning)
+TEST_F(RabbitMq4Subscription, ATopicWithAPlainNameIsRefused)
 {
-    connection.open_receiver(client::topic_address(name)).close();
-    EXPECT_THAT(log.wait_for("as a queue"), HasSubstr("exchange"));
+    EXPECT_THAT(failure_of([&] { connection.open_receiver(client::topic_address(name)); }),
+                HasSubstr("exchange"));
+    EXPECT_THAT(failure_of([&] { publisher(name); }), HasSubstr("exchange"));
 }
 
-TEST_F(ActiveMqClassicSubscription, ATopicWithoutItsPrefixGetsAWarningAndKeepsItsAddress)
+TEST_F(ActiveMqClassicSubscription, EachSubscriberOfATopicAddressGetsEveryMessage)
 {
-    publisher(name).send("queued").or_throw();
-    EXPECT_EQ(take(connection.open_receiver(client::topic_address(name))), "queued");
-    for (auto const* const link : {"sender to", "receiver from"})
-        EXPECT_THAT(log.wait_for(link), HasSubstr("'topic://" + name + "'"));
+    auto const first = connection.open_receiver(client::topic_address(name));
+    auto const second = connection.open_receiver(name, client::subscribe({}));
+    auto const prefixed = connection.open_receiver(topic);
+    send_numbers(publisher(name), 0, 4);
+    for (auto const& from : {first, second, prefixed}) expect_numbers(from, 0, 4);
 }
 
 TEST_F(ActiveMqClassicSubscription, AConnectWaitsForTheCloseOfADroppedConnection)
@@ -391,12 +400,12 @@ TEST_F(ActiveMqClassicSubscription, AConnectWaitsForTheCloseOfADroppedConnection
     EXPECT_TRUE(second.open_sender(name).send("after the close").accepted());
 }
 
-TEST_F(RabbitMq3Subscription, ASelectorGetsAWarning)
+TEST_F(RabbitMq3Subscription, ASelectorIsRefused)
 {
     client::receiver_options options;
     options.source.filter = client::source_filters{.selector = "colour = 'green'"}.encoded();
-    connection.open_receiver(name, options).close();
-    EXPECT_THAT(log.wait_for("does not apply"), HasSubstr("selector"));
+    EXPECT_THAT(failure_of([&] { connection.open_receiver(name, options); }),
+                testing::AllOf(HasSubstr("does not apply"), HasSubstr("selector")));
 }
 
 TEST_F(RabbitMq3Subscription, TheCommandRefusesASelectorAndTakesNothing)

@@ -45,7 +45,7 @@ inline client::receiver_options without_prefetch(client::receiver_options option
     return options;
 }
 
-enum class ending { close, stop, last_handle, connection_close, crash };
+enum class ending { unsubscribe, close, stop, last_handle, connection_close, crash };
 
 struct topic_rig : testing::Test {
     std::string topic_named(std::string const& key) const
@@ -64,14 +64,17 @@ struct topic_rig : testing::Test {
         return connection.open_sender(client::topic_address(address), options);
     }
 
+    /// What a durable subscriber needs on every broker.
+    static client::connection_options sole(std::string const& id)
+    {
+        return {.desired_capabilities = {"sole-connection-for-container"}, .container_id = id};
+    }
+
     /// Connects through the relay, once the broker has dropped the previous connection of `id`.
     client::connection connect_as(std::string const& id)
     {
-        client::connection_options options;
-        options.container_id = id;
-        options.desired_capabilities = {"sole-connection-for-container"};
         for (int attempt = 0;; ++attempt) try {
-                auto made = container.connect(url_at(line.port()), options);
+                auto made = container.connect(url_at(line.port()), sole(id));
                 made.begin().end();  // A refusal follows the broker's open.
                 return made;
             } catch (boost::system::system_error const&) {
@@ -90,7 +93,9 @@ struct topic_rig : testing::Test {
         auto from = first.open_receiver(topic_named(id), options);
         auto const to = publisher(topic_named(id));
         to.send("old").or_throw();
-        if (how == ending::close)
+        if (how == ending::unsubscribe)
+            from.unsubscribe();
+        else if (how == ending::close)
             from.close();
         else if (how == ending::stop)
             from.stop();
@@ -107,7 +112,7 @@ struct topic_rig : testing::Test {
         from = second.open_receiver(topic_named(id), options);
         to.send("new").or_throw();
         auto const is_kept = take(from) == "old";
-        from.close();
+        from.unsubscribe();
         second.close();
         return is_kept;
     }

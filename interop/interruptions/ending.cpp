@@ -21,7 +21,7 @@ public:
 
     void run()
     {
-        connection_ = container_.connect(p_.text("url"));
+        connection_ = container_.connect(p_.text("url"), settings());
         session_ = connection_.begin();
         prepare_next();
         subscribe();
@@ -38,9 +38,17 @@ public:
     }
 
 private:
-    client::connection connect_again() const
+    client::connection_options settings() const
     {
         client::connection_options options;
+        if (p_.has("sole") && source_ == "durable")
+            options.desired_capabilities = {"sole-connection-for-container"};
+        return options;
+    }
+
+    client::connection connect_again() const
+    {
+        auto options = settings();
         if (p_.has("other_id"))
             options.container_id = p_.text("other_id");
         return container_.connect(p_.text("url"), options);
@@ -153,7 +161,9 @@ private:
         } else if (end_ == "receiver-stop") {
             receiver_.stop();
         } else if (end_ == "receiver-close") {
-            receiver_.close();
+            source_ == "durable" ? receiver_.unsubscribe() : receiver_.close();
+        } else if (end_ == "receiver-async-close" && source_ == "durable") {
+            receiver_.async_unsubscribe(boost::asio::detached);
         } else if (end_ == "receiver-async-close") {
             receiver_.async_close(boost::asio::detached);
         } else if (end_ == "session-end") {

@@ -12,6 +12,8 @@ LATER = 2  # messages that are sent once the source is open again
 def play_ending(stage: Stage, cell: Ending) -> None:
     source = cell.pattern.name
     stage.settings |= {'fixed_id': 1, 'output': stage.server.create(False, stage.undo)}
+    if cell.broker == 'broker-j' and source.endswith('durable'):
+        stage.settings['sole'] = 1
     stage.relay.is_slow = cell.line == 'slow'
     taken = {'nothing': 0, 'prefetch': 1, 'message': 1}.get(cell.holding, 2)
     if not cell.keeps_backlog:

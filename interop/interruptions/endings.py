@@ -47,10 +47,11 @@ class Ending(Cell):
 
     @property
     def needs_other_id(self) -> bool:
-        """ActiveMQ Classic allows one connection for each container id."""
+        """ActiveMQ Classic allows one connection for each container id, and so does a durable subscriber on Broker-J."""
+        is_sole = self.broker == 'activemq' or (self.broker == 'broker-j' and self.pattern.name == 'durable')
         if self.ended == 'connection':
-            return self.broker == 'activemq' and self.next not in ('nothing', 'new-connection')
-        return self.broker == 'activemq' and self.next.endswith('connection')
+            return is_sole and self.next not in ('nothing', 'new-connection')
+        return is_sole and self.next.endswith('connection')
 
     @property
     def exists(self) -> bool:
@@ -88,8 +89,8 @@ def all_endings(broker: str) -> list[Ending]:
 # Cells that have found a fault. Most need more than two of their values to show it.
 ALWAYS = {
     'broker-j': ('durable/prefetch/connection-drop/new-connection/slow',
-                 'durable/prefetch/receiver-drop/second-connection/slow',
-                 'durable/reject-rollback/session-async-end/second-connection/slow',
+                 'durable/prefetch/receiver-drop/other-session/slow',
+                 'durable/reject-rollback/session-async-end/other-session/slow',
                  'queue/release-rollback/connection-close/nothing/loopback',
                  'queue/release-rollback/receiver-close/nothing/loopback',
                  'queue/prefetch/receiver-drop/send/slow',

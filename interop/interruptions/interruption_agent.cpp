@@ -214,7 +214,11 @@ void run_receive(program& p, client::container& container)
         handle(p, note_count(p, d));
         d.try_accept();
     });
-    finish(p, c, [&] { p.has("last") ? from.close() : from.stop(); });
+    finish(p, c, [&] {
+        p.has("last") && p.has("durable") ? from.unsubscribe()
+        : p.has("last")                   ? from.close()
+                                          : from.stop();
+    });
 }
 
 void run_on_message(program& p, client::container& container)

@@ -34,6 +34,8 @@ class Stage:
         self.address = name if self.is_channel else server.create(self.is_topic, self.undo, kind)
         self.settings: Settings = {'name': name, 'address': self.address, 'url': self.url(server.port), 'timeout': 120}
         self.settings |= changed_settings(cell)
+        if cell.broker == 'broker-j' and 'durable' in cell.pattern.settings:
+            self.settings['sole'] = 1
         if self.pattern.output:
             self.settings['output'] = server.create(False, self.undo)
         self.relay = Relay(server.port, server.scheme == 'amqp', cell.frame)
@@ -163,9 +165,7 @@ class Stage:
             found.append('leaves a subscription behind')
         if not self.pattern.sends and not self.is_channel and any(map(self.server.consumers, queues)):
             found.append('leaves a link behind')
-        # A subscriber's connection may own a temporary queue, by which a reconnect learns of that connection's end.
-        if not (connected and self.is_topic) and any(
-                self.server.consumers(queue) is not None for queue in self.relay.temporary_queues):
+        if any(self.server.consumers(queue) is not None for queue in self.relay.temporary_queues):
             found.append('leaves a temporary queue behind' + ' while connected' * connected)
         return found
 

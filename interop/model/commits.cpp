@@ -28,11 +28,11 @@ client::receiver_options settling(receiver_settle_mode mode)
 /// Has received the only message of `in`, and has begun a transaction on another session.
 struct mover {
     explicit mover(receiver_settle_mode mode = receiver_settle_mode::first, bool reconnects = false,
-                   client::container_options options = quiet())
+                   client::container_options options = quiet(),
+                   client::connection_options const& settings = {})
         : container{std::move(options)},
-          connection{container.connect(url_at(line.port()), reconnects
-                                                                ? real_rabbitmq::recovering()
-                                                                : client::connection_options{})},
+          connection{container.connect(url_at(line.port()),
+                                       reconnects ? real_rabbitmq::recovering() : settings)},
           from{session.open_receiver(in, settling(mode))}
     {
         direct.open_sender(in).send("job").or_throw();
@@ -171,7 +171,11 @@ TEST(BrokerJCommits, RollBackAfterTheEndOfTheReceiversSessionOnlyInModeSecond)
 
 TEST(BrokerJCommits, RollBackAfterTheEndOfADurableSubscribersSessionInModeSecond)
 {
-    mover m;
+    mover m{
+        receiver_settle_mode::first,
+        false,
+        quiet(),
+        {.desired_capabilities = {"sole-connection-for-container"}, .container_id = unique_name()}};
     auto const topic = "amq.topic/" + unique_name();
     auto const subscribe = [&](client::session const& on) {
         return on.open_receiver(
@@ -185,7 +189,7 @@ TEST(BrokerJCommits, RollBackAfterTheEndOfADurableSubscribersSessionInModeSecond
     m.tx.accept(subscriber.receive(20s));
     m.send();
     m.session.end();
-    subscribe(m.connection.begin()).close();
+    subscribe(m.connection.begin()).unsubscribe();
     EXPECT_FALSE(m.commit());
 }
 

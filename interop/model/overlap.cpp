@@ -17,7 +17,8 @@ namespace {
 bool is_classic() { return variable("BROKER_NAME") == "activemq"; }
 
 /// ActiveMQ Classic allows one connection for a container id, so no other one could read a named
-/// subscription. It also takes the address of an anonymous send for a queue.
+/// subscription. It also takes the address of an anonymous send for a queue. On Broker-J, a durable
+/// subscription needs that same limit.
 overlap::program program_for(unsigned seed)
 {
     auto program = overlap::generator{seed, false}.next();
@@ -26,6 +27,9 @@ overlap::program program_for(unsigned seed)
             t.source = overlap::source_kind::plain;
             if (t.sends == overlap::route::anonymous)
                 t.sends = overlap::route::to_source;
+        } else if (variable("BROKER_NAME") == "broker-j"
+                   && t.source == overlap::source_kind::durable) {
+            t.source = overlap::source_kind::shared;
         }
     return program;
 }

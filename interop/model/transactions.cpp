@@ -134,9 +134,14 @@ TEST_F(OverlappingTransactions, ASubscriptionOpensAfterAnOpenThatWasGivenUp)
     auto const topic = (variable("BROKER_NAME") == "broker-j" ? "amq.direct/" : "") + unique_name();
     auto options = client::subscribe({.name = "reader", .durable = true});
     options.timeout = 10s;
+    auto const own = container
+                         .connect(url_at(broker_port()),
+                                  {.desired_capabilities = {"sole-connection-for-container"},
+                                   .container_id = unique_name()})
+                         .begin();
     for (int round = 0; round < 5; ++round) {
-        cancel_after(0ms, [&](auto token) { session.async_open_receiver(topic, options, token); });
-        ASSERT_NO_THROW(session.open_receiver(topic, options).close());
+        cancel_after(0ms, [&](auto token) { own.async_open_receiver(topic, options, token); });
+        ASSERT_NO_THROW(own.open_receiver(topic, options).unsubscribe());
     }
 }
 

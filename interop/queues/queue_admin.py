@@ -42,7 +42,8 @@ class Admin:
         with contextlib.ExitStack() as undo:
             address, dead = self.create(name, kind, resolved(kind.settings, capacity), undo)
             yield {'port': self.port, 'container': name, 'address': address, 'dead': dead or False,
-                   'subscription': kind == SUBSCRIPTION and 'reader', 'stream': kind == STREAM}
+                   'subscription': kind == SUBSCRIPTION and 'reader', 'stream': kind == STREAM,
+                   'sole': kind == SUBSCRIPTION and isinstance(self, BrokerJ)}
 
 
 class BrokerJ(Admin):

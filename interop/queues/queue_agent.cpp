@@ -144,12 +144,6 @@ bool process(job& j, client::connection const& c, client::delivery const& d)
     return action == "accept";
 }
 
-void close_receiver(job const& j, client::receiver const& from)
-{
-    if (!j.has("subscription"))  // There, close() unsubscribes.
-        from.close();
-}
-
 void run_receive(job& j, client::connection const& c)
 {
     auto const from = c.open_receiver(address_of(j), source_of(j));
@@ -173,7 +167,7 @@ void run_receive(job& j, client::connection const& c)
                 throw;
         }
     }
-    close_receiver(j, from);
+    from.close();
 }
 
 void run_on_message(job& j, client::connection const& c)
@@ -216,7 +210,7 @@ void listen_with(job& j, dispatch::dispatcher& on, dispatch::listener listener)
     on.stop(client::default_timeout);
     on.close();
     if (kept)
-        close_receiver(j, kept);
+        kept.close();
 }
 
 void run_dispatcher(job& j, client::connection const& c)
@@ -317,6 +311,8 @@ void run(std::shared_ptr<job> const& j, std::string const& entry)
         client::connection_options options{.audit = client::audit_mode::off};
         if (j->has("reconnect"))
             options.reconnect.emplace();
+        if (j->has("sole"))
+            options.desired_capabilities = {"sole-connection-for-container"};
         auto const c = container.connect("amqp://127.0.0.1:" + j->text("port"), options);
         entries.at(entry)(*j, c);
         c.close();

@@ -34,7 +34,6 @@ inline void check_link(trial& t, link_use const& link)
         t.require((!incarnations.empty() && incarnations.front()->open_read < open.ended)
                       || is_lost_before(t.r, &link, open.ended),
                   "truth", open, "succeeds before the peer's answer");
-    auto const close = std::ranges::find(link.ends, operation::close_receiver, &call::what);
     for (auto const* const wire : incarnations) {
         t.require(std::min(wire->left(), wire->over()) < (open.code ? t.r.checkpoint : t.r.cleared),
                   "truth", open, "leaves its link attached");
@@ -44,10 +43,7 @@ inline void check_link(trial& t, link_use const& link)
         if (!link.receives || link.plan->source != source_kind::durable
             || !(wire->end_written < wire->over()))
             continue;
-        if (close == link.ends.end())
-            t.require(!wire->is_closed, "truth", open, "has its durable subscription deleted");
-        else if (close == link.ends.begin() && !is_closed_before(link.parent, wire->end_written))
-            t.require(wire->is_closed, "truth", **close, "keeps the durable subscription");
+        t.require(!wire->is_closed, "truth", open, "has its durable subscription deleted");
     }
 }
 

@@ -205,13 +205,19 @@ void simulated_broker::on_event(client& c, engine::event const& e)
 void simulated_broker::on_attach(client& c, engine::link& link)
 {
     auto const sends = link.role() == role::sender;
-    auto const asked = sends ? sluice::client::detail::source_of(link.remote_attach())
-                             : sluice::client::detail::target_of(link.remote_attach());
+    auto asked = sends ? sluice::client::detail::source_of(link.remote_attach())
+                       : sluice::client::detail::target_of(link.remote_attach());
     if (asked.address == forbidden_address) {
         std::ignore = link.refuse({.condition = condition::unauthorized_access});
         return;
     }
+    if (constexpr std::string_view prefix = "topic://"; asked.address.starts_with(prefix))
+        asked.address.erase(0, prefix.size());
     auto& node = queues_[asked.address];
+    if (node.is_topic && asked.distribution_mode == "copy") {  // as Artemis
+        std::ignore = link.refuse({.condition = condition::illegal_state});
+        return;
+    }
     node.is_topic |= std::ranges::count(asked.capabilities, "topic") > 0;
     auto queue_name = asked.address;
     if (sends && node.is_topic) {

@@ -49,8 +49,9 @@ struct product_rig {
         peer.grant(10, 0, window);
         return get(opening).value.value();
     }
-    client::receiver receiver(client::receiver_options const& options = {})
+    client::receiver receiver(client::receiver_options options = {})
     {
+        ask_for_queue(options.source, session);
         auto opening = in_background([&] { return session.open_receiver("q", options); });
         peer.attach_link();
         return get(opening).value.value();

@@ -88,10 +88,7 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
     auto const plan = plan_end(cause, link, peer);
     auto const closes = plan.detach == end_plan::frame::closing;
     auto const releases = plan.unseen == end_plan::messages::release;
-    auto const is_explicit =
-        !link.is_abandoned
-        && (cause == close || cause == close_with_error || cause == close_given_up);
-    if (link.is_durable && closes && !is_explicit)
+    if (link.is_durable && closes && !link.unsubscribes)
         return 1;
     if ((closes || releases || plan.detach == end_plan::frame::non_closing)
         && !link.has_engine_link)
@@ -108,7 +105,7 @@ int broken_promise(end_cause cause, end_facts const& link, peer_profile const& p
     if (works && cause == session_end && peer.drops_frames_at_end
         && plan.link != end_plan::result::awaits_peer)
         return 5;
-    if (plan.detach == end_plan::frame::non_closing && !link.is_durable)
+    if (plan.detach == end_plan::frame::non_closing && (!link.is_durable || link.unsubscribes))
         return 6;
     auto const must_stop = works && is_orderly && link.is_receiver && !link.is_server
                            && peer.fails_crossing_messages

@@ -60,18 +60,6 @@ TEST(LinkOrder, ASendPassesAWaitingReceiverOnlyIfItsSourceKeepsTheMessage)
     }
 }
 
-TEST(LinkOrder, AMarkerReleasesTheWaitersOfItsConnectionInTheirOrder)
-{
-    link_order order;
-    for (auto const id : {order_id{1, 1, 9}, order_id{2, 2, 5}, order_id{1, 1, 3}})
-        order.wait_for_marker(id, {});
-    auto const woken = order.end_marker_wait(1);
-    ASSERT_EQ(woken.size(), 2u);
-    EXPECT_EQ(woken[0].id.link, 9u);
-    EXPECT_EQ(woken[1].id.link, 3u);
-    EXPECT_FALSE(order.empty());
-}
-
 TEST(LinkOrder, AReceiversStageFollowsItsObstacleUntilItsStopBegins)
 {
     // One letter for each obstacle: open, stopping, detaching, quiet (silent) or committing.

@@ -82,11 +82,11 @@ TEST(LinkSwitches, ADynamicSourceStallsNoSessionAndKeepsWhatTheApplicationHasSet
     terminus source{.dynamic = true};
     EXPECT_FALSE(can_stall_session(source, peer));
     EXPECT_TRUE(can_stall_session({}, peer));
-    make_temporary(source, standard_peer);
+    source = source_for(standard_peer, source);
     EXPECT_TRUE(source.capabilities.empty() && source.dynamic_node_properties.empty());
-    make_temporary(source, peer);
+    source = source_for(peer, source);
     auto const once = source;
-    make_temporary(source, peer);
+    source = source_for(peer, source);
     EXPECT_EQ(source.capabilities, std::vector<std::string>{"temporary-queue"});
     EXPECT_FALSE(once.dynamic_node_properties.empty());
     EXPECT_EQ(source.dynamic_node_properties, once.dynamic_node_properties);

@@ -208,7 +208,7 @@ TEST_F(OrdinaryUse, AStalledReceiverNamesTheOneThatFillsTheWindow)
     EXPECT_THAT(log.wait_for("'q' is stalled"), HasSubstr("'big'"));
 }
 
-TEST_F(OrdinaryUse, ADurableSubscriptionWarnsOfAGeneratedContainerId)
+TEST_F(OrdinaryUse, ADurableSubscriptionNeedsAFixedContainerId)
 {
     auto const options = client::subscribe({.name = "audit", .durable = true});
     recorded_log quiet;
@@ -216,8 +216,8 @@ TEST_F(OrdinaryUse, ADurableSubscriptionWarnsOfAGeneratedContainerId)
         .connect(url)
         .open_receiver("news", options);
     EXPECT_THAT(quiet.lines(), testing::IsEmpty());
-    session.open_receiver("news", options);
-    EXPECT_THAT(log.wait_for("durable subscription"), HasSubstr("container_options::id"));
+    expect_error(error::precondition_failed, "container_options::id",
+                 [&] { session.open_receiver("news", options); });
 }
 
 TEST_F(OrdinaryUse, TheLogIsRateLimitedByTopic)
@@ -293,9 +293,12 @@ TEST(ScriptedUse, ThePeersOpenAndAttachAreReadable)
     EXPECT_GT(theirs.max_message_size, 0u);
 }
 
-void expect_refusal_before_credit(client::receiver_options const& options)
+void expect_refusal_before_credit(client::receiver_options options)
 {
-    client_rig rig;
+    auto with_id = strict();
+    with_id.container_id = "app";
+    options.name = "audit";
+    client_rig rig{{}, with_id};
     auto opening = in_background([&] { return rig.session.open_receiver("q", options); });
     auto const asked = rig.peer.expect<attach>();
     auto const consuming = encoded(source{});

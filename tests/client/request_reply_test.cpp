@@ -39,10 +39,10 @@ struct artemis_rig : client_rig {
 };
 
 struct requester_rig : artemis_rig {
-    explicit requester_rig(std::vector<std::string> capabilities = {})
+    requester_rig()
     {
         client::requester_options options{.reply_to = "replies"};
-        options.receiver.source.capabilities = std::move(capabilities);
+        options.receiver.source.capabilities = options.sender.target.capabilities = {"queue"};
         auto opening =
             in_background([&] { return client::requester::open(session, "q", options); });
         incoming = peer.attach_link()->handle;
@@ -120,15 +120,10 @@ TEST(Requester, DoesNotBlameAReplyThatCameBeforeTheRequest)
                                                   HasSubstr("responder is running")));
 }
 
-TEST(Requester, NamesTheCapabilityIfItsReplyAddressMayBeATopic)
-{
-    EXPECT_THAT(get(requester_rig{}.ask({}, 1ms)).what, HasSubstr("source.capabilities"));
-    EXPECT_THAT(get(requester_rig{{"queue"}}.ask({}, 1ms)).what, Not(HasSubstr("capabilities")));
-}
-
 struct ResponderReplies : testing::Test, artemis_rig {
-    void open(std::uint32_t credit, client::responder_options const& options = {})
+    void open(std::uint32_t credit, client::responder_options options = {})
     {
+        options.receiver.source.capabilities = options.sender.target.capabilities = {"queue"};
         auto opening = in_background([&] {
             return client::responder::open(
                 session, "q", [](message const&) { return message{"reply"}; }, options);

@@ -277,7 +277,7 @@ struct blocked_abort {
         auto beginning = in_background([&] { return rig.connection.begin(from_zero()); });
         rig.peer.begin_session(0, 1);
         auto const other = get(beginning).value.value();
-        auto opening = in_background([&] { return other.open_sender("q"); });
+        auto opening = in_background([&] { return other.open_sender(client::queue_address("q")); });
         rig.peer.attach_link();
         allow_frame(0);
         sender = get(opening).value.value();

@@ -107,53 +107,5 @@ TEST(TrueCauses, ADrainThatExceedsTheSessionsBufferNamesThatLimit)
     EXPECT_THAT(text, Not(HasSubstr("own session")));
 }
 
-/// A durable subscriber whose close the peer has read.
-struct ClosingSubscriber : testing::Test {
-    ClosingSubscriber()
-    {
-        client::receiver_options options;
-        options.name = "audit";
-        options.source.durable = terminus_durability::unsettled_state;
-        options.source.expiry_policy = "never";
-        auto opening = in_background([&] {
-            connection = container.connect(peer.url());
-            return connection.open_receiver(client::topic_address("news"), options);
-        });
-        peer.open_connection();
-        peer.begin_session();
-        peer.attach_link();
-        from = get(opening).value.value();
-        closing = in_background([this] { from.close(); });
-        peer.skip_to<detach>();
-    }
-    void TearDown() override { peer.shut(); }
-
-    recorded_log log;
-    scripted_peer peer;
-    client::container container{client::container_options{.id = "app", .log = log.sink()}};
-    client::connection connection;
-    client::receiver from;
-    std::future<ended<bool>> closing;
-};
-
-TEST_F(ClosingSubscriber, IsToldThatTheBrokerHasRefused)
-{
-    peer.send(detach{.closed = true, .error = denied});
-    EXPECT_FALSE(get(closing).code);
-    ASSERT_TRUE(from.error());
-    EXPECT_EQ(from.error()->error.condition, "amqp:unauthorized-access");
-    auto const warning = log.wait_for("'audit' may still collect messages");
-    EXPECT_THAT(warning, HasSubstr("refused"));
-    EXPECT_THAT(warning, HasSubstr("amqp:unauthorized-access"));
-    EXPECT_THAT(warning, Not(HasSubstr("close it again")));
-}
-
-TEST_F(ClosingSubscriber, IsAdvisedToCloseAgainIfTheAnswerIsLost)
-{
-    peer.shut();
-    EXPECT_FALSE(get(closing).code);
-    EXPECT_THAT(log.wait_for("'audit' may still collect messages"), HasSubstr("close it again"));
-}
-
 }  // namespace
 }  // namespace sluice::test::true_causes_test

@@ -57,6 +57,8 @@ public:
                                         {symbol{"version"}, of.version}})}
     {
         auto o = reconnects ? recovering() : strict();
+        o.container_id = "app";
+        o.desired_capabilities = {"sole-connection-for-container"};
         if (reconnects)
             o.reconnect->keep_links = 0s;
         auto begun = in_background([&] { session = container_.connect(peer.url(), o).begin(); });
@@ -65,8 +67,9 @@ public:
     }
     ~scene() { peer.shut(); }
 
-    client::receiver open(client::receiver_options const& options)
+    client::receiver open(client::receiver_options options)
     {
+        ask_for_queue(options.source, session);
         client::receiver link;
         expect("attach", [&] { link = session.open_receiver(options.source.address, options); });
         return link;
@@ -104,7 +107,7 @@ public:
         while (seen_.size() < frames.size() && frames.starts_with(seen_)) answer(peer.next());
         auto marked = in_background([&] {
             EXPECT_EQ(get(called).what, "");
-            markers_.push_back(session.open_sender("marker"));
+            markers_.push_back(session.open_sender(client::queue_address("marker")));
         });
         for (has_marker_ = false; !has_marker_;) answer(peer.next());
         get(marked);

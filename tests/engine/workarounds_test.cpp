@@ -45,7 +45,7 @@ struct broker {
 
 constexpr broker brokers[] = {{"Apache Qpid Broker-J Core", "10.1.0", "presettled flows "},
                               {"qpid", "9.2.0", "presettled flows "},
-                              {"apache-activemq-artemis", "2.40.0", "drain overruns "},
+                              {"apache-activemq-artemis", "2.40.0", "abort drain overruns "},
                               {"ActiveMQ", "6.1.7", "abort drain overruns "},
                               {"RabbitMQ", "3.10.8", "abort turn overruns "},
                               {"RabbitMQ", "4.2.0", "abort "},

@@ -47,7 +47,7 @@ DRIVER_PARTS = {
     'senders and receivers': ('sending', 'sender_core', 'stream_core', 'receiving', 'receiver_core', 'receiver_end',
                               'delivery_core'),
     'endpoints': ('connection_core', 'session_core', 'link_core', 'connection_order', 'receiver_place',
-                  'subscription_guard', 'blame', 'call', 'send_call', 'command', 'command_loop', 'session_handlers'),
+                  'queue_browsers', 'blame', 'call', 'send_call', 'command', 'command_loop', 'session_handlers'),
     'the foundation': (),
 }
 # These include senders and receivers, so that the path of a message has no indirect call.

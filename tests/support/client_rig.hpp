@@ -140,6 +140,13 @@ private:
     client::notifications<client::failure_ptr> ended_;
 };
 
+/// Names the kind of node for a scripted Artemis, which would otherwise get a browser first.
+inline void ask_for_queue(client::terminus& node, client::session const& on)
+{
+    if (on.remote_connection().product.ends_with("artemis") && node.capabilities.empty())
+        node.capabilities = {"queue"};
+}
+
 /// Connection and session, up.
 struct client_rig {
     scripted_peer peer;
@@ -168,6 +175,7 @@ struct client_rig {
 
     client::sender sender(std::uint32_t credit = 0, client::sender_options options = {})
     {
+        ask_for_queue(options.target, session);
         auto s = in_background([&] { return session.open_sender("q", options); });
         auto const theirs = peer.attach_link();
         if (credit > 0)
@@ -178,6 +186,7 @@ struct client_rig {
     }
     client::receiver receiver(client::receiver_options options = {})
     {
+        ask_for_queue(options.source, session);
         auto r = in_background([&] { return session.open_receiver("q", options); });
         peer.attach_link();
         auto out = get(r);

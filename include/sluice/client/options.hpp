@@ -239,9 +239,8 @@ struct terminus {
     std::vector<std::string> outcomes{};  ///< "amqp:accepted:list"...; a sender's default: all four
 };
 
-/// An address that says whether it names a queue or a topic. Brokers that create addresses on
-/// demand need this: Artemis otherwise creates a topic, which drops messages that have no
-/// subscriber.
+/// An address that says whether it names a queue or a topic. A broker that creates addresses on
+/// demand makes a plain one a queue, so a new topic needs topic_address().
 struct typed_address {
     enum class kind : std::uint8_t { queue, topic };
     typed_address(kind k, std::string n) : type{k}, name{std::move(n)} {}

@@ -149,11 +149,9 @@ public:
     }
     void stop(milliseconds timeout = default_timeout) const;
 
-    /// Closes the link and deletes its durable subscription, which stop() would keep. No handler
-    /// starts, and a running one may finish (docs/guides/shutdown.md). Prefetched messages are
-    /// released, and other unsettled deliveries become stale. Otherwise as sender::async_close().
-    /// A close that the broker refuses succeeds too. error() then has the broker's condition, and
-    /// the subscription may go on collecting messages.
+    /// Closes the link. A durable subscription is kept. No handler starts, and a running one may
+    /// finish (docs/guides/shutdown.md). Prefetched messages are released, and other unsettled
+    /// deliveries become stale. Otherwise as sender::async_close().
     template <detail::token Token = default_token>
     auto async_close(Token&& token = {}) const
     {
@@ -172,6 +170,19 @@ public:
             });
     }
     void close(amqp_error why) const;
+
+    /// Closes the link as async_close() does, and deletes its durable subscription with the
+    /// messages in it. Succeeds only if the broker confirms that. Errors: the broker's refusal,
+    /// error::timed_out, error::operation_aborted, and the link's end, or error::link_not_attached
+    /// if it is closed or disconnected. To try again, open another receiver of the subscription.
+    template <detail::token Token = default_token>
+    auto async_unsubscribe(Token&& token = {}) const
+    {
+        return detail::initiate<>(
+            get_executor(), std::forward<Token>(token),
+            [self = *this](detail::reply_ptr<> r) { self.start_unsubscribe(std::move(r)); });
+    }
+    void unsubscribe() const;
 
     std::string const& name() const noexcept;
     /// The source's address: for a dynamic one as the peer named it. Empty before the attach.
@@ -213,6 +224,7 @@ private:
     void start_stop(milliseconds timeout, detail::reply_ptr<> r) const;
     void start_drain(detail::reply_ptr<> r) const;
     void start_close(amqp_error why, detail::reply_ptr<> r) const;
+    void start_unsubscribe(detail::reply_ptr<> r) const;
 
     std::shared_ptr<detail::receiver_core> core_;
 };

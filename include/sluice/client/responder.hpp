@@ -88,7 +88,7 @@ public:
                 start_open(on, std::move(a), std::move(h), std::move(o), std::move(r));
             });
     }
-    /// The same for queue_address(), which Artemis needs for responders to share the requests.
+    /// The same for queue_address() and topic_address().
     template <class Serve, detail::token Token = default_token>
     static auto async_open(session const& on, typed_address address, Serve serve,
                            responder_options options, Token&& token = {})

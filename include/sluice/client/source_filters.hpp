@@ -37,8 +37,9 @@ struct SLUICE_EXPORT source_filters {
 ///     auto options = subscribe({.name = "audit", .durable = true});
 ///     auto receiver = session.open_receiver("news", options);
 ///
-/// A durable one goes on without a receiver when the connection, the session or the last handle
-/// goes; receiver::close() ends it for good. To end one nobody receives from, attach and close.
+/// A durable one collects messages until receiver::unsubscribe(). It needs a name and, unless it is
+/// global, a fixed container id. Opening fails with error::precondition_failed if the broker cannot
+/// provide or protect the subscription; the text names the remedy.
 struct subscription {
     std::string name{};    ///< of the subscription; empty: one that ends with its link
     bool durable = false;  ///< messages are kept while nobody receives

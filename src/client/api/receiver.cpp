@@ -113,6 +113,19 @@ void receiver::start_close(amqp_error why, detail::reply_ptr<> r) const
     close_link(*core_, core_->timeout(), kind, std::move(end), std::move(r));
 }
 
+void receiver::start_unsubscribe(detail::reply_ptr<> r) const
+{
+    auto end = [link = core_](detail::reply_ptr<> done) {
+        link->end().place().announce_end();
+        link->start_unsubscribe(std::move(done));
+    };
+    close_link(*core_, core_->timeout(), close_kind::graceful, std::move(end), std::move(r));
+}
+void receiver::unsubscribe() const
+{
+    detail::wait_for<>([&](detail::reply_ptr<> r) { start_unsubscribe(std::move(r)); });
+}
+
 void receiver::start_stop(milliseconds timeout, detail::reply_ptr<> r) const
 {
     auto end = [link = core_, timeout](detail::reply_ptr<> done) {

@@ -74,7 +74,6 @@ requester_core::requester_core(session on, receiver from, sender to,
       waiting_max_{options.waiting_max},
       timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout},
       matches_uncorrelated_{options.match_uncorrelated},
-      reply_to_is_untyped_{!reply_to_.empty() && options.receiver.source.capabilities.empty()},
       id_prefix_{core().container().unique_name(
                      options.receiver.name.empty() ? "receiver" : options.receiver.name)
                  + '-'}
@@ -317,13 +316,10 @@ void requester_core::forget(request_call const& c)
 /// What the requester has seen while this request waited.
 std::string requester_core::explain_timeout(request_call const& c) const
 {
-    constexpr auto as_queue = "add \"queue\" to requester_options::receiver.source.capabilities";
-    auto const creates_topics = core().profile().creates_topics_by_default;
     if (reply_to_.empty() && c.awaited_at
         && (from_.core_->away() || c.awaited_at != reply_address()))
         return "its temporary reply queue was lost in a reconnect. The request may have been "
-               "processed; requester_options::reply_to names a queue that outlives the connection"
-               + (creates_topics ? std::string{". On this broker, also "} + as_queue : "");
+               "processed; requester_options::reply_to names a queue that outlives the connection";
     std::string seen = c.awaited_at ? "" : "the peer has not accepted the request; ";
     if (core().away())
         return seen + "the connection was lost, and the client is reconnecting";
@@ -341,12 +337,7 @@ std::string requester_core::explain_timeout(request_call const& c) const
                + "a reply to an earlier request came too late, so the timeout may be too short";
     if (reply_address().empty())
         return seen + missing_reply_address;
-    seen += "check that a responder is running. A late reply is dropped";
-    if (creates_topics && reply_to_is_untyped_)
-        seen += ". This broker makes a new reply_to address a topic, which the replies of JMS and "
-                "Core servers do not reach; "
-                + std::string{as_queue};
-    return seen;
+    return seen + "check that a responder is running. A late reply is dropped";
 }
 
 void requester_core::give_up(request_call c, std::error_code why)

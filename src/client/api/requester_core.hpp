@@ -66,7 +66,6 @@ private:
     std::size_t const waiting_max_;
     milliseconds const timeout_;
     bool const matches_uncorrelated_;
-    bool const reply_to_is_untyped_;
     // The reply link's name, for selectors, and a part that no earlier process has had.
     std::string const id_prefix_;
     std::atomic<std::uint64_t> next_id_{0};

@@ -3,7 +3,6 @@
 #include "client/driver/management_link.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
-#include "client/state/subscription_rules.hpp"
 
 namespace sluice::client {
 
@@ -39,8 +38,6 @@ void choose_reply_route(requester_options& o, std::string const& address, connec
         source.address = o.reply_to;
     else if (o.receiver.target.address.empty())
         o.receiver.target.address = o.reply_to;
-    if (source.dynamic)
-        make_temporary(source, peer);
 }
 
 }  // namespace

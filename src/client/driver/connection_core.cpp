@@ -241,7 +241,6 @@ void connection_core::on_opened()
     if (ended() || (!reconnected && engine().closed_by_peer()))
         return;  // The next event says why.
     note_remote_open();
-    subscriptions_.on_connected();
     advance(life_event::opened);
     if (!reconnected)
         return release_links();
@@ -530,7 +529,9 @@ bool connection_core::asks_too_much()
 void connection_core::handle_unowned(engine::event const& e)
 {
     using kind = engine::event_kind;
-    subscriptions_.on_event(e);
+    if (e.link && e.session && e.session->context
+        && static_cast<session_core*>(e.session->context)->on_browser_event(e))
+        return;
     switch (e.kind) {
     case kind::session_requested:
         std::ignore = e.session->end(refusal_of_incoming("sessions"));
@@ -661,7 +662,7 @@ void connection_core::decide_recovery(failure_ptr const& why)
     dialer::circumstances const known{
         .credentials_spent = login_ended && login_.has_new_credentials(),
         .begins_unanswered = !any_begun && std::ranges::any_of(sessions_, &endpoint::away),
-        .call_blamed = subscriptions_.takes_blame(*why) || blame_a_call(links, why),
+        .call_blamed = blame_a_call(links, why),
         .may_be_stopped =
             pump_ && phase() != detail::phase::open && engine().closed_by_peer()
             && profile_of(read_open(encoded_remote_open(engine()))).refuses_open_while_stopped,
@@ -718,7 +719,6 @@ void connection_core::start_recovery()
 {
     auto const why = why_closed(*ending_.lost);
     auto const was_established = !steps_.running();
-    subscriptions_.stop();
     steps_.stop();
     set_failure(nullptr);
     if (pump_)
@@ -878,7 +878,6 @@ try {
     if (!resumes)
         set_ended(why);
     ending_.lost.reset();
-    subscriptions_.stop();
     steps_.stop();
     login_.stop();
     disarm(backoff_);

@@ -13,7 +13,6 @@
 #include "client/driver/connection/source_watchers.hpp"
 #include "client/driver/connection/traffic_watch.hpp"
 #include "client/driver/order/connection_order.hpp"
-#include "client/driver/order/subscription_guard.hpp"
 #include "client/state/active_links.hpp"
 #include "client/state/close_sequence.hpp"
 #include "client/state/member_list.hpp"
@@ -175,7 +174,6 @@ public:
     bool is_moving() const noexcept { return dialer_ && dialer_->is_moving(); }
     bool has_attached_link() const;
     trial_permit& trials() noexcept { return trials_; }
-    subscription_guard& subscriptions() noexcept { return subscriptions_; }
     connection_order& order() noexcept { return order_; }
     /// Writes what the socket takes at once, so that the next frame cannot overtake it. A failed
     /// write ends or suspends everything before this returns.
@@ -309,7 +307,6 @@ private:
     peer_profile profile_;
     ending ending_;
     trial_permit trials_;
-    subscription_guard subscriptions_{*this};
     connection_order order_{*this, [this] { dial(); }};
     std::optional<std::uint64_t> accepted_at_blame_;
     close_sequence close_;

@@ -3,6 +3,7 @@
 
 #include "client/driver/blame.hpp"
 #include "client/driver/management_link.hpp"
+#include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 
 #include <sluice/codec/codec.hpp>
@@ -88,9 +89,7 @@ void link_core::submit_close(reply_ptr<> r, bool unsubscribes, std::function<voi
 {
     auto const self = shared_from_this();
     auto const too_late = [self, unsubscribes](call<> c) {
-        if (unsubscribes)
-            self->on_step(link_step::close_too_late, nullptr);
-        self->complete(std::move(c), nullptr);
+        self->complete(std::move(c), unsubscribes ? self->why_still_subscribed() : nullptr);
     };
     core().submit(
         core().make_call(std::move(r)),
@@ -104,10 +103,33 @@ void link_core::submit_close(reply_ptr<> r, bool unsubscribes, std::function<voi
 
 void link_core::start_close(amqp_error why, reply_ptr<> r)
 {
-    submit_close(std::move(r), true, [this, why = std::move(why)](call<> c) {
+    submit_close(std::move(r), false, [this, why = std::move(why)](call<> c) {
         if (closing_.add(std::move(c), timeout_, core().now()))
             end_for(why.empty() ? end_cause::close : end_cause::close_with_error, nullptr, why);
     });
+}
+
+void link_core::start_unsubscribe(reply_ptr<> r)
+{
+    submit_close(std::move(r), true, [this](call<> c) {
+        if (!unsubscribing_.add(std::move(c), timeout_, core().now()))
+            return;
+        unsubscribes_ = true;
+        end_for(end_cause::close);
+    });
+}
+
+failure_ptr link_core::why_still_subscribed() const
+{
+    if (has_unsubscribed_)
+        return nullptr;
+    auto const text = "the peer has not confirmed the unsubscribe of the " + refers_to() + ", so '"
+                      + name() + "' may still collect messages; open it again and unsubscribe";
+    auto const why = visible_end();
+    if (is_unasked(why))
+        return make_failure(why->code, text + ". Cause: " + why->text, why->error);
+    return make_failure(error::link_not_attached,
+                        text + ". Cause: the receiver was closed or disconnected");
 }
 
 void link_core::begin_stop(call<> c, milliseconds timeout)
@@ -176,11 +198,13 @@ try {
         return;
     if (unfit_)
         return on_ended(unfit_);
-    on_step(link_step::opening, nullptr);
+    on_step(link_step::opening);
     core().order().write_leading_frames();
     if (!session_->ended()
         && (core().away() || session_->is_backing_off() || waits_for_steps()
             || (!closes() && prepare_attach() == attach_place::none))) {
+        if (ended())  // See refuses_attach().
+            return;
         advance(life_event::lost);  // It attaches with the others when the connection is back.
         return session_->add(shared_from_this());
     }
@@ -192,7 +216,7 @@ try {
     // If the session is not open, the event that says why comes next.
     if (!made
         && (made.error() == error::session_not_open || session_->awaits_handle(made.error()))) {
-        on_step(link_step::unattached, nullptr);
+        on_step(link_step::unattached);
         advance(life_event::lost);
         return session_->add(shared_from_this());
     }
@@ -209,11 +233,32 @@ try {
     throw;
 }
 
+bool link_core::refuses_attach(std::string const& lacks)
+{
+    if (!lacks.empty())
+        on_ended(make_failure(error::precondition_failed, refers_to() + ": " + lacks));
+    return !lacks.empty();
+}
+
+/// A reattach asks again, because the address may be gone. A topic that is gone stays a topic.
+void link_core::ask_for_queue(terminus const& node)
+{
+    if (!has_asked_for_queue_ && !has_found_topic_ && may_become_topic(node, broker()))
+        has_asked_for_queue_ = session_->browsers().attach(*session_->engine(), node.address, *this);
+}
+
+peer_profile const& link_core::broker() const noexcept
+{
+    static constexpr peer_profile none;
+    return core().is_server() ? none : core().profile();
+}
+
 /// @returns how long to wait for the peer's attach
 milliseconds link_core::use(engine::link& l, link_recovery::attach_facts facts)
 {
     engine_link_ = &l;
     l.context = this;
+    has_asked_for_queue_ = false;
     attach_number_ = session_->count_attach();
     return recovery_.on_attach(facts);
 }
@@ -271,12 +316,6 @@ void link_core::warn(std::string_view topic, std::string const& text) const
     core().container().log()->write(log_level::warning, topic, refers_to() + text);
 }
 
-void link_core::warn_of_grant(std::string const& text) const
-{
-    if (!text.empty() && !core().is_server())
-        warn("topics and filters", ": " + text);
-}
-
 failure_ptr link_core::closed_locally() const
 {
     if (auto why = taken_over_ ? taken_over_ : core().why_closing())
@@ -305,7 +344,7 @@ void link_core::handle(engine::event const& e)
         core().disarm(again_);
         advance(life_event::opened);
         if (!e.link->over())  // else the next event says why, and what waits is its matter
-            on_step(link_step::attached, nullptr);
+            on_step(link_step::attached);
         recovery_.on_attached(core().now());
         tell_dependent();
         if (auto c = attaching_.pop())
@@ -334,9 +373,11 @@ void link_core::on_detach(std::error_code code)
     if (!reason_may_follow && recover_from_detach(code))
         return;
     // Without a code, the error is that of a session which has ended since.
-    close_is_confirmed_ = phase() == detail::phase::closing && (error.empty() || !code);
+    auto const is_confirmed = phase() == detail::phase::closing && (error.empty() || !code);
+    has_unsubscribed_ = is_confirmed && unsubscribes_ && !has_kept_source_ && !code
+                        && (engine_link_->closed_by_peer() || broker().lacks_subscriptions);
     // A detach for a reattach is also answered without a code.
-    if (close_is_confirmed_ || (!code && closes()))
+    if (is_confirmed || (!code && closes()))
         return on_ended(closed_locally());
     auto text = code == sluice::error::link_refused || !attaching_.empty()
                     ? refers_to() + " refused by the peer"
@@ -387,7 +428,7 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
             .has_engine_link = engine_link_ != nullptr,
             .is_detached = engine_link_ && engine_link_->over(),
             .reason_is_late = reason_is_late(),
-            .is_abandoned = abandoned(),
+            .unsubscribes = unsubscribes_,
             .is_server = core().is_server(),
             .reconnects = core().recovers(),
             .awaits_attach = engine_link_ && !engine_link_->has_remote_attach()},
@@ -397,6 +438,7 @@ void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
 void link_core::detach_as_planned(end_plan const& plan, failure_ptr const& why, amqp_error error)
 {
     using frame = end_plan::frame;
+    has_kept_source_ = has_kept_source_ || plan.detach == frame::non_closing;
     if (plan.detach_awaits_attach && plan.detach != frame::none)
         late_detach_ = plan.detach;
     else if (plan.detach == frame::closing || plan.detach == frame::non_closing)
@@ -435,7 +477,7 @@ void link_core::fail(failure_ptr why)
     if (!is_orderly_end_by_peer(why))  // Before a handler can see the error.
         end_for(end_cause::cut_off);
     set_ended(why);
-    on_step(link_step::end_visible, why);
+    on_step(link_step::end_visible);
     // A failed open, and the end of a session with its links, are reported elsewhere.
     if (comes_back() && may_come_back() && !for_management_ && !session_->ended())
         core().reports().on_end(why);
@@ -453,8 +495,7 @@ void link_core::on_ended(failure_ptr why)
     if (why && held_back_ && !held_back_->error.empty() && is_about_a_detached_link(why->error))
         why = held_back_;
     fail(why);
-    if (!attaching_.empty() || !closing_.empty())  // An earlier fail() has run out of memory.
-        settle_calls(why);
+    settle_calls(why);  // An earlier fail() may have run out of memory.
     auto* const gone = std::exchange(engine_link_, nullptr);
     if (gone)
         gone->context = nullptr;
@@ -470,7 +511,10 @@ void link_core::settle_calls(failure_ptr const& why)
 {
     if (auto c = attaching_.pop())
         complete(std::move(c->reply), code_of(why, error::link_not_attached), why);
-    on_step(link_step::completing, why);
+    while (!unsubscribing_.empty()) {
+        auto const result = why_still_subscribed();
+        complete(std::move(*unsubscribing_.pop()), result);
+    }
     while (auto c = closing_.pop()) complete(std::move(*c), nullptr);
 }
 
@@ -657,6 +701,7 @@ void link_core::lose(loss what)
     if (what != loss::session || recovery_.state() != recovery_state::backing_off)
         core().disarm(again_);
     held_back_ = nullptr;
+    has_asked_for_queue_ = false;
     if (ended())
         return on_ended(failure());
     if (closing() || is_stopping())
@@ -677,7 +722,7 @@ void link_core::lose(loss what)
         if (what == loss::link)
             release_engine_link(*gone);
     }
-    on_step(link_step::unattached, nullptr);
+    on_step(link_step::unattached);
     advance(life_event::lost);
     if (abandoned())
         end_for(end_cause::last_handle);
@@ -735,7 +780,7 @@ void link_core::attach_if_waiting()
     auto const is_private = on && on != session_->engine();
     auto made = on ? attach(*on) : unexpected{sluice::error::channel_max_exceeded};
     if (!made) {
-        on_step(link_step::unattached, nullptr);
+        on_step(link_step::unattached);
         if (is_private)
             std::ignore = on->end();
         if (made.error() == sluice::error::session_not_open)

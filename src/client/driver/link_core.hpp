@@ -42,8 +42,6 @@ enum class link_step : std::uint8_t {
     attached,        ///< the peer's attach is usable, and no detach has been read behind it
     unattached,      ///< the engine's link is lost, or could not be made
     end_visible,     ///< the application can see the end, but has not been notified
-    completing,      ///< the last step of any end; pending closes and stops complete next
-    close_too_late,  ///< a close finds the link or its connection ended; on any thread
 };
 
 /// On which session a reattach goes out. A first attach uses the shared one.
@@ -64,10 +62,10 @@ struct attach_answer {
 ///  - Reattach: as the attach, from prepare_attach() on, whenever attach_if_waiting() allows it.
 ///  - End: on_end() for each cause that the link meets. `close` comes again after a receiver's
 ///    stop. Every end, orderly or not, reaches fail(), which can run inside such a call. It calls
-///    on_end(cut_off) unless the peer's end was orderly, on_step(end_visible), on_end(over) and
-///    on_step(completing). on_ended() adds on_end(released).
-/// The end can begin at any point. Two calls can run on any thread: on_step(close_too_late), and
-/// on_end(orphaned) if the connection ends before the strand learns of an open or a drop.
+///    on_end(cut_off) unless the peer's end was orderly, on_step(end_visible) and on_end(over).
+///    on_ended() adds on_end(released).
+/// The end can begin at any point. One call can run on any thread: on_end(orphaned), if the
+/// connection ends before the strand learns of an open or a drop.
 class link_core : public endpoint, public std::enable_shared_from_this<link_core> {
 public:
     virtual ~link_core();
@@ -111,6 +109,9 @@ public:
     void warn(std::string_view topic, std::string const& text) const;
     /// What the observer is told of it.
     link_facts facts() const;
+
+    /// Closes the link so that the peer deletes its subscription, and fails unless that is confirmed.
+    void start_unsubscribe(reply_ptr<> r);
 
     /// Before it is opened: why what it was to be opened with cannot go out. Null: it can.
     void set_unfit(failure_ptr why) noexcept { unfit_ = std::move(why); }
@@ -156,8 +157,6 @@ public:
     void attach_if_waiting();
     /// Ends without unsubscribing, because another receiver is opened for its subscription.
     void yield_subscription();
-    /// A waiting link cannot attach yet, which counts as a failed attempt.
-    void back_off(failure_ptr const& why);
     /// @returns false if the session ended with its connection, which the link learns separately
     bool on_private_session_ended(std::error_code code);
     /// `sender` waits while this link is away.
@@ -168,8 +167,11 @@ public:
     void end_for(end_cause cause, failure_ptr why = nullptr, amqp_error error = {});
     /// See end_plan::awaits_stop.
     bool is_stopping() const noexcept { return is_stopping_; }
-    /// Whether a close() is pending, which also deletes a durable subscription.
-    bool unsubscribes() const noexcept { return !closing_.empty() && !abandoned(); }
+    /// Whether the application has asked to delete the link's subscription.
+    bool unsubscribes() const noexcept { return unsubscribes_; }
+    /// The peer has refused to treat the link's plain address as a queue; see queue_browsers.
+    void on_topic_found() noexcept { has_found_topic_ = true; }
+    bool has_found_topic() const noexcept { return has_found_topic_; }
     /// See end_plan::detach_awaits_attach.
     bool has_late_detach() const noexcept { return late_detach_ != end_plan::frame::none; }
     /// True on a reattach, which may carry the unsettled map.
@@ -207,7 +209,6 @@ public:
     failure_ptr closed_locally() const;
     /// Why there can be nothing new on this link: this side is closing it, or what it is in.
     bool closes() const noexcept { return closing() || session_->closing() || core().closing(); }
-    bool close_is_confirmed() const noexcept { return close_is_confirmed_; }
     /// With what this side has not settled; a peer that cannot resume is asked without.
     bool tells_unsettled() const noexcept { return recovery_.sends_unsettled_map(); }
     /// Detaches without closing and attaches again, to exchange unsettled maps anew. [2.6.13]
@@ -216,8 +217,8 @@ public:
     void renew(bool is_closing);
     /// Asks the peer to remember the link while it is away.
     terminus kept(terminus t) const;
-    /// Logs how the peer departs from what the link asked for, unless `text` is empty.
-    void warn_of_grant(std::string const& text) const;
+    /// The peer's profile for the rules about addresses. A listener's peer is no broker.
+    peer_profile const& broker() const noexcept;
 
 protected:
     link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
@@ -229,6 +230,11 @@ protected:
     void start_close(amqp_error why, reply_ptr<> r);
     /// Runs `start` on the strand, unless the link has ended.
     void submit_close(reply_ptr<> r, bool unsubscribes, std::function<void(call<>)> start);
+    /// Ends the link before its attach if `lacks` is not empty; see attach_answer::lacks.
+    /// @returns whether it has
+    bool refuses_attach(std::string const& lacks);
+    /// Call just before the attach, so that the peer creates a new `node` as a queue.
+    void ask_for_queue(terminus const& node);
     /// Ends the link as the loss of its last handle does, and completes `c` when that is done.
     void begin_stop(call<> c, milliseconds timeout);
     void abandon(std::shared_ptr<link_core> self);
@@ -238,13 +244,13 @@ protected:
     bool has_sent_attach() const noexcept { return attach_number_ > 0; }
     /// What the attaches of senders and receivers have in common.
     template <class Options>
-    engine::link_options engine_options(Options const& from, terminus const& source) const
+    engine::link_options engine_options(Options const& from, terminus const& source, terminus const& target) const
     {
         engine::link_options o;
         o.name = name_;
         o.source = encode_source(kept(source));
         o.target =
-            from.encoded_target.empty() ? encode_target(kept(from.target)) : from.encoded_target;
+            from.encoded_target.empty() ? encode_target(kept(target)) : from.encoded_target;
         o.snd_settle_mode = from.snd_settle_mode;
         o.rcv_settle_mode = from.rcv_settle_mode;
         o.max_message_size = from.max_message_size;
@@ -263,8 +269,7 @@ protected:
     virtual result<engine::link*> attach(engine::session& on) = 0;
     virtual engine::link_options to_engine() = 0;
     virtual attach_answer read_answer(engine::link const& l) const = 0;
-    /// @param why the link has ended, for link_step::completing
-    virtual void on_step(link_step step, failure_ptr const& why) = 0;
+    virtual void on_step(link_step step) = 0;
     /// Completes `facts`, and carries out what plan_end() says. See end_for().
     virtual void on_end(end_cause cause, end_facts facts, failure_ptr const& why,
                         amqp_error error) = 0;
@@ -280,6 +285,8 @@ private:
     void give_up(std::error_code why, std::string what);
     void give_up_attach(call<> c, std::error_code why);
     void give_up_close(call<> c, std::error_code why);
+    /// Any thread, once the link or its connection has ended. @returns null if it has unsubscribed
+    failure_ptr why_still_subscribed() const;
     /// This may run off the strand, so the plan gets no facts.
     void end_orphaned() { on_end(end_cause::orphaned, {}, visible_end(), {}); }
     void on_detach(std::error_code code);
@@ -287,6 +294,8 @@ private:
     bool is_message_refused(std::error_code code);
     bool recover_from_detach(std::error_code code);
     failed_attempt attempt_that_failed(failure_ptr why) const;
+    /// A waiting link cannot attach yet, which counts as a failed attempt.
+    void back_off(failure_ptr const& why);
     void carry_out(recovery_action const& action, failure_ptr const& why);
     milliseconds use(engine::link& l, link_recovery::attach_facts facts);
     bool is_ahead_of_steps() const noexcept { return core().steps().running() && !attach_first_; }
@@ -311,6 +320,8 @@ private:
                            std::bind_front(&link_core::give_up_attach, this)};
     call_list<> closing_{core().deadlines(), retraction::impossible,
                          std::bind_front(&link_core::give_up_close, this)};
+    call_list<> unsubscribing_{core().deadlines(), retraction::impossible,
+                               std::bind_front(&link_core::give_up_close, this)};
     failure_ptr held_back_;
     failure_ptr unfit_;
     failure_ptr taken_over_;
@@ -322,7 +333,14 @@ private:
     bool const may_come_back_;  // false for a transaction coordinator's link
     bool const attach_first_;
     bool const for_management_;
-    bool close_is_confirmed_ = false;
+    bool unsubscribes_ = false;
+    /// Set if the link's last detach keeps what the peer has stored for it.
+    bool has_kept_source_ = false;
+    /// Set if the peer has confirmed an unsubscribe.
+    std::atomic<bool> has_unsubscribed_{false};
+    /// Set from the attach of a browser until the link's own, which may wait for a handle.
+    bool has_asked_for_queue_ = false;
+    bool has_found_topic_ = false;
     bool is_stopping_ = false;
     end_plan::frame late_detach_ = end_plan::frame::none;
     std::uint64_t attach_number_ = 0;

@@ -65,8 +65,6 @@ unread_messages receiver_core::unread() const
 
 void receiver_core::start_open(std::shared_ptr<receiver_core> user, reply_ptr<client::receiver> r)
 {
-    if (is_durable_subscription(options_, {}, {}))
-        source_.warn_of_generated_names();
     client::receiver handle{std::move(user)};
     if (is_unfit() || !source_.needs_probe())
         return start_attach(
@@ -94,7 +92,7 @@ void receiver_core::start_open(std::shared_ptr<receiver_core> user, reply_ptr<cl
 
 attach_place receiver_core::prepare_attach()
 {
-    if (!ending_.place().ask_to_attach())
+    if (refuses_attach(source_.why_unmet(nullptr)) || !ending_.place().ask_to_attach())
         return attach_place::none;
     if (auto const failed = comes_back() ? source_.prepare_reattach() : nullptr) {
         on_ended(failed);
@@ -108,8 +106,8 @@ attach_place receiver_core::prepare_attach()
 engine::link_options receiver_core::to_engine()
 {
     auto const& peer = core().profile();
-    auto const source = source_for(peer, source_.current());
-    auto o = engine_options(options_, source);
+    auto const source = source_for(broker(), source_.current());
+    auto o = engine_options(options_, source, options_.target);
     if (has_sent_attach() && may_double_queue(source, !options_.name.empty(), peer)
         && (source.dynamic || has_capability(comes_back() ? remote().source : source, "topic")))
         o.name = core().container().unique_name("receiver");  // A new name steals nothing.
@@ -128,6 +126,9 @@ result<engine::link*> receiver_core::attach(engine::session& on)
 {
     if (adaptive())
         adaptive()->on_attach_sent();
+    if (!is_durable_subscription(options_, {}, broker())
+        || !has_fixed_names(options_, source_.subscriber()))
+        ask_for_queue(source_.current());
     auto made = on.attach_receiver(to_engine());
     if (!made)
         return unexpected{made.error()};
@@ -143,7 +144,7 @@ attach_answer receiver_core::read_answer(engine::link const& l) const
     return {.address = source_of(l.remote_attach()).address, .lacks = source_.left_out(l)};
 }
 
-void receiver_core::on_step(link_step step, failure_ptr const& why)
+void receiver_core::on_step(link_step step)
 {
     switch (step) {
     case link_step::opening: return core().watchers().on_receiver_opening(asked_source());
@@ -153,8 +154,6 @@ void receiver_core::on_step(link_step step, failure_ptr const& why)
         if (!core().ended())
             core().watchers().on_receiver_ended(*this, core().sessions());
         return;
-    case link_step::completing: return ending_.on_closed(why);
-    case link_step::close_too_late: return ending_.warn_if_subscribed(nullptr);
     }
 }
 
@@ -164,10 +163,6 @@ void receiver_core::on_attached()
 {
     source_.update_profile();
     ending_.on_attached();
-    auto const& asked = options_.source;
-    if (!comes_back()
-        && (!asked.capabilities.empty() || !asked.filter.empty() || asks_to_be_kept(asked)))
-        warn_of_grant(source_warning(asked, remote(), core().remote()));
     if (ending_.resume_after_attach())
         return;
     auto const& a = engine()->remote_attach();

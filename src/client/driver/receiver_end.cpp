@@ -65,10 +65,12 @@ void receiver_end::carry_out(end_cause cause, end_facts facts, failure_ptr const
     after(plan);
 }
 
+/// A subscription that the next run cannot find is refused, and must not outlast that refusal.
 bool receiver_end::is_durable() const
 {
-    return asks_to_be_kept(asked_.source)
-           && is_durable_subscription(asked_, link_.remote().source, link_.core().profile());
+    return asks_to_be_kept(asked_.source) && !link_.core().is_server()
+           && is_durable_subscription(asked_, link_.remote().source, link_.core().profile())
+           && (link_.comes_back() || has_fixed_names(asked_, link_.source().subscriber()));
 }
 
 /// A peer that honours `keep_links` would reserve the unsettled messages for a link that never
@@ -144,28 +146,6 @@ bool receiver_end::resume_after_attach()
         return false;
     link_.end_for(end_cause::session_end);
     return true;
-}
-
-void receiver_end::on_closed(failure_ptr const& why)
-{
-    auto const was_closed = link_.unsubscribes();
-    stays_subscribed_ =
-        link_.comes_back() && is_durable() && !(was_closed && link_.close_is_confirmed());
-    if (was_closed)
-        warn_if_subscribed(why);
-}
-
-void receiver_end::warn_if_subscribed(failure_ptr const& answer)
-{
-    if (!stays_subscribed_.exchange(false))
-        return;
-    auto const subscription =
-        "the durable subscription '" + link_.name() + "' may still collect messages";
-    if (answer && answer->code == error::link_detached_by_peer && is_refusal(answer->error))
-        return link_.warn_of_grant("the broker has refused the close, so " + subscription + ": "
-                                   + answer->error.to_string());
-    link_.warn_of_grant("the broker has not confirmed the close, so " + subscription
-                        + "; open and close it again to unsubscribe");
 }
 
 // ---- calls, and deliveries in use

@@ -25,8 +25,6 @@ public:
 
     receiver_place& place() noexcept { return place_; }
     receiver_options const& asked() const noexcept { return asked_; }
-    /// Warns once if a durable subscription has outlasted the link.
-    void warn_if_subscribed(failure_ptr const& answer);
     /// For a receiver that holds the queue during reattach_beside(), because a queue may be purged
     /// or deleted when its last consumer leaves.
     /// @returns nothing if this link should release instead
@@ -49,8 +47,6 @@ public:
     void turn_away(engine::incoming_delivery& d);
     /// Detaches a stopped or dropped receiver if no delivery or transaction keeps it.
     void close_if_done();
-    /// See link_step::completing.
-    void on_closed(failure_ptr const& why);
     /// The engine's link is gone, or will not be made for now.
     void leave();
 
@@ -98,8 +94,6 @@ private:
     receiver_place place_;
     /// Whether the source ends with this receiver, as of the latest attach.
     bool owns_source_ = false;
-    /// Set at the end if a durable subscription outlasts the link, until that has been logged.
-    std::atomic<bool> stays_subscribed_{false};
     /// Becomes `late_link_end` if the detach has to wait for a delivery that is in use.
     return_cause end_cause_ = return_cause::link_end;
     /// How many messages it has kept from the application since its end began.

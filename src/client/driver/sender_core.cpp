@@ -228,6 +228,8 @@ std::shared_ptr<notice_channel<send_result>> sender_core::results()
 
 attach_place sender_core::prepare_attach()
 {
+    if (refuses_attach(why_no_topic(options_.target, broker())))
+        return attach_place::none;
     return resender_.recovery().endangers_session(core().profile()) ? attach_place::private_session
                                                                     : attach_place::shared_session;
 }
@@ -236,7 +238,7 @@ engine::link_options sender_core::to_engine()
 {
     auto const frame_max = std::min<std::size_t>(core().engine().outgoing_frame_max(),
                                                  core().options().max_frame_size);
-    auto o = engine_options(options_, outcomes_.source_for_attach(options_.source, frame_max));
+    auto o = engine_options(options_, outcomes_.source_for_attach(options_.source, frame_max), node_for(broker(), options_.target));
     set_sender_switches(o, core().profile(), may_come_back());
     if (tells_unsettled())
         o.unsettled = resender_.unsettled_map(unsettled_room(), o.incomplete_unsettled);
@@ -245,6 +247,7 @@ engine::link_options sender_core::to_engine()
 
 result<engine::link*> sender_core::attach(engine::session& on)
 {
+    ask_for_queue(options_.target);
     auto made = on.attach_sender(to_engine());
     if (!made)
         return unexpected{made.error()};
@@ -258,12 +261,10 @@ attach_answer sender_core::read_answer(engine::link const& l) const
     return {.address = target_of(l.remote_attach()).address};
 }
 
-void sender_core::on_step(link_step step, failure_ptr const&)
+void sender_core::on_step(link_step step)
 {
     if (step != link_step::attached)
         return;
-    if (!comes_back() && has_capability(options_.target, "topic"))
-        warn_of_grant(topic_warning(options_.target, core().remote()));
     outcomes_.on_attached();
     refusal_ = nullptr;
     resender_.on_attached();

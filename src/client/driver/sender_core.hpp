@@ -112,7 +112,7 @@ private:
     result<engine::link*> attach(engine::session& on) override;
     engine::link_options to_engine() override;
     attach_answer read_answer(engine::link const& l) const override;
-    void on_step(link_step step, failure_ptr const& why) override;
+    void on_step(link_step step) override;
     void on_event(engine::event const& e) override;
     void on_end(end_cause cause, end_facts facts, failure_ptr const& why,
                 amqp_error error) override;

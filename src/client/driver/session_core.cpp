@@ -260,6 +260,19 @@ void session_core::remove(link_core& l)
     active_.remove(l);
     connection_->retire(l.shared_from_this());
     links_.remove(l);
+    on_handle_freed();
+}
+
+bool session_core::on_browser_event(engine::event const& e)
+{
+    auto const has_ended = browsers_.on_event(e);
+    if (has_ended)
+        on_handle_freed();
+    return has_ended;
+}
+
+void session_core::on_handle_freed()
+{
     if (std::exchange(link_awaits_handle_, false))
         connection_->post(
             [self = shared_from_this()](connection_core&) { self->attach_waiting_links(); });
@@ -269,7 +282,7 @@ void session_core::remove(link_core& l)
 bool session_core::awaits_handle(std::error_code why)
 {
     auto const waits = why == error::handle_max_exceeded
-                       && links_.any([](link_core& l) { return l.is_receiver() && l.closing(); });
+                       && (browsers_.any() || links_.any([](link_core& l) { return l.is_receiver() && l.closing(); }));
     link_awaits_handle_ = link_awaits_handle_ || waits;
     return waits;
 }
@@ -375,7 +388,7 @@ void session_core::advance_close(close_event event, amqp_error why, failure_ptr 
         advance_close(close_event::links_ended);
 }
 
-bool session_core::delays_end() const { return awaits_detach() || transactions_->delays_end(); }
+bool session_core::delays_end() const { return browsers_.any() || awaits_detach() || transactions_->delays_end(); }
 
 /// The peer would drop frames at an end, or a receiver is stopping. The answer to a detach proves
 /// that the peer has processed and written everything of that link.
@@ -459,6 +472,7 @@ void session_core::on_ended(failure_ptr why)
     connection_->disarm(again_);
     connection_->disarm(stall_);
     connection_->disarm(close_timer_);
+    browsers_.clear();
     advance_close(close_event::ended);
     for (auto const& l : links_.snapshot()) l->on_ended(why);
     if (auto* const gone = std::exchange(engine_, nullptr)) {
@@ -501,6 +515,7 @@ engine::session* session_core::release_engine()
         counted_before_[i] = published_[i].load(std::memory_order_relaxed);
     transactions_->forget();
     link_failure_ = nullptr;
+    browsers_.clear();
     connection_->disarm(again_);
     if (engine_)
         engine_->context = nullptr;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/driver/connection_core.hpp"
+#include "client/driver/queue_browsers.hpp"
 #include "client/driver/session_handlers.hpp"
 #include "client/driver/transaction_hooks.hpp"
 #include "client/state/active_links.hpp"
@@ -64,13 +65,16 @@ public:
     /// Names the receivers whose unread messages fill the incoming window; empty if it is open.
     std::string why_window_is_closed() const;
     void handle(engine::event const& e);
+    queue_browsers& browsers() noexcept { return browsers_; }
+    /// An event of a link that has no owner. @returns true if a browser has ended
+    bool on_browser_event(engine::event const& e);
     /// The connection is lost and will come back: the engine's session goes, this one stays.
     void lose();
     /// The connection is back.
     void begin_again();
     void attach_waiting_links();
-    /// An attach has failed with `why`. @returns true if the link can have the handle of a receiver
-    /// that is ending; it is then told to attach
+    /// An attach has failed with `why`. @returns true if the link can have the handle of a browser
+    /// or of a receiver that is ending; it is then told to attach
     bool awaits_handle(std::error_code why);
     /// Whether it waits to be begun again.
     bool is_backing_off() const noexcept { return away() && !engine_; }
@@ -108,6 +112,7 @@ public:
 
 private:
     bool awaits_detach() const noexcept;
+    void on_handle_freed();
     void apply(std::uint64_t what) override;
     bool window_is_closed() const noexcept;
     void report_stall();
@@ -152,6 +157,7 @@ private:
                         std::bind_front(&session_core::give_up_end, this)};
     member_list<link_core> links_;
     active_links<link_core> active_;
+    queue_browsers browsers_;
     notice_board<failure_ptr> ends_;
     tally tally_;
     static constexpr auto counter_count = session_counter_count;

@@ -4,10 +4,10 @@
 namespace sluice::client::detail {
 namespace {
 
-end_plan::frame detach_frame(end_facts const& link, bool close_was_called) noexcept
+end_plan::frame detach_frame(end_facts const& link) noexcept
 {
-    auto const may_delete = close_was_called && !link.is_abandoned;
-    return link.is_durable && !may_delete ? end_plan::frame::non_closing : end_plan::frame::closing;
+    return link.is_durable && !link.unsubscribes ? end_plan::frame::non_closing
+                                                 : end_plan::frame::closing;
 }
 
 /// A listener's peer would take `released` for the final outcome, and not send the message again.
@@ -20,28 +20,26 @@ end_plan plan_last_frames(end_facts const& link, bool orderly) noexcept
 }
 
 /// The peer's state of the link is unknown, so nobody waits for its answer.
-end_plan plan_withdrawal(end_facts const& link, bool close_was_called) noexcept
+end_plan plan_withdrawal(end_facts const& link) noexcept
 {
     if (link.phase == phase::ended)
         return {};
     if (!link.has_engine_link)
         return {.link = end_plan::result::ends};
-    return {.detach = detach_frame(link, close_was_called),
-            .overtakes = true,
-            .link = end_plan::result::fails};
+    return {.detach = detach_frame(link), .overtakes = true, .link = end_plan::result::fails};
 }
 
 end_plan plan_close(end_facts const& link, bool orderly) noexcept
 {
     if (link.phase == phase::postponed || link.phase == phase::recovering
         || (!link.has_engine_link && link.reconnects))
-        return plan_withdrawal(link, true);
+        return plan_withdrawal(link);
     if (link.phase == phase::ended || !link.has_engine_link)
         return {};
     if (link.reason_is_late)
         return {.link = end_plan::result::ends};
     auto plan = plan_last_frames(link, orderly);
-    plan.detach = detach_frame(link, true);
+    plan.detach = detach_frame(link);
     plan.overtakes = !orderly;
     plan.link = end_plan::result::awaits_peer;
     return plan;
@@ -59,7 +57,7 @@ end_plan plan_session_end(end_facts const& link, bool orderly, peer_profile cons
         || (link.is_receiver
             && (peer.fails_prefetch_without_detach || peer.fails_on_end_with_detach));
     if (orderly && needs_detach && link.phase == phase::open) {
-        plan.detach = detach_frame(link, false);
+        plan.detach = detach_frame(link);
         plan.link = end_plan::result::awaits_peer;
         return plan;
     }
@@ -109,8 +107,8 @@ end_plan plan_end(end_cause cause, end_facts const& link, peer_profile const& pe
     case end_cause::close_with_error: return plan_close(link, false);
     case end_cause::session_end: return in_order(plan_session_end(link, true, peer), link, peer);
     case end_cause::session_abort: return plan_session_end(link, false, peer);
-    case end_cause::attach_given_up: return after_attach(plan_withdrawal(link, false), link, peer);
-    case end_cause::close_given_up: return plan_withdrawal(link, true);
+    case end_cause::attach_given_up: return after_attach(plan_withdrawal(link), link, peer);
+    case end_cause::close_given_up: return plan_withdrawal(link);
     case end_cause::cut_off: return {.unseen = messages::skip_handler};
     case end_cause::over: return {.pending = work::failed};
     case end_cause::released: return {.pending = work::freed};

@@ -12,7 +12,7 @@ enum class end_cause : std::uint8_t {
     loss,              ///< the engine's link goes, and another will replace it
     stop,              ///< receiver::stop()
     last_handle,       ///< the application has dropped the link
-    close,             ///< close(), or a stopped or dropped link has become idle
+    close,             ///< close() or unsubscribe(), or a stopped or dropped link is idle
     close_with_error,  ///< the detach overtakes queued frames
     session_end,       ///< this side ends the session or closes the connection
     session_abort,     ///< the same with an error, which overtakes queued frames
@@ -30,7 +30,7 @@ struct end_facts {
     bool has_engine_link = false;
     bool is_detached = false;     ///< the engine's link is over
     bool reason_is_late = false;  ///< the peer has detached, and may yet say why
-    bool is_abandoned = false;    ///< stopped, or without a handle
+    bool unsubscribes = false;    ///< the application has called unsubscribe()
     bool is_durable = false;      ///< a subscription, which a closing detach deletes
     bool is_reserving = false;    ///< the peer would keep messages for it beyond its session
     bool is_server = false;
@@ -82,7 +82,7 @@ struct end_plan {
 };
 
 /// Promises:
-///  1. Only an explicit close deletes a durable subscription.
+///  1. Only an unsubscribe deletes a durable subscription.
 ///  2. A detach or a release is planned only for an engine's link that exists.
 ///  3. A client's orderly close releases unseen messages, so they count as no failed delivery.
 ///  4. Unseen messages are dropped only if no handle can receive them.

@@ -214,20 +214,4 @@ void link_order::remove_waiter(order_id id) noexcept
         waiting_.erase(node.mapped());
 }
 
-void link_order::wait_for_marker(order_id id, std::weak_ptr<order_member> owner)
-{
-    remove_waiter(id);
-    add_waiter({.kind = wait_reason::marker}, id, std::move(owner), {});
-}
-
-link_order::woken link_order::end_marker_wait(std::uintptr_t connection)
-{
-    order_key const marker{.kind = wait_reason::marker};
-    std::vector<waiters::iterator> found;
-    for (auto at = waiting_.lower_bound({marker, {.connection = connection}});
-         at != waiting_.end() && at->first.second.connection == connection; ++at)
-        found.push_back(at);
-    return take(std::move(found));
-}
-
 }  // namespace sluice::client::detail

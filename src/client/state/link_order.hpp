@@ -34,7 +34,6 @@ enum class wait_reason : std::uint8_t {
     source,      ///< a queue or subscription, which may be exclusive and has an order
     name,        ///< a second attach would steal the link [2.6.1]
     connection,  ///< the peer allows a container one connection
-    marker,      ///< see connection_markers
 };
 
 /// Something that two receivers or two connections must not use at once. The text names the peer.
@@ -52,9 +51,6 @@ public:
     virtual void wake() = 0;
     /// Any thread: see order_verdict::displaced.
     virtual void displace() {}
-    /// On its strand: the wait for a marker is over.
-    /// @param is_free false if the peer still has the previous connection
-    virtual void on_marker(bool /*is_free*/) {}
 
 protected:
     ~order_member() = default;
@@ -107,9 +103,6 @@ public:
     [[nodiscard]] woken set_stage(order_id id, order_stage stage);
     /// It has ended, or waits no longer.
     [[nodiscard]] woken remove(order_id id);
-
-    void wait_for_marker(order_id id, std::weak_ptr<order_member> owner);
-    [[nodiscard]] woken end_marker_wait(std::uintptr_t connection);
 
     bool is_held(order_key const& key) const noexcept;
     bool empty() const noexcept { return members_.empty() && waiting_.empty(); }

@@ -175,6 +175,8 @@ std::string remedy_for(amqp_error const& why)
     if (why.description.find("store cannot accept durable message") != std::string::npos)
         return "this virtual host of Broker-J keeps messages only in memory; give it a store, or "
                "set sender_options::durable = false and send messages that are not durable";
+    if (why.description.find("inequivalent arg 'durable' for queue") != std::string::npos)
+        return "on RabbitMQ 3, open a queue that exists with the address /amq/queue/NAME";
     if (why.description.starts_with("Requested idle timeout of "))  // Broker-J
         return "set idle_timeout to at least 2 s, because the client advertises half of it";
     if (why.description.find("too_many_message_sections") != std::string::npos)  // RabbitMQ 4

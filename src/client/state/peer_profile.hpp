@@ -46,6 +46,8 @@ struct peer_profile {
     // ---- targets
 
     bool creates_topics_by_default = false;
+    bool needs_topic_prefix = false;
+    bool declares_transient_queues = false;
     bool drops_duplicates_silently = false;
     bool accepts_unroutable = false;
     bool rejects_only_if_listed = false;

@@ -120,9 +120,9 @@ inline constexpr row table[] = {
         .peers = offering_shared_subs,
         .behaviour =
             "It supports shared subscriptions, even if its attach omits the capability `shared`.",
-        .remedy = "Normally warns if that capability is missing, but not for these peers.",
+        .remedy = "Refuses a shared subscription only on other peers.",
         .broker = "sluice",
-        .test = "NodeSwitch.ASharedSubscriptionGetsNoWarning",
+        .test = "NodeSwitch.ASharedSubscriptionOpens",
     },
     {
         SLUICE_SWITCH(lacks_subscriptions),
@@ -130,7 +130,7 @@ inline constexpr row table[] = {
         .behaviour = "It has only queues and exchanges. Its attach may appear to confirm a topic "
                      "or subscription, but it creates neither.",
         .remedy =
-            "Logs a warning with advice, such as to declare a queue and bind it to the exchange.",
+            "Refuses such a link, with the advice to declare a queue and bind it to an exchange.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Subscription.ADurableOneGetsTheAdviceToBindAQueue",
     },
@@ -140,9 +140,8 @@ inline constexpr row table[] = {
         .behaviour = "It can create a subscription for a receiver that did not request the "
                      "capability `topic`.",
         .remedy = "Assumes that a named receiver with a durable source has a [durable "
-                  "subscription](../guides/requests.md#topics-and-subscriptions). Stopping or "
-                  "destroying that receiver therefore keeps the subscription, and only "
-                  "`receiver::close()` deletes it.",
+                  "subscription](../guides/requests.md#topics-and-subscriptions), which only "
+                  "`receiver::unsubscribe()` deletes.",
         .broker = "artemis",
         .test = "ArtemisSubscription.ADurableSourceWithoutACapabilityOutlastsAStopAndALinkError",
     },
@@ -161,12 +160,12 @@ inline constexpr row table[] = {
         .peers = broker_j,
         .behaviour =
             "It deletes a durable subscription if a second connection attaches the same link.",
-        .remedy = "After a reconnect, [attaches the "
-                  "subscriber](../internals/"
-                  "workarounds.md#takeovers-of-a-durable-subscription-on-broker-j) only when the "
-                  "broker has dropped the previous connection.",
+        .remedy =
+            "Refuses a [durable subscriber](../guides/broker-j.md#durable-subscriptions) whose "
+            "connection lacks the capability `sole-connection-for-container`. A receiver on "
+            "another session of that connection ends the old receiver before it attaches.",
         .broker = "broker-j",
-        .test = "BrokerJSubscription.AReconnectBeforeTheBrokerNoticesTheLossKeepsTheBacklog",
+        .test = "BrokerJSubscription.ASecondInstanceIsRefusedAndTheBacklogStays",
     },
     {
         SLUICE_SWITCH(keeps_dynamic_nodes),
@@ -174,7 +173,8 @@ inline constexpr row table[] = {
         .behaviour = "It keeps a dynamic node until the connection ends. The policy "
                      "`delete-on-close` deletes the node with its link instead, but only if no "
                      "earlier link had the same name.",
-        .remedy = "Asks for `delete-on-close`, and uses a new link name after a reconnect.",
+        .remedy = "Asks for `delete-on-close` unless a receiver sets a policy, and uses a new link "
+                  "name after a reconnect.",
         .broker = "broker-j",
         .test = "BrokerJSubscriptionHost.AClosedOrCutRequesterLeavesNoQueue",
     },
@@ -183,9 +183,9 @@ inline constexpr row table[] = {
         .peers = rabbitmq3,
         .behaviour = "It echoes every filter in its attach, but applies neither selectors nor "
                      "routing-key filters.",
-        .remedy = "Logs a warning. The `sluice` command refuses a selector.",
+        .remedy = "Refuses a receiver with such a filter.",
         .broker = "rabbitmq",
-        .test = "RabbitMq3Subscription.ASelectorGetsAWarning",
+        .test = "RabbitMq3Subscription.ASelectorIsRefused",
     },
     {
         SLUICE_SWITCH(needs_symbolic_direct_binding),
@@ -209,7 +209,7 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(needs_temporary_queue_capability),
         .peers = rabbitmq4,
         .behaviour = "It creates a dynamic source only with the capability `temporary-queue`.",
-        .remedy = "Adds that capability to a requester's reply link.",
+        .remedy = "Adds that capability to a dynamic source.",
         .broker = "rabbitmq4",
         .test = "AnyBrokerEnding.OneOfTwoRespondersServesARequestThatNamesItsReplyQueueForJms",
     },
@@ -251,9 +251,28 @@ inline constexpr row table[] = {
         .peers = artemis,
         .behaviour = "Without the capability `queue`, it creates a new address as a topic, which "
                      "drops unrouted messages.",
-        .remedy = "`sluice move` asks for a queue, and `sluice send` warns.",
+        .remedy = "Attaches a browser with that capability ahead of a link to a plain address. "
+                  "That creates a new address as a queue, and leaves a topic as it is.",
         .broker = "artemis",
-        .test = "StockArtemis.test_move_creates_a_queue_and_ends_on_an_alias_of_its_source",
+        .test = "ArtemisAddress.ANewOneKeepsItsMessagesForALaterReceiver",
+    },
+    {
+        SLUICE_SWITCH(needs_topic_prefix),
+        .peers = classic,
+        .behaviour = "It ignores the capability `topic`, and treats an address without `topic://` "
+                     "as a queue.",
+        .remedy = "Adds that prefix for `topic_address()` and `subscribe()`.",
+        .broker = "activemq",
+        .test = "ActiveMqClassicSubscription.EachSubscriberOfATopicAddressGetsEveryMessage",
+    },
+    {
+        SLUICE_SWITCH(declares_transient_queues),
+        .peers = rabbitmq,
+        .behaviour = "For a bare name, it declares a queue that a restart deletes, unless the "
+                     "terminus is durable.",
+        .remedy = "Asks for a durable terminus.",
+        .broker = "rabbitmq4",
+        .test = "RabbitMq4Address.ABareNameDeclaresADurableQueue",
     },
     {
         SLUICE_SWITCH(drops_duplicates_silently),
@@ -315,7 +334,8 @@ inline constexpr row table[] = {
         .engine_switch = &engine::workarounds::aborts_by_detach,
         .behaviour = "RabbitMQ [delivers an aborted "
                      "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), and Classic "
-                     "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort).",
+                     "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort). "
+                     "Artemis can stop answering if a large message follows.",
         .remedy = "Instead of sending an abort, waits for the outcomes of earlier sends, and then "
                   "detaches and reattaches the sender, even without `reconnect`. The sender's "
                   "`detached()` reports a temporary detach (`comes_back`), and the auditor reports "

@@ -3,21 +3,63 @@
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
-#include <sluice/codec/writer.hpp>
 
 #include <algorithm>
+#include <array>
+#include <tuple>
 #include <utility>
 
 namespace sluice::client::detail {
 namespace {
 
-std::string ignored_filter_warning(terminus const& asked)
+constexpr std::string_view topic_prefix = "topic://";
+
+std::string why_filter_is_ignored(terminus const& asked)
 {
     for (map_reader filters{raw_value{asked.filter}}; auto const entry = filters.next();)
         if (!entry->name().starts_with("rabbitmq:"))
-            return "this broker confirms the filter '" + std::string{entry->name()}
-                   + "' but does not apply it, so every message arrives";
+            return "this broker does not apply the filter '" + std::string{entry->name()}
+                   + "', so every message would arrive; remove it, and route with an exchange";
     return {};
+}
+
+/// Broker-J reads the policy only from the node's properties, whatever the standard's default.
+void add_delete_on_close(bytes& properties)
+{
+    value decoded;
+    bytes_view in{properties};
+    auto const* const map =
+        in.empty() || decode(in, decoded) ? nullptr : decoded.get_if<value_map>();
+    auto all = map ? *map : value_map{};
+    if (all.contains("lifetime-policy"))
+        return;
+    auto const policy = encoded(delete_on_close{});
+    bytes_view policy_in{policy};
+    std::ignore = decode(policy_in, all[symbol{"lifetime-policy"}]);
+    properties = encoded(value{std::move(all)});
+}
+
+/// For a source that is known to be a topic.
+std::string why_not_durable(receiver_options const& asked, subscriber_facts const& subscriber,
+                            peer_profile const& peer)
+{
+    auto const& source = asked.source;
+    if (peer.expires_subscription_queues && source.expiry_policy != "never")
+        return "the subscription would not be durable on this broker without the expiry policy "
+               "'never'; use client::subscribe()";
+    if (asked.name.empty())
+        return "the next run would not find the durable subscription, because its name is "
+               "generated; set subscription::name";
+    std::string why;
+    if (!has_fixed_names(asked, subscriber))
+        why = "the next run would not find the durable subscription, because the container id is "
+              "generated; set a fixed container_options::id";
+    // Nobody else has a generated id, so only a reconnect can steal the link of a global one.
+    auto const is_unique =
+        subscriber.has_generated_id && has_capability(source, "global") && !subscriber.reconnects;
+    if (is_deleted_if_stolen(source, peer) && !subscriber.is_sole && !is_unique)
+        why.append(why.empty() ? "" : "; also, ").append(remedy_for_takeover);
+    return why;
 }
 
 bytes with_symbolic_direct_binding(bytes const& filter)
@@ -54,11 +96,15 @@ bool is_durable_subscription(receiver_options const& asked, terminus const& gran
                              peer_profile const& peer)
 {
     auto const& source = asked.source;
+    auto const is = [&](std::string_view kind) {
+        return has_capability(source, kind) || has_capability(granted, kind);
+    };
+    if (is("queue") && !is("topic") && !source.dynamic)
+        return false;
     if (source.durable != terminus_durability::none && source.expiry_policy == "never")
         return true;
-    auto const may_be_topic = has_capability(source, "topic") || has_capability(granted, "topic")
-                              || (peer.infers_topics && !has_capability(source, "queue"));
-    return asks_to_be_kept(source) && may_be_topic && !asked.name.empty() && !source.dynamic;
+    return asks_to_be_kept(source) && (is("topic") || peer.infers_topics) && !asked.name.empty()
+           && !source.dynamic;
 }
 
 bool is_deleted_if_stolen(terminus const& source, peer_profile const& peer)
@@ -139,16 +185,28 @@ bool can_stall_session(terminus const& source, peer_profile const& peer) noexcep
     return peer.attach_can_stall_session && !source.dynamic;
 }
 
-void make_temporary(terminus& source, peer_profile const& peer)
+bool may_become_topic(terminus const& node, peer_profile const& peer)
 {
-    if (peer.needs_temporary_queue_capability && source.capabilities.empty())
-        source.capabilities.emplace_back("temporary-queue");
-    if (peer.keeps_dynamic_nodes && source.dynamic_node_properties.empty()) {
-        auto const policy = encoded(delete_on_close{});
-        map_writer{source.dynamic_node_properties}
-            .add(symbol{"lifetime-policy"}, raw_value{policy})
-            .finish();
-    }
+    constexpr std::array kinds{"queue", "topic", "temporary-queue", "temporary-topic", "shared"};
+    auto const& address = node.address;
+    return peer.creates_topics_by_default && !address.empty()
+           && std::ranges::none_of(kinds, [&](auto kind) { return has_capability(node, kind); })
+           && address.find_first_of("#*") == address.npos && address.find("::") == address.npos
+           && !address.starts_with(topic_prefix) && address != "activemq.management";
+}
+
+terminus node_for(peer_profile const& peer, terminus asked)
+{
+    auto& address = asked.address;
+    if (address.empty())
+        return asked;
+    if (peer.needs_topic_prefix && has_capability(asked, "topic")
+        && address.find("://") == address.npos)
+        address.insert(0, topic_prefix);
+    if (peer.declares_transient_queues && asked.durable == terminus_durability::none
+        && (!address.starts_with('/') || address.starts_with("/queue/")))
+        asked.durable = terminus_durability::configuration;
+    return asked;
 }
 
 terminus source_for(peer_profile const& peer, terminus asked)
@@ -157,53 +215,64 @@ terminus source_for(peer_profile const& peer, terminus asked)
         asked.expiry_policy = "link-detach";
     if (peer.needs_symbolic_direct_binding)
         asked.filter = with_symbolic_direct_binding(asked.filter);
-    return asked;
+    if (peer.needs_temporary_queue_capability && asked.dynamic && asked.capabilities.empty())
+        asked.capabilities.emplace_back("temporary-queue");
+    if (peer.keeps_dynamic_nodes && asked.dynamic && !asks_to_be_kept(asked))
+        add_delete_on_close(asked.dynamic_node_properties);
+    return node_for(peer, std::move(asked));
 }
 
-std::string topic_warning(terminus const& asked, remote_open const& peer)
+std::string why_no_topic(terminus const& asked, peer_profile const& peer)
 {
     if (!has_capability(asked, "topic") || asked.address.empty())
         return {};
-    std::string const effect =
-        "this broker treats the address as a queue, so each message reaches only one receiver; ";
-    auto const* const stated = peer.properties.find("topic-prefix");
-    std::string const prefix{stated ? stated->text().value_or("") : ""};
-    if (asked.address.find(prefix) == std::string::npos)
-        return effect + "for a topic, use '" + prefix + asked.address + "'";
-    if (profile_of(peer).lacks_subscriptions && !is_exchange(asked)
+    std::string const effect = "this broker treats the address as a queue, so each message would "
+                               "reach only one receiver; ";
+    if (peer.needs_topic_prefix && asked.address.starts_with("queue://"))
+        return effect + "for a topic, remove 'queue://'";
+    if (peer.lacks_subscriptions && !is_exchange(asked)
         && !asked.address.starts_with("/exchanges/"))
         return effect + "send to an exchange, and declare and bind a queue for each subscriber";
     return {};
 }
 
-std::string source_warning(terminus const& asked, remote_attach const& answer,
-                           remote_open const& peer)
+bool has_fixed_names(receiver_options const& asked, subscriber_facts const& subscriber)
 {
-    auto const profile = profile_of(peer);
-    std::string all;
-    auto const add = [&](std::string const& text) {
-        all += (all.empty() || text.empty() ? "" : "; also, ") + text;
+    return !asked.name.empty()
+           && (!subscriber.has_generated_id || has_capability(asked.source, "global"));
+}
+
+std::string why_unmet(receiver_options const& asked, remote_attach const* answer,
+                      subscriber_facts const& subscriber, peer_profile const& peer)
+{
+    auto const& source = asked.source;
+    auto const grants = [&](std::string_view kind) {
+        return answer && has_capability(answer->source, kind);
     };
-    if (profile.ignores_filters)
-        add(ignored_filter_warning(asked));
-    if (auto const as_queue = topic_warning(asked, peer); !as_queue.empty()) {
-        add(as_queue);
-        return all;
-    }
-    if (has_capability(asked, "topic") && has_capability(answer.source, "queue"))
-        add("the address is a queue and not a topic, so each message reaches only one receiver");
-    if (profile.lacks_subscriptions && is_exchange(asked) && asks_to_be_kept(asked))
-        add("the subscription is not durable on this broker, so its messages are lost whenever "
-            "the receiver is away; declare a queue and bind it to the exchange");
-    if (profile.expires_subscription_queues && has_capability(answer.source, "topic")
-        && asks_to_be_kept(asked) && asked.expiry_policy != "never")
-        add("the subscription is not durable on this broker without the expiry policy 'never'; "
-            "use client::subscribe()");
-    if (has_capability(asked, "shared") && !profile.offers_shared_subscriptions
-        && !answer.offers("SHARED-SUBS"))
-        add("this broker has no shared subscriptions, so each receiver gets every message; let "
-            "the receivers share a queue");
-    return all;
+    if (auto why = peer.ignores_filters ? why_filter_is_ignored(source) : ""; !why.empty())
+        return why;
+    if (auto why = why_no_topic(source, peer); !why.empty())
+        return why;
+    if (has_capability(source, "topic") && grants("queue") && !grants("topic"))
+        return "the address is a queue and not a topic, so each message would reach only one "
+               "receiver; subscribe to a topic, or open the queue without the capability 'topic'";
+    if (peer.lacks_subscriptions && is_exchange(source) && asks_to_be_kept(source))
+        return "a subscription is not durable on this broker, so it would miss the messages "
+               "between two runs; declare a queue and bind it to the exchange";
+    // A known broker makes this offer in its open, but another peer may wait for the attach.
+    auto const may_share =
+        answer ? answer->offers("SHARED-SUBS") : !peer.infers_topics && !peer.lacks_subscriptions;
+    if (has_capability(source, "shared") && !peer.offers_shared_subscriptions && !may_share)
+        return "this broker has no shared subscriptions, so each receiver would get every "
+               "message; let the receivers share a queue";
+    auto const is_topic = has_capability(source, "topic") || grants("topic")
+                          || subscriber.has_found_topic
+                          || (peer.needs_topic_prefix && source.address.starts_with(topic_prefix));
+    auto const names_queue = source.dynamic || source.address.find("::") != std::string::npos;
+    return is_topic && !names_queue
+                   && is_durable_subscription(asked, {.capabilities = {"topic"}}, peer)
+               ? why_not_durable(asked, subscriber, peer)
+               : std::string{};
 }
 
 }  // namespace sluice::client::detail

@@ -30,7 +30,7 @@ bool keeps_messages(receiver_options const& asked, terminus const& granted,
 bool is_plain_subscription(terminus const& asked, terminus const& granted);
 
 /// Whether an unsettled message can come again because its receiver has ended.
-/// @param unsubscribes the application has closed the receiver itself
+/// @param unsubscribes the application has asked to delete the subscription
 bool redelivers_after_end(terminus const& asked, terminus const& granted, bool unsubscribes);
 
 /// Whether the source may be an exchange, for which what follows a slash is a routing key. A
@@ -60,17 +60,44 @@ bool may_double_queue(terminus const& source, bool has_link_name, peer_profile c
 /// Whether an attach to this source can stall the other links of its session.
 bool can_stall_session(terminus const& source, peer_profile const& peer) noexcept;
 
-/// Adds to a dynamic source what this peer needs to delete its node with the link.
-void make_temporary(terminus& source, peer_profile const& peer);
+/// Whether the peer would create a new node of this plain address as a topic. A wildcard, a named
+/// queue of an address, and the broker's management address are never new queues.
+bool may_become_topic(terminus const& node, peer_profile const& peer);
 
-/// A receiver's source in the form in which this peer does what it asks for.
+/// A sender's target or a receiver's source in the form in which this peer creates the right node.
+terminus node_for(peer_profile const& peer, terminus asked);
+
+/// A receiver's source in the form in which this peer does what it asks for. That includes
+/// node_for(), and the end of a dynamic node with its link.
 terminus source_for(peer_profile const& peer, terminus asked);
 
-/// How the peer departs from a request for a topic, and what to do; empty if it does not.
-std::string topic_warning(terminus const& asked, remote_open const& peer);
+/// Why this peer cannot make the terminus a topic, with the remedy; empty if it can, or need not.
+std::string why_no_topic(terminus const& asked, peer_profile const& peer);
 
-/// The same for everything that a receiver's source asks for.
-std::string source_warning(terminus const& asked, remote_attach const& answer,
-                           remote_open const& peer);
+/// What a subscription depends on, besides its receiver's options and the peer.
+struct subscriber_facts {
+    bool has_generated_id = false;  ///< the next run of the program has another container id
+    bool is_sole = false;           ///< see asks_to_be_sole()
+    bool reconnects = false;
+    bool has_found_topic = false;  ///< the peer has said so, though not in its attach
+};
+
+/// Whether the next run of the program would find the receiver's subscription. A broker knows it by
+/// the link's name and, unless it is global, the container id.
+bool has_fixed_names(receiver_options const& asked, subscriber_facts const& subscriber);
+
+inline constexpr char remedy_for_takeover[] =
+    "this broker deletes a durable subscription's backlog if a second connection with the same "
+    "container id opens it; add sole-connection-for-container to "
+    "connection_options::desired_capabilities";
+
+/// Why the receiver would not get what its source asks for, with the remedy; empty if it would.
+/// Promises:
+///  1. What can be known without the peer's answer is refused before the attach, which could
+///     create or steal a subscription.
+///  2. No rule for subscriptions refuses a source that is not known to be a topic.
+/// @param answer null before the attach
+std::string why_unmet(receiver_options const& asked, remote_attach const* answer,
+                      subscriber_facts const& subscriber, peer_profile const& peer);
 
 }  // namespace sluice::client::detail

@@ -126,6 +126,8 @@ struct cell {
     peer_socket server{peer};
     client::connection_options options{.sasl = client::sasl_choice::none,
                                        .audit = client::audit_mode::off};
+    if (c.from.options.source.expiry_policy == "never")
+        options.desired_capabilities = {"sole-connection-for-container"};
     if (c.how.follows_cut)
         options.reconnect.emplace().jitter = 0;
     application a;
@@ -133,7 +135,14 @@ struct cell {
         client::container_options{.id = "app", .log_threshold = client::log_level::off});
     a.connection = a.container->connect(server.url(), options);
     a.session = a.connection.begin();
-    a.running = c.entry.start({a.connection, a.session, c.from.options, record});
+    try {
+        a.running = c.entry.start({a.connection, a.session, c.from.options, record});
+    } catch (boost::system::system_error const& e) {
+        if (e.code() != make_error_code(error::precondition_failed))
+            throw;
+        std::cerr << "\t[the open is refused]\n";
+        std::_Exit(EXIT_SUCCESS);
+    }
     if (c.how.needs && !(a.running.*c.how.needs))
         std::_Exit(EXIT_SUCCESS);
     std::this_thread::sleep_for(450ms);

@@ -77,11 +77,14 @@ inline bool has_ended_subscription(record const& r, moment before, source_kind l
     });
 }
 
-/// ActiveMQ Classic's sender is detached in place of an abort, and has its own timeout to come
-/// back.
+inline bool aborts_by_detach(record const& r)
+{
+    return r.peer.kind == known_peer::activemq_classic || r.peer.kind == known_peer::artemis;
+}
+/// A sender that is detached in place of an abort has its own timeout to come back.
 inline bool may_time_out_at_reattach(record const& r, link_use const& sender, moment by)
 {
-    return r.peer.kind == known_peer::activemq_classic && sender.timeout != r.peer.timeout
+    return aborts_by_detach(r) && sender.timeout != r.peer.timeout
            && std::ranges::any_of(r.wire.deliveries, [&](wire_delivery const& d) {
                   return d.on->use == sender.number && !d.on->receives && !d.whole
                          && d.begun.time + sender.timeout <= by.time;
@@ -331,10 +334,10 @@ inline bool no_credit(record const& r, suspect const& s)
         return transfers.empty() ? !other->has_report || other->ended > c.started
                                  : !(transfers.back()->whole < c.started);
     });
-    auto const reattaches = link && r.peer.kind == known_peer::activemq_classic
-                            && std::ranges::any_of(link->deliveries, [&](auto const* d) {
-                                   return d->begun < c.ended && !d->whole;
-                               });
+    auto const reattaches =
+        link && aborts_by_detach(r) && std::ranges::any_of(link->deliveries, [&](auto const* d) {
+            return d->begun < c.ended && !d->whole;
+        });
     return !link || reattaches || r.plan.has_small_windows
            || link->credit_between(c.started.time, c.ended).first <= waiting;
 }
@@ -386,7 +389,7 @@ inline bool aborted_by_close(record const&, suspect const& s)
               });
 }
 
-inline bool reattach_timed_out_on_classic(record const& r, suspect const& s)
+inline bool reattach_timed_out(record const& r, suspect const& s)
 {
     auto const& c = *s.c;
     return c.link && (c.code == error::timed_out || is_unanswered(c))
@@ -448,10 +451,7 @@ inline bool needs_outcome_on_broker_j(record const& r, suspect const& s)
 }
 inline bool subscription_ends_too(record const&, suspect const& s)
 {
-    auto const source = s.link->plan->source;
-    return source == source_kind::plain
-           || (source == source_kind::durable
-               && std::ranges::count(s.link->ends, operation::close_receiver, &call::what) > 0);
+    return s.link->plan->source == source_kind::plain;
 }
 /// Only a known broker is stopped first, so that nothing crosses the end.
 inline bool crossed_end_on_unknown_peer(record const& r, suspect const& s)
@@ -640,7 +640,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, stale, 1'000, "reference/errors.md#receiving-and-transactions"),
     SLUICE_EXCUSE(failure, lost, 30'000, "reference/errors.md#connections-sessions-and-links"),
     SLUICE_EXCUSE(failure, session_end_refuses_open, 200, "guides/recovery.md#refusals"),
-    SLUICE_EXCUSE(failure, reattach_timed_out_on_classic, 50, "guides/activemq-classic.md#aborted-messages"),
+    SLUICE_EXCUSE(failure, reattach_timed_out, 50, "guides/artemis.md#aborted-messages"),
     SLUICE_EXCUSE(failure, no_credit, 1'000, "guides/flow.md#backpressure"),
     SLUICE_EXCUSE(failure, queue_full, 1'000, "guides/flow.md#backpressure"),
     SLUICE_EXCUSE(failure, unread_stream, 3'000, "reference/operations.md#receiving-and-waiting"),

@@ -104,18 +104,13 @@ private:
             return effect::no;
         return is_written && t_.excuses(charge::lost_send, {&c}) ? effect::maybe : effect::yes;
     }
-    /// A subscription has a message that is sent after its open, unless a close follows.
+    /// A subscription has a message that is sent after its first open.
     bool is_subscribed_from(moment at) const
     {
-        auto subscribed = false;
-        for (auto const& c : r_.calls)
-            if (c.link && reads_here(*c.link) && c.what == operation::open_receiver && c.succeeded()
-                && c.ended < at)
-                subscribed = std::ranges::none_of(r_.calls, [&](call const& close) {
-                    return close.what == operation::close_receiver && reads_here(*close.link)
-                           && (close.ended > c.started || close.code);
-                });
-        return subscribed;
+        return std::ranges::any_of(r_.calls, [&](call const& c) {
+            return c.link && reads_here(*c.link) && c.what == operation::open_receiver
+                   && c.succeeded() && c.ended < at;
+        });
     }
     claim claim_for(message_use const& m) const
     {

@@ -92,8 +92,12 @@ private:
             if (log_.plan.reconnects)
                 options.reconnect = client::reconnect_options{
                     .initial_delay = milliseconds{10}, .jitter = 0, .keep_links = {}};
-            if (i == 1 && log_.plan.has_two_container_ids)
-                options.container_id = "second";
+            // A durable subscription needs an id that is set. A simulated Broker-J admits several
+            // connections of one id although they ask to be sole.
+            options.container_id =
+                i == 1 && log_.plan.has_two_container_ids ? "second" : container.id();
+            if (log_.peer.is_simulated && log_.peer.kind == engine::known_peer::broker_j)
+                options.desired_capabilities = {"sole-connection-for-container"};
             on_.other_end.prepare(i, options);
             log_.connections.push_back({.number = i});
             if (i + 1 == connections_.size()

@@ -46,17 +46,4 @@ void container_order::remove(order_id id)
     resume_waiters(locked([&](link_order& order) { return order.remove(id); }));
 }
 
-void container_order::wait_for_marker(order_id id, std::weak_ptr<order_member> owner)
-{
-    locked([&](link_order& order) { order.wait_for_marker(id, std::move(owner)); });
-}
-
-void container_order::end_marker_wait(std::uintptr_t connection, bool is_free)
-{
-    auto const woken = locked([&](link_order& order) { return order.end_marker_wait(connection); });
-    for (auto const& each : woken)
-        if (auto const member = each.owner.lock())
-            member->on_marker(is_free);
-}
-
 }  // namespace sluice::client::detail

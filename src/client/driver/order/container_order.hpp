@@ -18,8 +18,6 @@ public:
     void announce_end(order_id scope) noexcept;
     void set_stage(order_id id, order_stage stage);
     void remove(order_id id);
-    void wait_for_marker(order_id id, std::weak_ptr<order_member> owner);
-    void end_marker_wait(std::uintptr_t connection, bool is_free);
 
 private:
     template <class Change>

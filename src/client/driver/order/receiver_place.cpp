@@ -50,20 +50,17 @@ bool receiver_place::ask_to_attach()
         is_deleted_if_stolen(asked_.source, on.profile())
         && (!link_.comes_back() || has_capability(link_.remote().source, "topic"));
     standing_ = standing::waiting;
-    if (is_exclusive && !on.subscriptions().admits()) {
-        order.wait_for_marker(id(), self());
-        return false;
-    }
     auto const verdict = order.ask(request(is_exclusive));
     if (verdict.waits_for != wait_reason::none)
         hold_sends(verdict.holds_sends && !link_.comes_back());
     else if (hold_ != 0)
         await_write();
-    if (verdict.may_steal)
-        link_.warn("durable subscriptions",
-                   ": the connection of the previous subscriber is silent. If the broker "
-                   "still has it, this attach deletes the backlog; add "
-                   "sole-connection-for-container to connection_options::desired_capabilities");
+    if (verdict.may_steal && !asks_to_be_sole(on.options())
+        && has_capability(asked_.source, "topic")) {
+        link_.on_ended(make_failure(error::precondition_failed,
+                                    link_.refers_to() + ": " + remedy_for_takeover));
+        return false;
+    }
     if (verdict.waits_for == wait_reason::none) {
         standing_ = standing::admitted;
         if (link_.abandoned())  // It attaches again only to end.
@@ -111,17 +108,6 @@ void receiver_place::resume()
 void receiver_place::wake()
 {
     link_.core().post([kept = self()](connection_core&) { kept->resume(); });
-}
-
-void receiver_place::on_marker(bool is_free)
-{
-    if (is_free)
-        return link_.attach_if_waiting();
-    link_.back_off(
-        make_failure(error::link_name_in_use,
-                     link_.refers_to()
-                         + " waits until the broker has dropped the previous connection, because "
-                           "attaching now would delete the subscription"));
 }
 
 void receiver_place::hold_sends(bool holds)

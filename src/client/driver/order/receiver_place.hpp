@@ -26,8 +26,8 @@ protected:
 };
 
 /// One receiver in its container's link_order, which has the table of waits. It names what the
-/// receiver needs and holds, limits its wait, and keeps later sends behind its attach. A durable
-/// subscriber also waits for the subscription_guard. Strand only, unless stated otherwise.
+/// receiver needs and holds, limits its wait, and keeps later sends behind its attach.
+/// Strand only, unless stated otherwise.
 class receiver_place final : public order_member {
 public:
     receiver_place(link_core& link, ending_receiver& receiver, receiver_options const& asked,
@@ -38,7 +38,7 @@ public:
 
     // ---- before the attach
 
-    /// @returns false if the link has ended or must wait; a later call attaches or backs off
+    /// @returns false if the link has ended or must wait; a later call attaches
     bool ask_to_attach();
     /// A send waits behind it, and fails at `deadline`.
     void on_send_held(clock_time deadline);
@@ -64,7 +64,6 @@ private:
 
     void wake() override;
     void displace() override;
-    void on_marker(bool is_free) override;
 
     std::shared_ptr<receiver_place> self();
     order_id id() const noexcept;

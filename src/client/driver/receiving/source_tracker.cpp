@@ -138,20 +138,21 @@ void source_tracker::on_probed(std::error_code code, bool is_stream)
                 + " is a stream; if it is, set an offset so that it resumes after a reconnect");
 }
 
-/// A broker identifies a durable subscription by link name and, unless it is global, container-id.
-void source_tracker::warn_of_generated_names() const
+subscriber_facts source_tracker::subscriber() const
 {
-    auto const& container = link_.core().container();
-    auto const global = std::ranges::count(options_.source.capabilities, "global") > 0;
-    auto const warn = [&](char const* cause) {
-        container.log()->write(log_level::warning, "durable subscriptions",
-                               "the durable subscription to " + quoted_address(options_.source)
-                                   + " will not be found after a restart, because " + cause);
-    };
-    if (container.has_generated_id() && link_.core().options().container_id.empty() && !global)
-        warn("the container-id is generated; set a fixed container_options::id");
-    if (options_.name.empty())
-        warn("its name is generated; set subscription::name");
+    auto const& on = link_.core();
+    return {.has_generated_id =
+                on.container().has_generated_id() && on.options().container_id.empty(),
+            .is_sole = asks_to_be_sole(on.options()),
+            .reconnects = on.recovers(),
+            .has_found_topic = link_.has_found_topic()};
+}
+
+std::string source_tracker::why_unmet(remote_attach const* answer) const
+{
+    if (link_.core().is_server())
+        return {};
+    return detail::why_unmet(options_, answer, subscriber(), link_.core().profile());
 }
 
 /// [3.5.8] The filters in force are those of the sender's attach. Without one of them messages
@@ -159,6 +160,11 @@ void source_tracker::warn_of_generated_names() const
 std::string source_tracker::left_out(engine::link const& l) const
 {
     auto const& peer = link_.core().profile();
+    if (!options_.source.capabilities.empty() || asks_to_be_kept(options_.source)) {
+        auto const answer = link_.remote();
+        if (auto why = why_unmet(&answer); !why.empty())
+            return why;
+    }
     if (!options_.source.capabilities.empty()
         && peer.ignores_subscription(options_.source, source_of(l.remote_attach())))
         return "the peer did not grant the subscription; it would treat the topic as a queue";

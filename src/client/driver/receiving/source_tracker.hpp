@@ -3,6 +3,7 @@
 
 #include "client/state/log_position.hpp"
 #include "client/state/source_profile.hpp"
+#include "client/state/subscription_rules.hpp"
 
 #include <sluice/engine/delivery.hpp>
 
@@ -22,8 +23,9 @@ public:
     /// Whether RabbitMQ has to be asked before the first attach if the source is a stream.
     bool needs_probe() const;
     void on_probed(std::error_code code, bool is_stream);
-    /// @pre it is a durable subscription
-    void warn_of_generated_names() const;
+    subscriber_facts subscriber() const;
+    /// See detail::why_unmet().
+    std::string why_unmet(remote_attach const* answer) const;
 
     terminus const& current() const noexcept { return moved_ ? *moved_ : options_.source; }
     /// See attach_answer::lacks.
