@@ -33,11 +33,10 @@ void route(std::string const& url)
     management.bind({.source = "shop", .to_queue = "orders", .key = "order.#"});
 
     client::sender_options options;
-    options.durable = true;
     options.text_as_data = true;  // for AMQP 0-9-1 consumers
     auto const sender =
         connection.open_sender(rabbitmq::exchange_address("shop", "order.eu"), options);
-    sender.send("one tea").or_throw();
+    sender.send("one tea");
 
     auto const receiver = connection.open_receiver(rabbitmq::queue_address("orders"));
     auto const delivery = receiver.receive(30s);

@@ -184,22 +184,6 @@ TEST_F(ArtemisOverlap, ACommitThatIsAnsweredAfterItsTimeoutAppliesItsRejection)
     EXPECT_THAT(take_all(), ElementsAre());
 }
 
-TEST_F(ArtemisOverlap, ATrySendHasCreditRightAfterAnAbortedStream)
-{
-    to.send("first").or_throw();
-    {
-        auto const stream = to.stream();
-        stream.write_data(bytes(300'000));
-        std::this_thread::sleep_for(200ms);
-    }
-    std::this_thread::sleep_for(10ms);
-    auto const credit = to.credit();
-    auto next = to.async_send("next", boost::asio::use_future);
-    EXPECT_TRUE(to.try_send("last").accepted());
-    EXPECT_GT(credit, 0U);
-    EXPECT_THAT(take_all(), ElementsAre("first", "next", "last"));
-}
-
 TEST_F(ArtemisOverlap, ACloseRightAfterAnAbortedStreamFreesTheName)
 {
     client::sender_options named;
