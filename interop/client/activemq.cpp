@@ -196,14 +196,23 @@ TEST_F(ActiveMqClassicTransactions, OfTwoSessionsStayApartOnTheLinksOfAThird)
         for (auto const letter : std::string_view{order}) {
             auto const is_first = letter == 'a' || letter == 'A';
             auto const commits = letter == 'A' || letter == 'B';
-            commits ? jobs.at(is_first ? 0 : 1).commit() : jobs.at(is_first ? 0 : 1).rollback();
-            (commits ? done : undone).emplace_back(is_first ? "a" : "b");
+            auto const& job = jobs.at(is_first ? 0 : 1);
+            auto const is_other_open = done.empty() && undone.empty();
+            if (!commits)
+                job.rollback();
+            else if (!is_other_open)
+                job.commit();
+            else
+                EXPECT_THAT([&] { job.commit(); },
+                            testing::ThrowsMessage<boost::system::system_error>(
+                                testing::HasSubstr("begin all transactions on one session")));
+            (commits && !is_other_open ? done : undone).emplace_back(is_first ? "a" : "b");
+            worker.begin().end();  // The rollback of a failed commit has its answer.
         }
         from.close();
         EXPECT_THAT(take_all(results), testing::UnorderedElementsAreArray(done));
         EXPECT_THAT(take_all(queue), testing::UnorderedElementsAreArray(undone));
     }
-    EXPECT_THAT(log.wait_for("transactions of several sessions"), testing::HasSubstr(queue));
 }
 
 TEST_F(ActiveMqClassicTransactions, ACommitHasItsAcceptAfterAnotherSessionEndedInATransaction)

@@ -24,7 +24,7 @@ task 0: from a known queue, settles second
 inline constexpr std::array rare_excuses{
 rare_excuse{"failure: stop_awaits_commit", stop_before_commit},
 rare_excuse{"long_wait: stop_awaits_commit", stop_before_commit},
-rare_excuse{"half_commit: late_accept_on_classic", R"steps(
+rare_excuse{"failure: shared_session_on_classic", R"steps(
 task 0: from a known queue
     begin
     send in the transaction
@@ -34,7 +34,6 @@ task 1: own session for transactions, from a known queue
     begin
     settle in the transaction
     commit
-    (the peer detaches the receiver)
 )steps"},
 rare_excuse{"overtaking_open: short_open", R"steps(
 task 0: from a known queue

@@ -14,7 +14,7 @@ inline void check_transfer(trial& t, call const& c, wire_delivery const& d)
               c, "names the wrong transaction");
     if (!d.whole)
         return;
-    t.require(d.is_durable == c.link->plan->sends_durable, "integrity", c, "has the wrong header");
+    t.require(d.is_durable == (c.link->plan->sends_durable || c.how != form::presettled), "integrity", c, "has the wrong header");
     if (d.is_presettled != (c.how == form::presettled))
         t.require(!d.is_presettled && t.excuses(charge::outcome_asked, {&c}), "truth", c,
                   "has the wrong settle mode");

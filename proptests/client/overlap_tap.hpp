@@ -253,6 +253,8 @@ private:
     }
     void on_answer(wire_delivery& d, raw_value state)
     {
+        if (!is_written_ && is_null(state))  // A settlement without a state answers nothing.
+            return;
         if (d.answered && is_written_)
             wire_.faults += "truth: a delivery gets two outcomes\n";
         d.answered = now_;

@@ -112,7 +112,8 @@ void simulated_broker::step(engine::time_point now)
 
 void simulated_broker::serve(client& c)
 {
-    if (!c.socket->read(*c.engine, now_, [&] { handle_events(c); }))
+    if (!c.socket->read(*c.engine, now_, [&] { handle_events(c); },
+                        [&](broker_socket::ending what) { before_ending(c, what); }))
         return disconnect(c);
     c.engine->tick(now_);
     handle_events(c);
@@ -122,6 +123,26 @@ void simulated_broker::serve(client& c)
     send_ready(c);
     if (c.engine->output_done() && c.socket->is_flushed())
         disconnect(c);
+}
+
+void simulated_broker::before_ending(client& c, broker_socket::ending what) const
+{
+    if (!manners_.settles_at_detach)
+        return;
+    for (auto& at : c.links) {
+        if (at.link->role() != role::receiver || !at.link->attached()
+            || at.link->session().remote_channel() != what.channel
+            || (what.link && at.link->remote_attach().handle != *what.link))
+            continue;
+        auto& link = static_cast<engine::receiver&>(*at.link);
+        link.for_each_delivery([&](engine::incoming_delivery& d) {
+            if (!d.complete() || d.settled() || d.state() == engine::incoming_state::answered)
+                return;
+            at.outcomes.erase(&d);
+            std::ignore = link.settle(d, raw_value{});
+        });
+    }
+    c.socket->queue_all(*c.engine, now_);
 }
 
 void simulated_broker::handle_events(client& c)

@@ -95,6 +95,7 @@ private:
 
     void serve(client& c);
     void disconnect(client& c);
+    void before_ending(client& c, broker_socket::ending what) const;
     void handle_events(client& c);
     void on_event(client& c, engine::event const& e);
     void on_attach(client& c, engine::link& link);

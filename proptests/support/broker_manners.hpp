@@ -41,6 +41,8 @@ struct broker_manners {
     bool stalls_after_abort = false;  ///< that link's later messages get no outcome
     /// After a detach that neither closes nor has an error, until the session ends.
     bool locks_after_detach = false;
+    /// At a sender's detach, or its session's end, settles the open deliveries without a state.
+    bool settles_at_detach = false;
 
     // ---- transactions
 
@@ -84,6 +86,7 @@ inline broker_manners stock_broker(engine::known_peer kind)
         break;
     case engine::known_peer::artemis:
         m.product = "apache-activemq-artemis";
+        m.settles_at_detach = true;
         m.answers_echo = false;
         m.delivery_frames_max = 65'535;
         m.rolls_back_with_link = false;

@@ -55,7 +55,8 @@ broker_socket::broker_socket(std::unique_ptr<net::byte_stream> stream,
 }
 
 bool broker_socket::read(engine::connection& to, engine::time_point now,
-                         std::function<void()> const& on_frame)
+                         std::function<void()> const& on_frame,
+                         std::function<void(ending)> const& before_ending)
 {
     if (queues_ahead_) {
         flush();
@@ -68,6 +69,8 @@ bool broker_socket::read(engine::connection& to, engine::time_point now,
         while (!in.empty()) {
             bytes_view part = in.first(scan(in));
             in = in.subspan(part.size());
+            if (auto const next = std::exchange(ending_, std::nullopt))
+                before_ending(*next);
             while (!part.empty()) {
                 part = part.subspan(to.receive(part, now));
                 on_frame();
@@ -106,6 +109,10 @@ void broker_socket::count_frame()
     auto const kind = peek_descriptor(body);
     if (attach a; kind == composite_traits<attach>::descriptor && !decode(body, a))
         frames_.erase({channel, a.handle.value});
+    if (detach d; kind == composite_traits<detach>::descriptor && !decode(body, d))
+        ending_ = {channel, d.handle};
+    if (kind == composite_traits<end>::descriptor)
+        ending_ = {channel};
     if (transfer t; kind == composite_traits<transfer>::descriptor && !decode(body, t)) {
         auto& count = frames_[{channel, t.handle.value}];
         delivery_frames_max_ = std::max(delivery_frames_max_, ++count);

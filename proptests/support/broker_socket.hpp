@@ -17,9 +17,16 @@ class broker_socket {
 public:
     broker_socket(std::unique_ptr<net::byte_stream> stream, broker_manners const& manners);
 
+    /// A detach, or without a handle an end, that the engine is about to read.
+    struct ending {
+        std::size_t channel = 0;
+        std::optional<handle> link{};
+    };
+
     /// Calls `on_frame` after each frame. @returns false if the transport has ended
     bool read(engine::connection& to, engine::time_point now,
-              std::function<void()> const& on_frame);
+              std::function<void()> const& on_frame,
+              std::function<void(ending)> const& before_ending);
     void write(engine::connection& from, engine::time_point now);
     /// Takes all that the engine has, also if the socket is full.
     void queue_all(engine::connection& from, engine::time_point now)
@@ -60,6 +67,7 @@ private:
     std::size_t scanned_ = 0;  // bytes of that frame
     std::map<std::pair<std::size_t, std::uint32_t>, std::size_t> frames_;  // by channel and handle
     std::size_t delivery_frames_max_ = 0;
+    std::optional<ending> ending_;  // if scan() has just completed one
 };
 
 }  // namespace sluice::prop

@@ -245,12 +245,23 @@ inline bool dropped_stream_failed(record const& r, suspect const& s)
                    || is_lost_before(r, part.link, part.ended));
     });
 }
-inline bool rejected_on_broker_j(record const& r, suspect const& s)
+inline bool refused_send(record const&, suspect const& s)
 {
-    return r.peer.kind == known_peer::broker_j && any_part(*s.c, [](call const& part) {
-               return is_send(part.what)
-                      && (part.peer == reply::rejects
-                          || part.outcome.kind == outcome_kind::rejected);
+    return any_part(*s.c, [](call const& part) {
+        return is_send(part.what)
+               && (part.peer != reply::accepts || part.outcome.kind == outcome_kind::rejected);
+    });
+}
+/// A transaction of another session has sent on the session of one of its accepts.
+inline bool shared_session_on_classic(record const& r, suspect const& s)
+{
+    auto const& commit = *s.c;
+    return r.peer.kind == known_peer::activemq_classic && any_part(commit, [&](call const& part) {
+               return part.delivery && any_call(r, [&](call const& post) {
+                          return post.what == operation::post && post.session == part.session
+                                 && post.transaction->begin->session != commit.session
+                                 && post.started < commit.ended;
+                      });
            });
 }
 /// Before its link was lost, the peer has answered a send of the transaction that followed it.
@@ -291,9 +302,14 @@ inline bool stop_awaits_commit(record const& r, suspect const& s)
 }
 inline bool end_undoes_accept(record const& r, suspect const& s)
 {
+    auto const ends_with_error = [&](call const& part) {
+        return any_end(part.session, [&](call const& end) {
+            return end.how == form::with_error && end.started < s.c->ended;
+        });
+    };
     return any_part(*s.c, [&](call const& part) {
         return part.delivery && is_closed_before(part.link, s.c->ended)
-               && (r.peer.kind == known_peer::activemq_classic
+               && (r.peer.kind == known_peer::activemq_classic || ends_with_error(part)
                    || (r.peer.kind == known_peer::broker_j && part.link->plan->settles_second));
     });
 }
@@ -550,19 +566,6 @@ inline bool detach_crossed_commit(record const& r, suspect const& s)
                   <= r.lag() + r.stalled_between(read.time, commit->begun.time);
 }
 
-inline bool late_accept_on_classic(record const& r, suspect const& s)
-{
-    auto const& c = *s.c;
-    auto const& commit = *c.transaction->end;
-    return r.peer.kind == known_peer::activemq_classic
-           && (is_lost_before(r, c.link, {}) || is_ended_abruptly(c.link) || commit.code)
-           && any_call(r, [&](call const& post) {
-                  return post.what == operation::post && post.session == c.session
-                         && post.transaction->begin->session != commit.session
-                         && post.started < commit.ended;
-              });
-}
-
 /// An adaptive prefetch counts a message only from its last frame. The wire shows a grant a little
 /// after the client has encoded it. After a loss, the next link's first grant restores that credit.
 inline bool message_still_arriving(record const& r, suspect const& s)
@@ -655,7 +658,8 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, unseen_failure, 2'000, "guides/transactions.md"),
     SLUICE_EXCUSE(failure, dropped_stream_failed, 30, "guides/transactions.md"),
     SLUICE_EXCUSE(failure, settled_after_end, 300, "guides/transactions.md"),
-    SLUICE_EXCUSE(failure, rejected_on_broker_j, 50, "guides/broker-j.md"),
+    SLUICE_EXCUSE(failure, refused_send, 1'000, "guides/transactions.md#whole-commits"),
+    SLUICE_EXCUSE(failure, shared_session_on_classic, 20, "guides/activemq-classic.md#transactions-of-several-sessions"),
     SLUICE_EXCUSE(failure, stop_awaits_commit, 20, "guides/broker-j.md"),
     SLUICE_EXCUSE(failure, end_undoes_accept, 200, "guides/transactions.md"),
     SLUICE_EXCUSE(failure, subscription_ended_on_broker_j, 20, "guides/broker-j.md"),
@@ -666,7 +670,6 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(lost_outcome, left_on_artemis, 5'000, "guides/shutdown.md#prefetched-messages"),
     SLUICE_EXCUSE(lost_outcome, deferred_outcome_returns, 50, "guides/transactions.md"),
     SLUICE_EXCUSE(half_commit, detach_crossed_commit, 200, "guides/transactions.md#whole-commits"),
-    SLUICE_EXCUSE(half_commit, late_accept_on_classic, 20, "guides/activemq-classic.md#transactions-of-several-sessions"),
     SLUICE_EXCUSE(lost_send, link_lost, 3'000, "guides/recovery.md#guarantees"),
     SLUICE_EXCUSE(lost_send, ended_abruptly, 500, "guides/shutdown.md#what-closing-guarantees"),
     SLUICE_EXCUSE(outcome_asked, needs_outcome_on_broker_j, 500, "internals/workarounds.md"),

@@ -23,6 +23,11 @@ inline bool has_outcome(call const& c)
            && (!c.code || c.code == error::rejected || c.code == error::released
                || c.code == error::modified);
 }
+/// The peer has rejected, released or modified this send.
+inline bool is_refused(call const& send)
+{
+    return send.peer != reply::accepts && has_outcome(send) && send.how != form::presettled;
+}
 inline bool is_aborted_stream(call const& c)
 {
     return c.how == form::stream_aborted || c.how == form::stream_dropped;

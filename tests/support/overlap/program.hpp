@@ -117,7 +117,7 @@ struct task {
     bool settles_second = false;
     bool limits_sends = false;
     bool requires_accepted = false;
-    bool sends_durable = false;
+    bool sends_durable = false;  ///< also its presettled messages
     bool has_hasty_sender = false;  ///< its timeout is half a stall
     std::vector<step> steps{};
 

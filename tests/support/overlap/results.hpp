@@ -106,8 +106,7 @@ inline bool must_roll_back(record const& r, call const& commit)
     return std::ranges::any_of(commit.transaction->parts, [&](call const* part) {
         if (!is_send(part->what) || part->started > commit.started || is_aborted_stream(*part))
             return false;
-        if (r.peer.kind == engine::known_peer::broker_j
-            && part->outcome.kind == outcome_kind::rejected)
+        if (is_refused(*part))
             return true;
         if (part->how == form::detached)
             return part->peer != reply::accepts;

@@ -24,7 +24,8 @@ public:
         client::sender_options options;
         calls_.configure(options, link);
         options.require_accepted = plan_.requires_accepted;
-        options.durable = plan_.sends_durable;
+        if (plan_.sends_durable)
+            options.durable = true;
         if (plan_.limits_sends)
             options.outstanding_max = task::small_limit;
         if (target() == on_.log.topic && s.peer == reply::accepts)
@@ -41,8 +42,7 @@ public:
     {
         if (!handle_)
             return;
-        if ((is_stream(s.how) && plan_.sends_durable)
-            || (s.how == form::pipelined && plan_.limits_sends))
+        if (s.how == form::pipelined && plan_.limits_sends)
             s.how = form::plain;
         if (s.how == form::pipelined)
             return push_and_flush(s);
