@@ -81,7 +81,7 @@ class OnBroker(unittest.TestCase):
         self.assert_fails(self.through(reject_messages, 3), 'did not accept')
 
     def test_an_unconfirmed_close_is_no_success(self):
-        self.assert_fails(self.through(Kill(amqp.CLOSE), 3), 'confirmed the close')
+        self.assert_fails(self.through(Kill(amqp.CLOSE), 3), 'without a close frame')
 
     def test_a_cut_at_any_point_is_reported(self):
         points = random.Random(1)
