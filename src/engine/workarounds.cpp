@@ -39,10 +39,6 @@ workarounds workarounds_for(known_peer peer) noexcept
                 .separates_session_flows = true,
                 .drain_needs_window = true};
     case known_peer::artemis:
-        return {.aborts_by_detach = true,
-                .repeats_drain = true,
-                .expects_overruns = true,
-                .ignores_late_flows = true};
     case known_peer::activemq_classic:
         return {.aborts_by_detach = true,
                 .repeats_drain = true,

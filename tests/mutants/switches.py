@@ -59,7 +59,8 @@ class Program:
 
 def engine_groups(root: pathlib.Path, switch: str) -> str:
     """The groups for which the engine's table has a switch, written as in the client's table."""
-    cases = re.findall(r'case known_peer::(\w+):\s+return \{(.*?)\};', (root / ENGINE_TABLE).read_text('utf-8'), re.S)
+    cases = re.findall(r'case known_peer::(\w+):(?=(?:\s+case \S+)*\s+return \{([^}]*))',
+                       (root / ENGINE_TABLE).read_text('utf-8'))
     peers = ' | '.join(peer for peer, switches in cases if f'.{switch} = true' in switches)
     return peers.replace('activemq_classic', 'classic').replace('rabbitmq3 | rabbitmq4', 'rabbitmq')
 

@@ -142,7 +142,7 @@ void receiver_end::after(end_plan const& plan)
 bool receiver_end::resume_after_attach()
 {
     stand_in_ = {};
-    if (!end_awaits_attach(link_.core().profile()) || !link_.closes())
+    if (!link_.core().profile().fails_on_end_with_detach || !link_.closes())
         return false;
     link_.end_for(end_cause::session_end);
     return true;
@@ -155,7 +155,7 @@ bool receiver_end::resume_after_attach()
 void receiver_end::close_if_done()
 {
     // Such a peer also hangs if a detach or an end arrives together with the attach.
-    if (end_awaits_attach(link_.core().profile()) && link_.phase() == detail::phase::recovering
+    if (link_.core().profile().fails_on_end_with_detach && link_.phase() == detail::phase::recovering
         && link_.unanswered_attach())
         return;
     auto const was_stopped = link_.failure() != nullptr;

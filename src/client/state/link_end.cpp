@@ -79,8 +79,8 @@ end_plan after_stop(end_plan plan, end_facts const& link, peer_profile const& pe
 
 end_plan after_attach(end_plan plan, end_facts const& link, peer_profile const& peer) noexcept
 {
-    plan.detach_awaits_attach = end_awaits_attach(peer) && link.is_receiver && link.awaits_attach
-                                && plan.link == end_plan::result::fails;
+    plan.detach_awaits_attach = peer.fails_on_end_with_detach && link.is_receiver
+                                && link.awaits_attach && plan.link == end_plan::result::fails;
     return plan;
 }
 

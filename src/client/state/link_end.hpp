@@ -101,8 +101,6 @@ inline bool detach_needs_error(end_plan const& plan, terminus const& source,
     return plan.detach == end_plan::frame::non_closing && source.expiry_policy == "never"
            && peer.locks_messages_after_detach;
 }
-/// Whether a receiver's end has to wait for the peer's attach. See promise 9.
-inline bool end_awaits_attach(peer_profile const& peer) { return peer.fails_on_end_with_detach; }
 
 /// Whether the orderly end of the link's session, or the close of its connection, has to wait.
 bool delays_session_end(end_facts const& link, peer_profile const& peer) noexcept;

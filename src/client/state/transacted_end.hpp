@@ -44,19 +44,6 @@ constexpr bool may_lose(peer_profile const& peer, written_accept accept) noexcep
                || (accept.settles_second && peer.undoes_unsettled_accepts));
 }
 
-/// Whether the link's end takes all its outcomes out of their transactions.
-constexpr bool end_dooms_transactions(peer_profile const& peer) noexcept
-{
-    return peer.drops_transactional_outcomes_on_detach;
-}
-
-/// Whether a receiver in mode second waits for the sender to settle a transactional outcome, which
-/// may take until the commit. Such an outcome is never resumed, so the wait only keeps the link.
-constexpr bool awaits_transactional_settlement(peer_profile const& peer) noexcept
-{
-    return peer.undoes_unsettled_accepts;
-}
-
 /// Whether a deferred outcome is written outside its transaction when the link ends. Otherwise it
 /// is left to the detach. Both return the message, as a rollback would; but on a peer that
 /// transacts only accepts, a rejection would remove it.

@@ -72,7 +72,7 @@ bool transacted_outcomes::try_enlist_encoded(delivery_core const& d)
     auto const& peer = link_.core().profile();
     auto const settles_second =
         d.incoming->link().rcv_settle_mode() == receiver_settle_mode::second;
-    if ((end_dooms_transactions(peer)
+    if ((peer.drops_transactional_outcomes_on_detach
          || may_lose(peer, {.would_repeat = true, .settles_second = settles_second}))
         && redelivers(link_, false))
         join(in);
@@ -231,7 +231,7 @@ void transacted_outcomes::on_link_ending()
     after_discharge();
     for (auto const& d : std::exchange(deferred_, {})) give_up_deferred(d);
     for (auto const& t : std::exchange(transactions_, {}))
-        if (end_dooms_transactions(link_.core().profile()))
+        if (link_.core().profile().drops_transactional_outcomes_on_detach)
             doom(*t, " ended before the commit, and the peer forgets its settlements; commit "
                      "before closing the receiver");
     auto const* const session = link_.engine() ? &link_.engine()->session() : nullptr;

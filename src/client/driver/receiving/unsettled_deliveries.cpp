@@ -362,7 +362,7 @@ void unsettled_deliveries::write_outcome(delivery_ref const& d, raw_value state)
         engine::receiver::outlasts_settle(*incoming, state)
         && (d->awaited
             || (link_.core().recovers()
-                && (!d->transaction || awaits_transactional_settlement(link_.core().profile()))));
+                && (!d->transaction || link_.core().profile().undoes_unsettled_accepts)));
     apply(d, stays ? delivery_event::answered : delivery_event::settled);
     tell(*incoming, state);
 }
