@@ -48,8 +48,7 @@ asio::awaitable<void> serve(std::string url, std::string input, std::string outp
         else
             order.reject();
     };
-    client::consumer_options const options{
-        .concurrency = 8, .keep_failed = true, .probe_interval = 50ms};
+    client::consumer_options const options{.concurrency = 8};
     auto const orders =
         co_await connection.async_consume(client::queue_address(input), handle, options);
 

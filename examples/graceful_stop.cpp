@@ -71,8 +71,7 @@ void handle(client::delivery const& order)
 
 void consume(client::connection const& connection, std::stop_token const& deadline)
 {
-    auto const orders = connection.async_consume(client::queue_address("orders"), handle,
-                                                 {.keep_failed = true, .probe_interval = 50ms},
+    auto const orders = connection.async_consume(client::queue_address("orders"), handle, {},
                                                  client::until_stopped{deadline});
     while (!stopping && !orders.error()) std::this_thread::sleep_for(50ms);
     orders.stop(3s);

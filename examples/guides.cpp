@@ -204,6 +204,19 @@ void credit_by_hand(client::session const& session)
     receiver.close();
 }
 
+void empty_a_queue(client::session const& session)
+{
+    session.open_sender(client::queue_address("reports")).send("monday").or_throw();
+    // [empty a queue]
+    auto const receiver = session.open_receiver(client::queue_address("reports"));
+    while (auto const d = receiver.receive_unless_empty()) {
+        std::cout << d.message().body_text().value_or("") << '\n';
+        d.accept();
+    }
+    // [empty a queue]
+    receiver.close();
+}
+
 void handler(client::session const& session)
 {
     // [handler]
@@ -366,6 +379,16 @@ void dispatched(client::session const& session)
     work.incoming().close();
 }
 
+/// It needs a broker with exchanges, so it is only compiled.
+[[maybe_unused]] void routed_replies(client::session const& session)
+{
+    // [routed replies]
+    client::requester_options routed{.reply_to = "responses/member-7"};  // exchange and key
+    routed.receiver.source.address = "responses.member-7";
+    auto const clearing = client::requester::open(session, "requests", routed);
+    // [routed replies]
+}
+
 void requests(client::session const& session)
 {
     // [responder]
@@ -373,7 +396,7 @@ void requests(client::session const& session)
         // An exception rejects the request.
         return sluice::message{m.body_text().value_or("") == "tea" ? 3 : 5};
     };
-    client::responder_options options{.skip_expired = true};
+    client::responder_options options;
     options.receiver.adaptive_prefetch = true;
     auto const serving =
         client::responder::open(session, client::queue_address("prices"), price_of, options);
@@ -637,6 +660,7 @@ try {
     forwarding();
     receive(session);
     credit_by_hand(session);
+    empty_a_queue(session);
     handler(session);
     deadline(session);
     cancel(session);

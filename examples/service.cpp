@@ -61,9 +61,8 @@ try {
     // Give the queue a dead-letter target (on RabbitMQ, `dead-letter-exchange`). Without one, most
     // brokers delete an order that is rejected, or that restarts have brought to its delivery
     // limit. On Broker-J, also set `maximumDeliveryAttempts`, or a rejected order keeps returning.
-    auto const orders =
-        connection.consume(client::queue_address(argc > 2 ? argv[2] : "in"), handle,
-                           {.concurrency = 8, .keep_failed = true, .probe_interval = 50ms});
+    auto const orders = connection.consume(client::queue_address(argc > 2 ? argv[2] : "in"), handle,
+                                           {.concurrency = 8});
 
     // Run until a signal comes or the consumer ends, for example because its queue was deleted.
     auto const quit = [&](client::error_code, auto const&) { main_thread.stop(); };

@@ -37,9 +37,7 @@ struct order_service {
                 return order.reject();
             results.send("shipped " + item).or_throw();
         };
-        orders =
-            connection.consume(client::queue_address("orders"), ship,
-                               {.keep_failed = true, .probe_interval = client::milliseconds{50}});
+        orders = connection.consume(client::queue_address("orders"), ship);
     }
 
     client::container container;

@@ -111,9 +111,9 @@ TEST_F(ArtemisService, AConsumerIsStalledWhenItsFailedMessagesStopThePaging)
         queue_address(name), handle, {.retry_for = 0ms, .backoff_max = 1s, .keep_failed = true});
     EXPECT_TRUE(eventually([&] { return consuming.status().stalled; }, 60s));
     EXPECT_NE(log.wait_for("max-read-page-bytes"), "");
-    EXPECT_LT(consuming.counters().accepted, pairs);
+    EXPECT_LT(consuming.status().accepted, pairs);
     down = false;
-    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted > 2 * pairs; }, 60s));
+    EXPECT_TRUE(eventually([&] { return consuming.status().accepted > 2 * pairs; }, 60s));
     EXPECT_FALSE(consuming.status().stalled);
     consuming.stop();
 }

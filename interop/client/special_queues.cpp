@@ -101,7 +101,7 @@ struct AnyBrokerQueue : testing::Test {
             if (handled.size() == 500)
                 std::this_thread::sleep_for(1s);
         });
-        wait_until([&] { return consuming.counters().accepted >= 1'000; });
+        wait_until([&] { return consuming.status().accepted >= 1'000; });
         consuming.stop();
         EXPECT_EQ(handled, range(0, 1'000)) << handled.size();
     }
@@ -768,7 +768,35 @@ TEST_F(BrokerJQueue, AMessageThatAConsumerRejectsOnceReachesTheDeliveryLimit)
         connection.consume(name, [](client::delivery const& d) { d.reject(); }, {.retry_for = 1h});
     EXPECT_EQ(number_of(connection.open_receiver(name + "dead").receive(30s)), 0);
     consuming.stop();
-    EXPECT_EQ(consuming.counters().rejected, 1u);
+    EXPECT_EQ(consuming.status().rejected, 1u);
+}
+
+// ---- every broker
+
+TEST_F(AnyBrokerQueue, ReceivingUntilItIsEmptyBringsEveryMessage)
+{
+    auto address = name;
+    if (rabbitmq::is_supported(connection.remote())) {
+        rabbitmq::management::open(connection).declare_queue({.name = name});
+        address = "/queues/" + name;
+    }
+    client::receiver_options adaptive;
+    adaptive.adaptive_prefetch = true;
+    client::send_pipeline const to{connection.open_sender(address)};
+    for (auto const& options : {client::receiver_options{}, adaptive, with_window(0)}) {
+        for (int i = 0; i < 250; ++i) to.push(std::to_string(i));
+        to.flush().or_throw();
+        auto const from = connection.open_receiver(address, options);
+        int count = 0;
+        for (; auto const d = from.receive_unless_empty(); ++count) d.accept();
+        EXPECT_EQ(count, 250);
+        to.push("one more");
+        to.flush().or_throw();
+        auto const last = from.receive_unless_empty();
+        ASSERT_TRUE(last);
+        last.accept();
+        from.close();
+    }
 }
 
 // ---- RabbitMQ
@@ -784,11 +812,67 @@ TEST_F(RabbitMq4Queue, ACloseCostsThePrefetchOnlyOneDelivery)
     auto const to = connection.open_sender("/queues/" + name);
     for (int i = 0; i < 12; ++i) to.send(std::to_string(i)).or_throw();
     for (unsigned closes = 0; closes < 4; ++closes) {
-        auto const from = connection.open_receiver("/queues/" + name);
+        auto const from = connection.open_receiver("/queues/" + name, with_window(100));
         wait_until([&] { return from.counters().messages == 12 - closes; });
         from.receive(30s).accept();
         closes % 2 == 0 ? from.close() : from.stop();
     }
+}
+
+TEST_F(RabbitMq4Queue, ShortRunsLeaveTheOtherMessagesInAQuorumQueue)
+{
+    rabbitmq::management::open(connection)
+        .declare_queue({.name = name, .type = rabbitmq::queue_type::quorum});
+    auto const address = "/queues/" + name;
+    auto const to = connection.open_sender(address);
+    for (int i = 0; i < 72; ++i) to.send(std::to_string(i)).or_throw();
+    for (int run = 0; run < 22; ++run) {
+        dispatch::dispatcher on{connection.default_session()};
+        auto const from = on.register_consumer(connection.open_receiver(address, with_window(0)));
+        on.start();
+        from.receive(10s);
+        on.close();
+    }
+    for (int run = 0; run < 22; ++run) {
+        auto const from = connection.open_receiver(address);
+        from.receive(10s).accept();
+        from.close();
+    }
+    auto const from = connection.open_receiver(address);
+    std::vector<client::delivery> rest;  // They are held, so the prefetch has to grow.
+    while (auto const d = from.receive_unless_empty()) rest.push_back(d);
+    EXPECT_EQ(rest.size(), 28U);
+}
+
+TEST_F(RabbitMq4Queue, AConsumerThatSlowsDownOrFailsLosesNothingToALengthLimit)
+{
+    rabbitmq::management::open(connection)
+        .declare_queue({.name = name, .arguments = {{"x-max-length", 1'000}}});
+    auto const address = "/queues/" + name;
+    client::send_pipeline const to{connection.open_sender(address)};
+    auto const send = [&](std::uint64_t count) {
+        for (; count > 0; --count) to.push("order");
+        to.flush().or_throw();
+    };
+    send(1'000);
+    std::atomic<int> calls{0};
+    std::atomic<bool> is_down{true};
+    auto const handle = [&](client::delivery const&) {
+        if (++calls <= 300 || !is_down)
+            return;
+        std::this_thread::sleep_for(100ms);
+        throw std::runtime_error{"the database is down"};
+    };
+    auto const consuming =
+        connection.consume(address, handle, {.retry_for = 0ms, .backoff_max = 10ms});
+    wait_until([&] { return calls > 300; });
+    auto const taken = consuming.status().messages;
+    send(taken);  // The queue is at its limit again.
+    wait_until([&] { return calls > 320; });
+    is_down = false;
+    wait_until([&] { return consuming.status().accepted == 1'000 + taken; });
+    EXPECT_EQ(consuming.status().released, 0U);
+    consuming.stop();
 }
 
 using RabbitMq3Queue = AnyBrokerQueue;

@@ -129,18 +129,18 @@ TEST_F(AnyBrokerSurplus, AConsumerKeepsTheOrderWhenItReleasesItsSurplus)
             queue,
             [&](client::delivery const& d) {
                 numbers.push_back(number_of(d));
-                if (numbers.size() >= 200 && self.get().counters().prefetch >= 8
+                if (numbers.size() >= 200 && self.get().status().prefetch >= 8
                     && !stuck.exchange(true))
                     resume.get_future().wait();
             },
             options);
         opened.set_value(consuming);
         EXPECT_TRUE(eventually([&] {
-            auto const now = consuming.counters();
+            auto const now = consuming.status();
             return stuck && now.prefetch <= 2 && (now.released > 0 || !releases);
         })) << queue;
         resume.set_value();
-        EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 1'000; })) << queue;
+        EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 1'000; })) << queue;
         consuming.stop();
         EXPECT_TRUE(std::ranges::is_sorted(numbers)) << queue;
     }

@@ -331,11 +331,12 @@ void application::consume(std::size_t concurrency, std::uint32_t failures)
     client::consumer_options options{.concurrency = concurrency,
                                      .retry_for = 2ms,
                                      .backoff_max = 1ms,
-                                     .adaptive_prefetch = settings_.credit_window == 0};
+                                     .adaptive_prefetch = settings_.credit_window == 0,
+                                     .probe_interval = 1ms};
     options.receiver.credit_window = std::max(settings_.credit_window, 1u);
     auto const consuming = connection_.consume(queues_.main, handle, options);
     wait_until("the consumer", [&] { return ledger_.owed().empty(); });
-    require(consuming.counters().modified == 0, "an outage cost a delivery");
+    require(consuming.status().modified == 0, "an outage cost a delivery");
     consuming.stop(patience());
     completions_.poll();
     open_receiver();

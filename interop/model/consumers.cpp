@@ -23,7 +23,8 @@ void fail_if(bool condition)
 /// A hundredth of the default times.
 client::consumer_options scaled(std::size_t concurrency)
 {
-    return {.concurrency = concurrency, .retry_for = 300ms, .backoff_max = 50ms};
+    return {
+        .concurrency = concurrency, .retry_for = 300ms, .backoff_max = 50ms, .probe_interval = 1ms};
 }
 
 struct AnyBrokerConsumer : testing::Test {
@@ -88,7 +89,7 @@ TEST_F(AnyBrokerConsumer, LosesNoGoodOrderToPoisonAndAnOutage)
     };
     auto const consuming = connection.consume(orders(count, queue_type::quorum), handle, scaled(8));
     std::this_thread::sleep_for(std::stoi(variable("OUTAGE_SECONDS", "4")) * 1s);
-    EXPECT_EQ(consuming.counters().modified, 0u);
+    EXPECT_EQ(consuming.status().modified, 0u);
     down = false;
     EXPECT_TRUE(handles(static_cast<std::size_t>(count - 50)));
     consuming.stop();
@@ -97,14 +98,10 @@ TEST_F(AnyBrokerConsumer, LosesNoGoodOrderToPoisonAndAnOutage)
 TEST_F(AnyBrokerConsumer, CountsItsTriesAcrossRedeliveries)
 {
     auto const address = orders(1, queue_type::classic);
-    auto const to = connection.open_sender(address);
-    auto const consuming =
-        connection.consume(address, [](delivery const& d) { fail_if(number(d) == 0); },
-                           {.retry_for = 0ms, .backoff_max = 100ms, .attempts_max = 7});
-    EXPECT_TRUE(eventually([&] {
-        to.send("1").or_throw();  // Successes get the bad message returned.
-        return consuming.counters().rejected > 0;
-    }));
+    auto const consuming = connection.consume(
+        address, [](delivery const& d) { fail_if(number(d) == 0); },
+        {.retry_for = 0ms, .backoff_max = 100ms, .attempts_max = 7, .keep_failed = false});
+    EXPECT_TRUE(eventually([&] { return consuming.status().rejected > 0; }));
     consuming.stop();
     EXPECT_EQ(consuming.status().failed_tries, 7u);
 }
@@ -154,32 +151,27 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfOneWorkerAcrossRollbacks)
 
 TEST_F(AnyBrokerConsumer, PassesTheFailedMessagesOfItsPredecessor)
 {
-    for (auto const keeps : {true, false}) {
-        if (!keeps && peer.is("activemq"))  // It forgets a failed delivery at the detach.
-            continue;
-        auto const address = orders(80, queue_type::quorum);
-        auto const handle = [&](delivery const& d) {
-            fail_if(number(d) % 2 == 0);
-            record(d);
-        };
-        client::consumer_options const options{
-            .retry_for = 0ms, .backoff_max = 1h, .keep_failed = keeps};
-        for (auto const good : {40u, 41u}) {
-            auto const consuming = connection.consume(address, handle, options);
-            EXPECT_TRUE(handles(good)) << keeps;
-            consuming.stop();
-            connection.open_sender(address).send("81").or_throw();
-        }
-        distinct.clear();
+    auto const address = orders(80, queue_type::quorum);
+    auto const handle = [&](delivery const& d) {
+        fail_if(number(d) % 2 == 0);
+        record(d);
+    };
+    client::consumer_options options{.retry_for = 0ms, .backoff_max = 1h};
+    if (peer.is("sluice") || peer.admin())  // They mark those messages, which then cost no pause.
+        options.probe_interval = 1h;
+    for (auto const good : {40u, 41u}) {
+        auto const consuming = connection.consume(address, handle, options);
+        EXPECT_TRUE(handles(good));
+        consuming.stop();
+        connection.open_sender(address).send("81").or_throw();
     }
 }
 
 TEST_F(ServiceLimit, TheBrokerLetsAConsumerHoldAllThatItMay)
 {
     auto const handle = [](delivery const& d) { fail_if(number(d) % 2 == 0); };
-    auto const consuming =
-        connection.consume(orders(131'100, queue_type::quorum), handle,
-                           {.retry_for = 0ms, .backoff_max = 1h, .keep_failed = true});
+    auto const consuming = connection.consume(orders(131'100, queue_type::quorum), handle,
+                                              {.retry_for = 0ms, .backoff_max = 1h});
     for (std::size_t held = 0;
          held < 65'536 && eventually([&] { return consuming.status().set_aside > held; }, 60s);)
         held = consuming.status().set_aside;
@@ -205,7 +197,7 @@ TEST_F(RabbitMq4Consumer, LeavesAQuorumQueueInOrderWhenItStops)
         down.wait(true);
         fail_if(true);
     };
-    client::consumer_options const options{.concurrency = 4, .ordered_groups = true};
+    client::consumer_options const options{.concurrency = 4};
     auto const first = connection.consume(address, fail_at_the_end, options);
     EXPECT_TRUE(eventually([&] { return first.status().waiting_for_group == 39; }));
     auto stopped = first.async_stop(60s, boost::asio::use_future);
@@ -229,7 +221,7 @@ TEST_F(AnyBrokerConsumer, IsNotKeptBusyByMessagesThatItHasRejected)
     auto const consuming = connection.consume(orders(10, queue_type::classic), handle, options);
     EXPECT_TRUE(handles(8));
     consuming.stop();
-    EXPECT_EQ(consuming.counters().rejected, 2u);
+    EXPECT_EQ(consuming.status().rejected, 2u);
 }
 
 TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossRetries)
@@ -244,9 +236,7 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossRetries)
         fail_if(++tries % 5 == 0);
         record(d);
     };
-    auto options = scaled(8);
-    options.ordered_groups = true;
-    auto const consuming = connection.consume(address, handle, options);
+    auto const consuming = connection.consume(address, handle, scaled(8));
     EXPECT_TRUE(handles(24));
     consuming.stop();
     std::map<int, int> latest;
@@ -267,9 +257,7 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossAReconnectInAnOutage)
         fail_if(down);
         record(d);
     };
-    auto options = scaled(4);
-    options.ordered_groups = true;
-    auto const consuming = own.consume(address, handle, options);
+    auto const consuming = own.consume(address, handle, scaled(4));
     EXPECT_TRUE(eventually([&] { return consuming.status().waiting_for_group == 21; }));
     proxy.reset_all();
     EXPECT_TRUE(eventually([&] { return own.reconnects() > 0; }));
@@ -288,12 +276,11 @@ TEST_F(RabbitMq4Consumer, SkipsAnExpiredMessageWithoutGettingItAgain)
         if (n == 1)
             m.properties.absolute_expiry_time = timestamp{1};
     });
-    auto const consuming =
-        connection.consume(address, [&](delivery const& d) { record(d); }, {.skip_expired = true});
+    auto const consuming = connection.consume(address, [&](delivery const& d) { record(d); });
     EXPECT_TRUE(handles(2));
     consuming.stop();
     EXPECT_THAT(handled, testing::ElementsAre(0, 2));
-    EXPECT_EQ(consuming.counters().messages, 3u);
+    EXPECT_EQ(consuming.status().messages, 3u);
 }
 
 TEST_F(RabbitMq4Consumer, PassesNoEventOfAStreamInAnOutage)

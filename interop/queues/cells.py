@@ -110,7 +110,7 @@ class Scenario:
     cut: bool = False  # the connection is cut inside the target
     reconnect: bool = False
     lasting: bool = False  # the target fails beyond a consumer's retry_for, while the other messages succeed
-    keep_failed: bool = False  # with that option, the target succeeds after all others
+    keep_failed: bool = False  # as by default; the target succeeds after all others
     local: bool = field(default=False, compare=False)  # a dispatcher with redelivery::local
     keeps_receiver: bool = field(default=False, compare=False)  # and closes it after its dispatcher
 

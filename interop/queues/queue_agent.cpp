@@ -184,8 +184,9 @@ void run_consume(job& j, client::connection const& c)
         if (!process(j, c, d))
             throw handler_failure{};
     };
-    client::consumer_options options{.receiver = source_of(j), .keep_failed = j.has("keep_failed")};
+    client::consumer_options options{.receiver = source_of(j)};
     if (j.has("lasting")) {
+        options.keep_failed = j.has("keep_failed");
         options.retry_for = options.backoff_max = 100ms;
         options.receiver.prefetch_max = 4;  // A returned message does not come last.
     }

@@ -25,14 +25,14 @@ TEST_F(NodeSwitch, AStuckConsumerReleasesItsSurplusInOrder)
     std::atomic<bool> stuck{false};
     auto const handle = [&](client::delivery const& d) {
         numbers.push_back(std::stoi(d.message().body_text().value()));
-        if (numbers.size() >= 200 && self.get().counters().prefetch >= 8 && !stuck.exchange(true))
+        if (numbers.size() >= 200 && self.get().status().prefetch >= 8 && !stuck.exchange(true))
             resume.get_future().wait();
     };
     auto const consuming = container.connect(url_at(distant.port())).consume(name, handle, options);
     opened.set_value(consuming);
-    EXPECT_TRUE(eventually([&] { return consuming.counters().released > 0; }, 20s));
+    EXPECT_TRUE(eventually([&] { return consuming.status().released > 0; }, 20s));
     resume.set_value();
-    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 1'000; }));
+    EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 1'000; }));
     consuming.stop();
     EXPECT_TRUE(std::ranges::is_sorted(numbers));
 }

@@ -137,7 +137,7 @@ TEST_F(RabbitMq3Switch, AConsumerDoesNotUseUpAHiddenDeliveryLimit)
             d.release();
     };
     auto const consuming = connection.consume(address, release_at_first, {.backoff_max = 5ms});
-    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 1; }, 20s));
+    EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 1; }, 20s));
     consuming.stop();
 }
 
@@ -184,7 +184,7 @@ TEST_F(RabbitMq4Switch, AConsumerCountsItsTriesOfAMessageWithoutAnIdAcrossARecon
         {.retry_for = 0ms, .backoff_max = 500ms, .attempts_max = 5, .keep_failed = true});
     ASSERT_TRUE(eventually([&] { return consuming.status().failed_tries >= 2; }));
     line.reset_all();
-    ASSERT_TRUE(eventually([&] { return consuming.counters().rejected >= 1; }));
+    ASSERT_TRUE(eventually([&] { return consuming.status().rejected >= 1; }));
     consuming.stop();
     EXPECT_EQ(consuming.status().failed_tries, 5U);
 }
@@ -205,7 +205,7 @@ TEST_F(RabbitMq4Switch, AConsumerPassesNoFailedEventOfAStream)
     auto const consuming =
         connection.consume(address, handle, {.retry_for = 0ms, .backoff_max = 10ms});
     fill(address, 4);
-    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 4; }, 20s));
+    EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 4; }, 20s));
     consuming.stop();
     EXPECT_THAT(handled, testing::ElementsAre("0", "1", "2", "3"));
 }

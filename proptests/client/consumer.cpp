@@ -59,6 +59,7 @@ scenario any_setting()
     scenario s{.rules = {.concurrency = any_of({1u, 1u, 2u, 8u, 100u}),
                          .retry_for = any_of({300ms, 0ms, 1'000ms}),
                          .backoff_max = any_of({50ms, 20ms, 500ms}),
+                         .ordered_groups = false,
                          .held_max = any_of({1'024u, 4u, 20u})},
                .consumers = any_of({1u, 1u, 2u, 3u}),
                .fixed_window = any_of({0u, 0u, 1u, 100u}),
@@ -67,8 +68,7 @@ scenario any_setting()
                .shows_count = one_in(2),
                .has_ids = one_in(2)};
     s.may_release = one_in(2);
-    if (one_in(2))
-        s.rules.probe_interval = any_of({50ms, 1ms, 200ms});
+    s.rules.probe_interval = any_of({50ms, 1ms, 200ms});
     if (one_in(4)) {
         s.rules.retry_for = consumer_rules{}.retry_for;
         s.rules.backoff_max = consumer_rules{}.backoff_max;
@@ -127,12 +127,10 @@ TEST(ConsumerPromise, AnOutageCostsNoGoodMessage)
 
 /// The limit leaves one delivery for each reconnect or restart, and one in all for counted
 /// releases.
-TEST(ConsumerPromise, WithKeepFailedNoPatternOfOutagesCostsAGoodMessage)
+TEST(ConsumerPromise, NoPatternOfOutagesCostsAGoodMessage)
 {
     prop::check_with_shares(10, [](prop::shares& met) {
         auto s = any_setting();
-        s.rules.keep_failed = true;
-        s.rules.handover_is_unmarked = one_in(4);
         s.rules.ordered_groups = one_in(4);
         s.counts_release = s.may_release && one_in(2);
         add_jobs(s, s.rules.ordered_groups ? 0 : below(4));
@@ -153,16 +151,20 @@ TEST(ConsumerPromise, WithKeepFailedNoPatternOfOutagesCostsAGoodMessage)
     });
 }
 
-TEST(ConsumerPromise, ItTakesTwoFurtherOutagesToMakeOneMessageLookLikePoison)
+TEST(ConsumerPromise, WithoutKeepFailedEachBadMessageReachesTheDeliveryLimit)
 {
     prop::check_with_shares(10, [](prop::shares& met) {
         auto s = any_setting();
-        add_jobs(s, 0);
-        add_outages(s, 3 + below(4));
-        auto const seen = play(s);
-        RC_ASSERT(count_good(s, seen, was_given_back)
-                  <= s.consumers * ((s.outages.size() - 1) / 2));
-        met.met("a good message is retried", count_good(s, seen, was_retried) > 0);
+        s.rules.keep_failed = false;
+        s.reconnects.clear();
+        s.delivery_limit = any_of({1u, 3u});
+        add_jobs(s, below(30));
+        auto const seen = world{s}.run(1h, [](observations const&) { return false; });
+        for (std::size_t n = 0; n < s.jobs.size(); ++n) {
+            RC_ASSERT(seen.jobs[n].dead_lettered == s.jobs[n].is_bad);
+            RC_ASSERT(seen.jobs[n].given_back == (s.jobs[n].is_bad ? s.delivery_limit : 0));
+        }
+        met.met("a message is returned", std::ranges::any_of(seen.jobs, was_given_back));
     });
 }
 
@@ -316,7 +318,7 @@ TEST(ConsumerPromise, HeldMessagesAreBoundedInNumberAndBytes)
         RC_ASSERT(seen.taken_most < s.rules.held_max + s.rules.concurrency);
         RC_ASSERT(seen.taken_bytes_most
                   <= std::max(s.rules.held_bytes_max, size_max) + s.rules.concurrency * size_max);
-        RC_ASSERT(count_good(s, seen, was_given_back) == 0u);
+        RC_ASSERT(!s.rules.keep_failed || std::ranges::none_of(seen.jobs, was_given_back));
         met.met("a limit is reached", seen.was_full);
     });
 }
@@ -328,15 +330,6 @@ TEST(ConsumerDefaults, LetGoodMessagesPassAThousandBadOnes)
     auto const seen =
         world{s}.run(90min, [](observations const& now) { return now.jobs.back().done; });
     EXPECT_EQ(count_good(s, seen, is_undone), 0u);
-}
-
-TEST(ConsumerDefaults, ReturnPoisonWhileAnotherMessageIsRetried)
-{
-    scenario s{.has_ids = true};
-    for (std::size_t n = 0; n < 50; ++n) s.jobs.push_back({.is_bad = n % 10 == 0});
-    auto const seen =
-        world{s}.run(10min, [](observations const& now) { return now.jobs[31].done; });
-    EXPECT_GT(seen.jobs.front().given_back, 0u);
 }
 
 TEST(ConsumerDefaults, TakeFewMessagesInSearchOfRollbacksThatGoElsewhere)
@@ -423,11 +416,12 @@ TEST(ConsumerDefaults, KeepToBackoffMaxIfAReturnUsesNoDelivery)
     }
 }
 
-TEST(ConsumerDefaults, LetTheBrokerDeadLetterMorePoisonThanCanBeHeld)
+TEST(ConsumerWithoutKeepFailed, LetsTheBrokerDeadLetterMorePoisonThanCanBeHeld)
 {
     for (auto const every : {10u, 2u}) {
-        scenario s{
-            .rules = {.concurrency = 8, .held_max = 128}, .has_ids = true, .delivery_limit = 3};
+        scenario s{.rules = {.concurrency = 8, .keep_failed = false, .held_max = 128},
+                   .has_ids = true,
+                   .delivery_limit = 3};
         for (std::size_t n = 0; n < std::size_t{300} * every; ++n)
             s.jobs.push_back({.is_bad = n % every == 0});
         auto const seen = world{s}.run(30min, [](observations const&) { return false; });
@@ -439,9 +433,7 @@ TEST(ConsumerDefaults, ReportASilentBrokerAsAStallOnlyNearItsLimit)
 {
     for (auto const has_limit : {false, true}) {
         for (auto const size : {1'000u, 20'000'000u}) {
-            consumer_policy policy{{.concurrency = 8,
-                                    .keep_failed = true,
-                                    .broker_limits_unsettled_bytes = has_limit}};
+            consumer_policy policy{{.concurrency = 8, .broker_limits_unsettled_bytes = has_limit}};
             policy.next(0s);
             EXPECT_FALSE(policy.is_starved(1h));
             policy.on_failure(policy.on_arrival({.size = size}, 0s).message, {},
@@ -487,13 +479,12 @@ TEST(OutageDetector, IgnoresAPredecessorsMessagesUnlessTriesAreCostly)
     EXPECT_TRUE(slows_down({.attempts_max = 13}, {.came_before = true}));
     EXPECT_TRUE(slows_down({}, {.came_before = true, .is_rollback = true}));
     EXPECT_TRUE(slows_down({}, {.came_before = true, .is_final = true}));
-    EXPECT_FALSE(slows_down({.handover_is_unmarked = true}, {}));
-    EXPECT_TRUE(slows_down({.handover_is_unmarked = true}, {}, 35s));
 }
 
 TEST(ConsumerDefaults, RejectARunOfFailuresOnlyAtThePaceOfAnOutage)
 {
-    scenario s{.rules = {.concurrency = 8, .attempts_max = 3}, .has_ids = true};
+    scenario s{.rules = {.concurrency = 8, .attempts_max = 3, .probe_interval = 5s},
+               .has_ids = true};
     s.jobs.resize(100);
     s.outages = {{0s, 60s}};
     auto const seen = world{s}.run(1min, [](observations const&) { return false; });

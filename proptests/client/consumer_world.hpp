@@ -232,8 +232,7 @@ private:
              step = c.policy.next(now_)) {
             seen_.steps_in_pause += paused_ ? 1 : 0;
             if (step.what == action::run && !plan_.rules.ordered_groups
-                && !c.policy.has_failed(step.message)
-                && !(plan_.rules.keep_failed && c.taken.at(step.message).count > 0))
+                && !c.policy.has_failed(step.message) && c.taken.at(step.message).count == 0)
                 note_probe(c);
             carry_out(c, step.what == action::take ? take(c) : step);
         }
@@ -254,9 +253,9 @@ private:
         auto const& j = plan_.jobs[d.job];
         auto const group = std::to_string(j.group);
         consumer_policy::arrival facts{.size = j.size};
-        if (j.group != 0 && c.policy.needs_group())
+        if (j.group != 0)
             facts.group = group;
-        if (c.policy.needs_identity())
+        if (c.policy.needs_identity(j.group != 0))
             facts.identity = identify(d);
         auto const step = c.policy.on_arrival(facts, now_);
         c.taken[step.message] = d;
@@ -274,9 +273,8 @@ private:
 
     void note_probe(consumer& c)
     {
-        if (c.first_failures_in_a_row >= (plan_.rules.keep_failed ? 64u : 2u)
-            && now_ - std::exchange(c.last_probe, now_)
-                   < plan_.rules.probe_interval.value_or(std::min(50ms, plan_.rules.backoff_max)))
+        if (c.first_failures_in_a_row >= 64
+            && now_ - std::exchange(c.last_probe, now_) < plan_.rules.probe_interval)
             ++seen_.takes_without_backoff;
     }
 
@@ -338,10 +336,7 @@ private:
                            : plan_.rolls_back ? custody::rolled_back
                                               : custody::here;
         c.taken.at(message).failed = true;
-        auto const may_be_inherited =
-            plan_.rules.handover_is_unmarked && !plan_.rules.probe_interval;
-        c.first_failures_in_a_row +=
-            c.policy.has_failed(message) || d.count > 0 || may_be_inherited ? 0 : 1;
+        c.first_failures_in_a_row += c.policy.has_failed(message) || d.count > 0 ? 0 : 1;
         auto const prefetched = c.inbox.size() + c.link.credit + c.prefetch.window();
         auto const what = c.policy.on_failure(message, identify(d), where, now_, prefetched).what;
         if (where == custody::rolled_back)

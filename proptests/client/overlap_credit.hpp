@@ -60,6 +60,11 @@ private:
                 most = std::max(most, c->amount);
         return static_cast<int>(most);
     }
+    /// The most credit that a drain grants, because it follows one that turned the prefetch off.
+    int refetched_by(call const& drain) const
+    {
+        return has(operation::drain, drain.started) ? largest_window(drain.started) : 0;
+    }
     /// Deliveries that surely use the prefetch.
     int held(wire_link const& on, moment at) const
     {
@@ -121,7 +126,8 @@ private:
             return;
         auto next_grant = moment{};
         for (auto const* const other : link_.calls)
-            if (is_order(other) && other->what != operation::drain && other->started > c.started)
+            if (is_order(other) && other->started > c.started
+                && (other->what != operation::drain || refetched_by(*other) > 0))
                 next_grant = std::min(next_grant, other->started);
         auto owed = 0;
         for (auto const* const wire : wire_links_of(r_, link_)) {
@@ -208,7 +214,7 @@ private:
             else if (c->what == operation::set_prefetch)
                 m = {c->started, 0, m.added + m.before + amount};
             else if (c->what == operation::drain)
-                m = {c->started, 0, m.added + m.before};
+                m = {c->started, 0, m.added + m.before + refetched_by(*c)};
             if (c->what == operation::add_credit && m.added == amount)
                 m.since = c->started;
         }

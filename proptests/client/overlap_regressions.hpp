@@ -370,7 +370,7 @@ task 0: own session for links, from a plain name, prefetch 0
     set the prefetch
     drain
 )steps"},
-regression{"ASecondDrainGrantsNoWithdrawnCredit", R"steps(
+regression{"ASecondDrainGrantsNoMoreThanThePrefetch", R"steps(
 task 0: own session, from a plain subscription, prefetch 0
     (another client publishes)
 task 1: connection 1, from a plain subscription, prefetch 3

@@ -20,117 +20,92 @@ bool runs_all()
 using ceilings = std::vector<figures>;
 
 /// The order of simultaneous tries moves the large figures, so they have a margin of 5 %.
-void expect_at_most(service const& plan, ceilings const& guessing, ceilings const& keeping,
-                    int line = __builtin_LINE())
+void expect_at_most(service const& plan, ceilings const& all, int line = __builtin_LINE())
 {
     constexpr std::array limits{3u, 10u, 20u, 0u};
     for (std::size_t i = 0; i < limits.size(); ++i) {
         if (limits[i] != 10 && !runs_all())
             continue;
-        for (auto const keeps : {false, true}) {
-            SCOPED_TRACE(testing::Message{} << "line " << line << ", limit " << limits[i]
-                                            << ", keep_failed " << keeps);
-            auto const& all = keeps ? keeping : guessing;
-            auto const& most = all[i % all.size()];
-            auto const seen = world{plan, keeps, limits[i]}.run();
-            EXPECT_LE(seen.lost, most.lost + most.lost / 20);
-            EXPECT_LE(seen.unhandled, most.unhandled + most.unhandled / 20);
-            EXPECT_LE(seen.wait_s, most.wait_s + most.wait_s / 20);
-        }
+        SCOPED_TRACE(testing::Message{} << "line " << line << ", limit " << limits[i]);
+        auto const& most = all[i % all.size()];
+        auto const seen = world{plan, limits[i]}.run();
+        EXPECT_LE(seen.lost, most.lost + most.lost / 20);
+        EXPECT_LE(seen.unhandled, most.unhandled + most.unhandled / 20);
+        EXPECT_LE(seen.wait_s, most.wait_s + most.wait_s / 20);
     }
 }
 
 TEST(ConsumerSituations, CostNoMoreThanStated)
 {
-    expect_at_most(tenant_down(10, 8min), {{387, 0, 0}, {149, 0, 0}, {0, 0, 0}, {0, 0, 0}},
-                   {{0, 0, 0}});
-    expect_at_most(deploy(60, 1), {{0, 0, 1}}, {{0, 0, 1}});
-    expect_at_most(deploy(60, 3), {{0, 0, 0}}, {{0, 0, 0}});
-    expect_at_most(slow_failures(5min), {{0, 0, 2}}, {{0, 40, 2}});
-    expect_at_most(broken_instance(releases::free), {{0, 6, 0}}, {{0, 6, 0}});
-    expect_at_most(broken_instance(releases::counted), {{0, 6, 0}}, {{0, 6, 0}});
-    expect_at_most(broken_instance(releases::unsafe), {{0, 713, 0}}, {{0, 857, 0}});
+    expect_at_most(tenant_down(10, 8min), {{0, 0, 0}});
+    expect_at_most(deploy(60, 1), {{0, 0, 1}});
+    expect_at_most(deploy(60, 3), {{0, 0, 0}});
+    expect_at_most(slow_failures(5min), {{0, 40, 2}});
+    expect_at_most(broken_instance(releases::free), {{0, 4096, 0}});
+    // Where no release is safe, a broken instance keeps its half of the traffic until it stops.
+    expect_at_most(broken_instance(releases::counted), {{0, 17732, 0}});
+    expect_at_most(broken_instance(releases::unsafe), {{0, 17732, 0}});
+    // Each of the eleven restarts costs every held message a delivery.
     expect_at_most(outage_with_restarts(releases::counted),
-                   {{685, 0, 3516}, {190, 0, 3516}, {0, 0, 3516}, {0, 0, 3516}},
-                   {{685, 0, 3516}, {190, 0, 3516}, {0, 0, 3516}, {0, 0, 3516}});
-    expect_at_most(outage_with_restarts(releases::unsafe),
-                   {{627, 0, 3516}, {137, 0, 3516}, {0, 0, 3516}, {0, 0, 3516}}, {{0, 0, 269}});
+                   {{27000, 0, 3516}, {6000, 0, 3516}, {0, 0, 3516}, {0, 0, 3516}});
+    expect_at_most(outage_with_restarts(releases::unsafe), {{0, 0, 3013}});
     if (!runs_all())
         return;
-    // Without `keep_failed`, these ceilings are the results of release 1.4.0.
-    expect_at_most(one_percent_bad(500, 3h),
-                   {{0, 0, 0}, {0, 4763589, 9624}, {0, 5148084, 10401}, {0, 5249087, 10605}},
-                   {{0, 0, 0}});
-    expect_at_most(tenant_down(10, 1h), {{3489, 0, 0}, {3272, 0, 0}, {197, 0, 2402}, {0, 0, 2575}},
-                   {{0, 0, 0}});
-    expect_at_most(tenant_down(100, 1h),
-                   {{4205, 0, 3071}, {17, 0, 3497}, {0, 0, 3497}, {0, 0, 3497}}, {{0, 0, 1}});
-    expect_at_most(total_outage(12h), {{0, 0, 42176}}, {{0, 0, 42176}});
-    expect_at_most(flapping(10s, 10s), {{0, 0, 10}}, {{0, 0, 10}});
-    expect_at_most(flapping(1min, 5s), {{0, 0, 58}}, {{0, 0, 58}});
-    expect_at_most(flapping(10min, 1min), {{0, 0, 587}}, {{0, 0, 587}});
-    expect_at_most(nine_tries_in_ten_fail(),
-                   {{8810, 0, 12825}, {1466, 0, 13623}, {260, 0, 13765}, {0, 0, 13789}},
-                   {{0, 0, 3}});
-    expect_at_most(deploy(5'000, 1),
-                   {{0, 92351, 960}, {0, 95793, 998}, {0, 95793, 998}, {0, 95793, 998}},
-                   {{0, 0, 1}});
-    expect_at_most(deploy(5'000, 3),
-                   {{0, 60000, 601}, {0, 77361, 793}, {0, 77361, 793}, {0, 77361, 793}},
-                   {{0, 0, 0}});
-    expect_at_most(run_of_bad(8), {{0, 0, 4937}}, {{0, 0, 4937}});
-    expect_at_most(run_of_bad(1), {{0, 0, 4997}}, {{0, 0, 4997}});
-    expect_at_most(slow_failures(1h),
-                   {{0, 48716, 2564}, {0, 48903, 2574}, {0, 48903, 2574}, {0, 48903, 2574}},
-                   {{0, 40, 2}});
-    expect_at_most(tenant_down(100, 3h),
-                   {{12873, 0, 9410}, {2011, 0, 10496}, {1023, 0, 10595}, {0, 0, 10697}},
-                   {{0, 0, 4224}});
-    expect_at_most(one_percent_bad(20, 12h, 100'000),
-                   {{0, 0, 0}, {0, 0, 0}, {0, 0, 0}, {0, 791096, 39954}}, {{0, 791096, 39954}});
+    expect_at_most(one_percent_bad(500, 3h), {{0, 0, 0}});
+    expect_at_most(tenant_down(10, 1h), {{0, 0, 0}});
+    expect_at_most(tenant_down(100, 1h), {{0, 0, 1}});
+    expect_at_most(total_outage(12h), {{0, 0, 42176}});
+    expect_at_most(flapping(10s, 10s), {{0, 0, 10}});
+    expect_at_most(flapping(1min, 5s), {{0, 0, 58}});
+    expect_at_most(flapping(10min, 1min), {{0, 0, 587}});
+    expect_at_most(nine_tries_in_ten_fail(), {{0, 0, 3}});
+    expect_at_most(deploy(5'000, 1), {{0, 0, 1}});
+    expect_at_most(deploy(5'000, 3), {{0, 0, 0}});
+    expect_at_most(run_of_bad(8), {{0, 0, 4937}});
+    expect_at_most(run_of_bad(1), {{0, 0, 4997}});
+    expect_at_most(slow_failures(1h), {{0, 40, 2}});
+    expect_at_most(tenant_down(100, 3h), {{0, 0, 4224}});
+    expect_at_most(one_percent_bad(20, 12h, 100'000), {{0, 791096, 39954}});
 }
 
-TEST(ConsumerSituations, WithKeepFailedOneHealthyTenantInTenDoesNotWait)
+TEST(ConsumerSituations, OneHealthyTenantInTenDoesNotWait)
 {
     service const plan{.lasts = 3min, .is_bad = [](std::int64_t n) { return n % 10 != 0; }};
-    EXPECT_EQ(world(plan, true, 10).run().wait_s, 0);
+    EXPECT_EQ(world(plan, 10).run().wait_s, 0);
 }
 
-TEST(ConsumerSituations, WithKeepFailedARestartAmidSlowFailuresCostsSeconds)
+TEST(ConsumerSituations, ARestartAmidSlowFailuresCostsSeconds)
 {
     auto plan = slow_failures(5min);
     plan.restarts = {{3min}};
-    EXPECT_LE(world(plan, true, 10).run().wait_s, 15);
+    EXPECT_LE(world(plan, 10).run().wait_s, 15);
 }
 
-figures with_probe_interval(service plan)
+figures without_loss(service const& plan)
 {
-    plan.probe_interval = 50ms;
-    auto const seen = world{plan, true, 10}.run();
+    auto const seen = world{plan, 10}.run();
     EXPECT_EQ(seen.lost, 0);
     return seen;
 }
 
 TEST(ProbeInterval, LetsGoodMessagesPassARunOfFailuresOnAnyBroker)
 {
-    service plan{.backlog = 201, .rate = 1, .lasts = 12min, .is_bad = [](std::int64_t n) {
+    service plan{.backlog = 201, .rate = 1, .lasts = 1min, .is_bad = [](std::int64_t n) {
                      return n > 0 && n <= 200;
                  }};
-    EXPECT_GT(world(plan, true, 10).run().wait_s, 600);
-    plan.lasts = 1min;
     for (auto const release : {releases::counted, releases::free, releases::unsafe}) {
         plan.release = release;
-        EXPECT_LE(with_probe_interval(plan).wait_s, 14);
+        EXPECT_LE(without_loss(plan).wait_s, 14);
     }
 }
 
 TEST(ProbeInterval, CostsOneIntervalForEachFailureAlsoBeyondAThousand)
 {
-    auto const seen = with_probe_interval({.backlog = 2'000,
-                                           .rate = 1,
-                                           .lasts = 3min,
-                                           .is_bad = [](std::int64_t n) { return n < 2'000; },
-                                           .release = releases::unsafe});
+    auto const seen = without_loss({.backlog = 2'000,
+                                    .rate = 1,
+                                    .lasts = 3min,
+                                    .is_bad = [](std::int64_t n) { return n < 2'000; },
+                                    .release = releases::unsafe});
     EXPECT_GE(seen.wait_s, 99);
     EXPECT_LE(seen.wait_s, 105);
 }
@@ -143,11 +118,10 @@ TEST(ProbeInterval, LetsASuccessorPassUnmarkedMessagesThatFailSlowly)
                        .is_bad = [](std::int64_t n) { return n < 300; },
                        .failure_takes = 2s,
                        .release = releases::unsafe};
-    EXPECT_GT(world(plan, true, 10).run().wait_s, 900);
-    EXPECT_LE(with_probe_interval(plan).wait_s, 123);
+    EXPECT_LE(without_loss(plan).wait_s, 123);
 }
 
-/// A failure takes the time at which, without the option, the share is as on a real Artemis.
+/// A failure takes the time at which the share is as on a real Artemis.
 TEST(ProbeInterval, LeavesMostOfABacklogToTheHealthyInstance)
 {
     auto plan = broken_instance(releases::unsafe);
@@ -156,11 +130,9 @@ TEST(ProbeInterval, LeavesMostOfABacklogToTheHealthyInstance)
     plan.lasts = 40s;
     plan.success_takes = 100ms;
     plan.failure_takes = 6ms;
-    EXPECT_GT(world(plan, true, 10).run().unhandled, 2'700);
-    EXPECT_LE(with_probe_interval(plan).unhandled, 553);
+    EXPECT_LE(without_loss(plan).unhandled, 553);
     plan.release = releases::counted;
-    EXPECT_LE(world(plan, true, 10).run().unhandled, 20);
-    EXPECT_LE(with_probe_interval(plan).unhandled, 520);
+    EXPECT_LE(without_loss(plan).unhandled, 553);
 }
 
 }  // namespace

@@ -41,7 +41,6 @@ struct service {
     std::vector<restart> restarts{};  ///< each takes a second
     releases release = releases::counted;
     clock_time success_takes{1};
-    std::optional<clock_time> probe_interval{};
 };
 
 /// Only good messages count.
@@ -54,12 +53,9 @@ struct figures {
 class world {
 public:
     /// @param delivery_limit 0: none
-    world(service const& plan, bool keep_failed, std::uint32_t delivery_limit)
+    world(service const& plan, std::uint32_t delivery_limit)
         : plan_{plan},
-          rules_{.concurrency = plan.workers,
-                 .keep_failed = keep_failed,
-                 .probe_interval = plan.probe_interval,
-                 .handover_is_unmarked = keep_failed && plan.release == releases::unsafe},
+          rules_{.concurrency = plan.workers},
           delivery_limit_{delivery_limit},
           total_{plan.backlog + plan.rate * plan.lasts.count() / 1'000},
           instances_(plan.instances, instance{consumer_policy{rules_}})
@@ -146,8 +142,8 @@ private:
         for (auto& d : old.taken) {
             if (!d)
                 continue;
-            d->is_marked = !rules_.handover_is_unmarked;
-            requeue(d, !rules_.keep_failed || plan_.release == releases::counted);
+            d->is_marked = plan_.release != releases::unsafe;
+            requeue(d, plan_.release == releases::counted);
         }
         old = instance{consumer_policy{rules_}, now_ + 1s};
     }
@@ -158,7 +154,7 @@ private:
                                              .has_id = true,
                                              .delivery_count = d.count};
         out.came_before = d.count > 0 || d.is_marked;
-        out.is_releasable = d.count == 0 && plan_.release != releases::unsafe;
+        out.is_releasable = d.count == 0 && plan_.release == releases::free;
         return out;
     }
 
@@ -170,7 +166,7 @@ private:
         if (auto const d = c.wants_message ? dequeue() : std::nullopt) {
             turn_ = index + 1;
             consumer_policy::arrival facts{.size = plan_.size};
-            if (c.policy.needs_identity())
+            if (c.policy.needs_identity(false))
                 facts.identity = identify(*d);
             step = c.policy.on_arrival(facts, now_);
             c.taken.resize(std::max(c.taken.size(), step.message + 1));
@@ -183,8 +179,6 @@ private:
             d->fails = plan_.is_bad(d->message) || plan_.is_down({d->message, index, now_});
             c.tries.emplace(now_ + (d->fails ? plan_.failure_takes : plan_.success_takes),
                             step.message);
-        } else if (step.what == action::give_back) {
-            requeue(d, true);
         }
         return true;
     }
@@ -204,7 +198,7 @@ private:
             auto const ruling =
                 c.policy.on_failure(message, identify(*d), consumer_policy::custody::here, now_);
             if (ruling.what == consumer_policy::verdict::release)
-                requeue(d, plan_.release == releases::counted);
+                requeue(d, false);
         }
     }
 

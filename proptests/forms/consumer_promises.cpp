@@ -126,9 +126,7 @@ void consumer_promises::check_backoff(job const& j, failed_job const& past) cons
     if (past.was_ever_counted || failed_.size() > 1 || returns_ > past.returns || has_failed_slowly_
         || !is_unhindered)
         return;
-    auto const intake_pause = past.was_returned && may_be_slowed()
-                                  ? options_.probe_interval.value_or(options_.backoff_max)
-                                  : 0ms;
+    auto const intake_pause = past.was_returned && may_be_slowed() ? options_.probe_interval : 0ms;
     met("excused: a returned message may wait one intake pause", intake_pause > 0ms);
     auto const most = std::max(options_.backoff_max, intake_pause);
     require(world_.calm(past.latest) <= most + world_.patience()
@@ -246,7 +244,7 @@ void consumer_promises::review()
     auto const workers =
         options_.adaptive_prefetch
             ? options_.concurrency
-            : std::min<std::size_t>(options_.concurrency, options_.receiver.credit_window);
+            : std::min<std::size_t>(options_.concurrency, *options_.receiver.credit_window);
     auto const is_new = [this](job const& j) {
         return j.is_stored && j.tries == 0 && !j.expires_soon() && !follows_in_group(j);
     };

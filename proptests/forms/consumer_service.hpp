@@ -247,9 +247,9 @@ inline client::consumer_options drawn_consumer()
     o.concurrency = pick("concurrency", {1U, 1U, 2U, 4U});
     o.retry_for = pick("retry_for", {3'000ms, 500ms});
     o.backoff_max = pick("backoff_max", {500ms, 120ms});
+    o.skip_expired = o.ordered_groups = false;  // Each program draws these for itself.
     o.keep_failed = chance("keep_failed", 60);
-    if (chance("it has a probe_interval", 60))
-        o.probe_interval = pick("probe_interval", {50ms, 200ms});
+    o.probe_interval = pick("probe_interval", {50ms, 200ms});
     o.adaptive_prefetch = !chance("a fixed prefetch", 35);
     if (!o.adaptive_prefetch)
         o.receiver.credit_window = pick("credit_window", {100U, 1U, 1U, 4U});

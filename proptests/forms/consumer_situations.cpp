@@ -60,19 +60,15 @@ void check_intake(situation const& s, std::vector<microseconds> const& starts,
                   std::size_t at_full_speed, milliseconds duration)
 {
     auto const& o = s.options;
-    auto const doubled = [&](std::size_t times) {
-        return std::min<milliseconds>(50ms * (1 << std::min<std::size_t>(times, 8)), o.backoff_max);
-    };
     for (std::size_t i = 2; i < starts.size(); ++i) {
         auto const gap = starts[i] - starts[i - 1];
         // Other workers can have taken a message before the failure that slows the intake.
-        if (auto const slowed = at_full_speed + o.concurrency - 1; i >= slowed) {
+        if (i >= at_full_speed + o.concurrency - 1) {
             met("the intake slows");
-            require(gap >= o.probe_interval.value_or(doubled(i - slowed)) + duration - 2ms,
-                    "An outage slows the intake", "failure ", i + 1, " came after ", gap);
+            require(gap >= o.probe_interval + duration - 2ms, "An outage slows the intake",
+                    "failure ", i + 1, " came after ", gap);
         }
-        auto const pause =
-            i < at_full_speed ? 0ms : o.probe_interval.value_or(doubled(i - at_full_speed));
+        auto const pause = i < at_full_speed ? 0ms : o.probe_interval;
         if (duration == 0ms && !s.may_release())
             require(gap <= pause + s.in.patience(),
                     "An outage slows the intake no more than its options say", "failure ", i + 1,
@@ -83,10 +79,11 @@ void check_intake(situation const& s, std::vector<microseconds> const& starts,
 void outage()
 {
     situation s;
+    s.options.keep_failed = true;
     auto const& o = s.options;
     auto const duration = pick("a try takes", {0ms, 0ms, 20ms});
     auto const good = pick("successes before it", {0U, 2U});
-    auto const at_full_speed = good > 0 && o.keep_failed ? 64U : 2U;
+    auto const at_full_speed = good > 0 ? 64U : 2U;
     auto const count =
         number("messages", 4, 10) + (at_full_speed == 64 && chance("64 more", 40) ? 64 : 0);
     if (count > 64)
@@ -141,16 +138,15 @@ void bad_message()
     s.store(o.ordered_groups ? 3 : 1, {.group = o.ordered_groups ? "a" : ""});
     auto const others_succeed = chance("other messages succeed", 75);
     for (stopwatch const failing; failing.elapsed() < 4s; sleep(150ms)) {
-        require(failing.elapsed() >= 2 * o.retry_for || consumer.handle.counters().modified == 0,
+        require(failing.elapsed() >= o.retry_for || consumer.handle.status().modified == 0,
                 "A poison message is not returned early");
         s.store(others_succeed ? 1 : 0);
     }
     auto const status = consumer.handle.status();
-    auto const is_poison = others_succeed && !o.keep_failed && !o.ordered_groups;
+    auto const is_poison = !o.keep_failed && !o.ordered_groups;
     met("a poison message is returned", is_poison);
-    require((status.modified > 0) == is_poison && status.modified <= 8,
-            "Only without keep_failed, a message that fails while others succeed is returned",
-            status.modified);
+    require((status.modified > 0) == is_poison && status.modified <= 4s / o.backoff_max + 1,
+            "Only without keep_failed, a message that keeps failing is returned", status.modified);
     require(!others_succeed || !status.stalled, "One bad message does not stall a consumer");
     require(status.waiting_for_group == (o.ordered_groups ? 2U : 0U),
             "A failed message holds up its group", status.waiting_for_group);
@@ -293,7 +289,7 @@ void surplus()
     require(eventually([&] { return s.queue.jobs[40].tries > 0; }), "Every message is handled");
     if (event == "pauses") {
         sleep(20s);
-        require(consumer.handle.counters().released == 0, "A paused consumer keeps its messages");
+        require(consumer.handle.status().released == 0, "A paused consumer keeps its messages");
         consumer.resume();
     } else if (event == "stops") {
         std::jthread const stopping{[&] { consumer.end(); }};
@@ -309,7 +305,7 @@ void surplus()
                 "A consumer that slows down releases its surplus", info.length - info.ready);
     }
     s.finish();
-    require(s.may_release() || consumer.handle.counters().released == 0,
+    require(s.may_release() || consumer.handle.status().released == 0,
             "With `never`, no surplus is released");
 }
 

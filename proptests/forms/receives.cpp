@@ -121,7 +121,7 @@ private:
         if (thread_count_ > 1 || options_.adaptive_prefetch || app_.line_fails()
             || world_.calm(last_change_) <= world_.patience())
             return 0;
-        auto const holds_all = options_.credit_window == 100;
+        auto const holds_all = options_.credit_window.value_or(100) == 100;
         return holds_all ? available() : std::min<std::size_t>(available(), 1);
     }
 
@@ -179,7 +179,7 @@ private:
             met("a message comes after a cut", world_.cuts() > 0);
             serving_.on_progress();
         }
-        require(options_.credit_window > 0 || seen_.size() <= credit_, "Manual credit is exact");
+        require(options_.credit_window != 0U || seen_.size() <= credit_, "Manual credit is exact");
         review();
     }
 

@@ -301,6 +301,7 @@ item* core::next()
         s.waiting.pop_front();
         hand_->at = item::stage::in_hand;
         list(s);  // behind the others
+        s.how.on_delivered();
         grant(s, false);
         return hand_;
     }
@@ -368,6 +369,7 @@ void core::take(consumer_id id)
     auto& it = *s.waiting.front();
     s.waiting.pop_front();
     hand_over(it);
+    s.how.on_delivered();
     grant(s, false);
 }
 

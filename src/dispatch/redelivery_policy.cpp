@@ -46,6 +46,14 @@ bool needs_repeated_drains(client::receiver const& link)
     return client::detail::profile_of(peer).answers_drain_early;
 }
 
+std::uint32_t first_prefetch(client::receiver const& link)
+{
+    auto const peer = client::detail::receiver_core::of(link).core().remote();
+    return client::detail::starts_small(client::detail::profile_of(peer))
+               ? 1
+               : client::detail::default_prefetch;
+}
+
 bool needs_half_renewals(client::receiver const& link)
 {
     auto const peer = client::detail::receiver_core::of(link).core().remote();

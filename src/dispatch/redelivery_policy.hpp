@@ -23,4 +23,7 @@ bool needs_repeated_drains(client::receiver const& link);
 /// Whether the peer miscounts credit that is renewed in steps of less than half of the prefetch.
 bool needs_half_renewals(client::receiver const& link);
 
+/// The size at which a prefetch begins that the application has not set.
+std::uint32_t first_prefetch(client::receiver const& link);
+
 }  // namespace sluice::dispatch::detail

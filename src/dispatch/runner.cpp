@@ -231,7 +231,7 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
         if (!waits)
             while (auto d = p->receiver.try_receive()) here.push_back(std::move(d));
         places_[p->id] = p;
-        core_.add(p->id, {.prefetch = p->options.prefetch,
+        core_.add(p->id, {.prefetch = p->options.prefetch.value_or(first_prefetch(p->receiver)),
                           .held = static_cast<std::uint32_t>(here.size()),
                           .listens = static_cast<bool>(p->on_message),
                           .browser = p->options.browser,
@@ -239,7 +239,8 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
                           .waits = waits,
                           .local = p->options.redeliver == redelivery::local,
                           .sends_after_drain = needs_repeated_drains(p->receiver),
-                          .renews_only_halves = needs_half_renewals(p->receiver)});
+                          .renews_only_halves = needs_half_renewals(p->receiver),
+ .prefetch_grows_to = p->options.prefetch ? 0 : client::detail::default_prefetch});
         for (auto& d : here) {
             client::detail::delivery_core::of(d).set_unseen(true);
             take_in(p->id, std::move(d));

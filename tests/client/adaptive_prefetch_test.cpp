@@ -61,7 +61,7 @@ TEST_F(AdaptivePrefetch, RequestsNothingAheadBeforeItHasMeasuredARate)
     auto const from = session.open_receiver("q", adaptive());
     from.receive(10s).accept();
     EXPECT_TRUE(eventually([&] { return length("q") == 99; }));
-    from.drain();
+    connection.begin().end();  // What it has requested arrives before the answer.
     EXPECT_EQ(from.counters().messages, 1u);
 }
 

@@ -561,6 +561,7 @@ TEST(WithdrawnDeliveries, AreSettledAndNotHandedOutAndThoseInUseBecomeStale)
     // One delivery is in use, and one each waits in the inbox, behind it and in the session.
     product_rig rig{"RabbitMQ", {.buffered_bytes_max = 1}};
     client::receiver_options options;
+    options.credit_window = 100;
     options.inbox_max = 1;
     auto const from = rig.receiver(options);
     rig.peer.skip_to<flow>();

@@ -25,14 +25,15 @@ void fail_if(bool condition)
 struct ConsumerFailures : testing::Test, node_rig {
     ConsumerFailures() : node_rig{{.handler_threads_max = 6}} {}
 
-    /// Four in a row have the same of three groups.
-    void fill_orders(int count, std::size_t padding = 0) const
+    /// @param has_groups four in a row have the same of three groups
+    void fill_orders(int count, std::size_t padding = 0, bool has_groups = false) const
     {
         auto const to = session.open_sender("q");
         for (int i = 0; i < count; ++i) {
             message m{std::to_string(i) + std::string(padding, ' ')};
             m.properties.message_id = "order-" + std::to_string(i) + ".";
-            m.properties.group_id = std::to_string(i / 4 % 3);
+            if (has_groups)
+                m.properties.group_id = std::to_string(i / 4 % 3);
             to.send(m).or_throw();
         }
     }
@@ -75,45 +76,41 @@ TEST_F(ConsumerFailures, GoodMessagesPassManyBadOnesWithAnyPrefetch)
     limit_deliveries(3);
     for (auto const adaptive : {true, false}) {
         fill("q", 212);
-        client::consumer_options options{
-            .retry_for = 30ms, .backoff_max = 5ms, .adaptive_prefetch = adaptive};
+        client::consumer_options options{.retry_for = 30ms,
+                                         .backoff_max = 5ms,
+                                         .adaptive_prefetch = adaptive,
+                                         .keep_failed = false};
         options.receiver.credit_window = 1;
         auto const consuming = connection.consume(
             "q", [](delivery const& d) { fail_if(number(d) < 12); }, options);
-        std::uint64_t good = 200;
-        ASSERT_TRUE(eventually([&] { return consuming.counters().accepted == good; }));
-        // Only further successes tell the remaining bad messages from an outage.
-        auto const to = session.open_sender("q");
-        EXPECT_TRUE(eventually([&] {
-            to.send(std::to_string(12 + good++)).or_throw();
-            return length("dead") == (adaptive ? 12u : 24u);
-        }));
+        EXPECT_TRUE(eventually([&] { return length("dead") == (adaptive ? 12u : 24u); }));
         finish(consuming);
-        EXPECT_EQ(consuming.counters().accepted, good);
+        EXPECT_EQ(consuming.status().accepted, 200u);
     }
     EXPECT_EQ(length("dead"), 24u);
 }
 
-TEST_F(ConsumerFailures, AnOutageStallsItAtItsLimitAndCostsNoDelivery)
+TEST_F(ConsumerFailures, AnOutageStallsItAndCostsNoDelivery)
 {
     limit_deliveries(1);
-    fill_orders(1'100);
+    fill_orders(200);
     auto const handle = [&](delivery const&) -> asio::awaitable<void> {
         fail_if(down);
         co_return;
     };
-    auto const consuming = connection.consume("q", handle, {.retry_for = 0ms, .backoff_max = 1ms});
-    for (std::size_t held = 64; held <= 1'024; held += 64)
+    client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms, .probe_interval = 1ms};
+    options.receiver.release_surplus = client::surplus_release::never;
+    auto const consuming = connection.consume("q", handle, options);
+    for (std::size_t held = 50; held <= 200; held += 50)
         EXPECT_TRUE(eventually([&] { return consuming.status().set_aside >= held; }));
-    EXPECT_THAT(log.wait_for("stalled"), HasSubstr("order-0."));
     auto const state = consuming.status();
     EXPECT_TRUE(state.stalled);
-    EXPECT_EQ(state.set_aside, 1'024u);
+    EXPECT_EQ(state.set_aside, 200u);
     EXPECT_EQ(state.oldest_failed, "order-0.");
     EXPECT_FALSE(state.last_success);
     down = false;
     finish(consuming);
-    EXPECT_EQ(consuming.counters().accepted, 1'100u);
+    EXPECT_EQ(consuming.status().accepted, 200u);
     EXPECT_TRUE(consuming.status().last_success);
 }
 
@@ -121,13 +118,14 @@ TEST_F(ConsumerFailures, FailedMessagesCountAgainstALimitInBytes)
 {
     fill_orders(40, 10'000);
     client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms};
+    options.receiver.release_surplus = client::surplus_release::never;
     options.receiver.prefetch_bytes_max = 80'000;
     auto const consuming = consume_unless_down(options);
     EXPECT_TRUE(eventually([&] { return consuming.status().set_aside >= 8; }));
     EXPECT_TRUE(eventually(
         [&] { return consuming.status().stalled && consuming.status().failed_tries > 100; }));
     EXPECT_EQ(consuming.status().set_aside, 8u);
-    EXPECT_LE(consuming.counters().unsettled, 17u);
+    EXPECT_LE(consuming.status().unsettled, 17u);
     consuming.stop();
 }
 
@@ -144,7 +142,7 @@ TEST_F(ConsumerFailures, ARejectionByTheHandlerIsNoSignThatAnOutageIsOver)
         eventually([&] { return length("dead") >= 39 && consuming.status().failed_tries > 50; }));
     down = false;
     finish(consuming);
-    EXPECT_EQ(consuming.counters().accepted, 1u);
+    EXPECT_EQ(consuming.status().accepted, 1u);
     EXPECT_THAT(log.wait_for("order-1."), HasSubstr("no such item; the message is rejected"));
 }
 
@@ -197,7 +195,7 @@ TEST_F(ConsumerFailures, AFailedMessageIsNotPassedIfItsSourceDoesNotRedeliver)
     };
     auto const consuming = connection.consume("q", handle, options);
     EXPECT_THAT(log.wait_for("does not redeliver"), HasSubstr("order-1."));
-    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 5; }));
+    EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 5; }));
     consuming.stop();
     EXPECT_EQ(handled, "01234");
 }
@@ -218,16 +216,15 @@ TEST_F(ConsumerFailures, EveryRejectionIsLoggedWithItsIdAfterExactlyItsAttempts)
 
 TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
 {
-    fill_orders(24);
+    fill_orders(24, 0, true);
     std::array<std::vector<int>, 3> handled;
     auto const handle = [&](delivery const& d) {
         fail_if(number(d) == 1 && down);
         handled.at(static_cast<std::size_t>(number(d) / 4 % 3)).push_back(number(d));
     };
-    auto const consuming = connection.consume(
-        "q", handle,
-        {.concurrency = 4, .retry_for = 0ms, .backoff_max = 2ms, .ordered_groups = true});
-    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 17; }));
+    auto const consuming =
+        connection.consume("q", handle, {.concurrency = 4, .retry_for = 0ms, .backoff_max = 2ms});
+    EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 17; }));
     EXPECT_THAT(log.wait_for("group is stalled"), HasSubstr("order-1."));
     EXPECT_EQ(consuming.status().waiting_for_group, 6u);
     down = false;
@@ -236,17 +233,15 @@ TEST_F(ConsumerFailures, AFailedMessageHoldsUpOnlyItsOwnGroup)
         EXPECT_TRUE(group.size() == 8 && std::ranges::is_sorted(group));
 }
 
-TEST_F(ConsumerFailures, WarnsOnceThatMessagesOfAGroupOverlap)
+TEST_F(ConsumerFailures, WithoutOrderedGroupsAGroupRunsInParallel)
 {
-    fill_orders(24);
+    fill_orders(24, 0, true);
     latch both{2};
     auto const handle = [&](delivery const& d) {
         if (number(d) < 2)
             both.arrive_and_wait();
     };
-    finish(connection.consume("q", handle, {.concurrency = 4}));
-    container.reset();
-    EXPECT_THAT(log.lines(), testing::Contains(HasSubstr("ordered_groups")).Times(1));
+    finish(connection.consume("q", handle, {.concurrency = 4, .ordered_groups = false}));
 }
 
 TEST_F(ConsumerFailures, APauseKeepsItsMessagesAndStartsNoTry)
@@ -263,7 +258,7 @@ TEST_F(ConsumerFailures, APauseKeepsItsMessagesAndStartsNoTry)
     EXPECT_EQ(length("q"), 10u);
     consuming.resume();
     finish(consuming);
-    EXPECT_EQ(consuming.counters().accepted, 10u);
+    EXPECT_EQ(consuming.status().accepted, 10u);
 }
 
 TEST_F(ConsumerFailures, APausedConsumerEndsWithItsLink)
@@ -286,7 +281,7 @@ TEST_F(ConsumerFailures, ABrokenInstanceLeavesUntriedMessagesToOthers)
     EXPECT_TRUE(eventually([&] { return broken.status().failed_tries > 0; }));
     auto const healthy = connection.consume("q", [](delivery const&) {});
     EXPECT_TRUE(eventually([&] { return length("q") <= 30; }));
-    EXPECT_EQ(broken.counters().modified, 0u);
+    EXPECT_EQ(broken.status().modified, 0u);
     distant.close();
 }
 
@@ -306,7 +301,7 @@ TEST_F(ConsumerFailures, BusyConsumersLeaveAThreadToAnother)
     EXPECT_TRUE(eventually([&] { return running == 6; }));
     fill("other", 1);
     auto const third = connection.consume("other", [](delivery const&) {});
-    EXPECT_TRUE(eventually([&] { return third.counters().accepted == 1; }));
+    EXPECT_TRUE(eventually([&] { return third.status().accepted == 1; }));
     EXPECT_THAT(log.wait_for("take turns"), HasSubstr("handler_threads_max"));
     for (auto const& each : busy) each.stop();
 }

@@ -36,8 +36,8 @@ struct ConsumerService : testing::Test, node_rig {
     /// In steps, so that a slow machine has enough time.
     static void await_accepted(client::consumer const& consuming, std::uint64_t count)
     {
-        for (std::uint64_t seen = 0; seen < count; seen = consuming.counters().accepted)
-            EXPECT_TRUE(eventually([&] { return consuming.counters().accepted > seen; }));
+        for (std::uint64_t seen = 0; seen < count; seen = consuming.status().accepted)
+            EXPECT_TRUE(eventually([&] { return consuming.status().accepted > seen; }));
     }
     /// The handler fails twice by `fail`. A slow machine only lengthens the backoff.
     void expect_backoff(std::function<void(delivery const&)> const& fail, char const* logged,
@@ -66,36 +66,32 @@ TEST_F(ConsumerService, KeepsMoreThanAThousandFailedMessagesThroughAPartialOutag
 {
     limit_deliveries(1);
     fill("q", 2'200);
-    auto const consuming =
-        fail_every_second({.retry_for = 0ms, .backoff_max = 500ms, .keep_failed = true});
+    auto const consuming = fail_every_second({.retry_for = 0ms, .backoff_max = 500ms});
     await_accepted(consuming, 1'100);
     EXPECT_EQ(consuming.status().set_aside, 1'100u);
     down = false;
     await_accepted(consuming, 2'200);
     consuming.stop();
-    EXPECT_EQ(consuming.counters().modified, 0u);
+    EXPECT_EQ(consuming.status().modified, 0u);
 }
 
 TEST_F(ConsumerService, ASuccessorPassesWhatItsPredecessorHeld)
 {
     limit_deliveries(1);
-    for (auto const keeps : {true, false}) {
-        auto const* const queue = keeps ? "q" : "unlimited";
-        fill(queue, 120);
-        // After a few new failures in a row, it would wait for hours.
-        client::consumer_options const options{
-            .retry_for = 0ms, .backoff_max = 1h, .keep_failed = keeps};
-        for (auto const good : {60u, 1u, 1u}) {
-            auto const consuming = fail_every_second(options, queue);
-            await_accepted(consuming, good);
-            consuming.stop();
-            session.open_sender(queue).send("1").or_throw();
-        }
-        EXPECT_EQ(length(queue), 61u);
+    fill("q", 120);
+    // After a few new failures in a row, it would wait for hours.
+    client::consumer_options const options{
+        .retry_for = 0ms, .backoff_max = 1h, .probe_interval = 1h};
+    for (auto const good : {60u, 1u, 1u}) {
+        auto const consuming = fail_every_second(options);
+        await_accepted(consuming, good);
+        consuming.stop();
+        session.open_sender("q").send("1").or_throw();
     }
+    EXPECT_EQ(length("q"), 61u);
 }
 
-TEST_F(ConsumerService, AProbeIntervalReplacesTheBackoffInARunOfFailures)
+TEST_F(ConsumerService, TakesOneMessageForEachProbeIntervalInARunOfFailures)
 {
     fill("q", 41);
     auto const handle = [](delivery const& d) { fail_if(number(d) < 40); };
@@ -105,9 +101,8 @@ TEST_F(ConsumerService, AProbeIntervalReplacesTheBackoffInARunOfFailures)
                 HasSubstr("probe_interval must be positive"));
     auto const began = std::chrono::steady_clock::now();
     auto const consuming = connection.consume(
-        "q", handle,
-        {.retry_for = 0ms, .backoff_max = 1h, .keep_failed = true, .probe_interval = 5ms});
-    EXPECT_TRUE(eventually([&] { return consuming.counters().accepted == 1; }));
+        "q", handle, {.retry_for = 0ms, .backoff_max = 1h, .probe_interval = 5ms});
+    EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 1; }));
     EXPECT_GE(std::chrono::steady_clock::now() - began, 38 * 5ms);
     consuming.stop();
 }
@@ -128,24 +123,30 @@ TEST_F(ConsumerService, AReleasedMessageStallsAFixedPrefetchOfOneAndNoOther)
         EXPECT_TRUE(eventually(
             [&] { return window == 1 ? consuming.status().stalled : length(queue) == 2; }));
         consuming.stop();
-        EXPECT_EQ(consuming.counters().accepted, window == 1 ? 0u : 3u);
+        EXPECT_EQ(consuming.status().accepted, window == 1 ? 0u : 3u);
     }
 }
 
-TEST_F(ConsumerService, TheFirstPoisonAndAStallNameTheOption)
+TEST_F(ConsumerService, WithoutKeepFailedALoneMessageReachesTheDeliveryLimit)
 {
-    fill("q", 20);
-    client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms};
-    auto const guessing = fail_every_second(options);
-    EXPECT_THAT(log.wait_for("others succeed"), HasSubstr("keep_failed"));
-    guessing.stop();
+    limit_deliveries(3);
+    fill("q", 1);
+    auto const consuming =
+        fail_every_second({.retry_for = 20ms, .backoff_max = 5ms, .keep_failed = false});
+    EXPECT_TRUE(eventually([&] { return length("dead") == 1; }));
+    consuming.stop();
+    EXPECT_EQ(consuming.status().modified, 3u);
+    EXPECT_THAT(log.wait_for("retry_for is over"), HasSubstr("failed delivery"));
+}
 
+TEST_F(ConsumerService, AStallNamesTheRemedy)
+{
+    client::consumer_options options{.retry_for = 0ms, .backoff_max = 1ms};
     options.receiver.prefetch_bytes_max = 1'000;
     auto const to = session.open_sender("large");
     for (int i = 0; i < 2; ++i) to.send("0" + std::string(600, ' ')).or_throw();
     auto const full = fail_every_second(options, "large");
-    EXPECT_THAT(log.wait_for("at its limit"),
-                testing::AllOf(HasSubstr("keep_failed"), HasSubstr("reject()")));
+    EXPECT_THAT(log.wait_for("at its limit"), HasSubstr("reject()"));
     full.stop();
 }
 
@@ -163,7 +164,7 @@ TEST_F(ConsumerService, MessagesThatTheHandlerReturnsDelayNoOthers)
             d.modify({});
     };
     // If they counted as an outage, it would wait for hours.
-    auto const consuming = connection.consume("q", skip_the_first_half, {.backoff_max = 1h});
+    auto const consuming = connection.consume("q", skip_the_first_half, {.probe_interval = 1h});
     await_accepted(consuming, 30);
     consuming.stop();
     EXPECT_GE(consuming.status().failed_tries, 30u);
@@ -212,8 +213,7 @@ TEST_F(ConsumerService, AGroupGoesOnIfItsHandlerThrowsAfterTheCommit)
         transaction.commit();
         fail_if(true);
     };
-    auto const consuming =
-        connection.consume("q", handle, {.retry_for = 1h, .ordered_groups = true});
+    auto const consuming = connection.consume("q", handle, {.retry_for = 1h});
     EXPECT_TRUE(eventually([&] { return length("q") == 0; }));
     consuming.stop();
     EXPECT_THAT(log.wait_for("message a:"), HasSubstr("it had settled the message"));
@@ -234,8 +234,8 @@ TEST_F(ConsumerService, AGroupKeepsItsOrderIfTheRedeliveryOvertakesItsHandler)
             transaction.rollback();
             EXPECT_TRUE(eventually([&] { return consuming.status().waiting_for_group == 3; }));
         };
-        consuming = connection.consume(
-            "q", handle, {.concurrency = 4, .attempts_max = attempts_max, .ordered_groups = true});
+        consuming =
+            connection.consume("q", handle, {.concurrency = 4, .attempts_max = attempts_max});
         auto const to = session.open_sender("q");
         for (int i = 0; i < 3; ++i) {
             message m{std::to_string(i)};

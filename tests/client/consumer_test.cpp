@@ -129,18 +129,18 @@ TEST_F(Consumer, LetsOtherMessagesPassAPoisonMessage)
         if (text(d) == "0")
             throw std::runtime_error{"poison"};
     };
-    auto const consuming =
-        connection.consume("q", picky, {.retry_for = 100ms, .backoff_max = 20ms});
-    EXPECT_TRUE(eventually([&] { return length("q") == 1 && consuming.counters().modified >= 2; }));
+    auto const consuming = connection.consume(
+        "q", picky, {.retry_for = 100ms, .backoff_max = 20ms, .keep_failed = false});
+    EXPECT_TRUE(eventually([&] { return length("q") == 1 && consuming.status().modified >= 2; }));
     consuming.stop();
-    EXPECT_EQ(consuming.counters().accepted, 19u);
+    EXPECT_EQ(consuming.status().accepted, 19u);
     EXPECT_GE(session.open_receiver("q").receive(10s).message().header.delivery_count, 2u);
 }
 
 struct ConsumerOnTheWire : testing::Test {
     /// Opens a consumer, and sends it one message.
     void deliver(bytes const& body, std::function<void(delivery const&)> handler,
-                 client::consumer_options const& options)
+                 client::consumer_options const& options, bool pauses = false)
     {
         auto opened =
             rig.connection.async_consume("q", std::move(handler), options, asio::use_future);
@@ -153,7 +153,7 @@ struct ConsumerOnTheWire : testing::Test {
         link.value.initial_delivery_count = sequence_number{0};
         rig.peer.send(link.value, channel);
         consuming = get(opened);
-        if (options.skip_expired)
+        if (pauses)
             consuming.pause();
         rig.peer.skip_to<flow>();
         auto const tag = octets("t");
@@ -188,9 +188,9 @@ TEST_F(ConsumerOnTheWire, DoesNotMakeServiceBusDeferAMessageThatExpiredWhilePref
     message brief{"b"};
     brief.header.ttl = 1;
     brief.message_annotations["x-opt-locked-until"] = timestamp{1};
-    deliver(encoded(brief), [&](delivery const&) { ++calls; },
-            {.skip_expired = true, .adaptive_prefetch = false});
-    EXPECT_TRUE(eventually([&] { return consuming.counters().messages == 1; }));
+    deliver(
+        encoded(brief), [&](delivery const&) { ++calls; }, {.adaptive_prefetch = false}, true);
+    EXPECT_TRUE(eventually([&] { return consuming.status().messages == 1; }));
     sleep_for(5ms);  // Any longer time has the same result.
     consuming.resume();
     auto const settled = rig.peer.skip_to<disposition>();

@@ -62,7 +62,7 @@ TEST(CreditProgress, SettlingLessThanHalfOfTheWindowLetsAsManyArrive)
 TEST(CreditProgress, BatchesOfTheDefaultWindowNeverStall)
 {
     constexpr std::uint32_t batches = 30;
-    auto const batch = client::receiver_options{}.credit_window;
+    constexpr std::uint32_t batch = 100;
     holding_consumer consumer{batches * batch, {}};
     for (std::uint32_t i = 0; i != batches; ++i) {
         ASSERT_NO_THROW(consumer.take(batch)) << "batch " << i;

@@ -32,9 +32,7 @@ TEST(LinkSwitches, OnlyTheDetachOfASourceThatNeverExpiresNeedsAnError)
 TEST(LinkSwitches, ALateArrivalIsReleasedUnlessItWouldComeStraightBack)
 {
     EXPECT_TRUE(releases_late_arrival(way_back::release, {.overruns_credit = true}));
-    EXPECT_TRUE(releases_late_arrival(way_back::release, {.hides_redelivery = true}));
-    EXPECT_FALSE(releases_late_arrival(way_back::release,
-                                       {.overruns_credit = true, .hides_redelivery = true}));
+    EXPECT_FALSE(releases_late_arrival(way_back::release, {.resends_without_credit = true}));
     EXPECT_FALSE(releases_late_arrival(way_back::leave, standard_peer));
 }
 

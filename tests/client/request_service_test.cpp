@@ -67,7 +67,9 @@ struct RequestService : testing::Test, node_rig {
     /// One request stalls the handler. Of the two behind it, the second expires outside the inbox.
     int handled_after_a_stall(bool skip_expired)
     {
-        client::responder_options options{.skip_expired = skip_expired};
+        client::responder_options options;
+        if (!skip_expired)
+            options.skip_expired = false;
         options.receiver.inbox_max = 1;
         auto const serving = stalled(options);
         stall();

@@ -69,10 +69,10 @@ TEST(SourceProfile, EachBrokerAndKindOfSourceHasItsWaysBack)
     std::string const uncounted = " release release release release";
     std::vector<row> const rows{
         {peer_named("sluice"), "release release", usual, usual},
-        {peer_named("RabbitMQ", "4.3.0"), "release release", usual, usual},
-        {peer_named("RabbitMQ", "4.2.5"), "release release", " leave release release fail",
+        {peer_named("RabbitMQ", "4.3.0"), "keep release", usual, usual},
+        {peer_named("RabbitMQ", "4.2.5"), "keep release", " leave release release fail",
          " leave release release fail"},
-        {peer_named("RabbitMQ", "3.10.8"), "release release", uncounted, uncounted},
+        {peer_named("RabbitMQ", "3.10.8"), "keep release", uncounted, uncounted},
         {peer_named("Apache Qpid Broker-J Core"), "keep release", usual, usual},
         {peer_named("apache-activemq-artemis"), "keep release", " leave reattach release fail",
          " leave release release fail"},
@@ -148,7 +148,8 @@ int broken_promise(return_cause cause, source_profile const& source, returned_me
     using enum return_cause;
     auto const way = plan_return(cause, source, m);
     auto const shares = cause == sharing || cause == requested_sharing;
-    if ((cause == sharing && source.release_can_lose && way != way_back::keep)
+    if ((cause == sharing && (source.release_can_lose || source.counts_release)
+         && way != way_back::keep)
         || (cause == link_end && source.returns_by_detach && way != way_back::leave))
         return 1;
     auto const is_queue = source.kind == source_kind::queue

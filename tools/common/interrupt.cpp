@@ -54,7 +54,7 @@ bool interrupt::take_hangup()
 
 void interrupt::raise()
 {
-    requested_.store(true, std::memory_order_release);
+    requested_.request_stop();
     std::ignore = platform::write_file(pipe_[1], "", 1);
     std::lock_guard const lock{mutex_};
     if (action_)

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <functional>
 #include <mutex>
+#include <stop_token>
 #include <thread>
 
 namespace sluice::tools {
@@ -29,7 +30,8 @@ public:
     interrupt(interrupt const&) = delete;
     interrupt& operator=(interrupt const&) = delete;
 
-    bool requested() const noexcept { return requested_.load(std::memory_order_acquire); }
+    bool requested() const noexcept { return requested_.stop_requested(); }
+    std::stop_token token() const noexcept { return requested_.get_token(); }
     /// Becomes readable with the signal: for poll(2).
     int descriptor() const noexcept { return pipe_[0]; }
     /// Calls `f` on this object's thread at the signal; at once if it has come already. An empty
@@ -43,7 +45,7 @@ private:
     void wait();
     void raise();
 
-    std::atomic<bool> requested_{false};
+    std::stop_source requested_;
     std::atomic<bool> hangup_{false};
     std::array<int, 2> pipe_;
     std::mutex mutex_;

@@ -13,7 +13,6 @@
 #include "tools/common/terminal.hpp"
 #include "tools/json/text.hpp"
 #include "tools/messages/output_stream.hpp"
-#include "tools/messages/queue_drain.hpp"
 #include "tools/messages/received_file.hpp"
 #include "tools/messages/source_inspector.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
@@ -24,6 +23,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <memory>
 #include <stdexcept>
@@ -73,8 +73,6 @@ public:
             out_.note("writing to the file " + lines_file);
         stop_.emplace();
         began_ = last_ = clock::now();
-        if (s_.drain)
-            drain_.emplace(connection_, s_.peer.reconnect);
         inspector_.emplace(inspected_source());
         if (streamed())
             copier_.emplace(receiver_, *stop_);
@@ -277,29 +275,20 @@ private:
                              || s_.format == output_format::none || streamed();
         auto& d = in_hand_;
         try {
-            if (adaptive_ && drains()) {  // Its first credit shows whether there is a backlog.
-                granted_ = 1;
-                drain_->begin(receiver_);
-            }
             while (!over()) {
                 grant();
-                auto const was_draining = is_draining();
                 d = next();
                 if (!d) {
                     if (watched)
                         live.show(totals_.received);
-                    restore_credit(was_draining);
+                    restore_credit();
                     if (is_at_end())
                         break;
                     continue;
                 }
                 last_ = clock::now();
-                if (drain_)
-                    drain_->check().on_traffic(last_);
                 take(d);
                 d = {};
-                if (streamed())
-                    restart_silence();
                 if (settlements_.full() && wants_more())
                     fail("stopped because the unsettled messages fill a quarter of the memory "
                          "limit; use --browse or --count");
@@ -317,7 +306,7 @@ private:
     /// more, so they are settled before the queue counts as empty.
     bool is_at_end()
     {
-        auto const seems_empty = is_empty();
+        auto const seems_empty = std::exchange(found_empty_, false);
         auto const is_ending = seems_empty || is_late();
         if (!unconfirmed_.empty()) {
             if (is_ending)
@@ -328,23 +317,12 @@ private:
         }
         if (!seems_empty)
             return !is_at_unsettled_limit(is_ending) && is_ending;
-        drain_->check().repeat();
         return is_really_empty();
     }
 
     // ---- credit
 
-    bool drains() const { return drain_ && drain_->can_drain(); }
-    bool is_draining() { return drain_ && drain_->check().is_draining(); }
-
-    /// Time that the output took does not count as silence.
-    void restart_silence()
-    {
-        if (drain_)
-            drain_->check().restart_silence(clock::now());
-    }
-
-    /// With --drain in rounds, each ended by a drain; else topped up when half of it is used.
+    /// Manual credit is topped up when half of it is used.
     void grant()
     {
         if (adaptive_)
@@ -354,59 +332,32 @@ private:
         auto want = credit_ - std::min<std::uint64_t>(under_way, credit_);
         if (s_.count)
             want = std::min(want, *s_.count - granted_);
-        if (drains() ? is_draining() : want == 0 || under_way > credit_ / 2)
+        if (want == 0 || under_way > credit_ / 2)
             return;
         receiver_.add_credit(static_cast<std::uint32_t>(want));
         granted_ += want;
-        if (drains())
-            drain_->begin(receiver_);
-    }
-
-    /// From now on, grant() counts the credit.
-    void restart_manual_credit()
-    {
-        adaptive_ = false;
-        receiver_.set_credit(0);
-        granted_ = totals_.received;
     }
 
     /// Messages that were in flight when the connection was lost have used up their credit.
-    void restore_credit(bool was_draining)
+    void restore_credit()
     {
-        if (is_draining())
-            return;
-        if (was_draining && drain_->was_answered())
-            granted_ = totals_.received;
-        if (adaptive_ && drains() && (!was_draining || totals_.received == 0)) {
-            drain_->check().forget();  // Only manual rounds show that the queue is empty.
-            restart_manual_credit();
-        }
         if (adaptive_ && !s_.count)
             return;
         auto const reconnects = connection_.counters().reconnects;
         if (std::exchange(reconnects_, reconnects) == reconnects)
             return;
-        restart_manual_credit();
+        adaptive_ = false;  // From now on, grant() counts the credit.
+        receiver_.set_credit(0);
+        granted_ = totals_.received;
     }
 
-    bool is_empty()
+    /// @pre --timeout is given
+    std::chrono::duration<double> time_left() const
     {
-        if (!drain_)
-            return false;
-        if (!drains())
-            drain_->begin(receiver_);
-        if (drain_->check().is_unanswered())
-            fail("the broker did not confirm that the queue is empty; use --timeout instead of "
-                 "--drain");
-        return drain_->check().is_empty();
+        return std::chrono::duration<double>{*s_.timeout}
+               - (clock::now() - std::max(last_, settled_at_));
     }
-
-    bool is_late() const
-    {
-        return s_.timeout
-               && clock::now() - std::max(last_, settled_at_)
-                      > std::chrono::duration<double>{*s_.timeout};
-    }
+    bool is_late() const { return s_.timeout && time_left() < 0s; }
 
     // ---- one message
 
@@ -417,24 +368,33 @@ private:
         output_->flush();
         if (!unconfirmed_.empty() && (!output_->needs_sync() || !removes()))
             confirm(0ms);
+        auto const is_in_batch = !unconfirmed_.empty() && clock::now() - last_ < batch_pause;
+        auto const asks = s_.drain && !is_in_batch;
+        if (asks && !unconfirmed_.empty())
+            confirm(0ms);
         try {
-            return is_draining() ? drain_->receive(receiver_, totals_.received != granted_)
-                                 : receiver_.receive(patience());
+            return asks ? receive_unless_empty()
+                        : receiver_.receive(is_in_batch ? batch_pause : glance);
         } catch (boost::system::system_error const& e) {
             if (e.code() != make_error_code(error::timed_out))
                 fail(plain_text(e));
+            else if (asks && !s_.timeout)
+                fail("the broker did not confirm that the queue is empty; use --timeout instead of "
+                     "--drain");
             return {};
         }
     }
 
-    /// With --drain, a pause of a few round trips suggests that the queue is empty.
-    std::chrono::milliseconds patience() const
+    /// Waits through an outage, until --timeout is over or a signal comes.
+    client::delivery receive_unless_empty()
     {
-        if (!adaptive_ || !drains())
-            return !unconfirmed_.empty() && clock::now() - last_ < batch_pause ? batch_pause
-                                                                               : glance;
-        return std::chrono::ceil<std::chrono::milliseconds>(3 * receiver_.counters().round_trip)
-               + 10ms;
+        auto const timeout =
+            s_.timeout ? std::chrono::ceil<client::milliseconds>(
+                             std::clamp<std::chrono::duration<double>>(time_left(), 1ms, 24h))
+                       : client::no_timeout;
+        auto d = receiver_.async_receive_unless_empty(timeout, client::until_stopped{stop_->token()});
+        found_empty_ = !d;
+        return d;
     }
 
     void take(client::delivery& d)
@@ -451,8 +411,7 @@ private:
                 return unreadable(std::move(d),
                                   e.code().message() + "; --format raw shows its body");
             --totals_.received;
-            if (!drains())
-                --granted_;  // its credit is spent, and another message is wanted
+            --granted_;  // its credit is spent, and another message is wanted
             if (stop_->requested() || e.code() != make_error_code(error::delivery_aborted))
                 throw;
             return out_.note(
@@ -524,11 +483,8 @@ private:
             settlements_.written(std::move(d));
             has_settled = true;
         });
-        if (!has_settled)
-            return;
-        settled_at_ = clock::now();
-        if (drain_)  // The broker may deliver more now.
-            drain_->check().on_traffic(settled_at_);
+        if (has_settled)
+            settled_at_ = clock::now();
     }
 
     /// @param pause how long to wait for the reader of a pipe, if it is behind
@@ -663,14 +619,13 @@ private:
 
     recv_settings const& s_;
     std::uint32_t const credit_ = s_.credit.value_or(500);  // of manual credit
-    /// Messages in flight at the switch to a drain could exceed a count.
+    /// A drain can bring messages on credit that was lowered, which could exceed a count.
     bool adaptive_ = !s_.credit && !streamed() && (!s_.count || (*s_.count > credit_ && !s_.drain));
     terminal out_{stdout, stderr, terminal::when_full::wait};
     std::optional<output_stream> output_;
     text_sink const to_output_ = [this](std::string_view part) { output_->append(part); };
     bool has_failed_ = false;  // the output
     bool told_of_reader_ = false;
-    std::optional<queue_drain> drain_;
     std::unique_ptr<client::container> container_;
     client::connection connection_;
     client::remote_open broker_;
@@ -691,6 +646,7 @@ private:
     file_names files_ = s_.files;
     std::uint64_t granted_ = 0;
     recv_totals totals_;
+    bool found_empty_ = false;  // by the latest call of next()
     bool confirmed_ = false;  // the broker has read every settlement
     std::uint64_t octets_ = 0;
     clock::time_point began_;

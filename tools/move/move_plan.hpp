@@ -1,7 +1,7 @@
 // The decisions of `sluice move`, as a state machine without I/O.
 #pragma once
 
-#include "tools/common/empty_check.hpp"
+#include "client/state/empty_check.hpp"
 #include "tools/common/source_report.hpp"
 #include "tools/move/loop_guard.hpp"
 #include "tools/move/redelivery_watch.hpp"
@@ -159,7 +159,7 @@ private:
     std::uint32_t credit_ = 0;       // granted and not yet taken
     std::size_t expected_size_ = 0;  // of the next messages
     time_point progress_;            // for the timeout
-    empty_check empty_;
+    client::detail::empty_check empty_;
 
     std::optional<std::uint64_t> quota_;  // against loops: the most to move before a new count
     bool quota_is_current_ = false;

@@ -208,6 +208,8 @@ public:
                                   });
     }
 
+    /// Whether it is open, reconnecting or closed at this moment.
+    connection_state state() const;
     /// Reports each change of state: open, recovering, or closed with its cause. Keeps the last 64.
     notifications<state_change> state_changes() const;
     /// One notification with the cause when the connection ends, whichever side ends it.

@@ -27,23 +27,19 @@ struct consumer_options {
     /// Tries during an outage count too, so a limit can reject good messages.
     std::uint32_t attempts_max = 0;
     /// Gives a message that has expired back to the broker, without calling the handler.
-    bool skip_expired = false;
+    bool skip_expired = true;
     /// false: `receiver.credit_window` is the prefetch.
     bool adaptive_prefetch = true;
     receiver_options receiver{};
     /// Runs the messages of one `group_id` one at a time and in order, also across retries.
-    bool ordered_groups = false;
-    /// Recommended. A message whose handler throws is retried until it succeeds, or until
-    /// `reject()` or `attempts_max` gives it up. While nothing succeeds on RabbitMQ or the embedded
-    /// broker, it can be released for another instance, and then expire in its queue; set
-    /// `receiver.release_surplus` to `never` to prevent that.
-    /// false: one that keeps failing while others succeed is returned as a failed delivery, so that
-    /// the broker's delivery limit applies.
-    bool keep_failed = false;
+    bool ordered_groups = true;
+    /// A message whose handler throws is retried until it succeeds, or until `reject()` or
+    /// `attempts_max` gives it up. false: after `retry_for`, it returns to the broker as a failed
+    /// delivery, so that the broker's delivery limit applies. One that holds up its group stays.
+    bool keep_failed = true;
     /// While nothing succeeds, takes one new message in each interval. A short one passes a run of
     /// failing messages quickly, and lets a broken instance take more. It must be positive.
-    /// Unset: the interval grows from 50 ms to `backoff_max`, and the intake ends after 1,024.
-    std::optional<milliseconds> probe_interval{};
+    milliseconds probe_interval{50};
 };
 
 /// The counters of a consumer's receiver, such as `accepted` and `rejected`, and its current state.
@@ -136,8 +132,6 @@ public:
     void wait() const;
     /// Why it ended; null before.
     failure_ptr error() const;
-    receiver_counters counters() const noexcept;
-    /// The same counters, with those of failures and retries.
     consumer_counters status() const noexcept;
     /// Where coroutine handlers run.
     executor const& get_executor() const noexcept;

@@ -324,7 +324,9 @@ struct receiver_options : link_options {
     bytes encoded_target{};  ///< instead of `target`: a coordinator, say
     /// Prefetch: the maximum of unsettled deliveries plus outstanding credit. 0 selects manual
     /// credit, which you grant with receiver::add_credit(). At most 2^31 - 1; more is lowered.
-    std::uint32_t credit_window = 100;
+    /// Unset: 100. On RabbitMQ 4, which counts a prefetched message towards its delivery limit, it
+    /// then starts at 1, and grows by one with each message that you take.
+    std::optional<std::uint32_t> credit_window{};
     /// Deliveries that are made ready ahead of receive(), not 0. Others wait in the session.
     std::uint32_t inbox_max = 1024;
     std::size_t inbox_bytes_max = 1u << 20;  ///< octets of those; a single one may have more

@@ -68,6 +68,31 @@ public:
     /// the answer time; see async_receive().
     delivery try_receive() const;
 
+    /// Completes with the next delivery, or with an invalid one once the peer has confirmed that it
+    /// has no message for this receiver. To empty a queue:
+    ///
+    ///     while (auto const d = from.receive_unless_empty()) d.accept();
+    ///
+    /// The confirmation takes a round trip, or a second on a peer that can answer early. Without
+    /// it, as in an outage, the call fails with error::timed_out after `timeout`. Other errors and
+    /// cancellation: as async_receive(). It turns on a prefetch that drain() has turned off. With
+    /// manual credit, it requests one message if no credit is left.
+    template <detail::token Token = default_token>
+    auto async_receive_unless_empty(milliseconds timeout, Token&& token = {}) const
+    {
+        return detail::initiate<delivery>(get_executor(), std::forward<Token>(token),
+                                          [self = *this, timeout](detail::reply_ptr<delivery> r) {
+                                              self.start_unless_empty(timeout, std::move(r));
+                                          });
+    }
+    template <detail::token Token = default_token>
+    auto async_receive_unless_empty(Token&& token = {}) const
+    {
+        return async_receive_unless_empty(default_timeout, std::forward<Token>(token));
+    }
+    /// Blocking. @throws boost::system::system_error
+    delivery receive_unless_empty(milliseconds timeout = default_timeout) const;
+
     /// Waits for one delivery as async_receive() does, and adds those that have already arrived, up
     /// to `count_max` in all. A `count_max` of 0 is error::invalid_argument. On Service Bus, a
     /// batch that is not full can wait for the answer time.
@@ -115,8 +140,9 @@ public:
     void request_flow(bool echo = false) const;
 
     /// Asks the peer to use its credit up or give it back; completes when no delivery can come any
-    /// more. Turns the automatic window off. Credit that you grant meanwhile is granted when it is
-    /// over. Errors: the link's end, error::timed_out, error::operation_aborted, and
+    /// more. Turns the automatic window off; a further drain fetches up to that window again.
+    /// Credit that you grant meanwhile is granted when it is over.
+    /// Errors: the link's end, error::timed_out, error::operation_aborted, and
     /// error::invalid_state on an old RabbitMQ 3; the link stays as it is. Credit that you took
     /// back counts again unless the peer has confirmed that: some answer no drain without credit.
     template <detail::token Token = default_token>
@@ -219,6 +245,7 @@ private:
     {
     }
     void start_receive(milliseconds timeout, detail::reply_ptr<delivery> r) const;
+    void start_unless_empty(milliseconds timeout, detail::reply_ptr<delivery> r) const;
     void start_batch(std::size_t count_max, milliseconds timeout,
                      detail::reply_ptr<std::vector<delivery>> r) const;
     void start_stop(milliseconds timeout, detail::reply_ptr<> r) const;

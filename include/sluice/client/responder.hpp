@@ -22,7 +22,7 @@ struct responder_options {
     std::optional<client::sender> replies{};
     /// Gives a request that has expired back to the broker, without calling the handler. A
     /// requester sets no TTL unless its message has one.
-    bool skip_expired = false;
+    bool skip_expired = true;
 };
 
 /// One request, to be answered once; the first answer counts. Copies refer to the same one. It may

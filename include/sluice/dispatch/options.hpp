@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <exception>
 #include <functional>
+#include <optional>
 
 namespace sluice::dispatch {
 
@@ -51,8 +52,9 @@ struct dispatcher_options {
 
 struct consumer_options {
     /// The maximum of messages that wait for delivery plus outstanding credit. A value outside 1 to
-    /// 2^31 - 1 is taken as the nearer of the two.
-    std::uint32_t prefetch = 100;
+    /// 2^31 - 1 is taken as the nearer of the two. Unset: 100, which on RabbitMQ 4 grows from 1 as
+    /// client::receiver_options::credit_window does.
+    std::optional<std::uint32_t> prefetch{};
     /// It reads copies (distribution-mode copy): its messages are dropped where those of others are
     /// released.
     bool browser = false;

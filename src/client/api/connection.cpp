@@ -36,6 +36,10 @@ void connection::start_sleep(milliseconds delay, detail::reply_ptr<> r) const
 {
     core_->start_sleep(delay, std::move(r));
 }
+connection_state connection::state() const
+{
+    return core_->failure() ? connection_state::closed : core_->reports().state();
+}
 notifications<state_change> connection::state_changes() const
 {
     return notifications<state_change>{core_->reports().state_changes(core_->end_reason())};

@@ -20,9 +20,9 @@ std::string fault_in_consumer(consumer_handler const& handler, consumer_options 
         return "consumer_options::concurrency must be from 1 to " + std::to_string(concurrency_max);
     if (o.retry_for.count() < 0 || o.backoff_max.count() <= 0)
         return "consumer_options::retry_for must not be negative, and backoff_max must be positive";
-    if (o.probe_interval && o.probe_interval->count() <= 0)
-        return "consumer_options::probe_interval must be positive, or unset";
-    if (!o.adaptive_prefetch && o.receiver.credit_window == 0)
+    if (o.probe_interval.count() <= 0)
+        return "consumer_options::probe_interval must be positive";
+    if (!o.adaptive_prefetch && o.receiver.credit_window == 0U)
         return "consumer_options::receiver.credit_window is 0, so no message would come";
     if (std::holds_alternative<consumer_function>(handler) && threads_max != 0
         && o.concurrency >= threads_max)
@@ -175,7 +175,6 @@ void consumer::wait() const
         net::throw_error(why->code, why->text);
 }
 failure_ptr consumer::error() const { return core_->failure(); }
-receiver_counters consumer::counters() const noexcept { return core_->workers().link_counters(); }
 consumer_counters consumer::status() const noexcept { return core_->workers().counters(); }
 void consumer::pause() const { core_->workers().set_paused(true); }
 void consumer::resume() const { core_->workers().set_paused(false); }

@@ -33,12 +33,10 @@ void consumer_log::on_failure(std::string const& label, std::string const& cause
 {
     using enum failure_verdict;
     using custody = consumer_policy::custody;
-    auto const is_first_poison =
-        ruling.what == return_later && !std::exchange(reported_poison_, true);
     auto const write = [&](char const* topic, char const* consequence) {
         auto const line = about(label) + "the handler " + printable(cause, consumer_text_max) + "; "
                           + consequence;
-        if (is_first_poison || (ruling.is_first && first_failures_.try_take(now)))
+        if (ruling.is_first && first_failures_.try_take(now))
             to_->write(log_level::warning, "first failures", line, logger::rate::unlimited);
         else
             to_->write(log_level::warning, ruling.is_repeat ? "consumer retries" : topic, line);
@@ -47,15 +45,11 @@ void consumer_log::on_failure(std::string const& label, std::string const& cause
     case retry: return write("consumer retries", "it is tried again");
     case set_aside: return write("set-aside messages", "it is set aside and tried again later");
     case return_later:
-        return write("poison messages",
-                     "others succeed, so the message goes back to the broker as a failed delivery. "
-                     "In a partial outage, its delivery limit can remove good messages; set "
-                     "consumer_options::keep_failed to keep them");
+        return write("returned messages",
+                     "retry_for is over, so it goes back to the broker as a failed delivery");
     case release:
-        return write(
-            "released messages",
-            "nothing succeeds here, so it is released and tried again by any instance, unless the "
-            "queue's length limit or TTL removes it; surplus_release::never would keep it here");
+        return write("released messages",
+                     "nothing succeeds here, so it is released and tried again by any instance");
     case stall:
         return write("stalled consumers",
                      where == custody::only_here
@@ -117,11 +111,6 @@ void consumer_log::review(consumer_policy const& policy,
 {
     if (summarised_ > 0 && now >= summary_due_)
         write_summary();
-    if (policy.groups_overlapped() && !std::exchange(reported_overlap_, true))
-        to_->write(log_level::warning, "message groups",
-                   link_
-                       + ": messages of one group run at the same time and may finish out of "
-                         "order; set consumer_options::ordered_groups");
     if (policy.held().empty() || !policy.is_starved(now))
         reported_starvation_ = false;
     else if (!std::exchange(reported_starvation_, true))
@@ -137,14 +126,12 @@ void consumer_log::review(consumer_policy const& policy,
     auto const oldest = policy.count().oldest_failed;  // Without one, it is only backpressure.
     next_full_report_ = now + (oldest ? clock_time{logger::period} : clock_time{100});
     if (oldest)
-        to_->write(
-            log_level::warning, "stalled consumers",
-            link_ + ": the consumer is stalled at its limit, with "
-                + std::to_string(policy.held().size()) + " held messages of "
-                + std::to_string(policy.held_bytes()) + " bytes; the oldest that fails is message "
-                + label_of(*oldest) + "; call reject() for a message that can never succeed"
-                + (policy.keeps_failed() ? ""
-                                         : ", or set consumer_options::keep_failed to hold more"));
+        to_->write(log_level::warning, "stalled consumers",
+                   link_ + ": the consumer is stalled at its limit, with "
+                       + std::to_string(policy.held().size()) + " held messages of "
+                       + std::to_string(policy.held_bytes())
+                       + " bytes; the oldest that fails is message " + label_of(*oldest)
+                       + "; call reject() for a message that can never succeed");
 }
 
 void consumer_log::on_thread_shortage()

@@ -22,7 +22,7 @@ public:
     void on_rejection(std::string const& label, std::string const& cause, bool is_redelivered,
                       clock_time now);
     void on_dropped(std::string const& label);
-    /// Reports a full or starved consumer and overlapping groups. @param label_of takes a slot
+    /// Reports a full or starved consumer. @param label_of takes a slot
     void review(consumer_policy const& policy,
                 std::function<std::string(consumer_policy::slot)> const& label_of, clock_time now);
     void on_thread_shortage();
@@ -50,8 +50,6 @@ private:
     std::size_t summarised_ = 0;
     clock_time summary_due_{};
     clock_time next_full_report_{};
-    bool reported_poison_ = false;
-    bool reported_overlap_ = false;
     bool reported_starvation_ = false;
     bool reported_shortage_ = false;
 };

@@ -31,12 +31,6 @@ bool may_be_quorum_queue(receiver_core const& link, consumer_options const& opti
            || options.receiver.source.durable != terminus_durability::none;
 }
 
-bool can_expire(message_view const& sections) noexcept
-{
-    auto const& at = sections.properties.absolute_expiry_time;
-    return sections.header.ttl || (at && at->milliseconds != 0);
-}
-
 bool is_undeliverable_here(raw_value outcome)
 {
     delivery_state state;
@@ -66,6 +60,12 @@ std::string message_label(delivery const& d)
     if (auto const offset = as_integer(annotation_of(sections, "x-stream-offset")))
         return label + (label.empty() ? "" : " ") + "at offset " + std::to_string(*offset);
     return label.empty() ? "without id (delivery " + std::to_string(d.id().value()) + ")" : label;
+}
+
+bool can_expire(message_view const& sections) noexcept
+{
+    auto const& at = sections.properties.absolute_expiry_time;
+    return sections.header.ttl || (at && at->milliseconds != 0);
 }
 
 /// The time to live counts from the delivery. [3.2.1]
@@ -131,13 +131,9 @@ consumer_source::consumer_source(receiver_core& link, consumer_options const& op
       peer_{profile_of(link.core().remote())},
       peer_is_anonymous_{link.core().remote().product.empty()},
       may_count_unseen_{peer_.hides_quorum_count && may_be_quorum_queue(link, options)},
-      keeps_failed_{options.keep_failed},
-      shares_{options.receiver.release_surplus != surplus_release::never && !link.streamed()},
-      ends_in_one_step_{
-          link.source().profile().counts_release
-          && (options.ordered_groups || options.concurrency == 1 || options.keep_failed)}
+      shares_{options.receiver.release_surplus != surplus_release::never && !link.streamed()}
 {
-    if (ends_in_one_step_ || peer_.counts_release_like_detach)
+    if (link.source().profile().counts_release || peer_.counts_release_like_detach)
         link.source().return_by_detach();
 }
 
@@ -148,29 +144,26 @@ message_identity consumer_source::identify(delivery const& d, message_view const
 
 bool consumer_source::is_releasable(delivery const& d) const
 {
-    return shares_ && return_facts_of(d).way_for(return_cause::sharing) == way_back::release
+    return shares_ && return_facts_of(d).way_for(sharing_cause()) == way_back::release
            && !can_expire(sections_of(d));
 }
 
-bool consumer_source::handover_is_unmarked() const noexcept
+/// Where the release itself can lose a message, `release_surplus` covers only the surplus.
+return_cause consumer_source::sharing_cause() const
 {
-    return keeps_failed_ && peer_.hides_redelivery;
+    return link_.source().profile().release_can_lose ? return_cause::sharing
+                                                     : link_.source().surplus_cause();
 }
 
-/// Without `keep_failed` it is a failed delivery. Where a detach is safer than any outcome, that is
-/// risked only for a message that would have been returned as poison.
-void consumer_source::hand_over(delivery const& d, bool others_succeeded) const
+void consumer_source::hand_over(delivery const& d) const
 {
-    auto const source = link_.source().profile();
-    if (keeps_failed_ && peer_.keeps_modified_annotations && source.takes_modified) {
+    if (peer_.keeps_modified_annotations && link_.source().profile().takes_modified) {
         value_map mark;
         mark[handover_annotation] = true;
         std::ignore = d.try_modify({.delivery_failed = false, .message_annotations = mark});
         return;
     }
-    auto const counts =
-        !keeps_failed_ && !ends_in_one_step_ && (others_succeeded || !source.returns_by_detach);
-    give_back(d, counts ? return_cause::failure : return_cause::link_end);
+    give_back(d, return_cause::link_end);
 }
 
 /// Azure Service Bus takes `undeliverable-here` for "defer", and a deferred message does not

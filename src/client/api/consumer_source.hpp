@@ -13,6 +13,7 @@ namespace sluice::client::detail {
 message_view sections_of(delivery const& d) noexcept;
 /// The message id, or else the stream offset or the delivery id, as printable text.
 std::string message_label(delivery const& d);
+bool can_expire(message_view const& sections) noexcept;
 bool has_expired(delivery const& d);
 /// What a handler has done with its delivery.
 enum class handling : std::uint8_t {
@@ -43,10 +44,10 @@ public:
     /// because the broker would delete it.
     bool is_releasable(delivery const& d) const;
     peer_profile const& peer() const noexcept { return peer_; }
-    /// See consumer_rules.
-    bool handover_is_unmarked() const noexcept;
+    /// The cause with which such a message is released.
+    return_cause sharing_cause() const;
     /// Returns a failed message at the consumer's end.
-    void hand_over(delivery const& d, bool others_succeeded) const;
+    void hand_over(delivery const& d) const;
     /// Returns an expired message so that it does not come again.
     /// @param came_back an ordinary return has not made the broker expire it
     /// @returns false, and does nothing, if the broker may have no outcome for that
@@ -57,9 +58,7 @@ private:
     peer_profile const peer_;
     bool const peer_is_anonymous_;
     bool const may_count_unseen_;
-    bool const keeps_failed_;
     bool const shares_;
-    bool const ends_in_one_step_;
 };
 
 }  // namespace sluice::client::detail

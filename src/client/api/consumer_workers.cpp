@@ -25,8 +25,7 @@ consumer_rules rules_of(consumer_options const& o, consumer_source const& source
             .keep_failed = o.keep_failed,
             .probe_interval = o.probe_interval,
             .held_bytes_max = std::min(o.receiver.prefetch_bytes_max, process_memory_limit() / 8),
-            .handover_is_unmarked = source.handover_is_unmarked(),
-            .prefetches_one = !o.adaptive_prefetch && o.receiver.credit_window == 1,
+            .prefetches_one = !o.adaptive_prefetch && o.receiver.credit_window == 1U,
             .broker_limits_unsettled_bytes = source.peer().limits_unsettled_bytes};
 }
 
@@ -39,7 +38,9 @@ consumer_workers::consumer_workers(receiver_core& link, consumer_handler handler
       is_coroutine_{std::holds_alternative<consumer_coroutine>(handler_)},
       shares_thread_{is_coroutine_ || link.core().container().handler_threads_max() == 0},
       concurrency_{options.concurrency},
-      fixed_prefetch_{options.adaptive_prefetch ? 0 : options.receiver.credit_window},
+      fixed_prefetch_{options.adaptive_prefetch
+                          ? 0
+                          : options.receiver.credit_window.value_or(default_prefetch)},
       skips_expired_{options.skip_expired},
       source_{link, options},
       policy_{rules_of(options, source_)},
@@ -206,19 +207,17 @@ consumer_policy::step consumer_workers::next_step(clock_time now)
 
 consumer_policy::step consumer_workers::admit(delivery d, clock_time now)
 {
-    consumer_policy::arrival facts{.size = d.body().size()};
-    if (policy_.needs_group() || policy_.needs_identity()) {
-        auto const sections = sections_of(d);
-        facts.group = sections.properties.group_id;
-        if (policy_.needs_identity() && !link_.streamed())
-            facts.identity = source_.identify(d, sections);
-    }
+    auto const sections = sections_of(d);
+    consumer_policy::arrival facts{.size = d.body().size(), .group = sections.properties.group_id};
+    if (policy_.needs_identity(facts.group.has_value()) && !link_.streamed())
+        facts.identity = source_.identify(d, sections);
     auto const step = policy_.on_arrival(facts, now);
     if (step.message >= messages_.size())
         messages_.resize(step.message + 1);
     auto& taken = messages_[step.message];
     taken.handle = std::move(d);
     taken.is_outside_window = false;
+    taken.may_be_skipped = skips_expired_ && can_expire(sections);
     if (step.what != consumer_policy::action::run) {
         taken.label = message_label(taken.handle);
         delivery_core::of(taken.handle).set_unseen(true);
@@ -412,7 +411,6 @@ void consumer_workers::return_held(guard& lock)
     struct leftover {
         delivery handle{};
         bool has_failed = false;
-        bool others_succeeded = false;
     };
     std::vector<leftover> returned;
     for (auto at = policy_.held().begin(); at != policy_.held().end();) {
@@ -422,8 +420,7 @@ void consumer_workers::return_held(guard& lock)
         if (auto d = std::exchange(messages_[message].handle, {}); d && d.settled())
             log_.on_dropped(messages_[message].label);
         else if (d)
-            returned.push_back({std::move(d), policy_.has_failed_here(message),
-                                policy_.others_succeeded(message)});
+            returned.push_back({std::move(d), policy_.has_failed_here(message)});
         policy_.on_lost(message, {});
     }
     if (received_)
@@ -437,7 +434,7 @@ void consumer_workers::return_held(guard& lock)
         link_.credit().request(flow_request::set);
     for (auto const& each : returned)
         if (each.has_failed)
-            source_.hand_over(each.handle, each.others_succeeded);
+            source_.hand_over(each.handle);
         else
             give_back(each.handle, return_cause::link_end);
     if (timer)
@@ -467,7 +464,7 @@ bool consumer_workers::needs_handler(guard& lock, slot message)
         return false;
     }
     delivery_core::of(d).set_unseen(false);
-    if (!skips_expired_ || !has_expired(d))
+    if (!messages_[message].may_be_skipped || !has_expired(d))
         return true;
     skip_expired(lock, message);
     return false;
@@ -596,7 +593,7 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
     if (ruling.what == failure_verdict::reject)
         reject(lock, message, ruling.attempts, cause);
     else if (ruling.what == failure_verdict::release)
-        send_back(lock, message, return_cause::sharing);
+        send_back(lock, message, source_.sharing_cause());
     else if (ruling.what == failure_verdict::gone)
         messages_[message].handle = {};
     else

@@ -34,7 +34,6 @@ public:
     /// Null unless it has run out of memory.
     failure_ptr failure() const;
     consumer_counters counters() const noexcept;
-    receiver_counters link_counters() const noexcept { return link_.counters(); }
     /// Whether the caller is one of its handlers.
     bool runs_here() const noexcept;
 
@@ -45,6 +44,7 @@ private:
         delivery handle{};
         std::string label{};  ///< once it has failed
         bool is_outside_window = false;
+        bool may_be_skipped = false;  ///< it can expire, and `skip_expired` is set
     };
     /// How long a worker has had its thread.
     struct slice {

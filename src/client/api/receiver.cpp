@@ -97,6 +97,10 @@ void receiver::start_receive(milliseconds timeout, detail::reply_ptr<delivery> r
 {
     core_->start_receive(timeout, std::move(r));
 }
+void receiver::start_unless_empty(milliseconds timeout, detail::reply_ptr<delivery> r) const
+{
+    core_->start_receive(timeout, std::move(r), 1, detail::if_empty::complete);
+}
 void receiver::start_drain(detail::reply_ptr<> r) const
 {
     core_->credit().start_drain(detail::drain_purpose::fetch, std::move(r));
@@ -172,6 +176,12 @@ delivery receiver::receive(milliseconds timeout) const
 {
     return detail::wait_for<delivery>(
         [&](detail::reply_ptr<delivery> r) { start_receive(timeout, std::move(r)); });
+}
+
+delivery receiver::receive_unless_empty(milliseconds timeout) const
+{
+    return detail::wait_for<delivery>(
+        [&](detail::reply_ptr<delivery> r) { start_unless_empty(timeout, std::move(r)); });
 }
 
 void receiver::drain() const

@@ -282,6 +282,9 @@ void receiver_core::on_event(engine::event const& e)
             fill_inbox(true);
             tell_watcher(link_news::flow);
         }
+        if (awaits_empty())
+            fill_inbox();
+        emptiness_.on_flow();
         return link_state_.set(engine()->flow_properties());
     case kind::drained:
         ending_.on(stop_event::echo);  // The engine reports no echo during a drain.
@@ -461,6 +464,8 @@ client::delivery receiver_core::hand_out(inbox::taken taken)
     auto& d = taken.delivery;
     if (d && d->settled && !streamed() && !d->answered.exchange(true, std::memory_order_acq_rel))
         core().push_outcome(d);
+    if (d)
+        credit_.on_handed_out();
     if (taken.needs_refill)
         adaptive() ? refill() : request_refill();
     return delivery_core::make_handle(std::move(d));
@@ -531,7 +536,7 @@ void receiver_core::fail_receive(reply_ptr<client::delivery> r, failure_ptr cons
 }
 
 void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delivery> r,
-                                  std::size_t batch)
+                                  std::size_t batch, if_empty then)
 {
     inbox::refusal why{};
     auto const blocks = r->blocks();
@@ -554,7 +559,7 @@ void receiver_core::start_receive(milliseconds timeout, reply_ptr<client::delive
     std::shared_ptr<void> in_line;
     if (why == inbox::refusal::in_line)
         in_line = {this, [link = self()](void*) { link->inbox_.leave_line(); }};
-    receive_call waiting{core().make_call_of_loop(std::move(r)), timeout, batch, batch};
+    receive_call waiting{core().make_call_of_loop(std::move(r)), timeout, batch, batch, then};
     auto const begin_here = [&] {
         begin_receive(std::move(waiting));
         return true;
@@ -586,7 +591,20 @@ void receiver_core::begin_receive(receive_call c)
     if (plan.opens_window)
         adaptive()->open_window();
     c.batch = plan.gathers;
+    auto const ends_if_empty = receive_call::ends_if_empty(c);
     wait_for_message(std::move(c), plan.time);
+    if (ends_if_empty && awaits_empty())
+        emptiness_.on_call();
+}
+
+bool receiver_core::awaits_empty() const { return receiving_.contains(receive_call::ends_if_empty); }
+
+void receiver_core::complete_empty(failure_ptr const& why)
+{
+    while (auto c = receiving_.pop_first(receive_call::ends_if_empty)) {
+        inbox_.set_calls_wait(!receiving_.empty());
+        complete(std::move(c->reply), why ? why->code : std::error_code{}, why, client::delivery{});
+    }
 }
 
 std::size_t receiver_core::messages_awaited() noexcept
@@ -621,17 +639,35 @@ void receiver_core::give_up_receive(receive_call c, std::error_code why)
         adaptive()->set_open_request(demand_policy::leaves_request_open(c.timeout));
         on_traffic();
     }
-    auto stall = session()->why_window_is_closed();
-    auto const held_max = credit_.unsettled_max();
-    if (auto const held = unsettled_.count(); held_max > 0 && held >= held_max)
-        stall = "the prefetch (credit_window) is full with " + std::to_string(held)
-                + " unsettled deliveries, so waiting cannot help; settle some, or raise it";
+    auto const stall = why_nothing_comes();
+    std::string const missing = receive_call::ends_if_empty(c)
+                                    ? ": no delivery, and no confirmation that the queue is empty,"
+                                    : ": no delivery";
     auto const what = why == error::timed_out
-                          ? ": no delivery within " + std::to_string(c.timeout.count()) + " ms"
+                          ? missing + " within " + std::to_string(c.timeout.count()) + " ms"
                                 + (stall.empty() ? "" : ": " + stall)
                           : ": receive cancelled";
     fail_receive(std::move(c.reply),
                  make_failure(why, refers_to() + what + core().why_late(why, c.timeout)));
+}
+
+/// Empty if the peer is free to send.
+std::string receiver_core::why_nothing_comes() const
+{
+    if (core().away())
+        return "the connection is lost and is reconnecting, so the queue may still have messages";
+    if (away())
+        return "the link is lost and is attaching again, so the queue may still have messages";
+    auto const held_max = credit_.unsettled_max();
+    if (auto const held = unsettled_.count(); held_max > 0 && held >= held_max)
+        return "the prefetch (credit_window) is full with " + std::to_string(held)
+               + " unsettled deliveries, so waiting cannot help; settle some, or raise it";
+    if (credit_.is_held_up() || held_max > 0 || engine()->credit() > 0)
+        return session()->why_window_is_closed();
+    if (adaptive() && adaptive()->is_on())
+        return options_.prefetch_total == 0 ? "" : "it has no credit left of its prefetch_total";
+    return "the receiver has no credit, as after a drain(), so waiting cannot help; call "
+           "add_credit() or set_credit_window(), or use receive_unless_empty()";
 }
 
 /// Calls that wait come first, then the handler.

@@ -3,6 +3,7 @@
 
 #include "client/driver/link_core.hpp"
 #include "client/driver/receiver_end.hpp"
+#include "client/driver/receiving/empty_watch.hpp"
 #include "client/driver/receiving/inbox.hpp"
 #include "client/driver/receiving/link_news.hpp"
 #include "client/driver/receiving/link_state_watch.hpp"
@@ -17,6 +18,9 @@
 
 namespace sluice::client::detail {
 
+/// What a receive does if the source has no message.
+enum class if_empty : bool { wait, complete };
+
 class receiver_core final : public link_core {
 public:
     receiver_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
@@ -27,7 +31,8 @@ public:
 
     void start_open(std::shared_ptr<receiver_core> user, reply_ptr<client::receiver> r);
     /// @param batch how many messages the caller will take if they are there
-    void start_receive(milliseconds timeout, reply_ptr<client::delivery> r, std::size_t batch = 1);
+    void start_receive(milliseconds timeout, reply_ptr<client::delivery> r, std::size_t batch = 1,
+                       if_empty then = if_empty::wait);
     /// The next delivery that has arrived, also if the inbox had no room for it. The caller must
     /// hold no lock that the strand takes.
     client::delivery poll();
@@ -105,6 +110,13 @@ public:
         if (credit_.count_batched_outcome()) [[unlikely]]
             flush_after_events();
     }
+    empty_watch& emptiness() noexcept { return emptiness_; }
+    /// Whether a receive with if_empty::complete waits.
+    bool awaits_empty() const;
+    /// Completes those receives without a delivery. @param why null if the source is empty
+    void complete_empty(failure_ptr const& why);
+    /// How many messages have arrived that the application has not taken.
+    std::size_t queued() const { return inbox_.filled().count + backlog_.size(); }
     unsigned short_slice() const noexcept;
     void tell_watcher(link_news what);
     unread_messages unread() const override;
@@ -132,6 +144,9 @@ private:
         milliseconds timeout{0};
         std::size_t batch = 1;  // see demand_policy::wait::gathers
         std::size_t count_max = 1;
+        if_empty then = if_empty::wait;
+
+        static bool ends_if_empty(receive_call const& c) { return c.then == if_empty::complete; }
     };
 
     attach_place prepare_attach() override;
@@ -168,6 +183,7 @@ private:
     void wait_for_message(receive_call c, milliseconds timeout);
     std::size_t messages_awaited() noexcept;
     void give_up_receive(receive_call c, std::error_code why);
+    std::string why_nothing_comes() const;
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();
 
@@ -187,6 +203,7 @@ private:
     unsettled_deliveries unsettled_{*this, options_.failure_backoff_max};
     streamed_reads reads_{*this};
     link_state_watch link_state_;
+    empty_watch emptiness_{*this};
     receiver_end ending_{*this, options_, inbox_, backlog_};
     std::function<void(link_news)> watcher_;
     std::size_t withdrawn_ = 0;  // by the peer, since the last discard_withdrawn()

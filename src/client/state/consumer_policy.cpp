@@ -10,8 +10,7 @@ consumer_rules with_finite_times(consumer_rules rules) noexcept
     constexpr clock_time time_max = std::chrono::years{100};
     rules.retry_for = std::min(rules.retry_for, time_max);
     rules.backoff_max = std::min(rules.backoff_max, time_max);
-    if (rules.probe_interval)
-        rules.probe_interval = std::min(*rules.probe_interval, time_max);
+    rules.probe_interval = std::min(rules.probe_interval, time_max);
     return rules;
 }
 
@@ -23,8 +22,6 @@ consumer_policy::consumer_policy(consumer_rules rules)
       outage_{rules_},
       budget_{rules_}
 {
-    if (!rules.keep_failed)
-        guess_.emplace();
 }
 
 void consumer_policy::set_paused(bool paused) noexcept
@@ -70,10 +67,6 @@ std::optional<consumer_policy::step> consumer_policy::next_return(clock_time now
         auto& e = held_[message];
         if (is_quiet(now) || is_full())
             returns_allowed_ = std::max(returns_allowed_, held_.count(stage::returning));
-        if (!e.past.expired && !e.past.rejected && !is_poison(message)) {
-            set_aside(message, now);
-            continue;
-        }
         if (returns_allowed_ == 0) {
             held_.move_to(message, stage::returning, now + consumer_rules::redelivery_wait_min);
             continue;
@@ -88,7 +81,7 @@ std::optional<consumer_policy::step> consumer_policy::next_return(clock_time now
             remove(message, now);
             return step{action::reject, message, e.past.attempts};
         }
-        set_aside(message, now);
+        held_.move_to(message, stage::set_aside, now);
     }
     return std::nullopt;
 }
@@ -103,13 +96,10 @@ std::optional<consumer_policy::slot> consumer_policy::next_retry(clock_time now)
     if (!budget_.has_worker() || now < budget_.next_retry())
         return std::nullopt;
     auto const retry_is_due = held_.next_due(stage::retrying) <= now;
-    if (!retry_is_due || budget_.prefers_set_aside()) {
-        if (auto const suspect = guess_ ? guess_->suspect_to_try() : std::nullopt)
-            return suspect;
-        if (now >= std::max(held_.next_due(stage::set_aside), budget_.next_set_aside())) {
-            budget_.space_out(held_.count(stage::set_aside), now);
-            return held_.first_due(stage::set_aside);
-        }
+    if ((!retry_is_due || budget_.prefers_set_aside())
+        && now >= std::max(held_.next_due(stage::set_aside), budget_.next_set_aside())) {
+        budget_.space_out(held_.count(stage::set_aside), now);
+        return held_.first_due(stage::set_aside);
     }
     return retry_is_due ? std::optional{held_.first_due(stage::retrying)} : std::nullopt;
 }
@@ -153,7 +143,6 @@ std::optional<clock_time> consumer_policy::deadline(clock_time now) const
 
 consumer_policy::step consumer_policy::start(slot message, clock_time now)
 {
-    clear_suspicion(message);
     held_.start(message);
     auto& e = held_[message];
     e.started = outage_.next_event();
@@ -161,9 +150,7 @@ consumer_policy::step consumer_policy::start(slot message, clock_time now)
     if (is_budgeted(message))
         budget_.on_start(held_.stage_of(message) == stage::set_aside);
     if (e.past.failures == 0)
-        outage_.on_first_try(e.identity.came_before, now);
-    else if (guess_)
-        guess_->on_retry(e.evidence, e.past, outage_);
+        outage_.on_first_try(now);
     return {action::run, message, e.past.attempts};
 }
 
@@ -207,14 +194,13 @@ consumer_policy::step consumer_policy::on_arrival(arrival const& message, clock_
 
 consumer_policy::slot consumer_policy::admit(arrival const& message)
 {
-    auto const group = needs_group() ? message.group : std::nullopt;
+    auto const group = rules_.ordered_groups ? message.group : std::nullopt;
     if (auto const first = group ? held_.first_of_group(*group) : std::nullopt) {
         if (held_.stage_of(*first) == stage::awaited && message.identity
             && held_[*first].identity.fingerprint == message.identity->fingerprint) {
             held_.move_to(*first, stage::ready);
             return *first;
         }
-        groups_overlapped_ = !rules_.ordered_groups;
     }
     return held_.add(message.size, group);
 }
@@ -223,7 +209,6 @@ void consumer_policy::recognise(record& e, message_identity const& identity, clo
 {
     e.identity = identity;
     e.past = memory_.recall(e.identity).value_or(failure_history{});
-    e.evidence.round_since = outage_.latest_event();
     // A message that is rolled back passes between competing consumers, and must back off in all.
     auto const try_is_costly = e.past.rollbacks > 0 || (outage_.rolls_back() && is_probing());
     if (!try_is_costly || identity.delivery_count <= std::max(e.past.attempts, e.past.deliveries))
@@ -239,7 +224,7 @@ void consumer_policy::recognise(record& e, message_identity const& identity, clo
 
 consumer_policy::step consumer_policy::begin(slot message, clock_time now)
 {
-    if (rules_.ordered_groups && held_.follows_in_group(message))
+    if (held_.follows_in_group(message))
         held_.move_to(message, stage::behind_group);
     else if (has_failed(message))
         schedule(message, now);
@@ -265,8 +250,6 @@ void consumer_policy::on_success(slot message, clock_time now)
     end_try(message);
     outage_.on_success(e.started);
     budget_.on_success(held_.stage_of(message) == stage::set_aside);
-    if (guess_)
-        guess_->on_success(e.started);
     if (e.past.rollbacks > 0)
         memory_.forget(e.identity.fingerprint);
     remove(message, now);
@@ -319,7 +302,7 @@ consumer_policy::ruling consumer_policy::on_failure(slot message, message_identi
     auto& e = held_[message];
     end_try(message);
     if (is_budgeted(message))
-        budget_.on_failure(held_.stage_of(message) == stage::set_aside, e.started_at, now);
+        budget_.on_failure(e.started_at, now);
     e.identity = identity;
     count_failure(e, where, now);
     ruling out{
@@ -365,8 +348,6 @@ void consumer_policy::count_failure(record& e, custody where, clock_time now)
         past.suspect_since = outage_.latest_event();
         past.retry_until = now + rules_.retry_for;
     }
-    if (guess_)
-        guess_->on_failure(e.evidence, past, outage_, is_full());
     past.due =
         now < past.retry_until
             ? std::min(now + rules_.retry_backoff().delay(past.failures - 1), past.retry_until)
@@ -377,10 +358,7 @@ void consumer_policy::remember_rollback(record& e, clock_time now)
 {
     auto const deliveries = std::max(e.past.rollbacks++, e.identity.delivery_count);
     e.past.deliveries = std::uint64_t{e.identity.delivery_count} + 1;
-    auto const is_bad = guess_ && poison_guess::has_all_strikes(e.past) && !e.past.returned
-                        && outage_.first_failures() == 0;
-    auto const delay =
-        is_bad ? rules_.return_delay() : consumer_rules::rollback_backoff.delay(deliveries);
+    auto const delay = consumer_rules::rollback_backoff.delay(deliveries);
     // The long backoff saves deliveries, so a release that uses none keeps to `backoff_max`.
     auto const is_free =
         e.past.returned && !e.identity.return_was_counted && e.identity.delivery_count == 0;
@@ -435,8 +413,8 @@ failure_verdict consumer_policy::place_failed(slot message, custody where, clock
     auto const is_late = now >= history(message).retry_until;
     if (is_late && (at == stage::retrying || at == stage::blocking))
         outage_.on_retries_over();
-    if (is_late && where == custody::here && is_poison(message)) {
-        held_.move_to(message, stage::returning, now + rules_.return_delay());
+    if (is_late && where == custody::here && !rules_.keep_failed && may_leave(message)) {
+        held_.move_to(message, stage::returning, now);
         return verdict::return_later;
     }
     // Nothing could succeed while a message blocked the others.
@@ -478,28 +456,13 @@ void consumer_policy::schedule(slot message, clock_time earliest)
     if (past.returned && rules_.prefetches_one)
         return held_.move_to(message, stage::blocking, due);
     if (past.redeliverable && !may_retry(message, due))
-        return set_aside(message, due);
+        return held_.move_to(message, stage::set_aside, due);
     auto const blocks = !past.redeliverable || (rules_.concurrency == 1 && !past.returned);
     held_.move_to(message, blocks ? stage::blocking : stage::retrying, due);
 }
 
-void consumer_policy::set_aside(slot message, clock_time due)
-{
-    held_.move_to(message, stage::set_aside, due);
-    // A try without a backoff must not use up an attempt.
-    if (guess_ && rules_.attempts_max == 0 && !history(message).returned)
-        guess_->add_suspect(message, history(message));
-}
-
-void consumer_policy::clear_suspicion(slot message)
-{
-    if (held_.stage_of(message) == stage::set_aside && guess_)
-        guess_->remove_suspect(message, history(message));
-}
-
 void consumer_policy::remove(slot message, clock_time successor_due)
 {
-    clear_suspicion(message);
     auto const successor = held_.leave_group(message);
     held_.remove(message);
     if (successor)
@@ -508,24 +471,16 @@ void consumer_policy::remove(slot message, clock_time successor_due)
 
 // ---- conditions
 
-bool consumer_policy::needs_group() const noexcept
-{
-    return rules_.ordered_groups || (rules_.concurrency > 1 && !groups_overlapped_);
-}
-
-bool consumer_policy::needs_identity() const noexcept
+bool consumer_policy::needs_identity(bool has_group) const noexcept
 {
     return memory_.size() > 0 || outage_.rolls_back() || is_probing()
            || held_.count(stage::awaited) > 0 || order_.has_gap() || defers_inherited()
-           || (rules_.ordered_groups && running() > 0);
+           || (rules_.ordered_groups && has_group && running() > 0);
 }
 
 bool consumer_policy::is_full() const noexcept
 {
-    auto const from_outage =
-        rules_.probe_interval ? 0 : std::min(outage_.new_failures(), held().size());
-    return !held().empty()
-           && (held_.exceed_share(rules_, 1) || from_outage >= consumer_rules::held_in_outage_max);
+    return !held().empty() && held_.are_at_limit(rules_);
 }
 
 bool consumer_policy::is_stalled(clock_time now) const noexcept
@@ -546,8 +501,7 @@ bool consumer_policy::is_starved(clock_time now) const noexcept
 
 bool consumer_policy::others_succeeded(slot message) const
 {
-    auto const& past = history(message);
-    return past.strikes > 0 || outage_.latest_success() > past.suspect_since;
+    return outage_.latest_success() > history(message).suspect_since;
 }
 
 bool consumer_policy::blocks_others(slot message) const
@@ -560,7 +514,7 @@ bool consumer_policy::blocks_others(slot message) const
 /// ones.
 bool consumer_policy::defers_inherited() const noexcept
 {
-    return rules_.keep_failed && rules_.concurrency > 1 && outage_.is_in_handover();
+    return rules_.concurrency > 1 && outage_.is_in_handover();
 }
 
 bool consumer_policy::is_budgeted(slot message) const
@@ -586,19 +540,10 @@ bool consumer_policy::is_drained(clock_time now) const noexcept
                   >= std::max(rules_.return_delay(), consumer_rules::redelivery_wait_min);
 }
 
-bool consumer_policy::is_poison(slot message) const
-{
-    auto const& e = held_[message];
-    return guess_ && may_leave(message)
-           && poison_guess::is_poison(e.evidence, e.past, outage_, is_full());
-}
-
 bool consumer_policy::may_retry(slot message, clock_time due) const
 {
-    // Only set-aside messages collect strikes quickly, which must happen before it is full.
-    auto const is_crowded = guess_ && rules_.concurrency > 1 && held_.exceed_share(rules_, 2);
     return due <= history(message).retry_until && held_.stage_of(message) != stage::set_aside
-           && !outage_.retries_are_futile() && !is_crowded;
+           && !outage_.retries_are_futile();
 }
 
 bool consumer_policy::may_leave(slot message) const

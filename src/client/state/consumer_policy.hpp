@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/state/held_messages.hpp"
+#include "client/state/outage_detector.hpp"
 #include "client/state/retry_budget.hpp"
 #include "client/state/rollback_order.hpp"
 
@@ -9,8 +10,8 @@ namespace sluice::client::detail {
 
 /// A state machine without threads, clock or link. A message is *held* once it has failed or has
 /// had to wait for another. Promises, tested in proptests/client/consumer.cpp:
-///  1. With `keep_failed`, no message is returned as a failed delivery. Without it, only one that
-///     fails while others succeed is. A failed message of a log is never passed.
+///  1. With `keep_failed`, no message is returned as a failed delivery. Without it, one that has
+///     failed for `retry_for` is. A failed message of a log is never passed.
 ///  2. New messages pass failed ones, after one `retry_for` at most, until the limits are reached.
 ///     With `prefetches_one`, none passes a held message that its handler had returned.
 ///  3. With `ordered_groups`, a group's messages run one at a time, in the order of arrival.
@@ -25,7 +26,7 @@ public:
 
     struct arrival {
         std::size_t size = 0;
-        std::optional<std::string_view> group{};     ///< required if needs_group()
+        std::optional<std::string_view> group{};     ///< required with `ordered_groups`
         std::optional<message_identity> identity{};  ///< required if needs_identity()
     };
     enum class action : std::uint8_t {
@@ -91,11 +92,7 @@ public:
 
     /// When next() has more to do without an event. @pre next(now) returned `wait` or `take`
     std::optional<clock_time> deadline(clock_time now) const;
-    bool needs_group() const noexcept;
-    bool needs_identity() const noexcept;
-    /// Whether two messages of one group were in progress at once.
-    bool groups_overlapped() const noexcept { return groups_overlapped_; }
-    bool keeps_failed() const noexcept { return rules_.keep_failed; }
+    bool needs_identity(bool has_group) const noexcept;
     bool is_paused() const noexcept { return paused_; }
     bool is_full() const noexcept;
     /// Whether a limit or a failed message keeps it from taking messages.
@@ -105,7 +102,7 @@ public:
     /// Whether it holds a failed message and has long waited for a new one. The queue is empty, or
     /// the broker withholds messages because of the held ones; the protocol does not tell which.
     bool is_starved(clock_time now) const noexcept;
-    /// Whether it takes only one message for each backoff or `probe_interval`.
+    /// Whether it takes only one message for each `probe_interval`.
     bool is_probing() const noexcept { return outage_.is_probing(); }
     std::size_t running() const noexcept { return held_.running(); }
     std::size_t held_bytes() const noexcept { return held_.bytes(); }
@@ -113,13 +110,11 @@ public:
     bool is_running(slot message) const { return held_.is_running(message); }
     failure_history const& history(slot message) const { return held_[message].past; }
     bool has_failed(slot message) const { return history(message).failures > 0; }
-    /// Only such a message may be returned as failed when the consumer stops.
+    /// Only such a message is marked for the next consumer when this one stops.
     bool has_failed_here(slot message) const
     {
         return has_failed(message) && !history(message).presumed;
     }
-    /// Whether another has succeeded since it first failed.
-    bool others_succeeded(slot message) const;
     /// Such a message keeps its place in a fixed prefetch.
     bool blocks_others(slot message) const;
     /// Whether it takes messages only to reach one that was rolled back, which needs credit.
@@ -147,20 +142,16 @@ private:
     verdict place_failed(slot message, custody where, clock_time now);
     bool try_release(slot message, clock_time now);
     void schedule(slot message, clock_time earliest);
-    void set_aside(slot message, clock_time due);
-    void clear_suspicion(slot message);
     void remove(slot message, clock_time successor_due);
 
-    bool is_ordered(slot message) const
-    {
-        return rules_.ordered_groups && held_.has_group(message);
-    }
+    bool is_ordered(slot message) const { return held_.has_group(message); }
     bool defers_inherited() const noexcept;
     bool is_budgeted(slot message) const;
     bool is_spent(record const& e) const noexcept;
     bool is_quiet(clock_time now) const noexcept;
     bool is_drained(clock_time now) const noexcept;
-    bool is_poison(slot message) const;
+    /// Whether another has succeeded since it first failed.
+    bool others_succeeded(slot message) const;
     bool may_retry(slot message, clock_time due) const;
     bool may_leave(slot message) const;
     bool may_start() const noexcept { return !paused_ && running() < rules_.concurrency; }
@@ -171,8 +162,6 @@ private:
     outage_detector outage_;
     retry_budget budget_;
     rollback_order order_;
-    /// Tells poison messages from an outage. There is none with `keep_failed`.
-    std::optional<poison_guess> guess_;
     /// Since when next() has asked for a new message in vain. It is absent after an arrival, and
     /// while the consumer may not take one.
     std::optional<clock_time> idle_since_;
@@ -184,9 +173,6 @@ private:
     std::size_t returns_allowed_ = 0;
     /// While it is set, no try starts and no held message goes back; see set_paused().
     bool paused_ = false;
-    /// Without `ordered_groups`: set for good when a message arrives while another of its group is
-    /// in progress.
-    bool groups_overlapped_ = false;
 };
 
 }  // namespace sluice::client::detail

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 
 namespace sluice::client::detail {
 
@@ -21,8 +20,6 @@ struct consumer_rules {
     /// Ten deliveries last 24 minutes.
     static constexpr backoff rollback_backoff{
         .first = first_retry_delay, .max = std::chrono::minutes{10}, .factor = 4};
-    /// A lost connection can cost each held message a delivery, so an outage collects no more.
-    static constexpr std::size_t held_in_outage_max = 1'024;
     static constexpr std::size_t held_in_total_max = 65'536;
     /// Half of Artemis's default `max-read-page-bytes`, which all consumers of a queue share.
     static constexpr std::size_t near_broker_limit_bytes = std::size_t{10} << 20;
@@ -31,16 +28,14 @@ struct consumer_rules {
     clock_time retry_for{30'000};
     clock_time backoff_max{5'000};
     std::uint32_t attempts_max = 0;
-    bool ordered_groups = false;
-    bool keep_failed = false;
-    std::optional<clock_time> probe_interval{};
+    bool ordered_groups = true;
+    bool keep_failed = true;
+    clock_time probe_interval{50};
     std::size_t held_bytes_max = std::size_t{64} << 20;
     /// Rejected messages that the broker has delivered again count only towards the total.
-    std::size_t held_max = keep_failed ? held_in_total_max : held_in_outage_max;
+    std::size_t held_max = held_in_total_max;
     /// More than it holds, so that it recognises all of them after a reconnect.
-    std::size_t remembered_max = keep_failed ? 2 * held_in_total_max : 4'096;
-    /// What a predecessor has held arrives without a sign of its earlier delivery.
-    bool handover_is_unmarked = false;
+    std::size_t remembered_max = 2 * held_in_total_max;
     /// A fixed prefetch of 1 asks for order, so nothing passes a message that the handler returns.
     bool prefetches_one = false;
     bool broker_limits_unsettled_bytes = false;
@@ -57,8 +52,8 @@ struct consumer_rules {
 enum class failure_verdict : std::uint8_t {
     retry,
     set_aside,
-    stall,  ///< `retry_for` is over, and its source or group still has to wait for it
-    return_later,
+    stall,         ///< `retry_for` is over, and its source or group still has to wait for it
+    return_later,  ///< `retry_for` is over, and it goes back as failed once the broker may have it
     // After these, the consumer no longer holds the message.
     release,  ///< for another instance to try
     reject,

@@ -29,7 +29,43 @@ bool credit_plan::is_draining() const noexcept
     return state_ == credit_state::draining || state_ == credit_state::detached_draining;
 }
 
+void credit_plan::start_small() noexcept
+{
+    if (std::exchange(may_ramp_, false))
+        window_ = ramp_ = 1;
+}
+
+credit_order credit_plan::on_handed_out() noexcept
+{
+    if (ramp_ == 0 || state_ == credit_state::backlogged)
+        return {};
+    auto const grown = ramp_ + 1;
+    ramp_ = grown < default_prefetch ? grown : 0;
+    return apply({credit_order::kind::window, grown});
+}
+
 credit_order credit_plan::on_request(credit_order order) noexcept
+{
+    if (order.what != credit_order::kind::none) {
+        may_ramp_ = false;
+        ramp_ = paused_window_ = 0;
+    }
+    return apply(order);
+}
+
+credit_order credit_plan::resume() noexcept
+{
+    if (paused_window_ == 0 || is_draining())
+        return {};
+    return on_request({credit_order::kind::window, paused_window_});
+}
+
+credit_order credit_plan::before_fetch() noexcept
+{
+    return is_ramping() ? on_request({credit_order::kind::window, default_prefetch}) : resume();
+}
+
+credit_order credit_plan::apply(credit_order order) noexcept
 {
     using enum credit_order::kind;
     if (order.what == none || state_ == credit_state::stopped)
@@ -50,6 +86,8 @@ credit_order credit_plan::on_request(credit_order order) noexcept
 bool credit_plan::on_drain(drain_purpose purpose) noexcept
 {
     using enum credit_state;
+    auto const prefetch =
+        after_drain_.what == credit_order::kind::window ? after_drain_.value : window_;
     fetches_ = purpose == drain_purpose::fetch || (fetches_ && is_draining());
     if (!fetches_)
         manual_credit_ = 0;
@@ -57,17 +95,24 @@ bool credit_plan::on_drain(drain_purpose purpose) noexcept
         manual_credit_ = window_;
     window_ = 0;
     after_drain_ = {};
+    if (prefetch > 0 && purpose == drain_purpose::check) {
+        after_drain_ = {credit_order::kind::window, prefetch};
+    } else if (prefetch > 0) {
+        paused_window_ = prefetch;
+        ramp_ = 0;
+    }
     if (state_ != stopped)
         state_ = state_ == detached || state_ == detached_draining ? detached_draining : draining;
     return state_ != detached_draining;
 }
 
-credit_order credit_plan::on_drain_end() noexcept
+credit_order credit_plan::on_drain_end(std::uint32_t unused) noexcept
 {
     if (!is_draining())
         return {};
     state_ = state_ == credit_state::draining ? credit_state::flowing : credit_state::detached;
-    return on_request(std::exchange(after_drain_, {}));
+    auto const refund = unused > 0 ? credit_order{credit_order::kind::add, unused} : credit_order{};
+    return apply(refund.then(std::exchange(after_drain_, {})));
 }
 
 void credit_plan::on_lost(std::uint32_t remaining, std::uint32_t returned) noexcept
@@ -84,6 +129,7 @@ void credit_plan::on_lost(std::uint32_t remaining, std::uint32_t returned) noexc
 credit_order credit_plan::on_attached(std::uint32_t resumed, std::size_t unread) noexcept
 {
     using enum credit_order::kind;
+    may_ramp_ = false;
     if (state_ != credit_state::stopped)
         state_ = is_draining() ? credit_state::draining : credit_state::flowing;
     auto const credit = saturated_sum(std::exchange(manual_credit_, 0), resumed);
@@ -105,7 +151,7 @@ credit_order credit_plan::on_taken(std::size_t unread) noexcept
 void credit_plan::stop() noexcept
 {
     state_ = credit_state::stopped;
-    window_ = manual_credit_ = 0;
+    window_ = manual_credit_ = ramp_ = paused_window_ = 0;
 }
 
 }  // namespace sluice::client::detail

@@ -27,7 +27,6 @@ std::optional<failure_history> failure_memory::recall(message_identity const& me
             history.attempts = 0;
             if (history.rollbacks > 0)  // The record stays, because the original must back off too.
                 return history;
-            history.strikes = 0;
         }
         erase(at->second);
         return history;

@@ -27,8 +27,7 @@ struct failure_history {
     std::uint64_t attempts = 0;  ///< compared with `attempts_max`
     std::uint32_t failures = 0;  ///< sets the backoff
     std::uint32_t rollbacks = 0;
-    std::uint32_t strikes = 0;
-    std::uint64_t suspect_since = 0;  ///< event number of its first failure or latest strike
+    std::uint64_t suspect_since = 0;  ///< event number of its first failure
     std::uint64_t deliveries = 0;     ///< up to its latest return or rollback, which `due` covers
     clock_time retry_until{};
     clock_time due{};             ///< of its next try

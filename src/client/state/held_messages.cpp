@@ -128,11 +128,11 @@ std::size_t held_messages::waiting() const noexcept
     return line_.size() + count(stage::behind_group) + timetables_[index(stage::ready)].size();
 }
 
-bool held_messages::exceed_share(consumer_rules const& of, std::size_t divisor) const noexcept
+bool held_messages::are_at_limit(consumer_rules const& of) const noexcept
 {
-    return held_.size() - exempt_ >= of.held_max / divisor
-           || held_.size() >= consumer_rules::held_in_total_max / divisor
-           || (held_.size() > 1 && bytes_ >= of.held_bytes_max / divisor);
+    return held_.size() - exempt_ >= of.held_max
+           || held_.size() >= consumer_rules::held_in_total_max
+           || (held_.size() > 1 && bytes_ >= of.held_bytes_max);
 }
 
 }  // namespace sluice::client::detail

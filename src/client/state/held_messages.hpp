@@ -1,11 +1,14 @@
 // The messages that a consumer has taken: their stages, groups, due times and sizes.
 #pragma once
 
-#include "client/state/poison_guess.hpp"
+#include "client/state/consumer_rules.hpp"
+#include "client/state/failure_memory.hpp"
 
 #include <array>
 #include <list>
 #include <map>
+#include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -38,7 +41,6 @@ public:
         std::optional<failure_verdict> last_verdict{};
         message_identity identity{};
         failure_history past{};
-        poison_evidence evidence{};
     };
 
     slot add(std::size_t size, std::optional<std::string_view> group);
@@ -80,8 +82,8 @@ public:
     std::size_t bytes() const noexcept { return bytes_; }
     by_arrival const& all() const noexcept { return held_; }
     by_arrival const& line() const noexcept { return line_; }
-    /// Whether they take 1/`divisor` of a limit. One message may have any size.
-    bool exceed_share(consumer_rules const& of, std::size_t divisor) const noexcept;
+    /// Whether they are at a limit. One message may have any size.
+    bool are_at_limit(consumer_rules const& of) const noexcept;
 
 private:
     static constexpr std::size_t stages = static_cast<std::size_t>(stage::awaited) + 1;

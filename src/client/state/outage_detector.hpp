@@ -8,17 +8,14 @@
 namespace sluice::client::detail {
 
 /// It sets only the pace, and never costs a message. Promises:
-///  1. After two new failures in a row, one message is taken for each backoff. With
-///     `keep_failed` it takes 64 after a success, unless tries are costly, because a wide partial
-///     outage has such runs all the time.
+///  1. After 64 new failures in a row, one message is taken for each `probe_interval`. A wide
+///     partial outage has shorter runs all the time. Two failures are enough before the first
+///     success, and if tries are costly.
 ///  2. A redelivery that fails is no new failure, unless tries are costly. What a predecessor has
-///     held arrives as one run, which says nothing about the backend. Where that run is
-///     unmarked, any message may belong to it until the failures have lasted for `retry_for`.
+///     held arrives as one run, which says nothing about the backend.
 ///  3. One success ends every delay.
-///  4. Returns on purpose delay no other message until `held_in_outage_max` have failed in a row.
+///  4. Returns on purpose delay no other message until `returns_in_a_row_max` have failed in a row.
 ///     Programs use them to skip messages.
-///  5. With `probe_interval`, that interval replaces the backoff in 1, and no unmarked message is
-///     taken for a predecessor's in 2.
 class outage_detector {
 public:
     enum class health : std::uint8_t {
@@ -34,6 +31,8 @@ public:
         bool is_return = false;  ///< the handler gave it back on purpose
     };
 
+    static constexpr std::size_t returns_in_a_row_max = 1'024;
+
     explicit outage_detector(consumer_rules const& rules);
 
     /// Numbers the starts and the failures of tries, because several can have the same time.
@@ -42,7 +41,7 @@ public:
     /// The event number of the latest start of a try that has succeeded.
     std::uint64_t latest_success() const noexcept { return latest_success_; }
 
-    void on_first_try(bool came_before, clock_time now);
+    void on_first_try(clock_time now) noexcept;
     /// A first try has neither succeeded nor failed, so it was no use as a probe.
     void on_no_result() noexcept { run_.next_take = {}; }
     void on_success(std::uint64_t started) noexcept;
@@ -68,7 +67,6 @@ public:
 
     // These describe the time since the latest success.
     std::size_t first_failures() const noexcept { return run_.first_failures; }
-    std::size_t new_failures() const noexcept { return run_.new_failures; }
     bool rolls_back() const noexcept { return run_.rolls_back; }
     bool retries_are_futile() const noexcept { return run_.retries_are_futile; }
 
@@ -80,12 +78,8 @@ private:
         std::size_t first_failures = 0;
         /// The same without those that a predecessor may have left, and without early returns.
         std::size_t new_failures = 0;
-        /// How many new messages were tried while probing. It is the step of the backoff.
-        std::size_t probes = 0;
         /// No new message is taken before this time. Probes and failures move it.
         clock_time next_take{};
-        /// Until this time, a message without a mark may be a predecessor's.
-        clock_time handover_until{};
         /// Whether a failed try was rolled back or returned.
         bool rolls_back = false;
         /// Whether a failed try has used up a delivery, or the message itself.
@@ -95,15 +89,10 @@ private:
         bool retries_are_futile = false;
     };
 
-    bool is_inherited(bool came_before, clock_time now) const noexcept;
-    clock_time intake_delay() const;
-
-    backoff backoff_;
-    std::optional<clock_time> probe_interval_;
+    /// The pause after a rollback, until probing begins.
+    clock_time rollback_pause_;
+    clock_time probe_interval_;
     clock_time retry_for_;
-    /// For how long after the second failed message any message may be a predecessor's. It is 0 if
-    /// the broker marks redeliveries, and with `probe_interval`.
-    clock_time unmarked_handover_;
     /// Whether `attempts_max` rejects a failing message within `retry_for`.
     bool rejects_soon_;
     /// How many new messages must fail in a row before probing begins, once a try has succeeded and

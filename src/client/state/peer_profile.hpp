@@ -82,10 +82,11 @@ struct peer_profile {
     bool mishandles_modified = false;
     bool omits_modified_from_outcomes = false;
     bool keeps_modified_annotations = false;
-    bool hides_redelivery = false;
+    bool resends_without_credit = false;
     bool fails_on_early_outcome = false;
     bool redelivers_rejected = false;
     bool counts_returned_messages = false;
+    bool limits_deliveries_by_default = false;
     bool hides_quorum_count = false;
     bool counts_release_like_detach = false;
 

@@ -379,7 +379,7 @@ inline constexpr row table[] = {
                      "queues are not affected.",
         .remedy = "Sends a drain only if the source may be a quorum queue, because it is durable "
                   "or named `/amq/queue/NAME`. Otherwise `drain()` fails with `invalid_state`, and "
-                  "`sluice recv --drain` waits for a second of silence instead.",
+                  "`receive_unless_empty()` requests echoes for a second instead.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Queue.ADispatcherRecoversAndClosesWithoutADrain",
     },
@@ -412,8 +412,7 @@ inline constexpr row table[] = {
                      "credit changes while messages are in flight.",
         .remedy = "Answers a message beyond the credit with a flow, which stops the broker. "
                   "Tolerates 1,024 such messages after each grant of credit, unless the session's "
-                  "`policy` is `strict`. On Artemis and Classic, messages that arrive while a "
-                  "receiver stops stay unsettled until its detach returns them.",
+                  "`policy` is `strict`.",
         .broker = "rabbitmq",
         .test = "RabbitMq3Switch.AReceiverOutlastsMessagesBeyondItsCredit",
     },
@@ -441,7 +440,7 @@ inline constexpr row table[] = {
         .peers = artemis,
         .behaviour = "It stops reading a queue's messages from disk while the unsettled ones "
                      "exceed a size limit.",
-        .remedy = "With `keep_failed`, a consumer's failed messages stay unsettled. If they may "
+        .remedy = "A consumer's failed messages stay unsettled. If they may "
                   "have reached that limit, [its "
                   "status](../guides/service.md#monitoring-and-pausing) reports `stalled`.",
         .broker = "artemis",
@@ -572,22 +571,20 @@ inline constexpr row table[] = {
         .behaviour = "It redelivers a message with the annotations of its `modified` outcome, and "
                      "counts that delivery only if `delivery-failed` was set.",
         .remedy =
-            "When a consumer with `keep_failed` stops, it returns its failed messages with an "
+            "When a consumer stops, it returns its failed messages with an "
             "annotation and no delivery counted. [The next "
             "consumer](../guides/service.md#restarts) then knows that they have failed before.",
         .broker = "sluice",
         .test = "AnyBrokerConsumer.PassesTheFailedMessagesOfItsPredecessor",
     },
     {
-        SLUICE_SWITCH(hides_redelivery),
-        .peers = broker_j | artemis | classic,
-        .behaviour =
-            "After a release or an orderly detach, a message comes again as if for the first time.",
-        .remedy = "After [a restart](../guides/service.md#restarts), the previous consumer's "
-                  "failed messages arrive first and look new. A consumer with `keep_failed` "
-                  "therefore does not infer an outage from its first failures.",
-        .broker = "broker-j",
-        .test = "AnyBrokerConsumer.PassesTheFailedMessagesOfItsPredecessor",
+        SLUICE_SWITCH(resends_without_credit),
+        .peers = classic,
+        .behaviour = "It can send a released message straight back, although the credit is 0.",
+        .remedy = "Messages that arrive while a receiver stops stay unsettled until its detach "
+                  "returns them.",
+        .test = "PeerThatResendsWithoutCredit.GetsNoReleaseForWhatArrivesDuringAStop",
+        .source = "A race, seen with ActiveMQ Classic.",
     },
     {
         SLUICE_SWITCH(fails_on_early_outcome),
@@ -617,12 +614,22 @@ inline constexpr row table[] = {
             "Every returned message counts against a delivery limit, even one that was only "
             "prefetched.",
         .remedy =
-            "Uses up few deliveries: it releases a surplus message only at its first delivery, and "
+            "Releases no message for other receivers unless you set `release_surplus`, and "
             "[waits longer](../guides/service.md#returning-a-message-to-the-broker) before "
-            "retrying a returned message. With `ordered_groups`, `keep_failed` or one worker, a "
-            "stopping consumer returns all its messages together, by detaching.",
+            "retrying a returned message. A stopping consumer returns all its messages together, "
+            "by detaching.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Service.AReleaseToAQuorumQueueHasTheLongBackoff",
+    },
+    {
+        SLUICE_SWITCH(limits_deliveries_by_default),
+        .peers = rabbitmq4,
+        .behaviour = "By default, a quorum queue deletes a message that has been returned 20 "
+                     "times, even if it was only prefetched by receivers that closed in order.",
+        .remedy = "A prefetch that you have not set starts at 1, and grows by one with each "
+                  "message that the application takes.",
+        .broker = "rabbitmq4",
+        .test = "RabbitMq4Queue.ShortRunsLeaveTheOtherMessagesInAQuorumQueue",
     },
     {
         SLUICE_SWITCH(hides_quorum_count),

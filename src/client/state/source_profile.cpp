@@ -81,7 +81,8 @@ way_back plan_return(return_cause cause, source_profile const& source,
     using enum way_back;
     switch (cause) {
     case return_cause::sharing:
-        return !source.release_can_lose && can_share(source, m) ? release : keep;
+        return !source.release_can_lose && !source.counts_release && can_share(source, m) ? release
+                                                                                          : keep;
     case return_cause::requested_sharing: return can_share(source, m) ? release : keep;
     case return_cause::link_end: return source.returns_by_detach ? leave : release;
     case return_cause::late_link_end:

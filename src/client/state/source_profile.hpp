@@ -37,7 +37,7 @@ struct source_profile {
     bool is_shared = false;
     /// Released messages come again in their order, ahead of those that were never delivered.
     bool keeps_order = false;
-    /// A release can count against a delivery limit.
+    /// A release can count against a delivery limit, and against the length limit of the queue.
     bool counts_release = false;
     /// It may be a kind of queue that deletes, skips or doubles a released message.
     bool release_can_lose = false;
@@ -90,8 +90,9 @@ enum class way_back : std::uint8_t {
 };
 
 /// Promises:
-///  1. Where a release can lose a message, the client shares none of its own accord. Where a
-///     detach is safer, the link's end releases none, unless it is late and a release loses none.
+///  1. Where a release can lose a message or counts against it, the client shares none of its own
+///     accord. Where a detach is safer, the link's end releases none, unless it is late and a
+///     release loses none.
 ///  2. Sharing returns only a message that comes again and has no group, and costs it at most one
 ///     delivery.
 ///  3. A failure counts as a failed delivery wherever the source can count it. Nothing else does.
@@ -104,7 +105,7 @@ way_back plan_return(return_cause cause, source_profile const& source,
 /// @param at_end how it returns its other unseen messages
 constexpr bool releases_late_arrival(way_back at_end, peer_profile const& peer) noexcept
 {
-    return at_end == way_back::release && !(peer.overruns_credit && peer.hides_redelivery);
+    return at_end == way_back::release && !peer.resends_without_credit;
 }
 
 }  // namespace sluice::client::detail

@@ -141,6 +141,10 @@ struct settings {
     /// While its peer has credit left, it miscounts a renewal of less than half of the prefetch.
     /// Otherwise all free credit follows each commit or rollback, so that no batch waits for it.
     bool renews_only_halves = false;
+    /// Up to this size, `prefetch` grows by one with each message that the user gets.
+    std::uint32_t prefetch_grows_to = 0;
+
+    void on_delivered() noexcept { prefetch += prefetch < prefetch_grows_to ? 1 : 0; }
 };
 
 /// Messages that wait for one consumer, and the credit of its link.

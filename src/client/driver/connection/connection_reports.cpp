@@ -72,6 +72,7 @@ void connection_reports::on_engine_gone() noexcept
 void connection_reports::on_state(connection_state state, failure_ptr const& why)
 {
     state_change const to{.state = state, .why = why, .reconnects = reconnects()};
+    state_.store(state);
     states_.publish(to);
     was_open_ = was_open_ || state == connection_state::open;
     if (state == connection_state::closed && was_open_ && is_unasked(why))

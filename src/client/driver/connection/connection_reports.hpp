@@ -31,6 +31,7 @@ public:
     {
         return reconnects_.load(std::memory_order_relaxed);
     }
+    connection_state state() const noexcept { return state_.load(); }
     /// Null if nobody observes.
     observer_feed* observed() const noexcept { return feed_.get(); }
     /// @param end why the connection has ended, or null
@@ -74,6 +75,7 @@ private:
     traffic earlier_traffic_{};
     session_values of_sessions_{};
     std::atomic<std::uint64_t> reconnects_{0};
+    std::atomic<connection_state> state_{connection_state::open};
     std::atomic<std::size_t> failures_waiting_{0};
     notice_board<state_change> states_;
     notice_board<failure_ptr> closed_;

@@ -29,6 +29,18 @@ void adaptive_credit::on_drain() noexcept
     policy_.on_application_drain();
 }
 
+void adaptive_credit::before_fetch(engine::receiver& link, std::size_t queued)
+{
+    if (!is_on() || link.credit() != 0)
+        return;
+    auto const window = std::max<std::uint64_t>(policy_.controller().window(), 1);
+    auto const used = std::max(granted_, std::min(total_, seen_.arrived));
+    auto const credit = std::min(window - std::min<std::uint64_t>(window, queued), total_ - used);
+    granted_ = used + credit;
+    if (credit > 0)
+        link.set_credit(static_cast<std::uint32_t>(credit));
+}
+
 void adaptive_credit::on_drained() noexcept
 {
     granted_ = std::min(total_, seen_.arrived);  // The drain gave the rest back.

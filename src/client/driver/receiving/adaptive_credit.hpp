@@ -73,6 +73,11 @@ public:
     bool on_change() noexcept { return !std::exchange(changed_, true); }
     /// No credit is granted until a call or a handler waits again.
     void on_drain() noexcept;
+    /// The library drains the link to learn whether its source is empty.
+    void on_check() noexcept { policy_.on_application_drain(); }
+    /// Gives a drain of the application something to fetch, if `link` has no credit left.
+    /// @param queued messages that the application has not taken
+    void before_fetch(engine::receiver& link, std::size_t queued);
     /// The peer has completed a drain, whoever began it.
     void on_drained() noexcept;
     /// Messages that go back unseen do not count towards the total.

@@ -26,6 +26,9 @@ connection_core& receiver_credit::core() const noexcept { return link_.core(); }
 
 void receiver_credit::on_attached(std::uint32_t resumed, std::size_t unread)
 {
+    if (starts_small(core().profile()))
+        plan_.start_small();
+    is_ramping_.store(plan_.is_ramping(), std::memory_order_relaxed);
     grant(plan_.on_attached(resumed, unread));
     if (adaptive_)
         start_adapting();
@@ -99,8 +102,21 @@ void receiver_credit::apply(std::uint64_t what)
     }
 }
 
+[[gnu::noinline]] void receiver_credit::request_growth()
+{
+    core().post([this, kept = link_.shared_from_this()](connection_core&) {
+        if (link_.ended() || link_.abandoned())
+            return;
+        link_.mark_active();
+        grant(plan_.on_handed_out());
+        is_ramping_.store(plan_.is_ramping(), std::memory_order_relaxed);
+    });
+}
+
 [[gnu::noinline]] void receiver_credit::refund()
 {
+    if (check_)
+        check_->has_discarded = true;
     if (!link_.ended() && (engine()->over() ? plan_.restores() : plan_.refunds()))
         engine()->add_credit(1);
 }
@@ -181,8 +197,15 @@ void receiver_credit::begin_drain(drain_call c)
         return link_.complete(std::move(c.reply), std::error_code{}, nullptr);
     if (adaptive_ && adaptive_->unsettled_max() != 0)  // The caller wants all that the peer has.
         apply(window | adaptive_->unsettled_max());
+    if (c.purpose == drain_purpose::fetch && !link_.source().profile().refuses_drain) {
+        grant(plan_.before_fetch());
+        if (adaptive_ && plan_.state() == credit_state::flowing && !link_.away())
+            adaptive_->before_fetch(*engine(), link_.queued());
+    }
     if (adaptive_)
         adaptive_->on_drain();
+    if (check_)  // The application's drain takes the credit for good.
+        check_->manual_credit = 0;
     c.credit = link_.away() ? std::numeric_limits<std::uint32_t>::max() : engine()->credit();
     auto const purpose = c.purpose;
     if (draining_.add(std::move(c), link_.timeout(), core().now()) && plan_.on_drain(purpose)
@@ -226,8 +249,31 @@ void receiver_credit::give_up_drain(drain_call c, std::error_code why)
     core().disarm(drain_silence_);
     if (plan_.state() == credit_state::draining)
         engine()->stop_drain();
-    grant(plan_.on_drain_end());
+    end_drain(false);
+}
+
+void receiver_credit::end_drain(bool answered)
+{
+    auto const check = std::exchange(check_, std::nullopt);
+    auto const arrived = check ? link_.counters().messages - check->received : 0;
+    std::uint64_t unused = 0;
+    if (check && engine())
+        unused = check->manual_credit
+                 - std::min<std::uint64_t>(check->manual_credit, arrived + engine()->credit());
+    if (!link_.ended())
+        grant(plan_.on_drain_end(static_cast<std::uint32_t>(unused)));
     link_.on_traffic();
+    if (!check)
+        return;
+    // A large message delays the answer for as long as its frames come.
+    auto const is_busy = is_held_up() && (answered || frames_received() != check->frames);
+    link_.emptiness().on_answer(answered, arrived == 0 && !check->has_discarded && !is_busy);
+}
+
+std::uint64_t receiver_credit::frames_received() const noexcept
+{
+    auto const* const session = link_.session()->engine();
+    return session ? session->counters().transfers_received : 0;
 }
 
 [[gnu::noinline]] void receiver_credit::complete_drains(failure_ptr const& why)
@@ -235,9 +281,9 @@ void receiver_credit::give_up_drain(drain_call c, std::error_code why)
     core().disarm(drain_silence_);
     while (auto c = draining_.pop())
         link_.complete(std::move(c->reply), why ? why->code : std::error_code{}, why);
-    if (!link_.ended())
-        grant(plan_.on_drain_end());
-    link_.on_traffic();
+    if (why && check_)  // This is no silence of the peer.
+        check_->has_discarded = true;
+    end_drain(why == nullptr);
 }
 
 void receiver_credit::on_drained()
@@ -250,9 +296,68 @@ void receiver_credit::on_drained()
     complete_drains(nullptr);
 }
 
+// ---- checks for an empty source
+
+void receiver_credit::supply_call()
+{
+    if (plan_.state() != credit_state::flowing || link_.away() || !engine()
+        || (adaptive_ && adaptive_->is_on()))
+        return;
+    grant(plan_.resume());
+    if (plan_.window() != 0 || engine()->credit() != 0 || is_held_up())
+        return;
+    supplied_at_ = engine()->delivery_count();
+    grant({credit_order::kind::add, 1});
+}
+
+bool receiver_credit::can_check() const
+{
+    return plan_.state() == credit_state::flowing && link_.phase() == detail::phase::open
+           && engine() && engine()->attached()
+           && (engine()->credit() > 0 || engine()->is_mid_delivery());
+}
+
+bool receiver_credit::is_held_up() const
+{
+    return !engine() || engine()->is_mid_delivery() || engine()->waiting_frames() > 0
+           || !link_.session()->why_window_is_closed().empty();
+}
+
+void receiver_credit::begin_check()
+{
+    auto const is_adaptive = adaptive_ && adaptive_->is_on();
+    auto const supplied = supplied_at_ == engine()->delivery_count() ? 1U : 0U;
+    check_ = running_check{
+        .manual_credit = is_adaptive || plan_.window() > 0 ? 0 : engine()->credit() - supplied,
+        .received = link_.counters().messages,
+        .frames = frames_received()};
+    if (is_adaptive)
+        adaptive_->on_check();
+    drain_call c;
+    c.purpose = drain_purpose::check;
+    c.credit = engine()->credit();
+    draining_.add(std::move(c), link_.timeout(), core().now());
+    plan_.on_drain(drain_purpose::check);
+    link_.mark_active();
+    write_drain();
+}
+
 // ---- loss and end
 
-void receiver_credit::on_lost() { plan_.on_lost(engine() ? engine()->credit() : 0, 0); }
+/// A check ends with its link, so the next attach grants the credit that was in force before it.
+void receiver_credit::on_lost()
+{
+    credit_order left{credit_order::kind::set, engine() ? engine()->credit() : 0};
+    if (std::exchange(check_, std::nullopt)) {
+        draining_.pop_first([](drain_call const& c) { return c.purpose == drain_purpose::check; });
+        if (draining_.empty()) {
+            core().disarm(drain_silence_);
+            left = left.then(plan_.on_drain_end());
+        }
+    }
+    plan_.on_lost(left.value, 0);
+    link_.emptiness().on_lost();
+}
 
 void receiver_credit::on_returned(std::size_t count)
 {
@@ -281,6 +386,10 @@ void receiver_credit::withdraw_with_answer(bool drains)
     engine()->request_flow(true);
 }
 
-void receiver_credit::on_link_gone() noexcept { core().disarm(prefetch_review_); }
+void receiver_credit::on_link_gone() noexcept
+{
+    core().disarm(prefetch_review_);
+    link_.emptiness().on_link_gone();
+}
 
 }  // namespace sluice::client::detail

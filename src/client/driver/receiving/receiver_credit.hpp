@@ -38,6 +38,12 @@ public:
     std::uint32_t published() const noexcept { return published_.load(std::memory_order_relaxed); }
     /// The engine's credit window; 0 without a fixed prefetch.
     std::uint32_t engine_window() const noexcept { return window_.load(std::memory_order_relaxed); }
+    /// The application has taken a message.
+    void on_handed_out()
+    {
+        if (is_ramping_.load(std::memory_order_relaxed)) [[unlikely]]
+            request_growth();
+    }
     /// Null unless the prefetch is adaptive, or messages are requested on demand.
     adaptive_credit* adaptive() const noexcept { return adaptive_.get(); }
 
@@ -69,6 +75,17 @@ public:
     void on_drained();
     void publish() noexcept;
 
+    // ---- for the empty_watch
+
+    /// Lets the peer send a message to a call that waits, unless the prefetch is full.
+    void supply_call();
+    /// Whether the peer has credit or is sending a message, and no drain is running.
+    bool can_check() const;
+    /// Starts a drain with drain_purpose::check. @pre can_check()
+    void begin_check();
+    /// Whether a message is on its way, or the session's window keeps the peer from sending one.
+    bool is_held_up() const;
+
     // ---- loss and end
 
     /// The link is lost, or is about to be renewed. The next attach grants what is left.
@@ -91,6 +108,12 @@ private:
         drain_purpose purpose = drain_purpose::withdraw;
         std::uint32_t credit = 0;  ///< when its timer started
     };
+    struct running_check {
+        std::uint32_t manual_credit = 0;  ///< of the application, when it began
+        std::uint64_t received = 0;       ///< the link's count of messages then
+        std::uint64_t frames = 0;         ///< the session's count of incoming transfers then
+        bool has_discarded = false;       ///< a delivery has come that is not in that count
+    };
     static constexpr milliseconds drain_silence_max{500};
 
     engine::receiver* engine() const noexcept;
@@ -99,7 +122,10 @@ private:
     void grant(credit_order order);
     void start_adapting();
     void begin_drain(drain_call c);
+    void request_growth();
     void write_drain();
+    void end_drain(bool answered);
+    std::uint64_t frames_received() const noexcept;
     void on_drain_silence();
     void give_up_drain(drain_call c, std::error_code why);
 
@@ -109,10 +135,14 @@ private:
     std::atomic<std::uint32_t> published_{0};
     std::atomic<std::uint32_t> window_{0};
     std::atomic<std::uint32_t> in_order_{0};  // drains, and requests queued behind them
+    std::atomic<bool> is_ramping_{false};
 
     // strand
     [[maybe_unused]] cache_gap after_shared_;
-    credit_plan plan_{options_.adaptive_prefetch ? 0 : options_.credit_window};
+    credit_plan plan_{options_.adaptive_prefetch ? std::optional{0U} : options_.credit_window};
+    std::optional<running_check> check_;
+    /// The link's delivery-count when supply_call() last added a credit to the manual ones.
+    std::optional<sequence_number> supplied_at_;
     std::uint32_t batched_outcomes_ = 0;  // in this turn
     call_list<drain_call> draining_;
     timer drain_silence_{[this] { on_drain_silence(); }};

@@ -1,13 +1,13 @@
 // The promises of empty_check, on generated sequences of events.
+#include "client/state/empty_check.hpp"
 #include "support/seed.hpp"
-#include "tools/common/empty_check.hpp"
 
 #include <gtest/gtest.h>
 
 #include <random>
 #include <vector>
 
-namespace sluice::tools::empty_check_test {
+namespace sluice::client::detail::empty_check_test {
 namespace {
 
 using namespace std::chrono_literals;
@@ -57,4 +57,4 @@ TEST(EmptyCheck, WaitsForSilenceIfTheBrokerCannotDrain)
 }
 
 }  // namespace
-}  // namespace sluice::tools::empty_check_test
+}  // namespace sluice::client::detail::empty_check_test

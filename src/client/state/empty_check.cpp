@@ -1,9 +1,9 @@
 // Which drains count, and how many are needed.
-#include "tools/common/empty_check.hpp"
+#include "client/state/empty_check.hpp"
 
 #include <utility>
 
-namespace sluice::tools {
+namespace sluice::client::detail {
 
 bool empty_check::begin(time_point now)
 {
@@ -68,4 +68,4 @@ void empty_check::disturb() noexcept
         state_ = state::inconclusive;
 }
 
-}  // namespace sluice::tools
+}  // namespace sluice::client::detail

@@ -1,21 +1,23 @@
 // The evidence that a source is empty, as a state machine without I/O.
 #pragma once
 
+#include <sluice/export.hpp>
+
 #include <chrono>
 #include <cstdint>
 #include <optional>
 
-namespace sluice::tools {
+namespace sluice::client::detail {
 
-/// Decides when `recv` and `move` drain a source, and what the drain has shown.
+/// Decides when to drain a source, and what the drain has shown. Exported for `sluice move`.
 ///
-/// Promises, tested on generated cases in tests/tools/empty_check_test.cpp:
+/// Promises, tested on generated cases in tests/client/empty_check_test.cpp:
 ///  1. is_empty() means that the last drain was answered, and that nothing has arrived and no link
 ///     was lost since it began. If the broker cannot drain, a period of silence takes its place.
 ///  2. From a broker that answers early, after a loss, and after a drain without an answer, such
 ///     drains span more than a second.
 ///  3. A source that answers every drain without a message is found empty.
-class empty_check {
+class SLUICE_EXPORT empty_check {
 public:
     using time_point = std::chrono::steady_clock::time_point;
 
@@ -45,6 +47,7 @@ public:
     bool is_idle() const noexcept { return state_ == state::idle; }
     bool is_empty() const noexcept { return state_ == state::empty; }
     bool is_draining() const noexcept { return !is_idle() && !is_empty(); }
+    bool was_lost() const noexcept { return was_lost_; }
     /// The broker does not answer drains, so further ones are useless.
     bool is_unanswered() const noexcept;
     time_point quiet_since() const noexcept { return quiet_since_; }
@@ -67,4 +70,4 @@ private:
     bool was_lost_ = false;
 };
 
-}  // namespace sluice::tools
+}  // namespace sluice::client::detail
