@@ -36,10 +36,8 @@ void run(std::string const& url, auto work)
 // [producer]
 void produce(client::connection const& connection, std::stop_token const& deadline)
 {
-    client::sender_options options;
-    options.durable = true;
     client::send_pipeline const pipeline{
-        connection.open_sender(client::queue_address("orders"), options, deadline),
+        connection.open_sender(client::queue_address("orders"), deadline),
         {.send = {.timeout = client::no_timeout}}};
     for (std::int64_t first = 0; !stopping; first += 100) {
         try {

@@ -27,6 +27,7 @@ std::optional<sluice::message> process(client::delivery const& order)
     if (content.body_text() == "poison")
         return std::nullopt;
     // These applied to the order's own queue, and would harm the result.
+    content.header.durable.reset();
     content.header.delivery_count.reset();
     content.message_annotations.erase("x-opt-delivery-time");
     content.message_annotations.erase("x-opt-delivery-delay");
@@ -44,9 +45,7 @@ try {
     client::connection_options const options{.reconnect = client::reconnect_options{}};
     auto const connection = container.connect(argc > 1 ? argv[1] : "amqp://localhost", options);
     auto const output = argc > 4 ? container.connect(argv[4], options) : connection;
-    client::sender_options to;
-    to.durable = true;  // Otherwise a broker restart can lose the result of an accepted order.
-    auto const results = output.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"), to);
+    auto const results = output.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"));
 
     // Returning accepts the order. An exception retries it, for as long as an outage lasts.
     auto const handle = [&](client::delivery const& order) {
@@ -55,7 +54,7 @@ try {
             return order.reject({.condition = "app:invalid-order", .description = "invalid order"});
         if (results.error())  // The sender has ended for good, so no retry can succeed.
             main_thread.stop();
-        results.send(*result, {.total_timeout = 20s}).or_throw();
+        results.send(*result, {.total_timeout = 20s});
         ++processed;
     };
     // Give the queue a dead-letter target (on RabbitMQ, `dead-letter-exchange`). Without one, most
