@@ -65,8 +65,6 @@ sluice::channel<job> open_jobs(sluice::channels::store const& connection)
                                             .tries_max = 5,
                                             .dead_letter = "bad-jobs",
                                             .keep_closed = 1h,
-                                            .counts_exceptions = true,
-                                            .retry_delay = 1s,
                                             .renews = true};
     auto jobs = sluice::channel<job>::open(connection, "jobs", options);
     // [open]

@@ -360,17 +360,6 @@ channels::store connect_store(program& p, client::container& container)
     return connect(p, container);
 }
 
-/// The options of the guide's work queue, in a release that has them.
-template <class Options>
-Options for_work_queue(Options options)
-{
-    if constexpr (requires { options.renews; }) {
-        options.counts_exceptions = options.renews = true;
-        options.retry_delay = 1s;
-    }
-    return options;
-}
-
 sluice::channel<int> open_channel(program const& p, channels::store const& c,
                                   channels::options options = {})
 {
@@ -398,7 +387,7 @@ void run_channel_recv(program& p, client::container& container)
 void run_channel_worker(program& p, client::container& container)
 {
     auto const c = connect_store(p, container);
-    auto const jobs = open_channel(p, c, for_work_queue(channels::options{}));
+    auto const jobs = open_channel(p, c, {.renews = true});
     repeat(p, [&](std::stop_token const& stop) {
         auto job = jobs.recv_ack(stop).value();
         handle(p, *job);

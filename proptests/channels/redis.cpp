@@ -64,7 +64,8 @@ public:
                                                       {.capacity = o.capacity,
                                                        .delivery = o.delivery,
                                                        .visibility_timeout = 0ms,
-                                                       .tries_max = o.tries_max}));
+                                                       .tries_max = o.tries_max,
+                                                       .retry_delay = 0ms}));
         }
     }
 

@@ -56,10 +56,9 @@ void open_with_other_options(scene& s)
         channel<std::string>::open(s.remote, "options",
                                    {.capacity = o.capacity, .create = chance("create", 50)});
     });
-    std::vector refused(5, others[1]);
+    std::vector refused(3, others[1]);
     refused[0].capacity = 0;
-    refused[1].async_ack = refused[2].renews = refused[3].counts_exceptions = true;
-    refused[4].retry_delay = 1ms;
+    refused[1].async_ack = refused[2].renews = true;
     for (auto const& other : refused)
         require_result(errc::at_most_once_refused, "at_most_once has no acknowledgements",
                        [&] { id_channel::open(s.remote, "refused", other); });
@@ -153,9 +152,10 @@ void select_fairly(scene& s)
 void fill_the_dead_letter_queue(scene& s)
 {
     s.w.broker().declare("letters", {.length_max = 1});
-    s.w.broker().put("letters", numbered(0));
-    auto const jobs = id_channel::open(s.remote, "bad",
-                                       {.capacity = 2, .tries_max = 1, .dead_letter = "letters"});
+    s.w.put("letters", numbered(0));
+    auto const jobs = id_channel::open(
+        s.remote, "bad",
+        {.capacity = 2, .tries_max = 1, .dead_letter = "letters", .retry_delay = 0ms});
     jobs.send(first_undecodable);
     jobs.send(1);
     require_result(errc::undecodable, "An undecodable value fails its receive",

@@ -203,10 +203,10 @@ private:
     {
         if (how == "fail" || (how == "exception" && o.counts_exceptions))
             book.count_try(id, o.retry_delay);
-        else if (how == "reject" && !o.dead_letter.empty())
+        else if (how == "reject")
             book.bury(id);
         else
-            book.move_to(id, how == "ack" || how == "reject" ? stage::gone : stage::ready);
+            book.move_to(id, how == "ack" ? stage::gone : stage::ready);
     }
 
     void cancel()

@@ -15,7 +15,7 @@ public:
     void run()
     {
         auto const count = number("messages", 2, 8);
-        for (unsigned id = 0; id < count; ++id) world_.broker().put("in", numbered(id));
+        for (unsigned id = 0; id < count; ++id) world_.put("in", numbered(id));
         auto const consumer = dispatcher_->register_consumer(
             receiver_, drawn_consumer("in"), [this](client::delivery const& d) { on_message(d); });
         world_.rest();

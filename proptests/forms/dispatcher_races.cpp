@@ -171,7 +171,7 @@ void forward_queue()
     std::jthread producer{[&] {
         for (unsigned id = 0; id < count; ++id) {
             sleep(pick(text("pause before message ", id), {0ms, 0ms, 0ms, 20ms}));
-            j.w.broker().put("in", numbered(id));
+            j.w.put("in", numbered(id));
         }
     }};
     for (unsigned i = 0; i < number("events", 0, 8); ++i) {

@@ -12,7 +12,7 @@ class program {
 public:
     program()
     {
-        for (unsigned id = 0; id < count_; ++id) world_.broker().put("in", numbered(id));
+        for (unsigned id = 0; id < count_; ++id) world_.put("in", numbered(id));
         work_.incoming().start();
     }
 

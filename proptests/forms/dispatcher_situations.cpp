@@ -18,7 +18,7 @@ struct scene {
 
     void fill(std::string const& queue, unsigned count)
     {
-        for (unsigned id = 0; id < count; ++id) w.broker().put(queue, numbered(id));
+        for (unsigned id = 0; id < count; ++id) w.put(queue, numbered(id));
     }
     void take(any_dispatcher& d, dispatch::consumer const& c, unsigned due) const
     {
@@ -116,7 +116,7 @@ void register_again_after_a_cut(scene& s)
     s.w.cut();
     sleep(500ms);
     d.register_consumer(d.unregister_consumer(c));
-    s.w.broker().put("resumed", numbered(4));
+    s.w.put("resumed", numbered(4));
     c.receive(1s);
     d.recover();
     require(id_of(c.receive(1s).message()) == 3,
@@ -168,7 +168,7 @@ void settle_a_kept_message(scene& s)
 void roll_back_a_backlog(scene& s)
 {
     constexpr unsigned count = 150;
-    for (unsigned id = 0; id < count; ++id) s.w.broker().put("backlog", message{text(id)});
+    for (unsigned id = 0; id < count; ++id) s.w.put("backlog", message{text(id)});
     any_dispatcher d{s.session,
                      {.mode = chance("transacted", 50) ? dispatch::acknowledge::transacted
                                                        : dispatch::acknowledge::by_user}};

@@ -18,7 +18,7 @@ public:
     explicit program(bool transacted) : book_{drawn_dispatcher(transacted)}
     {
         world_.broker().declare("full", {.length_max = 1});
-        world_.broker().put("full", numbered(0));
+        world_.put("full", numbered(0));
         for (auto left = pick("consumers", {1, 1, 2, 3}); left > 0; --left) add_consumer();
         is_running_ = !chance("initially stopped", 20);
         dispatcher_->start(!is_running_);
@@ -173,7 +173,7 @@ private:
     void put(source& s, unsigned count)
     {
         for (; count > 0; --count) {
-            world_.broker().put(s.queue, numbered(static_cast<unsigned>(book_.messages.size())));
+            world_.put(s.queue, numbered(static_cast<unsigned>(book_.messages.size())));
             book_.messages.push_back({.from = &s});
         }
     }

@@ -32,7 +32,7 @@ struct scene {
 
     void fill()
     {
-        for (unsigned id = 0; id < count; ++id) w.broker().put("in", numbered(id));
+        for (unsigned id = 0; id < count; ++id) w.put("in", numbered(id));
     }
     /// Cuts the line before the call, or while the call waits for the broker.
     std::error_code in_outage(std::function<void()> const& close, milliseconds time_max = prompt)
@@ -172,7 +172,7 @@ TEST(FormsOutage, ADispatcherClosesPromptlyUnlessItsLinksAreKept)
 void acknowledge_and_close()
 {
     scene s;
-    for (unsigned id = 0; id < 3; ++id) s.w.broker().put("in", numbered(id));
+    for (unsigned id = 0; id < 3; ++id) s.w.put("in", numbered(id));
     auto const by_user = chance("by_user", 50);
     auto const closes_itself = by_user && chance("the listener closes", 50);
     auto is_closing = false;
@@ -232,7 +232,7 @@ void stop_responder(scene& s)
     for (unsigned id = 0; id < s.count; ++id) {
         auto request = numbered(id);
         request.properties.reply_to = "out";
-        s.w.broker().put("in", request);
+        s.w.put("in", request);
     }
     // It waits only to send the replies of requests in progress.
     s.close_in_outage([&] { serving.stop(); }, prompt + (s.count > 0 ? outage : 0ms));

@@ -23,6 +23,10 @@ public:
     ~world();
 
     node::node& broker() { return broker_; }
+    void put(std::string const& address, message const& m)
+    {
+        require(!broker_.put(address, m), "The broker takes a message");
+    }
     /// The broker's address through the line. Connections to broker().url() are never cut.
     std::string url() const;
     /// The most that the line takes, with the rounding of timers: 0, 6 or 14 ms.

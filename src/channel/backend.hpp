@@ -22,7 +22,6 @@ public:
     virtual client::executor get_executor() const = 0;
     /// Closes the underlying connection and waits until it is closed.
     virtual void close() = 0;
-    virtual bool keeps_closed_channels() const { return true; }
 
     /// Completes a call on its handler's executor. Calls that finish together share one wake-up.
     void complete(raw_reply r) { client::detail::complete_reply(*completions_, *r.release()); }

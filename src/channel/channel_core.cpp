@@ -125,8 +125,8 @@ std::string not_with_at_most_once(options const& o)
         return {};
     if (o.async_ack)
         return "async_ack cannot be combined with at_most_once";
-    if (o.counts_exceptions || o.retry_delay.count() != 0 || o.renews)
-        return "counts_exceptions, retry_delay and renews cannot be combined with at_most_once";
+    if (o.renews)
+        return "renews cannot be combined with at_most_once";
     if (o.capacity == 0)
         return "at_most_once needs a capacity of at least 1";
     return {};
@@ -157,13 +157,6 @@ channel_protocol::channel_options channel_core::in_force() const
     });
 }
 
-std::shared_ptr<channel_core> channel_core::open(client::connection const& on, std::string name,
-                                                 channels::options o, std::string_view codec,
-                                                 raw_reply r)
-{
-    return open(store{on}, std::move(name), std::move(o), codec, std::move(r));
-}
-
 std::shared_ptr<channel_core> channel_core::open(store const& on, std::string name,
                                                  channels::options o, std::string_view codec,
                                                  raw_reply r)
@@ -177,11 +170,6 @@ std::shared_ptr<channel_core> channel_core::open(store const& on, std::string na
     }
     if (auto const text = unfit(made->name_, opt); !text.empty()) {
         made->refuse(r, make_error_code(sluice::error::invalid_argument), text);
-        return made;
-    }
-    if (opt.keep_closed.count() != 0 && !p->keeps_closed_channels()) {
-        made->refuse(r, make_error_code(sluice::error::precondition_failed),
-                     "options::keep_closed needs a node of Sluice 1.3 or later");
         return made;
     }
     auto const visibility = std::clamp<std::int64_t>(opt.visibility_timeout.count(), 0, UINT32_MAX);
@@ -327,6 +315,7 @@ void channel_core::select(std::vector<case_request> cases, std::optional<std::si
                           + std::to_string(protocol::cases_max));
         return;
     }
+    auto const by_hand = std::ranges::any_of(cases, &case_request::by_hand);
     std::vector<part> parts;
     std::vector<std::shared_ptr<channel_core>> owners;
     for (std::size_t i = 0; i < cases.size(); ++i) {
@@ -348,7 +337,7 @@ void channel_core::select(std::vector<case_request> cases, std::optional<std::si
     auto const id = prepare(p, r);
     auto to = std::make_unique<call_sink>(*p, std::move(r), std::move(owners));
     p->with([&](port_core& core, time_point now) {
-        core.select(id, std::move(parts), otherwise.has_value(), false, std::move(to),
+        core.select(id, std::move(parts), otherwise.has_value(), by_hand, std::move(to),
                     due_after(now, timeout));
     });
 }
@@ -372,6 +361,11 @@ void channel_core::give_back(std::uint64_t generation, std::vector<arrival> cons
 void channel_core::acknowledge(std::uint64_t generation, std::vector<arrival> const& values)
 {
     port_->with([&](port_core& core, time_point now) { core.ack(key_, generation, values, now); });
+}
+
+void channel_core::renew(std::uint64_t generation, std::vector<arrival> const& values)
+{
+    port_->with([&](port_core& core, time_point) { core.renew(key_, generation, values); });
 }
 
 void channel_core::dead(std::uint64_t generation, arrival const& value, std::string why)
@@ -449,6 +443,12 @@ void lease::reject(std::size_t i, std::string const& why)
 {
     of_->dead(generation_, values_.at(i), why);
     values_[i].token = 0;
+}
+
+void lease::renew() const
+{
+    if (of_ && !values_.empty())
+        of_->renew(generation_, values_);
 }
 
 void lease::forget() noexcept { values_.clear(); }

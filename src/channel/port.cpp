@@ -83,14 +83,6 @@ operation_id id_of(bytes const& request)
     return s ? s->id : 0;
 }
 
-/// A broker would create a queue named "$channels" on attach, so the peer's open decides. Nodes up
-/// to version 1.1 do not offer the capability and are recognised by their product name.
-bool has_channels(client::connection const& c)
-{
-    auto const peer = c.remote();
-    return peer.product == "sluice" || peer.offers("sluice:channels");
-}
-
 /// What is worth another attempt while the connection lives.
 bool may_pass(client::error_code code)
 {
@@ -207,7 +199,8 @@ void port::start()
 void port::open_links(std::uint64_t attempt, client::session s)
 {
     auto const name = random_name();
-    auto const supported = has_channels(connection_);
+    // A broker would create a queue named "$channels" on attach, so the peer's open decides.
+    auto const supported = connection_.remote().offers(protocol::work_queue);
     {
         std::unique_lock lock{mutex_};
         if (attempt != attempt_)
@@ -284,7 +277,7 @@ void port::open_if_complete(std::unique_lock<std::mutex> lock)
                 self->failed(attempt, make_error_code(sluice::error::link_detached_by_peer),
                              "the link to $channels was detached");
         }));
-    core_.on_open(connection_.remote().offers(protocol::work_queue));
+    core_.on_open();
     leave(std::move(lock));
 }
 

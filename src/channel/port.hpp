@@ -23,10 +23,6 @@ public:
 
     client::executor get_executor() const override { return connection_.get_executor(); }
     void close() override { connection_.close(); }
-    bool keeps_closed_channels() const override
-    {
-        return connection_.remote().offers(protocol::keep_closed);
-    }
 
 private:
     void on_time() override;

@@ -68,17 +68,6 @@ void port_core::fail_handle(handle_record& h, std::error_code code, std::string 
         }
 }
 
-/// @returns true if the handle has failed, because the node lacks what its options need
-bool port_core::refuse_unsupported(handle_record& h)
-{
-    if (has_work_queue_ || (!h.renews && h.retry_delay_ms == 0))
-        return false;
-    fail_handle(h, make_error_code(sluice::error::precondition_failed),
-                std::string{h.renews ? "options::renews" : "options::retry_delay"}
-                    + " needs a node of Sluice 1.6 or later");
-    return true;
-}
-
 // ---- calls
 
 operation& port_core::add(operation_id id, operation_kind kind, std::unique_ptr<sink> to,
@@ -170,8 +159,6 @@ void port_core::open(operation_id id, handle_key k, std::unique_ptr<sink> to, ti
         return fail(o, end_code_, 0, end_text_);
     auto& h = handles_.at(k);
     h.opening = id;
-    if (open_ && refuse_unsupported(h))
-        return;
     if (open_)
         send_open(h, o);
     o.sent = open_;
@@ -242,11 +229,8 @@ void port_core::settle(operation_id id, handle_key k, std::uint64_t generation,
         return fail(o, make_error_code(errc::expired), 0);
     }
     auto const& h = handles_.at(k);
-    if (what.verdict == protocol::verdict::failed && has_work_queue_)
+    if (what.verdict == protocol::verdict::failed)
         what.delay_ms = h.retry_delay_ms;
-    // An older node delivers a failed value again at once, for ever if its queue refuses it.
-    if (what.verdict == protocol::verdict::undecodable && !has_work_queue_)
-        what.verdict = protocol::verdict::rejected;
     renewals_.remove(what.token, what.token);
     send(what);
     if (!to)
@@ -254,6 +238,16 @@ void port_core::settle(operation_id id, handle_key k, std::uint64_t generation,
     auto& o = add(id, operation_kind::settle, std::move(to), due);
     o.parts.push_back({.handle = k});
     o.sent = true;
+}
+
+void port_core::renew(handle_key k, std::uint64_t generation, std::span<arrival const> values)
+{
+    auto const timeout = milliseconds{handles_.at(k).in_force.visibility_timeout_ms};
+    if (generation != generation_ || timeout.count() == 0)
+        return;
+    for (auto const& v : values)
+        if (v.token != 0)
+            renewals_.add(k, v.token, timeout);
 }
 
 // ---- giving up

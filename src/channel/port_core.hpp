@@ -44,8 +44,8 @@ public:
     // ---- the links
 
     /// Both are attached: a new port. Handles are opened (again), and what has no answer is
-    /// repeated in its order. @param has_work_queue the server has protocol::work_queue
-    void on_open(bool has_work_queue = true);
+    /// repeated in its order.
+    void on_open();
     /// They are gone, and others will come.
     void on_lost();
     /// No others will come: everything ends with this.
@@ -92,6 +92,8 @@ public:
     void ack(handle_key k, std::uint64_t generation, std::span<arrival const> values,
              time_point now);
     void give_back(std::uint64_t generation, std::span<arrival const> values);
+    /// Restarts the visibility timeout of these values until they are settled.
+    void renew(handle_key k, std::uint64_t generation, std::span<arrival const> values);
     /// Sends the acknowledgements that were held back.
     void flush_acks();
 
@@ -111,7 +113,6 @@ private:
     void abandon(operation& o);
     void lose(operation& o);
     void fail_handle(handle_record& h, std::error_code code, std::string const& text);
-    bool refuse_unsupported(handle_record& h);
 
     void queue_up(operation& o);
     operation* waiting(operation_id id);
@@ -145,7 +146,6 @@ private:
     port_settings settings_;
     send_budget budget_;
     lease_renewals renewals_;
-    bool has_work_queue_ = true;
     bool open_ = false;
     bool ended_ = false;
     std::error_code end_code_;

@@ -202,7 +202,7 @@ void port_core::go(operation& o)
     if (o.kind != operation_kind::end)
         return send(protocol::stat{.id = o.id,
                                    .channel = h.channel,
-                                   .detailed = o.query.detailed && has_work_queue_,
+                                   .detailed = o.query.detailed,
                                    .requeue = o.query.requeue});
     if (o.how == protocol::ending::close)
         flush_sends(h, o.id);

@@ -17,12 +17,11 @@ std::vector<operation_id> in_order(std::unordered_map<operation_id, operation> c
 
 }  // namespace
 
-void port_core::on_open(bool has_work_queue)
+void port_core::on_open()
 {
     if (ended_)
         return;
     open_ = true;
-    has_work_queue_ = has_work_queue;
     together_ = false;  // it may be another node
     std::vector<handle_key> keys;
     for (auto const& [k, h] : handles_)
@@ -31,8 +30,6 @@ void port_core::on_open(bool has_work_queue)
     std::ranges::sort(keys);  // in the order in which they were made
     for (auto const k : keys) {
         auto& h = handles_.at(k);
-        if (refuse_unsupported(h))
-            continue;
         auto* o = h.opening ? find(h.opening) : nullptr;
         if (!o && h.incarnation == 0)
             continue;  // its open failed

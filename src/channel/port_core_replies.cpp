@@ -200,9 +200,8 @@ void port_core::on(protocol::delivered const& r)
                         "delivered: more values than the " + std::to_string(o->parts[index].max)
                             + " that call " + std::to_string(r.id) + " asked for");
     o->values.push_back(std::move(v));
-    auto const* const h = r.token == 0 ? nullptr : find_handle(o->parts[index].handle);
-    if (h && h->renews && h->in_force.visibility_timeout_ms != 0)
-        renewals_.add(h->key, r.token, milliseconds{h->in_force.visibility_timeout_ms});
+    if (auto const* const h = find_handle(o->parts[index].handle); h && h->renews)
+        renew(h->key, generation_, {&o->values.back(), 1});
     if (o->to && r.wants_pickup && o->by_hand)
         pickups_.emplace_back(r.token, r.token);
     if (r.more)
@@ -219,9 +218,6 @@ void port_core::on(protocol::state const& r)
     auto* const o = find(r.id);
     if (!o || o->kind != operation_kind::stat)
         return;
-    if (o->query.detailed && !r.detailed)
-        return fail(*o, make_error_code(sluice::error::precondition_failed), 0,
-                    "counting or requeueing dead letters needs a node of Sluice 1.6 or later");
     finish(*o, {.what = came::done,
                 .state = {.size = r.size,
                           .buffered = r.buffered,

@@ -25,7 +25,7 @@ struct scripted_node {
     int ports = 0;
     std::atomic<bool> refuses = false;
     client::container container{"scripted"};
-    client::listener listener = listen({"sluice:channels"});
+    client::listener listener = listen({"sluice:channels", "sluice:work-queue"});
 
     client::listener listen(std::vector<std::string> capabilities)
     {
@@ -237,7 +237,7 @@ TEST_F(Port, SaysThatThePeerHasNoChannels)
 
 TEST_F(Port, AttachesNothingToABrokerWithoutTheCapability)
 {
-    peer.listener = peer.listen({});
+    peer.listener = peer.listen({"sluice:channels"});  // as a node before 1.6
     auto const c = connect();
     EXPECT_NE(what_of([&] { open(c); }).find("this peer has no channels"), std::string::npos);
     std::lock_guard const lock{peer.mutex};

@@ -77,7 +77,7 @@ TEST_P(Select, NamesTheCaseWhoseChannelIsClosed)
 
 TEST_P(Select, AHandlerThatThrowsThrowsAtTheCaller)
 {
-    auto const a = open(left, "a", 1);
+    auto const a = open(left, "a", 2);
     auto const broken = [](std::optional<int>) { throw std::logic_error{"broken"}; };
     a.send(1);
     EXPECT_THROW(sluice::select(on_recv(a, broken)).wait(), std::logic_error);

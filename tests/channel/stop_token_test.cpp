@@ -68,7 +68,7 @@ TEST_P(ChannelStopToken, ThatIsStoppedAlreadyFailsACallWithoutEffect)
     source.request_stop();
     for (auto const& call : std::vector<stoppable_call>{
              [&](auto const& stop) { numbers::open(left, "d", {}, stop); },
-             [&](auto const& stop) { c.try_send(3, stop); },
+             [&](auto const& stop) { std::ignore = c.try_send(3, stop); },
              [&](auto const& stop) { c.try_recv(stop); }, [&](auto const& stop) { c.size(stop); },
              [&](auto const& stop) { c.close(stop); }, [&](auto const& stop) { c.stop(stop); },
              [&](auto const& stop) { c.destroy(stop); },

@@ -1,7 +1,9 @@
-// The options counts_exceptions, retry_delay and renews.
+// What becomes of a job that fails, is rejected or takes long.
 #include "backend_rig.hpp"
-#include "scripted_hub.hpp"
+#include "channel/lease_renewals.hpp"
 #include "support/seed.hpp"
+
+#include <sluice/channel/select.hpp>
 
 #include <random>
 
@@ -10,7 +12,6 @@ namespace {
 
 using namespace std::chrono_literals;
 using numbers = sluice::channel<int>;
-using channel_protocol::verdict;
 
 struct WorkQueue : two_connections {};  // NOLINT(readability-identifier-naming)
 
@@ -22,10 +23,11 @@ std::string throw_with_a_job(numbers const& c)
     });
 }
 
-TEST_P(WorkQueue, AnExceptionCountsATryOnlyWithTheOption)
+TEST_P(WorkQueue, AnExceptionCountsATryUnlessThatIsTurnedOff)
 {
-    auto const plain = numbers::open(left, "c", {.capacity = 4, .tries_max = 2});
-    auto const counting = numbers::open(right, "c", {.create = false, .counts_exceptions = true});
+    auto const plain =
+        numbers::open(left, "c", {.capacity = 4, .tries_max = 2, .counts_exceptions = false});
+    auto const counting = numbers::open(right, "c", {.create = false, .retry_delay = 0ms});
     plain.send(1);
     EXPECT_EQ(throw_with_a_job(plain), "1 after 0");
     counting.recv_ack(20s).reset();
@@ -34,6 +36,95 @@ TEST_P(WorkQueue, AnExceptionCountsATryOnlyWithTheOption)
     ASSERT_EQ(throw_with_a_job(counting), "1 after 1");
     EXPECT_EQ(counting.recv(), 2);
     EXPECT_EQ(next_dead_letter("c.dead").value, "1");
+}
+
+TEST_P(WorkQueue, ByDefaultAJobThatThrowsReturnsASecondLaterWithATryCounted)
+{
+    auto const c = numbers::open(left, "c", {.capacity = 4});
+    c.send(1);
+    auto const began = std::chrono::steady_clock::now();
+    EXPECT_EQ(throw_with_a_job(c), "1 after 0");
+    EXPECT_EQ(throw_with_a_job(c), "1 after 1");
+    EXPECT_GE(std::chrono::steady_clock::now() - began, 950ms);
+}
+
+TEST_P(WorkQueue, ARejectedValueGoesToTheDefaultDeadLetterQueue)
+{
+    auto const c = numbers::open(left, "c", {.capacity = 4});
+    c.send(1);
+    c.recv_ack()->reject("no good");
+    auto const inspected = client::detail::wait_for<detail::raw_answer>(
+        [&](detail::raw_reply r) { c.core()->inspect(0, std::move(r)); });
+    ASSERT_EQ(inspected.details.dead_letters, 1U);
+    EXPECT_EQ(next_dead_letter("c.dead").reason, "no good");
+}
+
+TEST_P(WorkQueue, AJobReturnsIfItsLoopOrSelectHandlerThrows)
+{
+    auto const c = numbers::open(left, "c", {.capacity = 4, .retry_delay = 0ms});
+    c.send(1);
+    c.send(2);
+    auto const work = [](std::optional<int> job) {
+        if (job == 2)
+            throw std::runtime_error{"failed"};
+    };
+    auto const loop = [&] {
+        for (auto const job : c) work(job);
+    };
+    EXPECT_EQ(what_of(loop), "failed");
+    ASSERT_EQ(c.size(), 1U);
+    EXPECT_EQ(what_of([&] { sluice::select(on_recv(c, work)).wait(); }), "failed");
+    EXPECT_EQ(throw_with_a_job(c), "2 after 2");
+}
+
+TEST_P(WorkQueue, ALoopThatIsLeftAcknowledgesOnlyWhatItHasRead)
+{
+    auto const c = numbers::open(left, "c", {.capacity = 4});
+    for (auto const job : {1, 2, 3}) c.send(job);
+    for (auto const job : c)
+        if (job == 2)
+            break;
+    std::ignore = c.begin();
+    c.close();
+    EXPECT_EQ(c.recv(20s), 3);
+    EXPECT_EQ(c.recv(20s), std::nullopt);
+}
+
+TEST_P(WorkQueue, ALoopKeepsItsJobBeyondTheVisibilityTimeout)
+{
+    auto const c = numbers::open(left, "c", {.capacity = 2, .visibility_timeout = 2s});
+    auto const other = numbers::open(right, "c", {.create = false});
+    c.send(1);
+    c.send(2);
+    auto const loop = c.begin();
+    EXPECT_EQ(*loop, 1);
+    auto const expiring = other.recv_ack();
+    EXPECT_EQ(other.recv(20s), 2);
+    EXPECT_FALSE(other.try_recv());
+}
+
+TEST_P(WorkQueue, ALoopReadsAnAtMostOnceChannel)
+{
+    auto const c = numbers::open(left, "c", {.capacity = 2, .delivery = guarantee::at_most_once});
+    c.send(1);
+    c.send(2);
+    c.close();
+    auto sum = 0;
+    for (auto const job : c) sum += job;
+    EXPECT_EQ(sum, 3);
+}
+
+TEST_P(WorkQueue, ARendezvousCompletesBeforeALoopOrHandlerIsDone)
+{
+    auto const c = numbers::open(left, "c");
+    auto const sender = numbers::open(right, "c");
+    auto sent = sender.async_send(1, boost::asio::use_future);
+    auto const await_sender = [&](std::optional<int>) {
+        EXPECT_EQ(sent.wait_for(20s), std::future_status::ready);
+    };
+    await_sender(*c.begin());
+    sent = sender.async_send(2, boost::asio::use_future);
+    sluice::select(on_recv(c, await_sender)).wait();
 }
 
 TEST_P(WorkQueue, AValueGoesBackWhenAnotherIsAssignedToItsHandle)
@@ -55,8 +146,7 @@ TEST_P(WorkQueue, AValueGoesBackWhenAnotherIsAssignedToItsHandle)
 
 TEST_P(WorkQueue, OthersPassADelayedValueWhichKeepsItsSlotAndItsChannel)
 {
-    auto const c =
-        numbers::open(left, "c", {.capacity = 2, .counts_exceptions = true, .retry_delay = 1h});
+    auto const c = numbers::open(left, "c", {.capacity = 2, .retry_delay = 1h});
     c.send(1);
     c.send(2);
     c.recv_ack()->release();
@@ -116,35 +206,6 @@ TEST_P(WorkQueue, OptionsThatCannotWorkAreRefused)
 }
 
 INSTANTIATE_TEST_SUITE_P(, WorkQueue, all_backends());
-
-TEST(OlderNode, FailsAHandleThatItCannotServeAlsoAfterAReconnect)
-{
-    detail::hub_rig rig;
-    auto wanted = detail::hub_rig::record(1);
-    wanted.renews = true;
-    auto const receive = rig.recv(rig.handle("c", 1, wanted));
-    rig.core.on_lost();
-    rig.core.on_open(false);
-    wanted.renews = false;
-    wanted.retry_delay_ms = 1;
-    auto const open = rig.core.next_id();
-    rig.core.open(open, rig.core.add_handle(wanted), rig.to(open), detail::never);
-    EXPECT_EQ(rig.said(), "");
-    rig.answered();
-    EXPECT_EQ(rig.got.at(receive).text,
-              "channel 'c': options::renews needs a node of Sluice 1.6 or later");
-    EXPECT_EQ(rig.got.at(open).code, error::precondition_failed);
-}
-
-TEST(OlderNode, IsNotAskedToDeliverAnUndecodableValueAgain)
-{
-    detail::hub_rig rig;
-    rig.core.on_open(false);
-    auto const handle = rig.handle("c", 1);
-    rig.core.settle(0, handle, 0, {.token = 1, .verdict = verdict::undecodable}, nullptr,
-                    detail::never);
-    EXPECT_EQ(rig.said(), "settle#0 1 rejected");
-}
 
 TEST(LeaseRenewals, RenewsEveryHeldValueInTimeAndNoOther)
 {

@@ -356,7 +356,7 @@ TEST_F(Redis, AValueThatUsesUpItsTriesIsLoggedAndOutlivesItsChannel)
     c.recv_ack()->reject("unwanted");
     EXPECT_THAT(log.wait_for("used up its tries"), HasSubstr("sluice:{c}:dead:c.dead"));
     c.destroy();
-    EXPECT_EQ(server->command("XLEN sluice:{c}:dead:c.dead"), ":1");
+    EXPECT_EQ(server->command("XLEN sluice:{c}:dead:c.dead"), ":2");
 }
 
 TEST_F(Redis, AMinimumOfReplicasAppliesWhenNoneIsOnline)

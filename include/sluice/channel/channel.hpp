@@ -3,6 +3,7 @@
 
 #include <sluice/channel/received.hpp>
 
+#include <exception>
 #include <iterator>
 #include <string>
 #include <vector>
@@ -104,7 +105,7 @@ public:
     }
     /// Asks the node once. @returns false if the channel was full then (at capacity 0: nobody was
     /// waiting for a value)
-    bool try_send(T const& value) const
+    [[nodiscard]] bool try_send(T const& value) const
     {
         return detail::wait(sending(value, true, core_->options().timeout), was_done);
     }
@@ -185,7 +186,8 @@ public:
     /// For coroutines: `while (auto v = co_await jobs.next())`.
     auto next(milliseconds timeout = no_timeout) const { return next_value{*this, timeout}; }
 
-    /// For plain threads: `for (auto& v : jobs)` until it is closed and drained.
+    /// For plain threads: `for (auto& v : jobs)` until it is closed and drained. A value is
+    /// acknowledged when the loop advances or is left, unless an exception leaves it.
     class iterator;
     iterator begin() const { return iterator{*this}; }
     std::default_sentinel_t end() const noexcept { return {}; }
@@ -254,7 +256,7 @@ public:
         async_send(value, detail::until_stopped{std::move(request)});
     }
     template <detail::stop_token Stop>
-    bool try_send(T const& value, Stop request) const
+    [[nodiscard]] bool try_send(T const& value, Stop request) const
     {
         return async_try_send(value, detail::until_stopped{std::move(request)});
     }
@@ -371,12 +373,9 @@ private:
     }
     static std::optional<received<T>> take_held(client::error_code& code, detail::raw_answer& raw)
     {
-        if (code || raw.what != detail::came::values)
-            return std::nullopt;
-        auto held = std::move(raw.held);
-        if (auto v = detail::decode_one<T, Codec>(raw, held, 0, true))
+        detail::lease held;
+        if (auto v = detail::hold_value<T, Codec>(code, raw, held))
             return received<T>{std::move(*v), std::move(held)};
-        code = make_error_code(errc::undecodable);
         return std::nullopt;
     }
 
@@ -407,7 +406,7 @@ private:
     std::shared_ptr<detail::channel_core> core_;
 };
 
-/// Reads with recv().
+/// Holds the current value, and renews it, until the loop is done with it. Movable.
 template <class T, class Codec>
 class basic_channel<T, Codec>::iterator {
 public:
@@ -415,11 +414,31 @@ public:
     using difference_type = std::ptrdiff_t;
     using iterator_concept = std::input_iterator_tag;
 
-    explicit iterator(basic_channel from) : from_{std::move(from)}, value_{from_.recv()} {}
-    T& operator*() const noexcept { return *value_; }
+    explicit iterator(basic_channel from)
+        : from_{std::move(from)},
+          acknowledges_{from_.core_->in_force().delivery == guarantee::at_least_once}
+    {
+        receive();
+    }
+    iterator(iterator&&) noexcept(std::is_nothrow_move_constructible_v<T>) = default;
+    iterator& operator=(iterator&&) noexcept(std::is_nothrow_move_assignable_v<std::optional<T>>) =
+        default;
+    /// A view such as `take` advances to a value that nobody reads. That value is released.
+    ~iterator()
+    {
+        if (was_read_ && std::uncaught_exceptions() <= exceptions_)
+            held_.acknowledge();
+    }
+
+    T& operator*() const noexcept
+    {
+        was_read_ = true;
+        return *value_;
+    }
     iterator& operator++()
     {
-        value_ = from_.recv();
+        held_.acknowledge();
+        receive();
         return *this;
     }
     void operator++(int) { ++*this; }
@@ -429,8 +448,22 @@ public:
     }
 
 private:
+    void receive()
+    {
+        was_read_ = false;
+        value_ = detail::wait(from_.receiving(1, false, acknowledges_, no_timeout),
+                              [this](client::error_code& code, detail::raw_answer& raw) {
+                                  return detail::hold_value<T, Codec>(code, raw, held_);
+                              });
+        held_.renew();
+    }
+
     basic_channel from_;
+    bool acknowledges_;
+    int exceptions_ = std::uncaught_exceptions();
+    mutable bool was_read_ = false;
     mutable std::optional<T> value_;
+    detail::lease held_;
 };
 
 }  // namespace sluice::channels

@@ -21,8 +21,8 @@ struct options {
     /// After which a value that was delivered and not acknowledged goes back. 0: never.
     milliseconds visibility_timeout{30'000};
     std::uint32_t tries_max = 10;  ///< deliveries that fail; then a dead letter. 0: no limit
-    /// The queue for dead letters. Empty: a value that has used up its tries or cannot be decoded
-    /// goes to `NAME.dead`, and a rejected one is dropped.
+    /// The queue for values that were rejected, have used up their tries or cannot be decoded.
+    /// Empty: `NAME.dead`.
     std::string dead_letter{};
 
     /// false: errc::not_found if it is not there; its options are then taken as they are.
@@ -37,11 +37,11 @@ struct options {
     /// After this handle's close(), the channel stays for this long even if it is empty and has no
     /// handles, so a late worker finds it closed. no_timeout: until destroy().
     milliseconds keep_closed{0};
-    /// A received<T> that an exception destroys has failed one try. Otherwise it is released.
-    bool counts_exceptions = false;
+    /// A value that an exception leaves unsettled has failed one try. If false, it is released.
+    bool counts_exceptions = true;
     /// A value that fails on this handle is delivered again after this time, at most 49 days.
     /// Meanwhile it keeps its slot, and other values pass it.
-    milliseconds retry_delay{0};
+    milliseconds retry_delay{1'000};
     /// While the process runs, this handle keeps its values beyond the visibility timeout.
     bool renews = false;
 };

@@ -7,8 +7,8 @@
 
 namespace sluice::channels {
 
-/// A value that the program has to settle. Destroying it unsettled releases the value; with
-/// options::counts_exceptions, it fails the value if an exception is the cause.
+/// A value that the program has to settle. Destroying it unsettled releases the value, or fails it
+/// if an exception is the cause (options::counts_exceptions).
 /// Movable. Distinct objects: safe to use concurrently. Shared object: unsafe.
 ///
 /// Each answer comes in a blocking form and an `async_` one, and completes when the node has it:
@@ -53,11 +53,11 @@ public:
         return async_answer(verdict::failed, {}, std::forward<Token>(token));
     }
     /// To the dead letters, with the reason.
-    void reject(std::string why) { answer(verdict::rejected, std::move(why)); }
+    void reject(std::string why) { answer(dead_letter, std::move(why)); }
     template <class Token>
     auto async_reject(std::string why, Token&& token)
     {
-        return async_answer(verdict::rejected, std::move(why), std::forward<Token>(token));
+        return async_answer(dead_letter, std::move(why), std::forward<Token>(token));
     }
 
 #ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
@@ -86,6 +86,8 @@ public:
 
 private:
     using verdict = channel_protocol::verdict;
+    /// Every node keeps a value with this verdict. A 1.x node can drop one that is `rejected`.
+    static constexpr verdict dead_letter = verdict::undecodable;
 
     auto starter(verdict what, std::string why)
     {

@@ -23,16 +23,22 @@ struct receive_case {
     basic_channel<T, Codec> from;
     Handler handler;
 
-    case_request request() { return {.channel = from.core()}; }
+    static constexpr bool has_handler = !std::is_same_v<Handler, no_handler>;
+
+    case_request request() { return {.channel = from.core(), .by_hand = has_handler}; }
     void finish(error_code& code, raw_answer& raw, result& out)
     {
-        auto value = take_value<T, Codec>(code, raw);
-        if (code)
-            return;
-        if constexpr (std::is_same_v<Handler, no_handler>)
-            out = std::move(value);
-        else
+        if constexpr (has_handler) {
+            lease held;
+            auto value = hold_value<T, Codec>(code, raw, held);
+            if (code)
+                return;
+            held.renew();
             handler(std::move(value));
+            held.acknowledge();
+        } else {
+            out = take_value<T, Codec>(code, raw);
+        }
     }
 };
 
@@ -105,7 +111,7 @@ void guarded(error_code& code, std::exception_ptr& thrown, F f)
 }  // namespace detail
 
 /// A case that receives. `handler` is called with std::optional<T>, empty for a channel that is
-/// closed and drained.
+/// closed and drained. The value is acknowledged when the handler returns; an exception fails it.
 template <class T, class Codec, class Handler = detail::no_handler>
 auto on_recv(basic_channel<T, Codec> const& from, Handler handler = {})
 {

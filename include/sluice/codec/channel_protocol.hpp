@@ -61,8 +61,8 @@ struct channel_options {
     friend bool operator==(channel_options const&, channel_options const&) = default;
 };
 
-/// Where a value goes that has used up its tries or cannot be decoded. A rejected one goes only to
-/// a queue that the options name. Empty if the channel has no such values.
+/// Where a value goes that was rejected, has used up its tries or cannot be decoded.
+/// Empty if the channel has no such values.
 inline std::string dead_letter_queue(std::string const& channel, channel_options const& o)
 {
     auto const keeps_values = o.delivery == guarantee::at_least_once;

@@ -9,7 +9,7 @@ using protocol::status;
 
 namespace {
 
-/// An undecodable value that must stay in its channel lets the others pass for this long.
+/// A rejected or undecodable value that must stay in its channel lets the others pass for this long.
 constexpr clock_time refused_letter_delay{5'000};
 
 }  // namespace
@@ -297,15 +297,14 @@ void channel_hub::put_back(channel_value& v, clock_time delay)
     ready.insert(at, v);
 }
 
-/// If its queue refuses it, a rejected value is dropped and an undecodable one is set aside. Any
-/// other value, or one for which there is no room, is requeued after `delay`.
+/// If its queue refuses it, a rejected or undecodable value is set aside. A failed value, or one
+/// for which there is no room, is requeued after `delay`.
 void channel_hub::bury(channel_value& v, std::string_view reason, protocol::verdict cause,
                        clock_time delay)
 {
     auto& channel = *v.of;
-    auto const rejected = cause == protocol::verdict::rejected;
     auto const& o = v.of->options;
-    auto const queue = rejected ? o.dead_letter : protocol::dead_letter_queue(v.of->name, o);
+    auto const queue = protocol::dead_letter_queue(v.of->name, o);
     auto const octets = v.view();
     outside_.release(std::exchange(v.size, 0));  // first: a full node has room for what it has
     auto const by_default = o.dead_letter.empty();
@@ -319,10 +318,10 @@ void channel_hub::bury(channel_value& v, std::string_view reason, protocol::verd
                                                 .octets = octets,
                                                 .by_default = by_default,
                                                 .permitted = permitted});
-    if (taken || rejected || !outside_.reserve(octets.size()))
+    if (taken || !outside_.reserve(octets.size()))
         return drop(v);
     v.size = octets.size();
-    if (cause != protocol::verdict::undecodable || !refused_.keep(v))
+    if (cause == protocol::verdict::failed || !refused_.keep(v))
         return put_back(v, delay);
     --channel.used;
     touch(channel);

@@ -1,4 +1,4 @@
-// Undecodable values that their dead-letter queue has refused.
+// Rejected and undecodable values that their dead-letter queue has refused.
 #pragma once
 
 #include "node/channels/channel_state.hpp"

@@ -109,11 +109,10 @@ local function remove(c, ...)
     call('XDEL', c.values, ...)
 end
 
--- Without the option dead_letter, c.dead is the default stream. That keeps what has used up its
--- tries or cannot be decoded, but not what a program has rejected.
-local function dead_letter(c, id, tries, reason, rejected)
+-- Without the option dead_letter, c.dead is the default stream.
+local function dead_letter(c, id, tries, reason)
     local f = call('HMGET', c.meta, 'name', 'codec', 'dead_letter')
-    local entry = c.dead and not (rejected and f[3] == '') and call('XRANGE', c.values, id, id)[1]
+    local entry = c.dead and call('XRANGE', c.values, id, id)[1]
     if entry then
         call('XADD', c.dead, '*', 'value', entry[2][2], 'channel', f[1], 'codec', f[2],
             'tries', tries, 'reason', reason)
@@ -126,7 +125,7 @@ end
 
 -- Requeues an entry as XPENDING lists it. With a reason, the delivery counts as a failed try.
 -- With `delay_ms`, the entry waits with a consumer named for that delay, and its try is counted
--- when it leaves there. To older clients, that consumer is a handle that is lost after the delay.
+-- when it leaves there.
 local function requeue(c, pending, reason, delay_ms)
     local id, deliveries = pending[1], pending[4]
     if reason then
@@ -135,8 +134,7 @@ local function requeue(c, pending, reason, delay_ms)
         if c.dead and tries_max > 0 and deliveries >= tries_max then
             return dead_letter(c, id, deliveries, reason)
         elseif delay_ms then
-            local waiter, due_s = 'delay-' .. delay_ms, math.floor((now_ms() + delay_ms) / 1000)
-            call('HSET', c.meta, 'h:' .. waiter, string.format('0 - %d', due_s - 10))
+            local waiter = 'delay-' .. delay_ms
             return call('XCLAIM', c.values, GROUP, waiter, '0', id, 'RETRYCOUNT', deliveries, 'JUSTID')
         end
         deliveries = deliveries + 1
@@ -169,7 +167,7 @@ local function end_delays(c)
             handles[#handles + 1] = name ~= RETURNED and name or nil
         elseif reclaim(c, name, delay_ms, 'its receiver failed with it') == tonumber(holder[2]) then
             call('XGROUP', 'DELCONSUMER', c.values, GROUP, name)
-            call('HDEL', c.meta, 'h:' .. name)
+            call('HDEL', c.meta, 'h:' .. name) -- A stored channel may have this field.
         end
     end
     return handles

@@ -245,7 +245,7 @@ for i = 1, handle_count do
         elseif pending and verdict == 'failed' then
             requeue(c, pending, 'its receiver failed with it', ARGV[a + 2] ~= '0' and ARGV[a + 2])
         elseif pending then
-            dead_letter(c, id, pending[4], ARGV[a + 2], verdict == 'rejected')
+            dead_letter(c, id, pending[4], ARGV[a + 2])
         end
     end
     if band(h.flags, OFFERED) ~= 0 and not h.offer and call('HDEL', c.meta, 'o:' .. h.id) == 0 then

@@ -136,18 +136,27 @@ std::optional<T> decode_one(raw_answer& raw, lease& from, std::size_t i, bool to
     return std::nullopt;
 }
 
+/// A value that stays unsettled in `held`, unless it cannot be decoded.
+template <class T, class Codec>
+std::optional<T> hold_value(error_code& code, raw_answer& raw, lease& held)
+{
+    if (code || raw.what != came::values)
+        return std::nullopt;
+    held = std::move(raw.held);
+    auto out = decode_one<T, Codec>(raw, held, 0, true);
+    if (!out)
+        code = make_error_code(errc::undecodable);
+    return out;
+}
+
 /// A value that is acknowledged as it is handed over.
 template <class T, class Codec>
 std::optional<T> take_value(error_code& code, raw_answer& raw)
 {
-    if (code || raw.what != came::values)
-        return std::nullopt;
-    auto held = std::move(raw.held);
-    auto out = decode_one<T, Codec>(raw, held, 0, true);
+    lease held;
+    auto out = hold_value<T, Codec>(code, raw, held);
     if (out)
         held.acknowledge();
-    else
-        code = make_error_code(errc::undecodable);
     return out;
 }
 

@@ -26,14 +26,13 @@ struct case_request {
     bool send = false;
     std::uint32_t max = 1;
     bytes octets{};
+    bool by_hand = false;  ///< the value is acknowledged after user code has run
 };
 
 /// What all copies of a channel<T> share. Thread-safe. Its end gives back what it holds.
 class SLUICE_EXPORT channel_core : public std::enable_shared_from_this<channel_core> {
 public:
     /// Opens it; `r` is answered when that is done. @pre `on` is valid
-    static std::shared_ptr<channel_core> open(client::connection const& on, std::string name,
-                                              options o, std::string_view codec, raw_reply r);
     static std::shared_ptr<channel_core> open(store const& on, std::string name, options o,
                                               std::string_view codec, raw_reply r);
     ~channel_core();
@@ -45,7 +44,7 @@ public:
     void end(channel_protocol::ending how, raw_reply r);
     void state(raw_reply r);
     /// Like state(), with details. Unless `requeue` is 0, it returns up to that many dead letters
-    /// to the channel, as far as there is room. An older node causes error::precondition_failed.
+    /// to the channel, as far as there is room.
     void inspect(std::uint32_t requeue, raw_reply r);
     /// `held` has one value.
     void settle(lease held, channel_protocol::verdict what, std::string why, raw_reply r);
@@ -72,6 +71,7 @@ private:
     bool refuses_undecodable(raw_reply& r);
     void give_back(std::uint64_t generation, std::vector<arrival> const& values);
     void acknowledge(std::uint64_t generation, std::vector<arrival> const& values);
+    void renew(std::uint64_t generation, std::vector<arrival> const& values);
     void dead(std::uint64_t generation, arrival const& value, std::string why);
 
     std::shared_ptr<backend> const port_;

@@ -51,6 +51,8 @@ public:
     void acknowledge();
     /// The codec does not take the one at `i`: a dead letter. @returns its octets
     void reject(std::size_t i, std::string const& why);
+    /// They outlast the visibility timeout, until they are settled.
+    void renew() const;
     /// Somebody else answers for them.
     void forget() noexcept;
 
