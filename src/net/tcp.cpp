@@ -1,4 +1,5 @@
 // TCP: a socket as a byte stream, and the way to get one.
+#include "net/exposure.hpp"
 #include "net/host_lookup.hpp"
 #include "net/plain_stream.hpp"
 #include "net/platform/platform.hpp"
@@ -28,13 +29,6 @@ std::string to_text(tcp::endpoint const& where)
     auto const address = where.address().to_string();
     return (where.address().is_v6() ? "[" + address + "]" : address) + ":"
            + std::to_string(where.port());
-}
-
-bool is_loopback(asio::ip::address const& a)
-{
-    return a.is_loopback()
-           || (a.is_v6() && a.to_v6().is_v4_mapped()
-               && asio::ip::make_address_v4(asio::ip::v4_mapped, a.to_v6()).is_loopback());
 }
 
 /// Input that a wait has read. The wait shares it, because it may outlive the stream.

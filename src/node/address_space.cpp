@@ -189,7 +189,8 @@ std::error_code address_space::declare(address_kind kind, std::string const& nam
         return make_error_code(error::invalid_argument);
     if (auto* const existing = find(kind, name)) {
         auto const& o = existing->options();
-        if (o.length_max != options.length_max || o.bytes_max != options.bytes_max
+        if (o.length_max != options.length_max
+            || core_.memory().bytes_max(o) != core_.memory().bytes_max(options)
             || o.full != options.full || o.dead_letter != options.dead_letter
             || o.deliveries_max != options.deliveries_max
             || o.dead_letter_expired != options.dead_letter_expired)

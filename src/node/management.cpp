@@ -68,9 +68,10 @@ std::string read_options(sluice::message const& request, queue_options& out)
         auto const name = key.text().value_or(std::string_view{});
         auto const number = content.integer();
         auto const text = content.text();
-        if ((name == "length_max" || name == "bytes_max") && number && *number >= 0)
-            (name == "length_max" ? out.length_max : out.bytes_max) =
-                static_cast<std::uint64_t>(*number);
+        if (name == "length_max" && number && *number >= 0)
+            out.length_max = static_cast<std::uint64_t>(*number);
+        else if (name == "bytes_max" && number && *number >= 0)
+            out.bytes_max = static_cast<std::uint64_t>(*number);
         else if (name == "deliveries_max" && number && std::in_range<std::uint32_t>(*number))
             out.deliveries_max = static_cast<std::uint32_t>(*number);
         else if (name == "dead_letter_expired" && content.get_if<bool>())

@@ -9,37 +9,36 @@ namespace sluice::node::detail {
 namespace {
 
 constexpr std::size_t reserve_block_bytes = 1U << 20;
+constexpr std::uint64_t gibibyte = 1U << 30;
 constexpr std::uint64_t typical_endpoint_bytes = 4'096;
 
-template <class T>
-T fitted(T configured, T by_default, std::size_t share) noexcept
+/// Whoever has allowed more sessions or links must be able to use them.
+std::size_t default_connection_metadata(node_options const& o, std::uint64_t total) noexcept
 {
-    return configured == by_default ? std::min<T>(configured, share) : configured;
+    auto const endpoints = std::uint64_t{o.channel_max} + o.links_max;
+    return static_cast<std::size_t>(
+        std::max(gibibyte / 16, std::min(endpoints * typical_endpoint_bytes, total)));
 }
 
 }  // namespace
 
-memory_budget::memory_budget(node_options& options) : process_limit_{io::process_memory_limit()}
+memory_budget::memory_budget(node_options const& options)
+    : process_limit_{io::process_memory_limit()},
+      stored_max_{options.stored_max.value_or(std::min(4 * gibibyte, process_limit_ / 2))},
+      buffered_max_{options.buffered_max.value_or(
+          static_cast<std::size_t>(std::min(gibibyte, process_limit_ / 8)))},
+      metadata_max_{options.metadata_max.value_or(std::min(2 * gibibyte, process_limit_ / 8))},
+      connection_metadata_max_{options.connection_metadata_max.value_or(
+          default_connection_metadata(options, metadata_max_))}
 {
-    node_options const defaults;
-    options.stored_max = fitted(options.stored_max, defaults.stored_max, process_limit_ / 2);
-    options.buffered_max = fitted(options.buffered_max, defaults.buffered_max, process_limit_ / 8);
-    metadata_max_ = fitted(options.metadata_max, defaults.metadata_max, process_limit_ / 8);
-    // Whoever has allowed more sessions or links must be able to use them.
-    if (options.connection_metadata_max == defaults.connection_metadata_max) {
-        auto const endpoints = std::uint64_t{options.channel_max} + options.links_max;
-        options.connection_metadata_max = static_cast<std::size_t>(
-            std::max<std::uint64_t>(defaults.connection_metadata_max,
-                                    std::min(endpoints * typical_endpoint_bytes, metadata_max_)));
-    }
     if (!allocate(reserve_))
         throw std::bad_alloc{};
 }
 
-/// Below the default stored_max, so that one full queue leaves room for others.
+/// The default is below that of stored_max, so that one full queue leaves room for others.
 std::uint64_t memory_budget::bytes_max(queue_options const& options) const noexcept
 {
-    return fitted(options.bytes_max, queue_options{}.bytes_max, process_limit_ / 8 * 3);
+    return options.bytes_max.value_or(std::min(gibibyte, process_limit_ / 8 * 3));
 }
 
 /// Calls the allocation function itself, because a compiler may remove an unused new-expression.

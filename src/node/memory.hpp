@@ -56,8 +56,12 @@ enum class metadata_use : std::uint8_t {
 /// Used on the node's thread. Outlives every charge.
 class memory_budget {
 public:
-    /// Adjusts the limits that were left at their defaults to fit the process.
-    explicit memory_budget(node_options& options);
+    /// Limits that `options` leave unset are chosen to fit the process.
+    explicit memory_budget(node_options const& options);
+
+    std::uint64_t stored_max() const noexcept { return stored_max_; }
+    std::size_t buffered_max() const noexcept { return buffered_max_; }
+    std::size_t connection_metadata_max() const noexcept { return connection_metadata_max_; }
 
     memory_charge charge_message(std::size_t size) noexcept { return {messages_, size}; }
     memory_charge charge_metadata(std::size_t size) noexcept { return {metadata_, size}; }
@@ -95,8 +99,11 @@ private:
     using blocks = std::array<std::unique_ptr<void, free_block>, 8>;  // fit a fragmented heap
     static bool allocate(blocks& all) noexcept;
 
-    std::size_t process_limit_;
-    std::uint64_t metadata_max_ = 0;
+    std::uint64_t process_limit_;
+    std::uint64_t stored_max_;
+    std::size_t buffered_max_;
+    std::uint64_t metadata_max_;
+    std::size_t connection_metadata_max_;
     std::uint64_t messages_ = 0;
     std::uint64_t metadata_ = 0;
     std::uint64_t addresses_ = 0;

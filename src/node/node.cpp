@@ -19,23 +19,14 @@ std::error_code declare_address(detail::node_core& c, address_kind kind, std::st
                                 queue_options options)
 {
     auto const& defaults = c.options().queue;
-    auto const omits = options.dead_letter.empty() && !defaults.dead_letter.empty()
-                       && name != defaults.dead_letter;
-    if (omits && c.options().inherit_dead_letter) {
+    if (c.options().inherit_dead_letter && options.dead_letter.empty()
+        && !defaults.dead_letter.empty() && name != defaults.dead_letter) {
         options.dead_letter = defaults.dead_letter;
         options.dead_letter_expired = options.dead_letter_expired || defaults.dead_letter_expired;
         if (options.deliveries_max == 0)
             options.deliveries_max = defaults.deliveries_max;
     }
-    auto const failed = c.addresses().declare(kind, name, options);
-    if (!failed && omits && options.dead_letter.empty())
-        c.warn(detail::warning::declaration, [&] {
-            return "'" + name
-                   + "' is declared without a dead_letter, so it drops rejected messages instead "
-                     "of using '"
-                   + defaults.dead_letter + "'";
-        });
-    return failed;
+    return c.addresses().declare(kind, name, options);
 }
 
 amqp_error put_message(detail::node_core& c, std::string const& address, bytes body)
@@ -75,8 +66,6 @@ node_options like_artemis()
     node_options o;
     o.queue.dead_letter = "DLQ";
     o.queue.deliveries_max = 10;
-    o.inherit_dead_letter = true;
-    o.release_on_close = true;
     o.requeue_on_detach = true;
     o.clear_dead_letter_expiry = true;
     o.transaction_timeout = std::chrono::minutes{5};

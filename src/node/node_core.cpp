@@ -2,6 +2,7 @@
 #include "node/node_core.hpp"
 
 #include "codec/wording.hpp"
+#include "net/exposure.hpp"
 #include "node/must_allocate.hpp"
 #include "node/peer.hpp"
 #include "node/transactions/transactions.hpp"
@@ -98,6 +99,13 @@ result<std::uint16_t> node_core::listen(std::string const& host, std::uint16_t p
                     return unexpected{tls.error()};
                 peers_->set_tls(std::move(*tls));
             }
+            if (!options_.allow_anonymous && admits_anybody(under) && net::is_beyond_loopback(io_->executor(), host)) {
+                if (fault)
+                    *fault = "anybody who can reach '" + host
+                             + "' could read and purge every queue; set node_options::users_file, "
+                               "or allow_anonymous";
+                return unexpected{sluice::error::invalid_argument};
+            }
             auto const socket = net::tcp_listener::open(io_->executor(), host, port, fault);
             if (!socket)
                 return unexpected{socket.error()};
@@ -107,6 +115,13 @@ result<std::uint16_t> node_core::listen(std::string const& host, std::uint16_t p
             return (*socket)->port();
         },
         answer{unexpected{sluice::error::operation_aborted}});
+}
+
+bool node_core::admits_anybody(node_transport under) const
+{
+    auto const& tls = tls_options_ ? tls_options_ : options_.tls;
+    return !users_ && !options_.check_password
+           && !(under.tls && tls && net::requires_client_certificate(*tls));
 }
 
 std::string node_core::url() const
@@ -219,7 +234,7 @@ message_ptr node_core::make_message(bytes body, std::uint32_t format, std::uint6
     }
     // Spare capacity is not accounted for. Trimming costs a copy, so only a backlog pays for it.
     if (body.capacity() != body.size()
-        && (stored_bytes() > options_.stored_max / 32 || stats_.waiting > 0))
+        && (stored_bytes() > memory_.stored_max() / 32 || stats_.waiting > 0))
         body.shrink_to_fit();
     auto const wall = wall_clock();
     auto& fault = why.description;
@@ -310,11 +325,11 @@ void node_core::on_unrouted(destination const& to) noexcept
 
 void node_core::warn_if_full(std::size_t more) noexcept
 {
-    if (more > options_.stored_max || stored_bytes() + more <= options_.stored_max)
+    if (more > memory_.stored_max() || stored_bytes() + more <= memory_.stored_max())
         return;
     warn(warning::node_full, [&] {
         auto const holder = addresses_.largest_holder();
-        return "the node has reached stored_max (" + quantity(options_.stored_max, "byte") + ")"
+        return "the node has reached stored_max (" + quantity(memory_.stored_max(), "byte") + ")"
                + (holder.empty() ? "" : "; the largest holder is ") + holder
                + "; set bytes_max below stored_max so that one queue cannot block the others";
     });
@@ -333,7 +348,7 @@ void node_core::on_channel_value_kept(std::string_view channel, std::string_view
 {
     warn(warning::kept_value, [&] {
         return "channel '" + std::string{channel}
-               + "': a value has used up its tries or cannot be decoded, and is kept in the queue '"
+               + "': a value was rejected, has used up its tries or cannot be decoded, and is kept in the queue '"
                + std::string{queue} + "'";
     });
 }

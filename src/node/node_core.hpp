@@ -93,16 +93,16 @@ public:
     /// The other half of buffered_max remains for incomplete messages.
     bool can_wait(std::size_t size) const noexcept
     {
-        return stats_.waiting == 0 || stats_.waiting_bytes + size <= options_.buffered_max / 2;
+        return stats_.waiting == 0 || stats_.waiting_bytes + size <= memory_.buffered_max() / 2;
     }
     /// Early enough to leave room for the messages that are in flight.
     bool stops_waiting_senders() const noexcept
     {
-        return stats_.waiting_bytes > options_.buffered_max / 8;
+        return stats_.waiting_bytes > memory_.buffered_max() / 8;
     }
     bool is_short_of_waiting_room() const noexcept
     {
-        return stats_.waiting_bytes > options_.buffered_max / 4;
+        return stats_.waiting_bytes > memory_.buffered_max() / 4;
     }
     void begin_wait(std::size_t size) noexcept;
     void end_wait(std::size_t size) noexcept;
@@ -117,7 +117,7 @@ public:
     }
     bool can_store(std::size_t more) const noexcept
     {
-        return stored_bytes() + more <= options_.stored_max && !memory_.exhausted();
+        return stored_bytes() + more <= memory_.stored_max() && !memory_.exhausted();
     }
     channel_service& channels() noexcept { return channels_; }
     void on_stored() noexcept { ++stats_.messages; }
@@ -168,6 +168,7 @@ private:
     void report_suppressed(clock_time time);
     void run_due();
     void schedule();
+    bool admits_anybody(node_transport under) const;
     void arm_timer();
     void on_timer();
     void expire_transactions(clock_time time);

@@ -74,7 +74,7 @@ peer::peer(node_core& core, std::shared_ptr<io::io_thread> thread)
     : engine_stream{std::move(thread), core.options().close_timeout},
       core_{core},
       id_{core.next_id()},
-      metadata_{core.memory(), core.options().connection_metadata_max},
+      metadata_{core.memory(), core.memory().connection_metadata_max()},
       buffers_{core.peers().buffers()}
 {
 }
@@ -392,8 +392,9 @@ void peer::on_session(engine::session& s)
     if (!are_fields(s.remote_begin().properties, "begin"))
         return;
     auto const& o = core_.options();
+    constexpr std::uint32_t initial_window = 1'024;
     engine::session_options e;
-    e.incoming_window = o.incoming_window;
+    e.incoming_window = o.incoming_window.value_or(initial_window);
     e.handle_max = o.handle_max;
     e.policy = o.policy;
     // This closes the window only for what producers leave unread while their queues are full.

@@ -15,7 +15,7 @@ peer_set::peer_set(node_core& core, std::shared_ptr<io::io_thread> thread)
                 .websocket_origins = core.options().websocket_origins}},
       core_{core},
       buffers_{.connection_max = core.options().connection_buffered_max,
-               .total_max = core.options().buffered_max},
+               .total_max = core.memory().buffered_max()},
       password_checks_{core.options().password_checks_max}
 {
 }

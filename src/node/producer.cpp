@@ -24,7 +24,7 @@ producer::producer(peer& p, engine::receiver& r, std::shared_ptr<destination> to
 {
     // A destination that withholds credit grants it itself. Credit also bounds `accepted_`.
     if (auto const& options = p.core().options();
-        options.credit == adaptive_credit && !is_withheld()
+        !options.credit && !is_withheld()
         && r.remote_attach().rcv_settle_mode == receiver_settle_mode::first)
         adaptive_.emplace(r, options);
     if (!to_)

@@ -21,8 +21,7 @@ void producer_credit::update()
     if (controller_->window() <= window_)
         return;
     window_ = controller_->window();
-    if (static auto const by_default = node_options{}.incoming_window;
-        options_.incoming_window == by_default)
+    if (!options_.incoming_window)
         link_.reserve(window_, controller_->message_size());
     link_.set_credit_window(window_);
 }

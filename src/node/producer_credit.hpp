@@ -12,7 +12,7 @@ namespace sluice::node::detail {
 /// The credit of a new link.
 inline std::uint32_t initial_credit(node_options const& o) noexcept
 {
-    return o.credit == adaptive_credit ? 500 : o.credit;
+    return o.credit.value_or(500);
 }
 
 /// Raises a link's credit window while the round trip limits its sender. It never lowers the

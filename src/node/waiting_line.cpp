@@ -53,7 +53,7 @@ amqp_error waiting_line::offer(arrival const& a, producer* link)
     if (!core.can_wait(waiting_cost(a)))
         return {condition::resource_limit_exceeded,
                 owner_.description() + " is full, and waiting messages take up half of the node's "
-                    + "buffered_max of " + std::to_string(core.options().buffered_max)};
+                    + "buffered_max of " + std::to_string(core.memory().buffered_max())};
     // Nothing may fail once the transaction has counted it.
     std::list<waiter> added{waiter{a, link->reference(), link->is_withheld()}};
     if (a.in)

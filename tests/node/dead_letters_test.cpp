@@ -23,6 +23,31 @@ TEST(NodeDeadLetter, NamesItsQueueAndTheReason)
               "x-opt-dead-letter-reason=delivery-limit");
 }
 
+TEST(NodeDeadLetter, ARejectedMessageStaysForOtherLinksIfTheDeadLetterQueueIsFull)
+{
+    conversation t;
+    ASSERT_FALSE(t.node.declare("q", {.dead_letter = "dead"}));
+    ASSERT_FALSE(t.node.declare("dead", {.length_max = 1}));
+    for (auto const* const queue : {"dead", "q"}) ASSERT_FALSE(t.node.put(queue, message{"a"}));
+    t.receiver("r");
+    t.take("r");
+    t.c->settle(0, 0, rejected{});
+    EXPECT_EQ(t.take("r"), "");
+    t.receiver("other");
+    EXPECT_EQ(t.take("other"), "'a' not-first");
+}
+
+TEST(NodeDeadLetter, ACleanCloseMakesNoneOfUnsettledMessages)
+{
+    conversation t{{.queue = {.dead_letter = "dead", .deliveries_max = 1}}};
+    ASSERT_FALSE(t.node.put("q", message{"a"}));
+    t.receiver("r");
+    t.take("r");
+    t.c->bye();
+    ASSERT_TRUE(t.comes_to([&] { return t.node.stats().links == 0; }));
+    EXPECT_EQ(t.node.stats().dead_lettered, 0U);
+}
+
 TEST(NodeDeadLetter, TakesExpiredMessagesOnRequest)
 {
     conversation t;

@@ -1,6 +1,5 @@
 // What a user's tests need: direct access to queues, cut connections, and the Artemis preset.
 #include "support/conversation.hpp"
-#include "support/recorded_warnings.hpp"
 
 namespace sluice::test::fixture_test {
 namespace {
@@ -68,13 +67,13 @@ TEST(NodeFixture, DropsConnectionsAndStopsWithoutWaiting)
     EXPECT_EQ(t.node.stats().connections, 0U);
 }
 
-TEST(NodeFixture, ADeclaredQueueInheritsTheDeadLetterQueueOrWarns)
+TEST(NodeFixture, ADeclaredQueueInheritsTheDeadLetterQueueUnlessThatIsTurnedOff)
 {
     for (auto const inherits : {false, true}) {
-        recorded_warnings log;
-        conversation t{log.of({.auto_create = false,
-                               .queue = {.dead_letter = "DLQ"},
-                               .inherit_dead_letter = inherits})};
+        node::node_options o{.auto_create = false, .queue = {.dead_letter = "DLQ"}};
+        if (!inherits)
+            o.inherit_dead_letter = false;
+        conversation t{o};
         ASSERT_FALSE(t.node.declare("q", {.length_max = 5}));
         ASSERT_FALSE(t.node.put("q", message{"a"}));
         t.receiver("r");
@@ -83,9 +82,6 @@ TEST(NodeFixture, ADeclaredQueueInheritsTheDeadLetterQueueOrWarns)
         t.c->flush();
         ASSERT_TRUE(t.node.wait_for("q", is_empty));
         EXPECT_EQ(t.node.stats().dead_lettered, inherits ? 1U : 0U);
-        t.node.stop_now();
-        EXPECT_THAT(log.lines.at(0),
-                    HasSubstr(inherits ? "created the missing" : "without a dead_letter"));
     }
 }
 

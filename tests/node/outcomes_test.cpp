@@ -275,13 +275,23 @@ TEST(NodeOptions, CallbacksRunOnAThreadThatLeavesSignalsToTheApplication)
         conversation const t{{.on_warning = [&](std::string const&) {
             pthread_sigmask(SIG_BLOCK, nullptr, &blocked);
         }}};
-        t.sender("s");
-        t.c->deliver("s", text_message("a", {.durable = true}));
-        t.said();
+        t.sender("refused", "$unknown");
     }
     EXPECT_EQ(sigismember(&blocked, SIGTERM), 1);
 }
 #endif
+
+TEST(NodeOptions, WithoutALoginRefuseAnAddressBeyondLoopback)
+{
+    node::node n;
+    for (auto const* const host : {"0.0.0.0", "::", ""}) {
+        std::string fault;
+        auto const port = n.listen(host, 0, &fault);
+        ASSERT_FALSE(port);
+        EXPECT_EQ(port.error(), error::invalid_argument);
+        EXPECT_THAT(fault, HasSubstr("allow_anonymous"));
+    }
+}
 
 TEST(NodeOptions, ThatWouldBeIgnoredAreRefused)
 {

@@ -85,6 +85,7 @@ node::node_options options_of(node_arguments const& s)
         o.tls = s.tls;
         o.tls->client_required = !s.tls_client_optional;
     }
+    o.inherit_dead_letter = false;  // --queue starts from the defaults, and `dead_letter=` clears it.
     o.users_file = s.users;
     o.allow_plain_unencrypted = s.allow_plain_unencrypted;
     return o;
@@ -184,9 +185,6 @@ private:
             throw std::invalid_argument{"--tls-cert needs a listener with amqps:// or wss://"};
         if (!s_.node.websocket_origins.empty() && !websocket)
             throw std::invalid_argument{"--websocket-origin needs a listener with ws:// or wss://"};
-        if (!s_.tls.client_ca_file.empty() && s_.users.empty() && encrypted < s_.listen.size())
-            out_.note("warning: --tls-client-ca does not protect the listeners without TLS; add "
-                      "--users to require a login there");
     }
 
     void listen(std::string const& text)
@@ -194,6 +192,9 @@ private:
         std::string fault;
         auto const at = address_of(text);
         auto const port = node_.listen(at->where.host, at->where.port, at->under, &fault);
+        if (!port && port.error() == error::invalid_argument)
+            fault = "anybody who can reach this address could read and purge every queue; give "
+                    "--users, or --allow-anonymous";
         if (!port)
             throw std::runtime_error{fmt::format("--listen {}: {}", text, fault)};
         auto const sentence = at->scheme == "amqp://" ? std::string{"listening on {}"}
@@ -370,8 +371,9 @@ void add_limits(CLI::App& app, node_arguments& s)
     add("--credit", n.credit, "fixed link credit for each sender")
         ->check(CLI::Range(1, 1'000'000))
         ->default_str("adaptive");
-    add("--incoming-window", n.incoming_window, "session window in transfer frames")
-        ->check(CLI::Range(1, 1'000'000));
+    add("--incoming-window", n.incoming_window, "fixed session window in transfer frames")
+        ->check(CLI::Range(1, 1'000'000))
+        ->default_str("adaptive");
     add("--unsettled-max", n.unsettled_max, "maximum unsettled deliveries per consumer")
         ->check(above_zero());
     add("--max-frame-size", n.max_frame_size, "maximum frame size in bytes")
@@ -414,9 +416,6 @@ void add_preset(CLI::App& app, node_arguments& s)
                    "limits; other options take precedence")
         ->check(CLI::IsMember({"artemis"}))
         ->group(group);
-    app.add_flag("--release-on-close", s.node.release_on_close,
-                 "do not count unsettled messages as failed when a receiver closes cleanly")
-        ->group(group);
     app.add_flag("--requeue-on-detach", s.node.requeue_on_detach,
                  "requeue a detached receiver's unsettled messages instead of reserving them")
         ->group(group);
@@ -425,7 +424,6 @@ void add_preset(CLI::App& app, node_arguments& s)
         ->group(group);
 }
 
-/// inherit_dead_letter is not needed, because --queue starts from the default settings.
 void apply_preset(CLI::App const& app, node_arguments& s)
 {
     auto const preset = node::like_artemis();
@@ -436,7 +434,6 @@ void apply_preset(CLI::App const& app, node_arguments& s)
     auto& n = s.node;
     set("--dead-letter", n.queue.dead_letter, preset.queue.dead_letter);
     set("--deliveries-max", n.queue.deliveries_max, preset.queue.deliveries_max);
-    set("--release-on-close", n.release_on_close, preset.release_on_close);
     set("--requeue-on-detach", n.requeue_on_detach, preset.requeue_on_detach);
     set("--clear-dead-letter-expiry", n.clear_dead_letter_expiry, preset.clear_dead_letter_expiry);
     set("--transaction-timeout", s.transaction_timeout,
@@ -474,12 +471,18 @@ void add_node(CLI::App& program, action& chosen)
                  "reject durable messages instead of keeping them in memory");
     app.add_flag("--settle-first", s->node.settle_first,
                  "settle at once even if a sender asks for rcv-settle-mode second");
+    app.add_flag("--release-on-close", s->node.release_on_close,
+                 "do not count unsettled messages as failed when a receiver closes cleanly "
+                 "(default; --release-on-close=false counts them)");
     app.add_option("--flow-policy", s->policy,
                    "whether an incorrect flow frame ends its session (strict) or not (tolerant)")
         ->check(CLI::IsMember({"strict", "tolerant"}))
         ->capture_default_str();
     app.add_option("--users", s->users,
                    "users and permissions file from `sluice passwd`; SIGHUP reloads it");
+    app.add_flag("--allow-anonymous", s->node.allow_anonymous,
+                 "listen beyond loopback without a login; anybody can then read and purge")
+        ->excludes("--users");
     app.add_flag("--allow-plain-unencrypted", s->allow_plain_unencrypted,
                  "accept PLAIN passwords from other hosts without TLS");
     app.add_option("--container-id", s->node.container_id, "container id of the node")

@@ -35,7 +35,8 @@ public:
     /// Takes connections in, with or without a SASL layer. May be called again for more addresses.
     /// With TLS if node_options::tls is set, unless `under` says otherwise.
     /// @param port 0: any that is free @returns the port; error::resolve_failed,
-    /// error::listen_failed, error::tls_setup_failed
+    ///     error::listen_failed, error::tls_setup_failed, error::invalid_argument for an address
+    ///     beyond loopback without a login or node_options::allow_anonymous
     ///     (`fault` then says what and what to do), error::operation_aborted after stop().
     result<std::uint16_t> listen(std::string const& host, std::uint16_t port,
                                  std::string* fault = nullptr);
@@ -74,7 +75,7 @@ public:
     /// @returns error::not_found, error::resource_limit_exceeded if the queue is full,
     ///     error::invalid_argument for any other refusal (`fault` gives the reason for all three),
     ///     error::operation_aborted after stop()
-    std::error_code put(std::string const& address, message const& m, std::string* fault = nullptr);
+    [[nodiscard]] std::error_code put(std::string const& address, message const& m, std::string* fault = nullptr);
     /// Copies the first messages that no consumer has, as they would be delivered. A message in a
     /// format other than 0 becomes a data body. With auto_create, a missing queue is empty.
     /// @returns error::not_found, error::operation_aborted after stop()

@@ -27,7 +27,8 @@ enum class when_full : std::uint8_t {
 
 struct queue_options {
     std::uint64_t length_max = 10'000'000;  ///< messages, those at consumers included
-    std::uint64_t bytes_max = 1ull << 30;   ///< octets of them
+    /// Their bytes. Unset: 1 GiB, at most 3/8 of the process's memory limit.
+    std::optional<std::uint64_t> bytes_max{};
     when_full full = when_full::reject;
     std::string dead_letter{};  ///< where rejected messages go; empty: they are dropped
     /// Redelivery limit: after this many failed deliveries a message moves to `dead_letter`, which
@@ -43,9 +44,6 @@ struct node_transport {
     bool websocket = false;  ///< and nothing without it
 };
 
-/// The default of node_options::credit.
-inline constexpr std::uint32_t adaptive_credit = 0xffff'ffff;
-
 struct node_options {
     std::string container_id = "sluice-node";  ///< [2.7.1]
     bool auto_create = true;  ///< a queue comes into being with the first link or message to it
@@ -59,7 +57,7 @@ struct node_options {
     /// refused with amqp:unauthorized-access.
     std::string users_file{};
     std::shared_ptr<net::sasl_users const> users{};
-    /// PLAIN for these also from other machines over connections that are not encrypted.
+    /// Offers PLAIN, for users and check_password, also to other machines without TLS.
     bool allow_plain_unencrypted = false;
     /// Passwords that wait to be checked, at most: one more gets the outcome sys-temp. 0: each
     /// does, so that nobody can log in with PLAIN.
@@ -87,19 +85,20 @@ struct node_options {
     std::uint32_t handle_max = 1023;         ///< links a session, less one
     std::uint32_t links_max = 4'096;  ///< links a connection; more: amqp:resource-limit-exceeded
     std::uint64_t message_size_max = 128u << 20;  ///< beyond: amqp:link:message-size-exceeded
-    /// Transfer frames a session. If it is left at its default, it grows with adaptive credit.
-    std::uint32_t incoming_window = 1024;
-    /// Of a sender's link, kept topped up. Adaptive credit starts at 500 and grows to at most
-    /// 65,536 while the round trip limits the sender.
-    std::uint32_t credit = adaptive_credit;
+    /// Transfer frames per session. Unset: 1,024, growing with the senders' credit.
+    std::optional<std::uint32_t> incoming_window{};
+    /// Of a sender's link, kept topped up. Unset: it starts at 500, and grows to at most 65,536
+    /// while the round trip limits the sender.
+    std::optional<std::uint32_t> credit{};
     std::uint32_t unsettled_max = 100'000;  ///< deliveries at one consumer; more stay queued
     std::uint32_t connection_unsettled_max = 200'000;  ///< of all consumers of one connection
     /// Octets of half-received messages: of one connection (amqp:resource-limit-exceeded closes it)
-    /// and of all.
+    /// and of all. Unset: 1 GiB, at most 1/8 of the process's memory limit.
     std::size_t connection_buffered_max = 256u << 20;
-    std::size_t buffered_max = 1u << 30;
+    std::optional<std::size_t> buffered_max{};
     /// Octets of all queues and channels, each message counting 256 more; beyond: as a full queue.
-    std::uint64_t stored_max = 4ull << 30;
+    /// Unset: 4 GiB, at most half of the process's memory limit.
+    std::optional<std::uint64_t> stored_max{};
     std::size_t suspended_max = 10'000;  ///< detached links that are remembered; the oldest goes
     /// On one link; ten times that on a connection (100 at least), a hundred times that in all.
     std::size_t transactions_max = 1'000;
@@ -109,11 +108,10 @@ struct node_options {
 
     /// Bytes held by sessions, links, selectors and addresses: for one connection, and in total.
     /// Beyond either: amqp:resource-limit-exceeded.
-    ///
-    /// `metadata_max`, `stored_max`, `buffered_max` and queue_options::bytes_max are lowered to fit
-    /// the process's memory limit if they are left at their defaults.
-    std::size_t connection_metadata_max = 64u << 20;
-    std::uint64_t metadata_max = 2ull << 30;
+    /// Unset: 64 MiB, or more if channel_max and links_max need it; and 2 GiB, at most 1/8 of the
+    /// process's memory limit.
+    std::optional<std::size_t> connection_metadata_max{};
+    std::optional<std::uint64_t> metadata_max{};
     /// Rejects durable messages with amqp:precondition-failed, as [3.2.1] requires of a node
     /// without storage. By default they are kept in memory, because JMS sends them by default.
     bool reject_durable = false;
@@ -129,7 +127,7 @@ struct node_options {
 
     /// If a receiver ends its link, session or connection without an error, its unsettled messages
     /// do not count as failed deliveries. A lost connection still counts.
-    bool release_on_close = false;
+    bool release_on_close = true;
     /// A receiver's unsettled messages return to the queue when its link ends, whatever its expiry
     /// policy. They are then redelivered instead of being resumed. [2.6.13]
     bool requeue_on_detach = false;
@@ -138,7 +136,10 @@ struct node_options {
     bool clear_dead_letter_expiry = false;
     /// A queue or topic that is declared without a dead_letter takes the one in `queue`, along with
     /// deliveries_max and dead_letter_expired unless it sets them.
-    bool inherit_dead_letter = false;
+    bool inherit_dead_letter = true;
+    /// Lets listen() accept clients of other machines without a login. They can then read and purge
+    /// every queue. Not needed with users, check_password or a required client certificate.
+    bool allow_anonymous = false;
 };
 
 /// Options for testing a program that will run on ActiveMQ Artemis. docs/reference/node.md lists

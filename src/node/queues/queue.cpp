@@ -48,7 +48,7 @@ free_room queue::room() const noexcept
         return {};
     return {.messages = options().length_max - length_,
             .bytes =
-                std::min(bytes_max_ - bytes_, core().options().stored_max - core().stored_bytes())};
+                std::min(bytes_max_ - bytes_, core().memory().stored_max() - core().stored_bytes())};
 }
 
 bool queue::fits(entry const& e) const noexcept
@@ -68,7 +68,7 @@ bool queue::could_hold(std::size_t size, transaction const* txn) const noexcept
     auto const found = txn ? uncommitted_.find(txn->number()) : uncommitted_.end();
     auto const own = found == uncommitted_.end() ? posted{} : found->second;
     return own.length < options().length_max && own.bytes + size <= bytes_max_
-           && own.bytes + own.length * stored_overhead + size <= core().options().stored_max;
+           && own.bytes + own.length * stored_overhead + size <= core().memory().stored_max();
 }
 
 amqp_error queue::refusal(entry const& e) const
@@ -81,7 +81,7 @@ amqp_error queue::refusal(entry const& e) const
         : bytes_ + e.size() > bytes_max_ ? "bytes_max is " + std::to_string(bytes_max_)
         : core().memory().exhausted()
             ? std::string{"the node is out of memory"}
-            : "the node's stored_max is " + std::to_string(core().options().stored_max);
+            : "the node's stored_max is " + std::to_string(core().memory().stored_max());
     return {condition::resource_limit_exceeded,
             description() + " is full: " + quantity(length_, "message") + ", "
                 + quantity(bytes_, "byte") + "; " + limit};
@@ -137,9 +137,15 @@ void queue::settle(entry e, engine::outcome_kind kind, raw_value state, std::uin
         core().count_rejected();
         if (dead_letter(e, "rejected"))
             return;
-        core().on_discarded(warning::dropped, *this, 1,
-                            "rejected, and no dead-letter queue took it");
-        return done(std::move(e));
+        if (!has_dead_letter_queue()) {
+            core().on_discarded(warning::dropped, *this, 1,
+                                "rejected, and no dead-letter queue took it");
+            return done(std::move(e));
+        }
+        // That queue has no room. The message stays, and is kept from the link that rejected it.
+        auto& history = history_of(e);
+        core().memory().with_reserve([&] { history.refused_by.push_back(link); });
+        return give_back(std::move(e));
     }
     delivery_state decoded;
     if (auto const* const m = decode(state, decoded) ? nullptr : std::get_if<modified>(&decoded)) {
@@ -154,6 +160,12 @@ void queue::settle(entry e, engine::outcome_kind kind, raw_value state, std::uin
     }
     core().count_released();
     give_back(std::move(e));
+}
+
+bool queue::has_dead_letter_queue() const noexcept
+{
+    auto const& address = options().dead_letter;
+    return !removed() && !address.empty() && (kind() != type::queue || address != name());
 }
 
 delivery_history& queue::history_of(entry& e)
@@ -216,9 +228,9 @@ void queue::annotate(entry& e, raw_value annotations)
 /// @returns false, leaving `e` as it is, if no dead-letter queue takes it
 bool queue::dead_letter(entry& e, std::string_view reason)
 {
-    auto const& address = options().dead_letter;
-    if (removed() || address.empty() || (kind() == type::queue && address == name()))
+    if (!has_dead_letter_queue())
         return false;
+    auto const& address = options().dead_letter;
     amqp_error why;
     std::shared_ptr<queue> to;
     core().memory().with_reserve(

@@ -150,6 +150,7 @@ private:
     void on_dropped();
     void annotate(entry& e, raw_value annotations);
     bool dead_letter(entry& e, std::string_view reason);
+    bool has_dead_letter_queue() const noexcept;
     delivery_history& history_of(entry& e);
     template <class Visit>
     backlog::verdict scan(queue_reader& r, Visit const& visit);

@@ -48,7 +48,8 @@ void topic::remove(subscription& s)
 
 free_room topic::room() const noexcept
 {
-    free_room least{.messages = options().length_max, .bytes = options().bytes_max};
+    free_room least{.messages = options().length_max,
+                    .bytes = core().memory().bytes_max(options())};
     for (auto const* const s : subscriptions_) {
         auto const free = s->room();
         least = {.messages = std::min(least.messages, free.messages),
