@@ -182,7 +182,7 @@ std::vector<std::string> sasl_offer(sasl_server_options const& o)
                 out.emplace_back(scram_mechanism(h));
     auto const some_password =
         o.users && (o.users->offers(scram_hash::sha256) || o.users->offers(scram_hash::sha512));
-    if (o.check_password || o.open() || (some_password && o.plain))
+    if (o.open() || ((o.check_password || some_password) && o.plain))
         out.emplace_back("PLAIN");
     if (o.open())
         out.emplace_back("ANONYMOUS");

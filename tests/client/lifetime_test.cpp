@@ -149,7 +149,7 @@ TEST(Lifetime, WhatAListenerIsGivenGoesOnNoIoThread)
     handlers.on_session = [h = held.another()](auto const&) {};
     handlers.on_link = [h = held.another()](auto const&) {};
     handlers.on_closed = [h = held.another()](auto const&, auto const&) {};
-    c.listen("127.0.0.1", 0, std::move(o), std::move(handlers));  // and lets go of it
+    std::ignore = c.listen("127.0.0.1", 0, std::move(o), std::move(handlers));
     // With libc++, a moved-from std::function may keep its target.
     o = {};
     handlers = {};

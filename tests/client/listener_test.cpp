@@ -2,6 +2,8 @@
 #include "support/client_rig.hpp"
 #include "support/held_thread.hpp"
 
+#include <sluice/net/sasl_users.hpp>
+
 #include <boost/asio/post.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <boost/asio/use_future.hpp>
@@ -10,6 +12,7 @@
 #include <atomic>
 #include <deque>
 #include <future>
+#include <thread>
 
 namespace sluice::test::listener_test {
 namespace {
@@ -405,6 +408,126 @@ TEST_F(Listener, NamesADynamicAddress)
     client::receiver_options o;
     o.source.dynamic = true;
     EXPECT_EQ(connect().open_receiver("ignored", o).address(), "made-up-7");
+}
+
+TEST_F(Listener, GeneratesTheAddressOfADynamicNode)
+{
+    listen({.on_link = [&](link_request const& r) {
+        if (r.peer_sends())
+            return receivers.add(r.accept_receiver({}));
+        senders.add(r.accept_sender());
+    }});
+    auto const c = connect();
+    client::receiver_options in;
+    in.source.dynamic = true;
+    client::sender_options out;
+    out.target.dynamic = true;
+    auto const source = c.open_receiver("", in).remote().source.address;
+    auto const target = c.open_sender("", out).remote().target.address;
+    EXPECT_THAT(source, testing::StartsWith("dynamic-"));
+    EXPECT_THAT(target, testing::StartsWith("dynamic-"));
+    EXPECT_NE(source, target);
+}
+
+TEST_F(Listener, RefusesLinksThatAUsersGrantsDoNotAllow)
+{
+    client::listener_options o;
+    o.users = std::make_shared<net::sasl_users const>(
+        net::sasl_users::parse("ann read=public.* write=inbox\nbob\n", "users").value());
+    o.check_password = [](auto, auto) { return true; };
+    listen({.on_link = [&](link_request const& r) {
+        r.peer_sends() ? receivers.add(r.accept_receiver()) : senders.add(r.accept_sender());
+    }}, std::move(o));
+    auto const ann = connect("ann:secret@");
+    auto const reading = [&](connection const& c, std::string const& address) {
+        return failure_of([&] { std::ignore = c.open_receiver(address); });
+    };
+    auto const writing = [&](std::string const& address) {
+        return failure_of([&] { std::ignore = ann.open_sender(address); });
+    };
+    auto const refused = HasSubstr("amqp:unauthorized-access");
+    EXPECT_EQ(reading(ann, "public.news"), "no failure");
+    EXPECT_EQ(writing("inbox"), "no failure");
+    EXPECT_THAT(reading(ann, "payroll"), AllOf(refused, HasSubstr("may not read from 'payroll'")));
+    EXPECT_THAT(reading(ann, "inbox"), refused);
+    EXPECT_THAT(writing("public.news"), refused);
+    EXPECT_EQ(reading(connect("bob:secret@"), "payroll"), "no failure");
+
+    client::sender_options relay;
+    relay.encoded_target = encoded(target{});
+    EXPECT_THAT(failure_of([&] { std::ignore = ann.open_sender("", relay); }), refused);
+
+    client::sender_options as_jms;
+    as_jms.target.dynamic = true;
+    auto const temporary = ann.open_sender("", as_jms);
+    auto const address = temporary.remote().target.address;
+    EXPECT_EQ(reading(ann, address), "no failure");
+    EXPECT_THAT(reading(connect("ann:secret@"), address), refused);
+
+    auto const payroll = encoded(std::string_view{"payroll"});
+    client::sender_options disguised;
+    disguised.encoded_target = encoded(target{.address = {payroll}, .dynamic = true});
+    EXPECT_THAT(failure_of([&] { std::ignore = ann.open_sender("", disguised); }), refused);
+}
+
+TEST_F(Listener, RefusesToLetAnybodyInBeyondLoopback)
+{
+    for (auto const* const host : {"0.0.0.0", "::", ""})
+        EXPECT_THAT(failure_of([&] { std::ignore = server.listen(host, 0); }),
+                    HasSubstr("set listener_options::users"));
+}
+
+TEST_F(Listener, ByDefaultAnswersASenderWhoseLargeMessagesWait)
+{
+    constexpr std::size_t count = 100;
+    listen({.on_link = [&](link_request const& r) {
+        r.peer_sends() ? receivers.add(r.accept_receiver()) : senders.add(r.accept_sender());
+    }});
+    auto const c = connect();
+    auto const out = c.open_sender("large");
+    auto const replies = c.open_receiver("replies");
+    auto const in = receivers.next();
+    auto const to_client = senders.next();
+    for (std::size_t i = 0; i < count; ++i)
+        out.async_send(message{bytes(1U << 20)}, {.settled = true},
+                       [](client::error_code, auto const&) {});
+    for (auto before = count + 1; std::exchange(before, out.outstanding()) != out.outstanding();)
+        std::this_thread::sleep_for(300ms);
+    auto reply = in_background([&] { return to_client.send("reply", {.timeout = 20s}); });
+    replies.receive(20s).accept();
+    EXPECT_FALSE(reply.get().code);
+    for (std::size_t i = 0; i < count; ++i) in.receive(60s).accept();
+}
+
+// The pause outlasts the patience for unfinished messages, and the idle timeout.
+TEST_F(Listener, MakesSendersWaitWhileTheApplicationTakesNothing)
+{
+    constexpr std::size_t count = 12;
+    client::listener_options o;
+    o.connection.idle_timeout = 3s;
+    o.connection_buffered_max = 2U << 20;
+    o.buffered_max = 3U << 20;
+    listen({.on_link = [&](link_request const& r) { receivers.add(r.accept_receiver()); }},
+           std::move(o));
+    std::vector<sender> all;
+    std::vector<receiver> unread;
+    while (all.size() < 3) {
+        all.push_back(connect().open_sender("x"));
+        unread.push_back(receivers.next());
+        for (std::size_t i = 0; i < count; ++i)
+            all.back().async_send(message{bytes(500'000)}, {.settled = true},
+                                  [](client::error_code, auto const&) {});
+    }
+    std::this_thread::sleep_for(4s);
+    auto const take_all = [&](receiver const& from) {
+        return std::async(std::launch::async, [&from] {
+            for (std::size_t i = 0; i < count; ++i) from.receive(60s).accept();
+        });
+    };
+    std::vector<std::future<void>> readers;
+    readers.reserve(unread.size());
+    for (auto const& from : unread) readers.push_back(take_all(from));
+    for (auto& reader : readers) EXPECT_EQ(failure_of([&] { reader.get(); }), "no failure");
 }
 
 TEST_F(Listener, LearnsThatAConnectionIsOver)

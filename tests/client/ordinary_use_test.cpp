@@ -247,7 +247,7 @@ TEST_F(OrdinaryUse, ProtectionThatCannotApplyIsRefused)
     client::listener_options server;
     server.connection.tls.cert_file = "cert.pem";
     expect_error(invalid, "listener_options::tls",
-                 [&] { container.listen("127.0.0.1", 0, server); });
+                 [&] { std::ignore = container.listen("127.0.0.1", 0, server); });
     client::connection_options plain;
     plain.connector = [](auto on, auto const& host, auto port, auto done) {
         return net::connect_tcp(on, host, port, {}, std::move(done));

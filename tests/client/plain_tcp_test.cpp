@@ -144,7 +144,6 @@ TEST_F(PlainTcp, LargePresettledMessagesSurvivePartialWrites)
     client::listener_options options;
     options.connection_buffered_max = std::size_t{1} << 20;
     open(std::move(options));
-    // Made in advance, because the listener closes if nothing is taken for two seconds.
     std::vector<message> messages;
     while (messages.size() < 90) messages.emplace_back(numbered_body(messages.size(), 200'000));
     for (auto const& m : messages)

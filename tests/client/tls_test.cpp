@@ -79,7 +79,7 @@ TEST(ClientTls, AListenerWithoutAUsableCertificateDoesNotListen)
     client::listener_options o;
     o.tls.emplace().cert_file = "/no/such/cert.pem";
     EXPECT_THAT(
-        [&] { server.listen("127.0.0.1", 0, o); },
+        [&] { std::ignore = server.listen("127.0.0.1", 0, o); },
         testing::ThrowsMessage<boost::system::system_error>(HasSubstr("/no/such/cert.pem")));
     auto const plain = server.listen("127.0.0.1", 0);
     EXPECT_EQ(plain.reload_tls(), error::invalid_state);

@@ -6,11 +6,13 @@
 #include "support/certificates.hpp"
 #include "support/client_rig.hpp"
 #include "support/held_thread.hpp"
+#include "support/seed.hpp"
 
 #include <gtest/gtest.h>
 
 #include <functional>
 #include <future>
+#include <random>
 #include <thread>
 #include <vector>
 
@@ -149,6 +151,45 @@ TEST(WaitingReaders, CountAgainstAListenersLimitsAndLeaveTheVerdictToTheIoThread
     EXPECT_EQ(first.check(4 * mib + 1, 8 * mib, {}), verdict::connection_exceeded);
 }
 
+TEST(BufferWatch, ClosesOnlyWhenTakingMessagesCannotHelp)
+{
+    using verdict = io::buffer_watch::verdict;
+    constexpr std::size_t mib = 1 << 20;
+    std::mt19937 random{test_seed()};
+    io::buffer_account account{.connection_max = 4 * mib, .total_max = 6 * mib, .patience = 2s};
+    struct peer {
+        io::buffer_watch watch;
+        std::uint64_t received = 0;
+        std::size_t whole = 0;
+        std::size_t unfinished = 0;
+        bool is_paused = false;
+    };
+    std::vector<peer> peers(3, peer{io::buffer_watch{account}});
+    for (io::clock_time now{0}; now < 10'000s; now += 1s) {
+        auto& p = peers[random() % peers.size()];
+        auto const reads = !p.is_paused;
+        p.received += reads ? mib : 0;
+        p.unfinished += reads ? mib : 0;
+        if (reads && random() % 3 == 0)
+            p.whole += std::exchange(p.unfinished, 0);
+        if (random() % 5 == 0)
+            p.whole = 0;
+        auto const held = p.whole + p.unfinished;
+        auto const result = p.watch.check(held, p.received, now, p.whole != 0);
+        p.is_paused = result == verdict::pause;
+        ASSERT_EQ(result == verdict::read,
+                  held <= account.connection_max
+                      && (held == 0 || account.total <= account.total_max));
+        if (result == verdict::read || p.is_paused)
+            continue;
+        std::size_t unfinished = 0;
+        for (auto const& each : peers) unfinished += each.unfinished;
+        ASSERT_TRUE(p.unfinished > account.connection_max || unfinished > account.total_max);
+        p.watch.clear();
+        p.whole = p.unfinished = 0;
+    }
+}
+
 TEST(WaitingReaders, DoNotReadBeyondAListenersLimit)
 {
     std::vector<client::receiver> links;
@@ -170,10 +211,11 @@ TEST(WaitingReaders, DoNotReadBeyondAListenersLimit)
     auto flood = in_background([&] {
         for (; taken < 3'000'000; taken += 50'000) {
             unread.send(message{bytes(50'000)}, {.settled = true});
-            read.send("m").or_throw();
+            read.send("m", {.timeout = 3s}).or_throw();
         }
     });
     EXPECT_TRUE(flood.get().code);
+    listener.stop();
     EXPECT_GE(taken, 950'000u);
     EXPECT_LE(taken, 1'000'000u + 262'144 + 50'000);  // It is checked for each 256 KiB.
 }

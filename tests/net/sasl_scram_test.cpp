@@ -367,6 +367,13 @@ TEST(SaslServer, OffersOnlyWhatItCanDo)
     EXPECT_FALSE(make_sasl_server("ANONYMOUS", server_with_users()));
 }
 
+TEST(SaslServer, APasswordCheckIsNotOfferedWhereOthersCanReadAlong)
+{
+    sasl_server_options const o{.check_password = [](auto, auto) { return true; }, .plain = false};
+    EXPECT_EQ(std::ranges::count(sasl_offer(o), "PLAIN"), 0);
+    EXPECT_FALSE(make_sasl_server("PLAIN", o));
+}
+
 TEST(SaslServer, ExternalIsWhomTheCertificateNamesAndIsListed)
 {
     auto o = server_with_users();

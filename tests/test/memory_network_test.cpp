@@ -125,7 +125,7 @@ TEST(MemoryNetwork, RefusesAPortThatIsInUse)
     client::container container;
     auto const first = container.listen("memory", 9, network.server());
     EXPECT_EQ(first.port(), 9);
-    EXPECT_THROW(container.listen("memory", 9, network.server()), boost::system::system_error);
+    EXPECT_THROW(std::ignore = container.listen("memory", 9, network.server()), boost::system::system_error);
     first.close();
 }
 
@@ -134,7 +134,7 @@ TEST(MemoryNetwork, RefusesAPortThatItHasGivenToSomebodyElse)
     memory_network const network;
     client::container container;
     auto const first = container.listen("memory", 0, network.server());
-    EXPECT_THROW(container.listen("memory", first.port(), network.server()),
+    EXPECT_THROW(std::ignore = container.listen("memory", first.port(), network.server()),
                  boost::system::system_error);
 }
 

@@ -91,8 +91,9 @@ public:
     /// Takes connections in at `host`:`port` (0: any port that is free) until the listener's last
     /// handle goes or it is closed. See listener.hpp.
     /// @throws boost::system::system_error with error::resolve_failed, error::listen_failed,
-    ///     error::tls_setup_failed, error::invalid_argument (an option, by name)
-    listener listen(std::string const& host, std::uint16_t port, listener_options options = {},
+    ///     error::tls_setup_failed, error::invalid_argument (an option, by name; or an address
+    ///     beyond loopback with no login and no on_connection handler)
+    [[nodiscard]] listener listen(std::string const& host, std::uint16_t port, listener_options options = {},
                     server_handlers handlers = {});
 
     std::string const& id() const noexcept;

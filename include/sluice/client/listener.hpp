@@ -47,9 +47,9 @@ struct listener_options {
     /// Told with a text of each TLS or WebSocket handshake that failed: which check, for whom. Runs
     /// where handlers run; 64 at most wait for it, more are dropped.
     std::function<void(std::string const&)> on_handshake_failed{};
-    /// Octets of messages that are unfinished or not taken yet, of one connection and of all:
-    /// amqp:resource-limit-exceeded closes the connection. Above the first limit it stops reading
-    /// instead, for as long as the application takes something every two seconds.
+    /// Bytes of messages that are unfinished or not taken yet, of one connection and of all. Above
+    /// a limit, reading pauses until the application takes messages. If unfinished messages alone
+    /// exceed it, amqp:resource-limit-exceeded closes the connection.
     std::size_t connection_buffered_max = 64u << 20;
     std::size_t buffered_max = 512u << 20;
     milliseconds stop_timeout{5'000};  ///< see listener::stop()
@@ -58,8 +58,9 @@ struct listener_options {
 
     /// Who may log in. With it SASL is required. Offered are SCRAM-SHA-512 and -256, EXTERNAL for a
     /// verified certificate whose common name is a user's, and PLAIN where nobody can read along.
+    /// If a user has any grants, a link that they do not allow is refused before on_link.
     std::shared_ptr<net::sasl_users const> users{};
-    /// PLAIN for `users` also from other machines over connections that are not encrypted.
+    /// Offers PLAIN, for `users` and check_password, also to other machines without TLS.
     bool allow_plain_unencrypted = false;
     /// Passwords that wait to be checked, at most: one more gets the outcome sys-temp.
     std::size_t password_checks_max = 64;
@@ -123,8 +124,7 @@ private:
 class SLUICE_EXPORT link_request : public peer_request {
 public:
     std::string const& name() const noexcept;
-    /// The authenticated user of the link's connection, or empty. The listener does not check
-    /// grants; use net::sasl_user::may().
+    /// The authenticated user of the link's connection, or empty.
     std::string const& user() const noexcept;
     /// The peer sends: accept_receiver() is the answer, else accept_sender().
     bool peer_sends() const noexcept;
@@ -138,11 +138,12 @@ public:
     bytes const& properties() const noexcept;
 
     /// Options that grant what was asked for: its termini (without filters: those are in force that
-    /// the answer names, so put in what you apply) and settle modes.
+    /// the answer names, so put in what you apply) and settle modes. A dynamic terminus has a
+    /// generated address, which accepting also uses if your options have none.
     sender_options sender_defaults() const;
     receiver_options receiver_defaults() const;
 
-    /// @pre !peer_sends(). @returns the sender. A dynamic source needs an address in the options.
+    /// @pre !peer_sends(). @returns the sender
     sender accept_sender(sender_options options) const;
     sender accept_sender() const { return accept_sender(sender_defaults()); }
     /// @pre peer_sends()

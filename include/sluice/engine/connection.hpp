@@ -69,6 +69,8 @@ public:
     /// Sees to heartbeats and time-outs, and frees spare buffers. @returns when to call again at
     /// the latest; time_point::max() if never.
     time_point tick(time_point now);
+    /// Restarts the idle timeout. For an owner that leaves input unread, to slow the peer down.
+    void restart_idle_timeout(time_point now) noexcept { last_received_ = now; }
 
     // ---- outputs
 

@@ -14,7 +14,7 @@ struct sasl_server_options {
     std::function<bool(std::string_view user, std::string_view password)> check_password{};
     /// Whom the peer's verified certificate names; empty: nobody.
     std::string certificate_user{};
-    /// Passwords of `users` may come as they are, for nobody in between can read along.
+    /// Passwords may come as they are, for nobody in between can read along.
     bool plain = true;
 
     bool open() const noexcept { return !users && !check_password; }

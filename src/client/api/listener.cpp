@@ -49,18 +49,34 @@ private:
 };
 
 /// The peer learns a dynamic node's address from the reply, and may wait for ever for one. [3.5.3]
-void warn_of_unnamed_node(link_asked const& asked, terminus const& granted)
+void name_dynamic_node(link_asked const& asked, terminus& granted)
 {
-    constexpr std::size_t name_max = 200;
-    if (!(asked.peer_sends ? asked.target : asked.source).dynamic || !granted.address.empty())
+    if (asked.dynamic_address.empty() || !granted.address.empty())
         return;
-    asked.connection->container().log()->write(
-        log_level::warning, "dynamic nodes without an address",
-        "the link '" + printable(asked.name, name_max) + "' asks for a dynamic "
-            + (asked.peer_sends ? "target" : "source")
-            + ", but is accepted without an address; set "
-            + (asked.peer_sends ? "receiver_options::target" : "sender_options::source")
-            + ".address, or refuse the link");
+    granted.dynamic = true;
+    granted.address = asked.dynamic_address;
+}
+
+/// Answers a link request with a new sender_core or receiver_core.
+/// @returns its handle; null if the request has been answered before
+template <class Core, class Options>
+std::shared_ptr<Core> accept_link(std::shared_ptr<detail::peer_asked> const& state, Options options)
+{
+    auto& asked = as_asked<link_asked>(state);
+    answer_attempt const first{asked};
+    if (!first)
+        return nullptr;
+    name_dynamic_node(asked, asked.peer_sends ? options.target : options.source);
+    options.name = asked.name;
+    auto made = std::make_shared<Core>(asked.session, asked.session->user_pointer.lock(),
+                                       asked.server.user_handle(), std::move(options));
+    auto handle = detail::make_user_pointer(made);
+    asked.on_strand(
+        [state, made](accepted_connection& on) {
+            on.requests().accept(as_asked<link_asked>(state), *made);
+        },
+        [made] { made->end_unattached(); });
+    return handle;
 }
 
 }  // namespace
@@ -186,6 +202,7 @@ sender_options link_request::sender_defaults() const
     sender_options o;
     o.source = asked.source;
     o.source.filter.clear();
+    name_dynamic_node(asked, o.source);
     o.target = asked.target;
     o.snd_settle_mode = asked.snd_settle_mode;
     o.rcv_settle_mode = asked.rcv_settle_mode;
@@ -198,6 +215,7 @@ receiver_options link_request::receiver_defaults() const
     receiver_options o;
     o.source = asked.source;
     o.target = asked.target;
+    name_dynamic_node(asked, o.target);
     o.encoded_target = asked.encoded_target;
     o.snd_settle_mode = asked.snd_settle_mode;
     o.rcv_settle_mode = asked.rcv_settle_mode;
@@ -207,48 +225,17 @@ receiver_options link_request::receiver_defaults() const
 sender link_request::accept_sender(sender_options options) const
 {
     detail::require_none(detail::fault_in(options));
-    auto& asked = as_asked<link_asked>(state_);
-    if (asked.peer_sends)
+    if (peer_sends())
         return {};
-    answer_attempt const first{asked};
-    if (!first)
-        return {};
-    warn_of_unnamed_node(asked, options.source);
-    options.name = asked.name;
-    auto made =
-        std::make_shared<detail::sender_core>(asked.session, asked.session->user_pointer.lock(),
-                                              asked.server.user_handle(), std::move(options));
-    auto handle = detail::make_user_pointer(made);
-    asked.on_strand(
-        [state = state_, made](accepted_connection& on) {
-            on.requests().accept(as_asked<link_asked>(state), *made);
-        },
-        [made] { made->end_unattached(); });
-    return sender{std::move(handle)};
+    return sender{accept_link<detail::sender_core>(state_, std::move(options))};
 }
 
 receiver link_request::accept_receiver(receiver_options options) const
 {
     detail::require_none(detail::fault_in(options));
-    auto& asked = as_asked<link_asked>(state_);
-    if (!asked.peer_sends)
+    if (!peer_sends())
         return {};
-    answer_attempt const first{asked};
-    if (!first)
-        return {};
-    if (options.encoded_target.empty())
-        warn_of_unnamed_node(asked, options.target);
-    options.name = asked.name;
-    auto made =
-        std::make_shared<detail::receiver_core>(asked.session, asked.session->user_pointer.lock(),
-                                                asked.server.user_handle(), std::move(options));
-    auto handle = detail::make_user_pointer(made);
-    asked.on_strand(
-        [state = state_, made](accepted_connection& on) {
-            on.requests().accept(as_asked<link_asked>(state), *made);
-        },
-        [made] { made->end_unattached(); });
-    return receiver{std::move(handle)};
+    return receiver{accept_link<detail::receiver_core>(state_, std::move(options))};
 }
 
 void link_request::refuse(amqp_error why) const

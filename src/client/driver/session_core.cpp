@@ -22,6 +22,8 @@ engine::session_options session_core::to_engine() const
     out.next_delivery_id = o.next_delivery_id.value_or(delivery_number{unset_options.first_id});
     out.incoming_window = o.incoming_window;
     set_session_switches(out, connection_->profile());
+    if (connection_->is_server() && o.incoming_window == session_options{}.incoming_window)
+        out.incoming_window = std::min(out.incoming_window, connection_->server().window_max());
     out.handle_max = o.handle_max;
     out.buffered_bytes_max = o.buffered_bytes_max;
     out.policy = o.policy;
@@ -207,7 +209,7 @@ std::size_t session_core::untaken_bytes() const
 
 bool session_core::window_is_closed() const noexcept
 {
-    return engine_ && engine_->waiting_frames() >= std::max(options_.incoming_window, 1u);
+    return engine_ && engine_->waiting_frames() >= std::max(engine_->options().incoming_window, 1u);
 }
 
 std::string session_core::why_window_is_closed() const

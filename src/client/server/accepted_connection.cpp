@@ -2,6 +2,7 @@
 #include "client/server/accepted_connection.hpp"
 
 #include "client/driver/session_core.hpp"
+#include "client/server/link_grants.hpp"
 
 namespace sluice::client::detail {
 namespace {
@@ -138,6 +139,13 @@ std::shared_ptr<peer_asked> accepted_connection::ask(engine::link& l, withdrawn_
         std::ignore = l.refuse({condition::not_found, "this server has no links to offer"});
         return nullptr;
     }
+    auto const& users = listener_->options().users;
+    if (auto const* const user = users ? users->find(user_) : nullptr;
+        user && !user->grants.empty())
+        if (auto why = check_grants(*user, owner_.engine(), l); !why.empty()) {
+            std::ignore = l.refuse(std::move(why));
+            return nullptr;
+        }
     auto const asked = std::make_shared<link_asked>(*this, l);
     asked->user = user_;
     asked->withdrawn = std::move(withdrawn);
@@ -151,7 +159,16 @@ std::shared_ptr<peer_asked> accepted_connection::ask(engine::link& l, withdrawn_
 
 // ---- buffer limits
 
-/// Above its own limit the connection stops reading, so that TCP slows the sender down.
+/// A closed window stops only transfers, but a pause also holds back outcomes and credit, for which
+/// a handler may wait. The other half of the buffer is for the messages that have left the window.
+std::uint32_t accepted_connection::window_max() const noexcept
+{
+    auto const& o = listener_->options();
+    return static_cast<std::uint32_t>(std::clamp<std::size_t>(
+        o.connection_buffered_max / 2 / o.connection.max_frame_size, 1, UINT32_MAX));
+}
+
+/// Above a limit the connection stops reading, so that TCP slows the sender down.
 void accepted_connection::on_turn_end()
 {
     using verdict = buffer_watch::verdict;
@@ -160,7 +177,7 @@ void accepted_connection::on_turn_end()
     if (owner_.ended() || (!buffers_.has_grown(received) && buffers_.held() == 0))
         return;
     auto const held = untaken_bytes();
-    auto result = buffers_.check(held, received, owner_.now());
+    auto result = buffers_.check(held, received, owner_.now(), has_messages_to_take(held));
     if (result == verdict::pause && owner_.closing())
         result = verdict::connection_exceeded;
     auto const& account = listener_->buffers();
@@ -187,9 +204,23 @@ std::size_t accepted_connection::untaken_bytes() const
     return held;
 }
 
+/// Bytes beyond the engine's are whole messages. A frame waits only behind unread ones.
+bool accepted_connection::has_messages_to_take(std::size_t untaken)
+{
+    std::size_t in_engine = 0;
+    auto has_waiting_frames = false;
+    owner_.engine().for_each_session([&](engine::session& s) {
+        in_engine += s.buffered_bytes();
+        has_waiting_frames = has_waiting_frames || s.waiting_frames() != 0;
+    });
+    return has_waiting_frames || untaken > in_engine;
+}
+
 void accepted_connection::hold_input(bool held)
 {
     constexpr milliseconds check_interval{10};
+    if (input_held_)
+        owner_.engine().restart_idle_timeout(owner_.now());
     if (std::exchange(input_held_, held) != held)
         owner_.transport()->hold_input(held, owner_.now());
     if (!held)
@@ -200,8 +231,8 @@ void accepted_connection::hold_input(bool held)
 
 void accepted_connection::close_for_buffers(std::size_t held, std::size_t limit, char const* where)
 {
-    auto const reason = "bytes of incomplete or unread messages: " + std::to_string(held)
-                        + ", more than " + std::to_string(limit) + " on " + where;
+    auto const reason = "bytes of incomplete messages: " + std::to_string(held) + ", more than "
+                        + std::to_string(limit) + " on " + where;
     if (!owner_.closing()) {
         auto const text = "connection to " + owner_.where() + " closed by this side: " + reason;
         owner_.container().log()->write(log_level::warning, "buffer limits", text);

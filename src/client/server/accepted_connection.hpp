@@ -28,6 +28,7 @@ private:
     void on_turn_end() override;
     bool on_guest_turn_end() override;
     void on_closed() override;
+    std::uint32_t window_max() const noexcept override;
     std::atomic<std::size_t>& detached_bytes() noexcept override { return detached_bytes_; }
     std::shared_ptr<peer_asked> ask(engine::session& s, withdrawn_count withdrawn) override;
     std::shared_ptr<peer_asked> ask(engine::link& l, withdrawn_count withdrawn) override;
@@ -35,6 +36,7 @@ private:
     void on_sasl(engine::event_kind kind);
     void on_open();
     std::size_t untaken_bytes() const;
+    bool has_messages_to_take(std::size_t untaken);
     void hold_input(bool held);
     void close_for_buffers(std::size_t held, std::size_t limit, char const* where);
 

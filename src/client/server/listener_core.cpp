@@ -2,6 +2,7 @@
 #include "client/server/listener_core.hpp"
 
 #include "client/server/accepted_connection.hpp"
+#include "net/exposure.hpp"
 
 #include <boost/asio/post.hpp>
 
@@ -44,6 +45,14 @@ std::error_code listener_core::open(std::string const& host, std::uint16_t port,
         set_tls(std::move(*tls));
     }
     auto const on = io()->executor();
+    auto const checks_clients = options_.users || options_.check_password || handlers_.on_connection
+                                || (options_.tls && net::requires_client_certificate(*options_.tls));
+    if (!checks_clients && !options_.acceptor && net::is_beyond_loopback(on, host)) {
+        fault = "anybody who can reach '" + host
+                + "' would be let in; set listener_options::users, or decide on each client in "
+                  "server_handlers::on_connection";
+        return make_error_code(sluice::error::invalid_argument);
+    }
     auto made = options_.acceptor ? options_.acceptor(on, host, port, &fault)
                                   : net::tcp_listener::open(on, host, port, &fault);
     if (!made)

@@ -20,7 +20,8 @@ public:
 
     // ---- any thread
 
-    /// @returns error::resolve_failed, error::listen_failed, error::tls_setup_failed
+    /// @returns error::resolve_failed, error::listen_failed, error::tls_setup_failed,
+    ///     error::invalid_argument if clients of other machines would get in unchecked
     std::error_code open(std::string const& host, std::uint16_t port, std::string& fault);
     using io::acceptor::io;
     container_core& container() const noexcept { return *container_; }

@@ -3,6 +3,7 @@
 
 #include "client/driver/session_core.hpp"
 #include "client/server/accepted_connection.hpp"
+#include "net/random_hex.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/reader.hpp>
@@ -48,19 +49,26 @@ connection_asked::connection_asked(accepted_connection& from, sluice::open const
 {
 }
 
-link_asked::link_asked(accepted_connection& from, engine::link& l) : peer_asked{from}, what{&l}
+bool is_to_coordinator(attach const& a)
 {
     constexpr std::uint64_t coordinator_code = 0x30;
+    return peek_descriptor(a.target.encoded) == coordinator_code;
+}
+
+link_asked::link_asked(accepted_connection& from, engine::link& l) : peer_asked{from}, what{&l}
+{
     auto const& a = l.remote_attach();
     session = static_cast<session_core*>(l.session().context)->shared_from_this();
     name = l.name();
     peer_sends = l.role() == role::receiver;
-    to_coordinator = peek_descriptor(a.target.encoded) == coordinator_code;
+    to_coordinator = is_to_coordinator(a);
     source = source_of(a);
     if (to_coordinator)
         encoded_target = copy(a.target);
     else
         target = target_of(a);
+    if ((peer_sends ? target : source).dynamic)
+        dynamic_address = "dynamic-" + net::random_hex(32);
     snd_settle_mode = a.snd_settle_mode;
     rcv_settle_mode = a.rcv_settle_mode;
     max_message_size = a.max_message_size.value_or(0);

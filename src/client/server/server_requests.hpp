@@ -38,6 +38,9 @@ private:
     std::atomic<place> place_{place::waits};
 };
 
+/// Whether the target is a transaction coordinator. [4.5.1]
+bool is_to_coordinator(attach const& a);
+
 inline amqp_error nobody_answered()
 {
     return {.condition = condition::not_allowed,
@@ -75,6 +78,7 @@ struct link_asked final : peer_asked {
     bool to_coordinator = false;
     terminus source;
     terminus target;
+    std::string dynamic_address;  // generated if the peer asks for a dynamic node [3.5.3]
     bytes encoded_target;
     sender_settle_mode snd_settle_mode{};
     receiver_settle_mode rcv_settle_mode{};

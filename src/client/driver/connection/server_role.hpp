@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 
 namespace sluice::client::detail {
 
@@ -21,6 +22,8 @@ public:
     virtual bool on_guest_turn_end() = 0;
     virtual void on_closed() = 0;
 
+    /// The widest default session window, in frames, that fits the connection's buffer.
+    virtual std::uint32_t window_max() const noexcept = 0;
     /// Bytes in the inboxes of detached receivers, which no session lists any more. Any thread.
     virtual std::atomic<std::size_t>& detached_bytes() noexcept = 0;
 };
