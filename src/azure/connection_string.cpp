@@ -1,5 +1,6 @@
 // Reads connection strings. Errors never quote a value: with one ';' missing, any may hold the key.
 #include "azure/values.hpp"
+#include "codec/ascii_case.hpp"
 
 #include <sluice/net/url.hpp>
 
@@ -10,7 +11,6 @@ namespace sluice::azure {
 namespace {
 
 using namespace std::string_view_literals;
-using detail::lower_case;
 using string_parts = std::map<std::string_view, std::string_view>;
 
 constexpr std::array part_names{

@@ -2,6 +2,7 @@
 #include "azure/link_retries.hpp"
 
 #include "azure/values.hpp"
+#include "codec/ascii_case.hpp"
 #include "io/backoff.hpp"
 
 #include <sluice/client/reconnect.hpp>

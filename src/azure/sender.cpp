@@ -1,6 +1,7 @@
 // Sending and scheduling.
 #include "azure/service.hpp"
 #include "azure/values.hpp"
+#include "codec/ascii_case.hpp"
 
 namespace sluice::azure {
 namespace detail {
@@ -44,7 +45,7 @@ batch sender::make_batch() const
     constexpr std::size_t service_bus_count_max = 4'500;
     auto const size_max = static_cast<std::size_t>(limit);
     bool const to_partition =
-        detail::lower_case(link().address()).find("/partitions/") != std::string::npos;
+        lower_case(link().address()).find("/partitions/") != std::string::npos;
     return to_partition ? batch{size_max} : batch{size_max, service_bus_count_max};
 }
 

@@ -5,6 +5,7 @@
 #include "azure/token_keeper.hpp"
 #include "azure/values.hpp"
 #include "client/composed/timed_locks.hpp"
+#include "codec/ascii_case.hpp"
 
 namespace sluice::azure::detail {
 namespace {

@@ -16,15 +16,6 @@ namespace sluice::azure::detail {
 
 void fail(error code, std::string const& text) { net::throw_error(make_error_code(code), text); }
 
-std::string lower_case(std::string_view text)
-{
-    std::string out{text};
-    for (auto& c : out)
-        if (c >= 'A' && c <= 'Z')
-            c = static_cast<char>(c - 'A' + 'a');
-    return out;
-}
-
 std::string random_id()
 {
     net::require_openssl();

@@ -9,8 +9,6 @@ namespace sluice::azure::detail {
 
 [[noreturn]] void fail(error code, std::string const& text);
 
-/// ASCII only.
-std::string lower_case(std::string_view text);
 /// A version 4 UUID as text.
 std::string random_id();
 /// Sets a message-id if there is none, so that the service can detect a resent message.

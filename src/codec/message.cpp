@@ -1,4 +1,5 @@
 // The owning message: decoding, encoding, its body as text or octets.
+#include "codec/ascii_case.hpp"
 #include "codec/flatten.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "detail/composite.hpp"
@@ -442,7 +443,7 @@ bool is_text_type(std::string_view content_type)
     std::string type;
     for (auto const c : content_type.substr(0, content_type.find(';')))
         if (c != ' ' && c != '\t')
-            type += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+            type += lower_case(c);
     return type.starts_with("text/") || type.ends_with("/json") || type.ends_with("+json");
 }
 

@@ -1,4 +1,6 @@
 // Removes secrets from a value before it is quoted in an error or a log.
+#include "codec/ascii_case.hpp"
+
 #include <sluice/net/redact.hpp>
 
 #include <algorithm>
@@ -37,9 +39,8 @@ bool ends_with_secret_name(std::string_view text)
     text = text.substr(0, text.find_last_not_of(" \t\r\n") + 1);  // as in "SharedAccessKey = ..."
     return std::any_of(names.begin(), names.end(), [&](std::string_view name) {
         return text.size() >= name.size()
-               && std::equal(name.rbegin(), name.rend(), text.rbegin(), [](char a, char b) {
-                      return a == std::tolower(static_cast<unsigned char>(b));
-                  });
+               && std::equal(name.rbegin(), name.rend(), text.rbegin(),
+                             [](char a, char b) { return a == lower_case(b); });
     });
 }
 
@@ -50,8 +51,7 @@ std::size_t http_secret_start(std::string_view text)
     auto const colon = text.find(':');
     if (colon == text.npos)
         return text.npos;
-    std::string name{text.substr(0, colon)};
-    for (auto& c : name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    auto const name = lower_case(text.substr(0, colon));
     if (auto const query = text.find('?', colon);
         query != text.npos && (name.ends_with("ws") || name.ends_with("wss")))
         return query + 1;

@@ -2,6 +2,7 @@
 #include "codec/text_encoding.hpp"
 #include "net/scram_messages.hpp"
 #include "net/small_file.hpp"
+#include "net/text_decoder.hpp"
 
 #include <sluice/codec/scalars.hpp>
 #include <sluice/net/sasl_users.hpp>
@@ -66,9 +67,7 @@ std::string_view take_word(std::string_view& line)
 std::string_view take_entry(std::string_view& text)
 {
     bool const has_line_feed = text.find('\n') != text.npos;
-    auto line = take_until(text, '\n');
-    if (line.starts_with("\xef\xbb\xbf"))  // in any line, because files get concatenated
-        line.remove_prefix(3);
+    auto line = detail::without_byte_order_mark(take_until(text, '\n'));
     line = line.substr(0, line.find_last_not_of(" \t\r") + 1);
     if (line.find('\0') != line.npos)
         throw wrong{"the line contains a NUL byte; if the file is UTF-16, save it as UTF-8"};

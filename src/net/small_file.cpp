@@ -2,42 +2,20 @@
 #include "net/small_file.hpp"
 
 #include "net/platform/platform.hpp"
+#include "net/text_decoder.hpp"
 
 #include <sluice/codec/printable.hpp>
 #include <sluice/net/redact.hpp>
-
-#include <boost/locale/encoding_utf.hpp>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdint>
 #include <filesystem>
+#include <stdexcept>
 #include <system_error>
 
 namespace sluice::net::detail {
-namespace {
-
-std::string decode_marked_text(std::string content)
-{
-    bool const big_endian = content.starts_with("\xfe\xff");
-    if (!big_endian && !content.starts_with("\xff\xfe")) {
-        if (content.starts_with("\xef\xbb\xbf"))
-            content.erase(0, 3);
-        return content;
-    }
-    if (content.size() % 2 != 0)
-        throw boost::locale::conv::conversion_error{};
-    std::u16string units;
-    for (std::size_t i = 2; i < content.size(); i += 2) {
-        auto const high = static_cast<unsigned char>(content[big_endian ? i : i + 1]);
-        auto const low = static_cast<unsigned char>(content[big_endian ? i + 1 : i]);
-        units += static_cast<char16_t>(high << 8 | low);
-    }
-    return boost::locale::conv::utf_to_utf<char>(units, boost::locale::conv::stop);
-}
-
-}  // namespace
 
 bool names_pipe(std::string const& file)
 {
@@ -109,10 +87,9 @@ result<std::string> read_small_file(std::string const& file, file_kinds kinds, s
             return too_large();
     }
     try {
-        return decode_marked_text(std::move(out));
-    } catch (boost::locale::conv::conversion_error const&) {
-        return refuse(make_error_code(std::errc::invalid_argument),
-                      "it is not valid UTF-16; save it as UTF-8");
+        return decode_text(out);
+    } catch (std::runtime_error const& e) {
+        return refuse(make_error_code(std::errc::invalid_argument), e.what());
     }
 }
 

@@ -1,5 +1,7 @@
 // Reads AMQP URLs. Faults name a position and never repeat the text, which may hold a password.
+#include "codec/ascii_case.hpp"
 #include "codec/text_encoding.hpp"
+#include "net/endpoint_text.hpp"
 
 #include <sluice/net/url.hpp>
 
@@ -42,7 +44,7 @@ bool is_azure_connection_string(std::string_view text)
     std::string compact;
     for (auto const c : text)
         if (!is_blank_or_control(c))
-            compact += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+            compact += lower_case(c);
     constexpr std::array keys{"endpoint=", "sharedaccesskey=", "sharedaccesssignature="};
     return std::ranges::any_of(keys,
                                [&](char const* key) { return compact.find(key) != compact.npos; });
@@ -86,6 +88,20 @@ public:
         return out;
     }
 
+    url run_for_endpoint(std::optional<std::uint16_t> port_default)
+    {
+        url out;
+        out.port = port_default.value_or(0);
+        port_min_ = 0;
+        auto const from = scheme(out);
+        auto const to = text_.size() - (text_.size() > from && text_.ends_with('/') ? 1 : 0);
+        if (auto const at = text_.find_first_of("@/?#", from); at < to)
+            throw failed_at{at, "omit any user name, path or option"};
+        if (!host_and_port(from, to, out) && !out.has_scheme && !port_default)
+            throw failed_at{to, "no port"};
+        return out;
+    }
+
 private:
     std::size_t scheme(url& out)
     {
@@ -94,10 +110,7 @@ private:
         out.has_scheme = end != text_.npos && text_.find_first_of("/?") > end;
         if (!out.has_scheme)
             return 0;
-        std::string name{text_.substr(0, end)};
-        for (auto& c : name)  // RFC 3986, 3.1: either case
-            if (c >= 'A' && c <= 'Z')
-                c = static_cast<char>(c - 'A' + 'a');
+        auto const name = lower_case(text_.substr(0, end));  // RFC 3986, 3.1: either case
         for (auto const& s : schemes) {
             if (name != s.name)
                 continue;
@@ -146,7 +159,8 @@ private:
                 from, "an empty user before '@'; write user:password@host, or the host alone"};
     }
 
-    void host_and_port(std::size_t from, std::size_t to, url& out) const
+    /// @returns whether the text has a port
+    bool host_and_port(std::size_t from, std::size_t to, url& out) const
     {
         auto port_at = to;
         if (from < to && text_[from] == '[') {
@@ -177,6 +191,7 @@ private:
                                       "/\\?#@[]; write a name or an address"};
         if (port_at < to)
             out.port = port(port_at + 1, to);
+        return port_at < to;
     }
 
     /// Of IPv6. A zone stands behind "%25" [RFC 6874], or behind '%', as other programs print it.
@@ -195,9 +210,9 @@ private:
         std::uint16_t value = 0;
         auto const* const end = text_.data() + to;
         auto const [stop, code] = std::from_chars(text_.data() + from, end, value);
-        if (code != std::errc{} || stop != end || value == 0)
-            throw failed_at{from, "a port must be a number from 1 to 65535; write host:5672, or "
-                                  "leave ':' and port out"};
+        if (code != std::errc{} || stop != end || value < port_min_)
+            throw failed_at{from, "a port must be a number from " + std::to_string(port_min_)
+                                      + " to 65535; write host:5672, or leave ':' and port out"};
         return value;
     }
 
@@ -255,6 +270,7 @@ private:
     }
 
     std::string_view text_;
+    std::uint16_t port_min_ = 1;
 };
 
 }  // namespace
@@ -295,6 +311,16 @@ result<url> parse_url(std::string_view text, std::string* fault)
             *fault = "invalid URL at character " + std::to_string(f.position + 1) + ": " + f.what;
         return unexpected{error::invalid_url};
     }
+}
+
+std::optional<url> detail::parse_endpoint(std::string_view text,
+                                          std::optional<std::uint16_t> port_default,
+                                          std::string& fault)
+try {
+    return parser{text}.run_for_endpoint(port_default);
+} catch (failed_at const& f) {
+    fault = f.what;
+    return std::nullopt;
 }
 
 }  // namespace sluice::net

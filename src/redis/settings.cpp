@@ -1,6 +1,8 @@
 // Reads Redis URLs. Credentials, hosts and queries have the syntax of AMQP URLs.
 #include "redis/settings.hpp"
 
+#include "codec/ascii_case.hpp"
+
 #include <sluice/net/never.hpp>
 #include <sluice/net/url.hpp>
 
@@ -77,8 +79,7 @@ void read_credentials(std::string const& text, settings& out)
 void read_url(std::string_view url, settings& out)
 {
     auto const scheme_end = url.find("://");
-    std::string scheme{url.substr(0, scheme_end == url.npos ? 0 : scheme_end)};
-    for (auto& c : scheme) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    auto const scheme = lower_case(url.substr(0, scheme_end == url.npos ? 0 : scheme_end));
     out.encrypted = scheme == "rediss" || scheme == "valkeys";
     if (!out.encrypted && scheme != "redis" && scheme != "valkey")
         throw std::invalid_argument{"it must begin with redis:// or rediss://"};

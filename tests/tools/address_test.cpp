@@ -24,20 +24,20 @@ TEST(Address, IsAHostAndAPort)
 
 TEST(Address, SaysWhatIsWrongWithIt)
 {
-    auto const hint = "; expected HOST:PORT, such as 127.0.0.1:5672 or [::1]:5672";
-    auto const fault = [&](std::string_view of, std::string_view what) {
-        return "'" + std::string{of} + "': " + std::string{what} + hint;
-    };
-    EXPECT_EQ(parsed("broker"), fault("broker", "no port"));
-    EXPECT_EQ(parsed(":5672"), fault(":5672", "no host"));
-    EXPECT_EQ(parsed("a:65536"), fault("a:65536", "the port is not a number from 0 to 65535"));
-    EXPECT_EQ(parsed("a:", 5672), fault("a:", "the port is not a number from 0 to 65535"));
-    EXPECT_EQ(parsed("a:1x"), fault("a:1x", "the port is not a number from 0 to 65535"));
-    EXPECT_EQ(parsed("::1:5672"), fault("::1:5672", "an IPv6 address must be in brackets"));
-    for (auto const* const url : {"amqp://broker", "amqp://broker:5672", "amqp://a:b@[::1]/q"})
-        EXPECT_EQ(parsed(url), fault("amqp://", "omit the scheme, and any user name or path"));
-    EXPECT_EQ(parsed("[::1:5672"), fault("[::1:5672", "no ']' after '['"));
-    EXPECT_EQ(parsed("[::1]5672"), fault("[::1]5672", "something other than a port after ']'"));
+    for (auto const& [text, cause] : {std::pair{"broker", "no port"},
+                                      {":5672", "no host"},
+                                      {"a:65536", "from 0 to 65535"},
+                                      {"a:", "from 0 to 65535"},
+                                      {"a:1x", "from 0 to 65535"},
+                                      {"::1:5672", "IPv6 address in brackets"},
+                                      {"amqp://broker:5672", "omit the scheme"},
+                                      {"ann:hush@[::1]:5672", "omit any user name"},
+                                      {"broker:5672/q", "path"},
+                                      {"[::1:5672", "without its ']'"},
+                                      {"[::1]5672", "after the ']'"}}) {
+        EXPECT_NE(parsed(text).find(cause), std::string::npos) << parsed(text);
+        EXPECT_EQ(parsed(text).find("hush"), std::string::npos);
+    }
 }
 
 }  // namespace

@@ -120,7 +120,7 @@ TEST(OutgoingMessage, IsWhatAMessageOfTheSameContentIs)
     message back;
     ASSERT_FALSE(decode(encoder.with_text(1, "text"), back));
     EXPECT_EQ(back, m);
-    ASSERT_FALSE(decode(encoder.with_text(1, "\xff"), back));
+    ASSERT_FALSE(decode(encoder.with_data(1, octets("\xff")), back));
     EXPECT_EQ(back.body_bytes(), octets("\xff"));
     auto streamed = encoder.head(1);
     auto const header = data_section_header(3);

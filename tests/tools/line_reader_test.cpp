@@ -47,11 +47,11 @@ TEST(LineReader, GivesLinesAndALastOneWithoutItsEnd)
 
 TEST(TextDecoder, ConvertsUtf16ThatArrivesByteByByte)
 {
-    text_decoder decoder;
+    net::detail::text_decoder decoder;
     std::string out;
     for (auto const c : std::string_view{"\xff\xfe\x0a\x4e\x3d\xd8\x00\xde\x0a\x00", 10})
         decoder.decode({&c, 1}, out);
-    EXPECT_EQ(out, "\ufeff\u4e0a\U0001f600\n");
+    EXPECT_EQ(out, "\u4e0a\U0001f600\n");
     decoder.decode("x", out);
     EXPECT_THROW(decoder.decode({}, out), std::runtime_error);
 }

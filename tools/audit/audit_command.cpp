@@ -271,7 +271,7 @@ known_findings known_findings_of(audit_arguments const& s)
     for (auto const& entry : s.expected) out.add(entry, "--expect");
     for (auto const& file : s.expected_files)
         for_each_entry(
-            read_entry_file(file), file,
+            file,
             [&](std::string_view text, std::string_view origin) { out.add(text, origin); });
     return out;
 }

@@ -1,6 +1,8 @@
 // The opening handshake and the frames.
 #include "tools/audit/websocket_decoder.hpp"
 
+#include "codec/ascii_case.hpp"
+
 #include <algorithm>
 #include <cctype>
 #include <span>
@@ -21,8 +23,7 @@ http_upgrade upgrade_of(bytes_view data)
     auto const size = all.find("\r\n\r\n");
     if (size == std::string_view::npos)
         return http_upgrade::incomplete;
-    std::string head{all.substr(0, size)};
-    for (auto& c : head) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    auto const head = lower_case(all.substr(0, size));
     auto const has = [&](std::string_view name, std::string_view word) {
         auto const at = head.find(name);
         return at != std::string::npos && head.find(word, at) < head.find('\r', at);

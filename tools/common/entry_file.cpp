@@ -1,15 +1,13 @@
 // Reading and splitting the file.
 #include "tools/common/entry_file.hpp"
 
-#include "tools/common/text_decoder.hpp"
+#include "net/small_file.hpp"
+#include "net/text_decoder.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <fstream>
 #include <stdexcept>
-#include <system_error>
 
 namespace sluice::tools {
 
@@ -19,39 +17,26 @@ std::string_view without_blanks(std::string_view text)
     return text.substr(0, text.find_last_not_of(" \t") + 1);
 }
 
-std::string read_entry_file(std::string const& file)
-{
-    std::ifstream in{file, std::ios::binary};
-    std::string content(entry_file_bytes_max + 1, '\0');
-    in.read(content.data(), static_cast<std::streamsize>(content.size()));
-    if (!in.eof())
-        throw std::invalid_argument{
-            fmt::format("cannot read '{}': {}", file,
-                        in ? "it is larger than 1 MiB" : std::generic_category().message(errno))};
-    content.resize(static_cast<std::size_t>(in.gcount()));
-    return content;
-}
-
-void for_each_entry(std::string_view content, std::string_view file,
+void for_each_entry(std::string const& file,
                     std::function<void(std::string_view, std::string_view)> const& add)
 {
-    std::string decoded;
-    try {
-        text_decoder decoder;
-        decoder.decode(content, decoded);
-        decoder.decode({}, decoded);
-    } catch (std::runtime_error const& e) {
-        throw std::invalid_argument{fmt::format("{}: {}", file, e.what())};
-    }
-    std::string_view rest = decoded;
+    using namespace net::detail;
+    std::string fault;
+    auto const content = read_small_file(file, file_kinds::pipes_too, &fault, 1U << 20);
+    if (!content)
+        throw std::invalid_argument{fault};
+    std::string_view rest = *content;
     for (int number = 1; !rest.empty(); ++number) {
-        if (rest.starts_with("\xEF\xBB\xBF"))
-            rest.remove_prefix(3);
+        rest = without_byte_order_mark(rest);
         auto const line = rest.substr(0, rest.find_first_of("\r\n"));
         rest.remove_prefix(line.size());
         rest.remove_prefix(rest.starts_with("\r\n") ? 2 : rest.empty() ? 0 : 1);
-        if (auto const text = without_blanks(line.substr(0, line.find('#'))); !text.empty())
-            add(text, fmt::format("{}, line {}", file, number));
+        auto const text = without_blanks(line.substr(0, line.find('#')));
+        auto const origin = fmt::format("{}, line {}", file, number);
+        if (auto const why = text_fault(text); !why.empty())
+            throw std::invalid_argument{fmt::format("{} {}", origin, why)};
+        if (!text.empty())
+            add(text, origin);
     }
 }
 

@@ -3,6 +3,8 @@
 
 #include "tools/platform/platform.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <stdexcept>
@@ -10,22 +12,33 @@
 
 namespace sluice::tools {
 
+void line_reader::refuse(std::uint64_t number, std::string_view why) const
+{
+    throw std::runtime_error{fmt::format("line {} {}{}", number, why, options_.remedy)};
+}
+
 bool line_reader::take(std::string& line)
 {
     searched_ = std::min(buffer_.find('\n', searched_), buffer_.size());
     if (searched_ - at_ > options_.line_max)
-        throw std::runtime_error{"a line of the input is longer than "
-                                 + std::to_string(options_.line_max) + " bytes"};
+        throw std::runtime_error{
+            fmt::format("line {} is longer than {} bytes", number_, options_.line_max)};
     auto const complete = searched_ != buffer_.size();
     if (!complete && !end_)
         return false;
     auto text = std::string_view{buffer_}.substr(at_, searched_ - at_);
-    // On any line, because files get concatenated.
-    if (!options_.raw && text.starts_with("\xef\xbb\xbf"))
-        text.remove_prefix(3);
-    if (!options_.raw && text.ends_with('\r'))
-        text.remove_suffix(1);
+    if (!options_.raw) {
+        text = net::detail::without_byte_order_mark(text);
+        text.remove_suffix(text.ends_with('\r') ? 1 : 0);
+        if (auto const why = options_.must_be_text ? net::detail::text_fault(text) : "";
+            !why.empty())
+            refuse(number_, why);
+        if (text.find('\r') != text.npos)
+            refuse(number_, "has a carriage return inside, as if lines ended in CR alone; end "
+                            "them with LF or CRLF");
+    }
     line = text;
+    ++number_;
     at_ = searched_ += complete ? 1 : 0;
     return complete || !line.empty();
 }
@@ -37,13 +50,25 @@ void line_reader::read_more()
     if (got < 0 && errno == EINTR)
         return;
     if (got < 0)
-        throw std::system_error{errno, std::generic_category(), "cannot read standard input"};
+        throw std::system_error{errno, std::generic_category(), "cannot read the input"};
     part.resize(static_cast<std::size_t>(got));
     end_ = part.empty();
-    if (options_.raw)
+    if (options_.raw) {
         buffer_ += part;
-    else
+        return;
+    }
+    auto const before = buffer_.size();
+    try {
         decoder_.decode(part, buffer_);
+    } catch (std::runtime_error const& e) {
+        throw std::runtime_error{fmt::format("{}{}", e.what(), options_.remedy)};
+    }
+    // Refused at once, because the lines before a NUL are misread too if the input is UTF-16.
+    if (auto const nul = buffer_.find('\0', before); options_.must_be_text && nul != buffer_.npos) {
+        auto const unread = std::string_view{buffer_}.substr(at_, nul + 1 - at_);
+        refuse(number_ + static_cast<std::uint64_t>(std::ranges::count(unread, '\n')),
+               net::detail::text_fault(unread));
+    }
 }
 
 line_reader::result line_reader::next(std::string& line)

@@ -1,11 +1,12 @@
 // Lines of a pipe, a file or a terminal, with an ear for Ctrl-C.
 #pragma once
 
+#include "net/text_decoder.hpp"
 #include "tools/common/interrupt.hpp"
-#include "tools/common/text_decoder.hpp"
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace sluice::tools {
 
@@ -14,6 +15,9 @@ struct line_options {
     /// line loses a leading byte order mark and a trailing carriage return.
     bool raw = false;
     std::size_t line_max = std::size_t{64} << 20;  ///< bytes
+    bool must_be_text = true;  ///< unless it is raw
+    /// Ends an error about a line that is not text, such as ", or give --raw-lines".
+    std::string_view remedy{};
 };
 
 /// Not thread-safe.
@@ -28,7 +32,8 @@ public:
 
     /// Waits for the next line, at most 200 ms. It comes without its end; a last line without one
     /// counts.
-    /// @throws std::runtime_error if reading fails, or for a line longer than line_max
+    /// @throws std::runtime_error if reading fails, or with the number of a line that is not
+    ///     text, has a carriage return inside, or is longer than line_max
     result next(std::string& line);
     /// Whether it has read input that next() has not returned, such as the start of a line.
     bool has_buffered() const noexcept { return at_ < buffer_.size(); }
@@ -36,11 +41,13 @@ public:
 private:
     bool take(std::string& line);
     void read_more();
+    [[noreturn]] void refuse(std::uint64_t number, std::string_view why) const;
 
     int descriptor_;
     interrupt const* stop_;
     line_options options_;
-    text_decoder decoder_;
+    net::detail::text_decoder decoder_;
+    std::uint64_t number_ = 1;  // of the next line
     std::string buffer_;
     std::size_t at_ = 0;        // the next line begins here
     std::size_t searched_ = 0;  // no line's end before

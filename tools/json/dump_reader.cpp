@@ -2,6 +2,7 @@
 // ignoring one would drop data.
 #include "tools/json/dump_reader.hpp"
 
+#include "net/text_decoder.hpp"
 #include "tools/json/scalar_text.hpp"
 #include "tools/json/text.hpp"
 #include "tools/json/value.hpp"
@@ -123,11 +124,10 @@ void apply_json_body(json_tree json, message& m)
             m.properties.content_type = symbol_string{"application/json"};
         return;
     }
-    auto text = m.body_text();
-    if (text && text->starts_with(utf8_byte_order_mark))
-        text->erase(0, utf8_byte_order_mark.size());
-    if (text && is_embeddable_json(*text)) {
-        auto body = json_parser{}.add_line(*text).value();
+    auto const marked = m.body_text().value_or("");
+    if (auto const text = net::detail::without_byte_order_mark(marked);
+        !text.empty() && is_embeddable_json(text)) {
+        auto body = json_parser{}.add_line(text).value();
         normalize(body);
         normalize(json);
         if (serialize(body) == serialize(json))

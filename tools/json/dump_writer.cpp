@@ -1,6 +1,7 @@
 // Type hints and embedded JSON bodies. An empty hint means that the JSON alone is unambiguous.
 #include "tools/json/dump_writer.hpp"
 
+#include "net/text_decoder.hpp"
 #include "tools/json/message_json.hpp"
 #include "tools/json/tree.hpp"
 
@@ -131,14 +132,13 @@ std::optional<std::string> json_body(message const& m)
     type = type.substr(0, type.find_first_of("; "));
     if (!boost::iends_with(type, "/json") && !boost::iends_with(type, "+json"))
         return std::nullopt;
-    auto text = m.body_text();
-    if (text && text->starts_with(utf8_byte_order_mark))
-        text->erase(0, utf8_byte_order_mark.size());
-    if (!text || !is_embeddable_json(*text))
+    auto const body = m.body_text().value_or("");
+    auto const text = net::detail::without_byte_order_mark(body);
+    if (text.empty() || !is_embeddable_json(text))
         return std::nullopt;
     // In valid JSON, C0 controls occur only between tokens, and other controls only in strings.
     std::string out;
-    for (std::string_view rest = *text; !rest.empty();) {
+    for (std::string_view rest = text; !rest.empty();) {
         auto const character = rest.substr(0, std::max<std::size_t>(utf8_character(rest), 1));
         if (auto const code = control_code(character); !code)
             out += character;

@@ -13,8 +13,6 @@
 
 namespace sluice::tools {
 
-inline constexpr std::string_view utf8_byte_order_mark = "\xef\xbb\xbf";
-
 /// Octets of the UTF-8 character at the start of `text`; 0 if it is none. @pre not empty
 std::size_t utf8_character(std::string_view text) noexcept;
 bool is_utf8(std::string_view text) noexcept;

@@ -3,6 +3,7 @@
 
 #include "codec/text_encoding.hpp"
 #include "net/small_file.hpp"
+#include "net/text_decoder.hpp"
 #include "tools/platform/platform.hpp"
 
 #include <fmt/format.h>
@@ -26,8 +27,7 @@ std::string first_word(net::sasl_user const& u)
 
 bool is_line_of(std::string_view line, std::string_view word)
 {
-    if (line.starts_with("\xef\xbb\xbf"))
-        line.remove_prefix(3);
+    line = net::detail::without_byte_order_mark(line);
     line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
     return line.substr(0, line.find_first_of(" \t\r")) == word;
 }

@@ -1,5 +1,7 @@
 #include "tools/probe/script.hpp"
 
+#include "net/text_decoder.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -124,8 +126,7 @@ std::string script::text() const
 script parse_script(std::string_view text)
 {
     script out;
-    if (text.starts_with("\xEF\xBB\xBF"))  // the byte order mark of a file
-        text.remove_prefix(3);
+    text = net::detail::without_byte_order_mark(text);
     while (!text.empty()) {
         auto const word = text.substr(0, text.find_first_of(" \t\n\v\f\r"));
         text.remove_prefix(std::min(text.size(), word.size() + 1));

@@ -3,6 +3,7 @@
 #include "client/api/json_tree.hpp"
 #include "net/platform/platform.hpp"
 #include "net/small_file.hpp"
+#include "net/text_decoder.hpp"
 
 #include <sluice/client/connect_config.hpp>
 #include <sluice/codec/printable.hpp>
@@ -286,9 +287,7 @@ bool config_file_exists(std::string const& file)
 
 connect_config parse_connect_config(std::string_view text)
 {
-    if (text.starts_with("\xef\xbb\xbf"))
-        text.remove_prefix(3);
-    return parse_labelled_config(text, "connection settings");
+    return parse_labelled_config(net::detail::without_byte_order_mark(text), "connection settings");
 }
 
 connect_config read_connect_config(std::string const& file)

@@ -1,6 +1,7 @@
 // Failover order, redirects and advertised hosts.
 #include "client/state/host_list.hpp"
 
+#include "codec/ascii_case.hpp"
 #include "io/backoff.hpp"
 
 #include <algorithm>
@@ -16,12 +17,6 @@ bool is_host_name(std::string_view name)
         return std::isalnum(static_cast<unsigned char>(c)) != 0
                || std::string_view{".-_:"}.find(c) != std::string_view::npos;
     });
-}
-
-bool equals_ignoring_case(std::string_view a, std::string_view b)
-{
-    return std::ranges::equal(
-        a, b, [](unsigned char x, unsigned char y) { return std::tolower(x) == std::tolower(y); });
 }
 
 std::string text_at(value_map const& map, char const* key)
@@ -69,7 +64,8 @@ std::optional<host_list::host> host_list::at(std::string const& name, std::uint1
 std::optional<std::size_t> host_list::find(net::url const& url) const
 {
     for (std::size_t i = 0; i < hosts_.size(); ++i)
-        if (hosts_[i].url.port == url.port && equals_ignoring_case(hosts_[i].url.host, url.host))
+        if (hosts_[i].url.port == url.port
+            && lower_case(hosts_[i].url.host) == lower_case(url.host))
             return i;
     return std::nullopt;
 }

@@ -1,7 +1,7 @@
 // The lines of a log, as people save and paste them.
 #pragma once
 
-#include "tools/common/text_decoder.hpp"
+#include "net/text_decoder.hpp"
 
 #include <cstdint>
 #include <functional>
@@ -29,7 +29,7 @@ private:
     void end_line();
 
     handler on_line_;
-    text_decoder decoder_;
+    net::detail::text_decoder decoder_;
     std::string decoded_;
     std::string line_;
     std::uint64_t number_ = 1;

@@ -19,7 +19,8 @@ namespace {
 
 constexpr std::string_view log_ended = "open when the log ended";
 constexpr std::string_view plain_text_advice =
-    "Save the log as plain text with one whole frame on each line; extract the text of JSON "
+    "Save the log as plain text with one whole frame on each line; UTF-16 needs a byte order "
+    "mark; extract the text of JSON "
     "records with a command such as jq -r .message";
 
 /// Whether the frame has an error, a refused login or a rejection.

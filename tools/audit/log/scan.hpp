@@ -1,6 +1,8 @@
 // Helpers for reading a line from left to right. They do not depend on the locale.
 #pragma once
 
+#include "codec/ascii_case.hpp"
+
 #include <charconv>
 #include <cstdint>
 #include <optional>
@@ -53,7 +55,7 @@ constexpr bool spells(std::string_view logged, std::string_view name) noexcept
             continue;
         if (at != name.size() && name[at] == '-')
             ++at;
-        if (at == name.size() || name[at++] != (is_upper(c) ? c - 'A' + 'a' : c))
+        if (at == name.size() || name[at++] != lower_case(c))
             return false;
     }
     return at == name.size();

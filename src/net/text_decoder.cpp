@@ -1,14 +1,16 @@
-// Detects the encoding from the first bytes and converts with Boost.Locale.
-#include "tools/common/text_decoder.hpp"
+// Reads the byte order mark, and converts with Boost.Locale.
+#include "net/text_decoder.hpp"
+
+#include <sluice/codec/detail/wire.hpp>
 
 #include <boost/locale/utf.hpp>
-#include <fmt/format.h>
 
+#include <algorithm>
 #include <iterator>
 #include <stdexcept>
 #include <utility>
 
-namespace sluice::tools {
+namespace sluice::net::detail {
 namespace {
 
 using namespace std::string_view_literals;
@@ -16,18 +18,9 @@ using namespace std::string_view_literals;
 constexpr std::pair<std::string_view, char const*> byte_order_marks[] = {
     {"\xff\xfe\0\0"sv, "UTF-32LE"},
     {"\0\0\xfe\xff"sv, "UTF-32BE"},
+    {"\xef\xbb\xbf"sv, ""},
     {"\xff\xfe"sv, "UTF-16LE"},
     {"\xfe\xff"sv, "UTF-16BE"}};
-
-/// Whether the text starts with two Latin characters of UTF-16 and has a line feed of UTF-16.
-bool looks_like_utf16(std::string_view text)
-{
-    if (text.size() < 4)
-        return false;
-    auto const zero = [&](std::size_t i) { return text[i] == '\0'; };
-    return zero(0) != zero(1) && zero(0) == zero(2) && zero(1) == zero(3)
-           && text.find(zero(0) ? "\0\n"sv : "\n\0"sv) != std::string_view::npos;
-}
 
 /// Moves the complete characters of `input` to `out`. @returns false if one is invalid
 template <class Unit>
@@ -56,28 +49,25 @@ bool convert_units(std::string& input, bool big_endian, std::string& out)
 }  // namespace
 
 /// @returns false if more input is needed
-bool text_decoder::detect(bool at_end)
+bool text_decoder::read_mark(bool at_end)
 {
     for (auto const& [mark, name] : byte_order_marks) {
-        auto const marked = pending_.starts_with(mark);
-        if (!at_end && pending_.size() < 4 && (marked || mark.starts_with(pending_)))
+        if (pending_.starts_with(mark)) {
+            pending_.erase(0, mark.size());
+            encoding_ = name;
+            break;
+        }
+        if (!at_end && mark.starts_with(pending_))
             return false;
-        if (!marked || pending_.size() == 3)  // three bytes in total cannot be UTF-16
-            continue;
-        encoding_ = name;
-        return true;
     }
-    if (looks_like_utf16(pending_))
-        throw std::runtime_error{"the input looks like UTF-16 without a byte order mark; convert "
-                                 "it to UTF-8, or use --raw-lines for binary lines"};
     return true;
 }
 
 void text_decoder::decode(std::string_view part, std::string& out)
 {
     pending_ += part;
-    detected_ = detected_ || detect(part.empty());
-    if (!detected_)
+    has_begun_ = has_begun_ || read_mark(part.empty());
+    if (!has_begun_)
         return;
     if (encoding_.empty()) {
         out += pending_;
@@ -86,11 +76,33 @@ void text_decoder::decode(std::string_view part, std::string& out)
     }
     auto const convert =
         encoding_.starts_with("UTF-16") ? &convert_units<char16_t> : &convert_units<char32_t>;
-    if (!convert(pending_, encoding_.ends_with("BE"), out) || (part.empty() && !pending_.empty()))
-        throw std::runtime_error{fmt::format(
-            "the input has the byte order mark of {0} but is not valid {0}; use --raw-lines for "
-            "binary lines",
-            encoding_)};
+    auto const before = out.size();
+    auto const is_valid = convert(pending_, encoding_.ends_with("BE"), out);
+    line_ +=
+        static_cast<std::uint64_t>(std::ranges::count(std::string_view{out}.substr(before), '\n'));
+    if (!is_valid || (part.empty() && !pending_.empty()))
+        throw std::runtime_error{"line " + std::to_string(line_) + " is not valid "
+                                 + std::string{encoding_}
+                                 + ", which the byte order mark announces; save it as UTF-8"};
 }
 
-}  // namespace sluice::tools
+std::string decode_text(std::string_view content)
+{
+    text_decoder decoder;
+    std::string out;
+    decoder.decode(content, out);
+    decoder.decode({}, out);
+    return out;
+}
+
+std::string_view text_fault(std::string_view line) noexcept
+{
+    if (line.find('\0') != line.npos)
+        return "has a NUL byte, as UTF-16 without a byte order mark does; save it as UTF-8";
+    if (!sluice::detail::is_utf8(line))
+        return "is not UTF-8, and may be Windows-1252, or UTF-16 without a byte order mark; save "
+               "it as UTF-8";
+    return {};
+}
+
+}  // namespace sluice::net::detail
