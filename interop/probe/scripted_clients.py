@@ -114,8 +114,7 @@ class Clients(unittest.TestCase):
             self.assertNotIn('stated before', failure['text'])
             self.assertIn(f'initial-delivery-count={failure["text"].split()[-1]}', failure['diagram'])
             self.assertEqual(listen(count_from_zero, '--zero-ids', seed=seed)[0], 0)
-        for name in 'delivery-count-back', 'delivery-count-ahead':
-            self.assertEqual(results(listen(count_from_zero, '--ignore', name, seed=min(found))[1]), ['unsupported'])
+        self.assertEqual(results(listen(count_from_zero, '--ignore', 'receiver-delivery-count', seed=min(found))[1]), ['unsupported'])
 
     def test_a_failure_with_high_ids_suggests_zero_ids(self) -> None:
         def crash(client: Client) -> None:

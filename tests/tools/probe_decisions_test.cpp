@@ -87,7 +87,8 @@ TEST(ProbeListener, PassesASilentClientOnlyIfItOwesNothingAndFailsOnlyALongSilen
 TEST(ProbeExpectations, ExcuseOnlyTheirCheckInTheirTests)
 {
     expectations known;
-    known.add_file("2.1:order # why\n\n 3 : order\rseed-1:order\nseeds:content", "file");
+    for (auto const* const entry : {"2.1:order", "3 : order", "seed-1:order", "seeds:content"})
+        known.add(entry, "file");
     std::string excused;
     for (std::string const id : {"2.1", "2.10", "3.12", "seed 1", "seed 10"}) {
         for (auto const& check : {checks::order, checks::content}) {
@@ -103,7 +104,8 @@ TEST(ProbeExpectations, ExcuseOnlyTheirCheckInTheirTests)
 TEST(ProbeExpectations, AreFixedOnlyIfTheirTestsRanAndPassed)
 {
     expectations known;
-    known.add_file("1.1:order\n1.1:content?\n1:order\n2:order\n3.1:order", "file");
+    for (auto const* const entry : {"1.1:order", "1.1:content?", "1:order", "2:order", "3.1:order"})
+        known.add(entry, "file");
     known.record("1.1", {});
     known.record("1.2", breaking(checks::order));
     known.record("2.1", {});

@@ -15,15 +15,18 @@ bool is_only_implied(audit::rule r)
            || r == disposition_unsent || r == message_size;
 }
 
+bool is_part_of_receiver_count(std::string_view rule)
+{
+    return rule == "delivery-count-back" || rule == "delivery-count-ahead";
+}
+
 }  // namespace
 
-std::string_view reported_name(std::string_view check)
+bool is_check(std::string_view name)
 {
-    if (check == "delivery-count-back" || check == "delivery-count-ahead")
-        return checks::receiver_count.name;
-    auto const known = std::ranges::count(own_checks, check, &own_check::name) > 0
-                       || std::ranges::count(audit::rules(), check, &audit::rule_info::name) > 0;
-    return known ? check : std::string_view{};
+    return std::ranges::count(own_checks, name, &own_check::name) > 0
+           || (std::ranges::count(audit::rules(), name, &audit::rule_info::name) > 0
+               && !is_part_of_receiver_count(name));
 }
 
 fault fault_of(own_check const& check, std::string text, sequence_diagram diagram)
@@ -40,7 +43,7 @@ fault fault_of(own_check const& check, std::string text, sequence_diagram diagra
 fault fault_of(audit::finding const& finding)
 {
     own_check check{finding.rule_name(), evidence::frames, audit::info(finding.rule).says};
-    if (reported_name(check.name) == checks::receiver_count.name) {
+    if (is_part_of_receiver_count(check.name)) {
         check = checks::receiver_count;
     } else if (!is_only_implied(finding.rule)) {
         check.verdict = verdict::must_broken;

@@ -76,8 +76,8 @@ inline constexpr std::array own_checks{
 
 using check_names = std::set<std::string, std::less<>>;
 
-/// The name under which the probe reports a check or an auditor rule; empty if there is none.
-std::string_view reported_name(std::string_view check);
+/// Whether the probe reports faults under this name.
+bool is_check(std::string_view name);
 
 fault fault_of(own_check const& check, std::string text, sequence_diagram diagram);
 /// The result has no diagram.

@@ -52,15 +52,9 @@ void expectations::add(std::string_view text, std::string_view origin)
     auto const check = without_blanks(text.substr(colon + 1));
     if (!is_test_pattern(test))
         refuse("there is no test", test);
-    if (reported_name(check).empty())
+    if (!is_check(check))
         refuse("there is no check", check);
-    entries_.push_back({std::string{test}, std::string{reported_name(check)}, intermittent});
-}
-
-void expectations::add_file(std::string_view content, std::string_view file)
-{
-    for_each_entry(content, file,
-                   [this](std::string_view text, std::string_view origin) { add(text, origin); });
+    entries_.push_back({std::string{test}, std::string{check}, intermittent});
 }
 
 void expectations::mark(std::string_view id, outcome& result) const

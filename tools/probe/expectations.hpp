@@ -17,8 +17,6 @@ public:
     /// @param text "TEST:CHECK", with a final '?' if the failure comes and goes
     /// @throws std::invalid_argument that starts with `origin`
     void add(std::string_view text, std::string_view origin);
-    /// One entry on each line; '#' starts a comment. @throws std::invalid_argument
-    void add_file(std::string_view content, std::string_view file);
 
     /// Sets fault::expected.
     void mark(std::string_view id, outcome& result) const;

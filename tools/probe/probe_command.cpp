@@ -61,9 +61,9 @@ check_names ignored_checks(probe_arguments const& a)
 {
     check_names out;
     for (auto const& name : a.ignored) {
-        if (reported_name(name).empty())
+        if (!is_check(name))
             throw std::invalid_argument{fmt::format("--ignore: there is no check '{}'", name)};
-        out.emplace(reported_name(name));
+        out.emplace(name);
     }
     return out;
 }
@@ -72,7 +72,9 @@ expectations expectations_of(probe_arguments const& a)
 {
     expectations out;
     for (auto const& entry : a.expected) out.add(entry, "--expect");
-    for (auto const& file : a.expected_files) out.add_file(read_entry_file(file), file);
+    for (auto const& file : a.expected_files)
+        for_each_entry(
+            file, [&](std::string_view text, std::string_view origin) { out.add(text, origin); });
     return out;
 }
 

@@ -17,15 +17,10 @@ std::string checks_of(outcome const& o)
     return out;
 }
 
-/// Scripts look for a check under its own name or under the auditor's, so this lists both.
 std::string checks_json(outcome const& o)
 {
     std::string out;
     for (auto const& f : o.faults) out += fmt::format("{}\"{}\"", out.empty() ? "" : ", ", f.check);
-    for (auto const& f : o.faults)
-        for (auto const rule : f.auditor_rules)
-            if (rule != f.check)
-                out += fmt::format(", \"{}\"", rule);
     return fmt::format("[{}]", out);
 }
 

@@ -59,8 +59,7 @@ struct fault {
     std::uint64_t seed = 0;  ///< without a script: of the client's connection
     std::string settings{};  ///< of that connection
     bool expected = false;
-    std::set<std::string_view> auditor_rules{};  ///< the broken rules that `check` stands for
-    std::string_view hint{};                     ///< what to try next, in static storage
+    std::string_view hint{};  ///< what to try next, in static storage
 
     bool needs_replay() const noexcept { return evidence != evidence::frames; }
 };

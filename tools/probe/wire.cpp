@@ -112,15 +112,13 @@ void audited_wire::collect_findings()
             continue;
         }
         auto found = fault_of(f);
-        auto known = std::ranges::find(audited_.faults, found.check, &fault::check);
-        if (known == audited_.faults.end()) {
+        if (std::ranges::count(audited_.faults, found.check, &fault::check) == 0) {
             found.diagram = setup_.with_grounds(history_.diagram(&f), f);
             if (found.check == checks::receiver_count.name)
                 found.text += fmt::format("; the sender attached with initial-delivery-count {}",
                                           setup_.initial_delivery_count(f));
-            known = audited_.faults.insert(known, std::move(found));
+            audited_.faults.push_back(std::move(found));
         }
-        known->auditor_rules.insert(f.rule_name());
     }
 }
 
