@@ -72,6 +72,7 @@ class Junit(CiTest):
     def test_checks_that_a_log_does_not_allow_are_skipped(self):
         lines = log_lines('proton-j', Run(random.Random(1)).frames * 2, times=False)
         self.check('\n'.join(lines).encode(), {'conformance': 'skipped', 'stalls': 'skipped'})
+        self.assertEqual(self.audit('\n'.join(lines).encode())[0], 2)
 
     def test_an_unusable_file_is_refused_before_the_audit(self):
         for options, cause in (['run.pcap'], 'overwrite the capture'), (['x', '--html', './x'], 'the same file'), (['none/x'], 'No such file'):

@@ -218,8 +218,10 @@ class Generated(LogTest):
 
     def test_a_line_of_the_application_does_not_make_a_trace_unreadable(self):
         lines = log_lines('sluice', Run(random.Random(1)).frames)
-        for text in 'order #1', 'job #3', 'state=running':
+        for text in 'order #1', 'job #3':
             self.assertEqual(self.read([*lines[:12], text, *lines[12:]]).status, 0, text)
+        # This one could be the rest of a wrapped frame.
+        self.assertIn('PARTLY CHECKED', self.read([*lines[:12], 'state=running', *lines[12:]]).text)
 
     def test_an_export_shows_its_error_or_is_not_clean(self):
         for name in FORMATS:
@@ -295,7 +297,7 @@ class Errors(LogTest):
         for seed in SEEDS:
             chance = random.Random(seed)
             result = self.read(log_lines('proton-c', Run(chance).frames + Run(chance, 50).frames))
-            self.assertEqual((result.status, [fact for fact in result.facts if fact['type'] == 'stall']), (0, []))
+            self.assertEqual((result.status, [fact for fact in result.facts if fact['type'] == 'stall']), (2, []))
             self.assertIn('Give each process its own log', result.text)
 
     def test_the_refusal_of_an_unknown_format_says_what_to_do(self):

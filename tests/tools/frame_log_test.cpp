@@ -354,8 +354,9 @@ TEST(FrameLog, FollowsSeveralConnectionsByTheirNames)
     auto const again = sample("proton-j");  // a name is used again
     log.insert(log.end(), again.begin(), again.end());
     audited const result{joined(log)};
-    EXPECT_EQ(result.status, audit_status::clean);
-    EXPECT_THAT(result.text, AllOf(HasSubstr("3 connections"), Not(HasSubstr("anew"))));
+    EXPECT_EQ(result.status, audit_status::could_not_run) << "its first use had no close";
+    EXPECT_THAT(result.text, AllOf(HasSubstr("PARTLY CHECKED: 0 violations"),
+                                   HasSubstr("3 connections"), Not(HasSubstr("anew"))));
 }
 
 TEST(FrameLog, ShowsOnlyErrorsIfConnectionsCannotBeToldApart)

@@ -310,7 +310,7 @@ std::string audit_report::verdict() const
 {
     auto text = fmt::format("{}: {}, {} suspicious{}; {}, {}",
                             status() == audit_status::findings ? "FINDINGS"
-                            : status() != audit_status::clean  ? "NOT CHECKED"
+                            : has_failed_ || frames_ == 0 ? "NOT CHECKED"
                             : has_skipped_                     ? "PARTLY CHECKED"
                                                                : "clean",
                             counted(violations_, "violation"), grouped(suspicious_),
@@ -378,7 +378,7 @@ audit_status audit_report::status() const noexcept
 {
     if (findings() != 0 || dropped_ != 0)
         return audit_status::findings;
-    if (has_failed_ || frames_ == 0)
+    if (has_failed_ || has_skipped_ || frames_ == 0)
         return audit_status::could_not_run;
     return audit_status::clean;
 }
