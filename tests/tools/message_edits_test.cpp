@@ -39,6 +39,16 @@ TEST(MoveEdits, ResettingTheDeliveryCountChangesNothingElse)
     EXPECT_EQ(content, encoded(message{"no header"}));
 }
 
+TEST(MoveEdits, RemovingTheExpiryChangesNothingElse)
+{
+    auto expired = order();
+    expired.header.ttl = 0;
+    expired.properties.absolute_expiry_time = timestamp{1000};
+    auto content = encoded(expired);
+    remove_expiry(content);
+    EXPECT_EQ(content, encoded(order()));
+}
+
 TEST(MoveEdits, OnlyAnExistingPropertyIsReplaced)
 {
     std::string const text(300, 'x');

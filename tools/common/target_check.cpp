@@ -26,7 +26,7 @@ try {
     auto const connection = peer.connect(in);
     connection.open_receiver(address, options).close();
     connection.close();
-    return "warning: checking the target has deleted it if it is an unused auto-delete queue";
+    return "checking the target has deleted it if it is an unused auto-delete queue";
 } catch (std::exception const& e) {
     auto const cause = plain_text(e);
     if (cause.find("NOT_FOUND - ") != std::string::npos)
@@ -35,7 +35,7 @@ try {
                                       "and drop every message for it"};
     if (cause.find("PRECONDITION_FAILED - ") != std::string::npos)
         return {};
-    return "warning: this broker drops messages for a missing queue, and the target cannot be "
+    return "this broker drops messages for a missing queue, and the target cannot be "
            "checked: "
            + cause;
 }
@@ -45,7 +45,7 @@ try {
 std::string check_routing(peer_options const& peer, client::container& in,
                           client::remote_open const& broker, client::sender const& to)
 {
-    std::string const warning = "warning: the target accepts and drops a message that it cannot "
+    std::string const warning = "the target accepts and drops a message that it cannot "
                                 "route; check the routing key and the bindings";
     if (std::ranges::count(to.remote().target.capabilities, "DISCARD_UNROUTABLE") != 0)
         return warning + ", or set the exchange's unroutableMessageBehaviour to REJECT";

@@ -44,13 +44,17 @@ void edit_map(bytes& content, raw_value section, std::string_view name, Edit edi
     splice(content, section.encoded, encoded(value{std::move(map)}));
 }
 
-}  // namespace
-
-bool has_expired(bytes_view content, timestamp now)
+void reset_header_field(bytes& content, std::optional<std::uint32_t> sluice::header::*field)
 {
-    message_view view;
-    return !decode(content, view) && has_expired(view.properties.absolute_expiry_time, now);
+    sluice::header first;
+    bytes_view rest{content};
+    if (decode(rest, first) || !(first.*field))
+        return;
+    (first.*field).reset();
+    splice(content, bytes_view{content}.first(content.size() - rest.size()), encoded(first));
 }
+
+}  // namespace
 
 bool has_expired(std::optional<timestamp> expiry, timestamp now)
 {
@@ -112,12 +116,26 @@ void reset_delivery_count(bytes& content)
     for (std::string_view const name : {"x-delivery-count", "x-acquired-count"})
         edit_map(content, view_to_edit(content).message_annotations, name,
                  [&](value_map& map) { map.erase(name); });
-    sluice::header first;
-    bytes_view rest{content};
-    if (decode(rest, first) || first.delivery_count.value_or(0) == 0)
-        return;
-    first.delivery_count.reset();
-    splice(content, bytes_view{content}.first(content.size() - rest.size()), encoded(first));
+    reset_header_field(content, &sluice::header::delivery_count);
+}
+
+void remove_expiry(bytes& content)
+{
+    constexpr std::uint64_t properties_code = 0x73;
+    for (bytes_view rest{content}; !rest.empty();) {
+        auto const section = rest;
+        auto const is_properties = peek_descriptor(rest) == properties_code;
+        value skipped;
+        if (auto const code = decode(rest, skipped))
+            throw std::invalid_argument{code.message()};
+        if (!is_properties)
+            continue;
+        auto fields = view_to_edit(content).properties;
+        fields.absolute_expiry_time.reset();
+        splice(content, section.first(section.size() - rest.size()), encoded(fields));
+        break;
+    }
+    reset_header_field(content, &sluice::header::ttl);
 }
 
 void replace_property(bytes& content, std::string_view name, std::string_view text)

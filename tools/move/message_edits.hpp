@@ -10,7 +10,6 @@
 namespace sluice::tools {
 
 /// Whether its absolute-expiry-time has passed.
-bool has_expired(bytes_view content, timestamp now);
 bool has_expired(std::optional<timestamp> expiry, timestamp now);
 
 /// Whether it has the application property `name`. True if it cannot be decoded.
@@ -28,9 +27,11 @@ inline constexpr std::string_view delivery_time_annotations[] = {"x-opt-delivery
 /// @returns nullopt unless it has one, and all of them have passed
 std::optional<bytes> without_passed_delivery_time(bytes_view content, timestamp now);
 
-/// Both leave the other sections byte for byte as they are.
+/// These leave the other sections byte for byte as they are.
 /// @throws std::invalid_argument if the message cannot be decoded
 void reset_delivery_count(bytes& content);
+/// Removes the absolute-expiry-time, and the ttl, of which a broker may have left nothing.
+void remove_expiry(bytes& content);
 /// Does nothing if the message lacks the application property `name`.
 void replace_property(bytes& content, std::string_view name, std::string_view text);
 

@@ -75,11 +75,13 @@ void add_move(CLI::App& program, action& chosen)
         ->check(CLI::Range(1, 1'000'000))
         ->capture_default_str();
     app.add_option("--capability", s->capabilities,
-                   "kind of both addresses, such as queue or topic; repeatable (default on "
-                   "Artemis: queue)")
+                   "kind of both addresses, such as queue or topic; repeatable. A target "
+                   "that can drop messages needs topic")
         ->allow_extra_args(false);
-    app.add_flag("--reset-delivery-count", s->edits.reset_delivery_count,
-                 "send each message with a delivery count of 0, as for retrying dead letters");
+    app.add_flag(
+        "--reset-delivery-count", s->edits.reset_delivery_count,
+        "send each message with a delivery count of 0, and without an expiry time that has "
+        "passed, as for retrying dead letters");
     app.add_option("--duplicate-ids", s->ids,
                    "Artemis drops a message whose _AMQ_DUPL_ID it has seen: check (default) stops "
                    "there, renew gives messages new ids, and drop lets it happen")

@@ -4,7 +4,7 @@
 #include "client/driver/receiving/give_back.hpp"
 #include "client/state/returned_messages.hpp"
 #include "tools/common/closing.hpp"
-#include "tools/move/message_edits.hpp"
+#include "tools/common/plain_text.hpp"
 
 #include <boost/asio/bind_executor.hpp>
 
@@ -39,8 +39,6 @@ move_pipeline::move_pipeline(boost::asio::io_context& context, source from,
         if (result != send_result::stored) {
             fail("target: " + why);
             refused_.push_back(d);
-        } else if (has_expired(d.body(), timestamp::from(std::chrono::system_clock::now()))) {
-            ++expired_;
         }
     });
 }
@@ -126,6 +124,14 @@ void move_pipeline::receive()
 void move_pipeline::take(client::delivery d)
 {
     using client::detail::fingerprint_of;
+    try {
+        inspector_.on_taken(d.body());
+    } catch (std::runtime_error const& e) {
+        refused_.push_back(std::move(d));
+        return fail("source: " + plain_text(e));
+    }
+    if (plan_.watches_priorities())
+        plan_.on_priority(priority_of(d.body()));
     std::uint64_t fingerprint = 0;
     if (from_.traits.reconnects) {
         watch_losses();  // The plan has to know of a loss before it sees a redelivery.

@@ -50,8 +50,6 @@ public:
     bool has_seen_more() const noexcept { return has_seen_more_; }
     /// Whether those may be part of the backlog, which the broker showed only in part.
     bool may_have_missed() const noexcept { return has_seen_more_ && may_be_page_; }
-    /// Messages whose expiry time had passed when the target accepted them.
-    std::uint64_t expired() const noexcept { return expired_; }
 
 private:
     using clock = std::chrono::steady_clock;
@@ -73,7 +71,6 @@ private:
     client::notifications<client::detach_notice> detaches_;
     std::vector<client::delivery> refused_;  // held, or the broker would deliver them again
     std::uint64_t traffic_ = 0;
-    std::uint64_t expired_ = 0;
     bool receiving_ = false;
     bool has_seen_more_ = false;
     bool may_be_page_ = false;  // of the latest report

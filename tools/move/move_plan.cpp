@@ -91,7 +91,8 @@ void move_plan::check_limits(time_point now)
 {
     if (totals_.moved == limits_.count)
         end(count_is_unsure_ ? move_verdict::count_unsure : move_verdict::complete);
-    else if (source_.keeps_messages && quota_is_current_ && totals_.moved == quota_)
+    else if (source_.keeps_messages && quota_is_current_ && totals_.moved == quota_
+             && !has_mixed_priorities_)
         on_exhausted();
     else if (is_late(now) && in_flight_ != 0)
         end(move_verdict::target_stalled);
@@ -110,6 +111,22 @@ std::uint32_t move_plan::credit_due() const noexcept
     if (target <= credit_ || target - credit_ < credit_ / 4)
         return 0;
     return static_cast<std::uint32_t>(target - credit_);
+}
+
+void move_plan::on_priority(std::uint8_t priority) noexcept
+{
+    auto const before = last_priority_.value_or(priority);
+    last_priority_ = priority;
+    has_mixed_priorities_ = has_mixed_priorities_ || priority != before;
+    has_priority_rise_ = has_priority_rise_ || priority > before;
+}
+
+/// Whether new messages may have used up the count. @pre the counted number has been taken
+bool move_plan::may_be_overtaken(source_report const& report) const noexcept
+{
+    if (!has_mixed_priorities_ || limits_.count)
+        return false;
+    return source_.keeps_messages ? has_priority_rise_ || report.ready > quota_ : report.ready > 0u;
 }
 
 void move_plan::on_traffic(time_point now)
@@ -207,6 +224,8 @@ void move_plan::on_report(source_report const& report, time_point now)
     } else if (!at_quota && report.ready > 0u && !source_.keeps_messages
                && (!source_.is_filtered || report.is_estimate)) {
         doubt(move_verdict::withheld, withheld_patience, now);
+    } else if (at_quota && may_be_overtaken(report)) {
+        end(move_verdict::overtaken);
     } else {
         on_exhausted();
     }
@@ -219,6 +238,7 @@ void move_plan::renew_quota(source_report const& report, time_point now)
         loops_.forget_taken();
         route_ = {};
     }
+    watches_priorities_ = report.orders_by_priority;
     auto count = report.ready;
     if (report.listing && report.listing->is_whole && source_.may_route_back) {
         auto const ruling = route_.on_listing(*report.listing, now);

@@ -109,6 +109,10 @@ public:
     {
         record(message, result, result == send_result::stored && accept(), now);
     }
+    /// Whether the backlog was counted in a queue where new messages can overtake it.
+    bool watches_priorities() const noexcept { return watches_priorities_; }
+    /// Of each delivery, while watches_priorities().
+    void on_priority(std::uint8_t priority) noexcept;
     /// Part of a message has arrived.
     void on_traffic(time_point now);
     /// @pre every message that arrived before the drain's end has been taken
@@ -145,6 +149,7 @@ private:
     bool has_requeued(source_report const& report, time_point now);
     void renew_quota(source_report const& report, time_point now);
     void doubt(move_verdict verdict, std::chrono::milliseconds patience, time_point now);
+    bool may_be_overtaken(source_report const& report) const noexcept;
     void on_exhausted();
     void end(move_verdict verdict);
 
@@ -163,6 +168,10 @@ private:
 
     std::optional<std::uint64_t> quota_;  // against loops: the most to move before a new count
     bool quota_is_current_ = false;
+    bool watches_priorities_ = false;
+    std::optional<std::uint8_t> last_priority_;
+    bool has_mixed_priorities_ = false;
+    bool has_priority_rise_ = false;
     loop_guard loops_{{.loop_is_likely = source_.has_target_name,
                        .has_count = limits_.count.has_value(),
                        .drains_early = source_.drains_early}};

@@ -29,6 +29,12 @@ try {
     return {};
 }
 
+bool is_expired(message_view const& view)
+{
+    auto const& expiry = view.properties.absolute_expiry_time;
+    return expiry && has_expired(expiry, timestamp::from(std::chrono::system_clock::now()));
+}
+
 send_result result_of_send(client::error_code code, client::outcome const& o)
 {
     if (!code && o.accepted())
@@ -66,6 +72,8 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
 {
     client::sender_options options;
     options.snd_settle_mode = sender_settle_mode::unsettled;
+    options.durable = false;  // Each message keeps its header.
+    options.require_accepted = false;
     options.target.capabilities = std::move(capabilities);
     sender_ = session_.open_sender(address, options);
     detaches_ = sender_.detached();
@@ -89,6 +97,8 @@ bytes move_target::copy_of(item const& message, message_view const& view)
         throw std::invalid_argument{"it does not have the standard message format"};
     if (edits_.reset_delivery_count)
         reset_delivery_count(content);
+    if (edits_.reset_delivery_count && is_expired(view))
+        remove_expiry(content);
     if (renews)
         replace_property(content, duplicate_id_property,
                          id_prefix_ + std::to_string(message.ticket.number));
@@ -136,6 +146,12 @@ void move_target::send(item message)
                      "a message was not sent, because an Artemis Core producer compressed it and "
                      "consumers could not read its copy; move it with the broker's own tools, and "
                      "the others with --selector '_AMQ_LARGE_COMPRESSED IS NULL'");
+    if (!edits_.reset_delivery_count && is_expired(view)) {
+        ++expired_;
+        return done_(message, send_result::refused,
+                     "a message was not sent, because its absolute-expiry-time has passed and the "
+                     "target may drop it; --reset-delivery-count removes that time");
+    }
     bytes content;
     try {
         content = copy_of(message, view);

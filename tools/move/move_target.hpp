@@ -52,6 +52,8 @@ public:
     void flush();
     void on_source_lost();
     client::failure_ptr error() const { return sender_.error(); }
+    /// Messages that were not sent because their expiry time had passed.
+    std::uint64_t expired() const noexcept { return expired_; }
     client::sender const& link() const noexcept { return sender_; }
 
 private:
@@ -96,6 +98,7 @@ private:
     commit_plan commits_;
     redelivery_watch committed_{0};
     std::uint64_t losses_ = 0;
+    std::uint64_t expired_ = 0;
 };
 
 }  // namespace sluice::tools

@@ -50,8 +50,6 @@ struct move_end {
         broker = connection.remote();
         address = peer.address_on(connection, peer.target());
         capabilities = peer.capabilities;
-        if (capabilities.empty() && client::detail::profile_of(broker).creates_topics_by_default)
-            capabilities = {"queue"};
         if (!is_rabbitmq(broker))
             return;
         auto const url = net::parse_url(peer.url).value();
@@ -70,6 +68,30 @@ struct move_end {
     }
 
     bool is_topic() const { return tools::is_topic(address, capabilities); }
+
+    /// Equal for the spellings of one address.
+    std::string_view plain_address() const
+    {
+        for (std::string_view const prefix : {"queue://", "/queues/"})
+            if (address.starts_with(prefix))
+                return std::string_view{address}.substr(prefix.size());
+        return address;
+    }
+
+    /// Artemis does not say so in its attach, but refuses to browse a topic as a queue.
+    bool is_topic_on_artemis() const
+    try {
+        if (!client::detail::profile_of(broker).creates_topics_by_default || !capabilities.empty())
+            return false;
+        client::receiver_options browsing;
+        browsing.credit_window = 0;
+        browsing.source.capabilities = {"queue"};
+        browsing.source.distribution_mode = "copy";
+        connection.begin().open_receiver(address, browsing).close();
+        return false;
+    } catch (boost::system::system_error const& e) {
+        return std::string_view{e.what()}.find(condition::illegal_state) != std::string_view::npos;
+    }
 
     /// Without the prefix of "queue://NAME" or "ADDRESS::NAME".
     std::string queue_name() const
@@ -119,28 +141,29 @@ try {
 std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
                                  move_end const& target)
 {
-    auto const x = net::parse_url(s.source.url);
-    auto const y = net::parse_url(s.target.url);
-    if (!x || !y || x->to_string() != y->to_string()
-        || s.source.virtual_host() != s.target.virtual_host())
-        return {};
-    auto const from = x->option("hostname").value_or(x->host);
-    auto const to = y->option("hostname").value_or(y->host);
+    auto const x = net::parse_url(s.source.url).value();
+    auto const y = net::parse_url(s.target.url).value();
+    auto const from = x.option("hostname").value_or(x.host);
+    auto const to = y.option("hostname").value_or(y.host);
     auto const selected = virtual_host_for(source.broker, from);
+    auto const has_one_url =
+        x.to_string() == y.to_string() && s.source.virtual_host() == s.target.virtual_host();
     std::optional<bool> is_same;
-    if (from == to)
+    if (has_one_url && from == to)
         is_same = true;
-    else if (selected)
-        is_same = selected == virtual_host_for(target.broker, to)
-                  && source.identity() == target.identity();
-    // A proxy can choose the broker by the hostname.
-    if (from != to && is_same == true && selected == "")
+    else if (selected && source.identity() != target.identity())
+        is_same = false;
+    else if (virtual_host_for(source.broker, "any") == "")  // It has no virtual hosts.
         is_same = is_one_broker(s.target, source, target);
+    else if (selected && has_one_url)
+        is_same = selected == virtual_host_for(target.broker, to);
     if (is_same == true)
         throw std::invalid_argument{"move: the source and the target are the same queue"};
+    if (!has_one_url)
+        return {};
     // A name of the machine selects the default virtual host, which the other end may name.
     auto const is_default = [&](auto const& name) {
-        return name.empty() || name == x->host || name == "localhost" || name == "127.0.0.1"
+        return name.empty() || name == x.host || name == "localhost" || name == "127.0.0.1"
                || name == "::1";
     };
     if (!s.limits.until_empty && !s.limits.count && (is_default(from) || is_default(to)))
@@ -183,10 +206,7 @@ char const* explain(move_verdict verdict)
     case move_verdict::overtaken:
         return "source: some of the counted messages may be left, because new ones are delivered "
                "ahead of them; stop the producers and other consumers, and run the command again";
-    case move_verdict::unsearched:
-        return "source: the move cannot be confirmed, because this broker applies a selector only "
-               "to the start of a long queue; move the other messages too, or raise maxPageSize "
-               "and use --count";
+    case move_verdict::unsearched: return source_inspector::hidden_messages;
     }
     return "";
 }
@@ -235,7 +255,8 @@ private:
         reading.frame_size = frame_size_;
         source_.open(reading);
         target_.open(s_.target);
-        if (source_.address == target_.address)
+        if (source_.plain_address() == target_.plain_address()
+            && source_.is_topic() == target_.is_topic())
             note(refuse_same_endpoint(s_, source_, target_));
         if (s_.selection.browse && s_.source.reconnect && !rabbitmq::is_supported(source_.broker))
             throw std::invalid_argument{"move: --copy would start again after a reconnect; omit "
@@ -245,20 +266,33 @@ private:
                 queue && queue->type == "stream")
                 throw std::invalid_argument{"move: the source is a stream, which is read from its "
                                             "end; use --offset first, or --follow"};
-        for (auto const* const end : {&source_, &target_})
-            note(transient_queue_warning(end->broker, end->address));
         writer_.emplace(here_, target_.connection, target_.address, target_.capabilities, s_.edits);
-        auto const routing =
-            check_routing(s_.target, *target_.container, target_.broker, writer_->link());
-        note(routing.empty() && target_.is_topic()
-                 ? "warning: the target is a topic, which drops a message that has no subscriber"
-                 : routing);
+        refuse_discarding_target();
+        if (source_.is_topic_on_artemis())
+            throw std::invalid_argument{
+                "move: the source is a topic; give --from-capability topic"};
         note(native_consumer_warning(target_.broker));
         if (may_cross_cluster() && (s_.limits.count || !s_.limits.until_empty))
             note("warning: if both brokers are in one cluster, the target routes the messages "
                  "back; with --count, --follow or --timeout the command cannot detect that");
         writer_->on_warning([this](std::string const& text) { note(text); });
         pipeline_.emplace(here_, open_source(), inspector(), *writer_, s_.limits);
+    }
+
+    /// The capability `topic` is the user's word that messages may be dropped.
+    void refuse_discarding_target()
+    {
+        auto const& link = writer_->link();
+        auto why = check_routing(s_.target, *target_.container, target_.broker, link);
+        if (std::ranges::count(target_.capabilities, "topic") != 0)
+            return;
+        if (why.empty()
+            && (is_topic(target_.address, link.remote().target.capabilities)
+                || target_.is_topic_on_artemis()))
+            why = "the target is a topic, which drops a message that has no subscriber";
+        if (!why.empty())
+            throw std::invalid_argument{"move: " + why
+                                        + "; to move there anyway, give --to-capability topic"};
     }
 
     void await_brokers() const
@@ -343,7 +377,7 @@ private:
                                  .address = source_.address,
                                  .is_browsed = s_.selection.browse,
                                  .may_be_target = may_be_one_queue(),
-                                 .can_peek = empties_queue && profile.answers_drain_early,
+                                 .can_peek = empties_queue && needs_peek(source_.broker),
                                  .can_list = empties_queue && profile.completes_drains
                                              && !profile.consumes_when_browsing,
                                  .is_filtered = !s_.selection.selector.empty(),
@@ -363,7 +397,6 @@ private:
         auto was_idle = true;
         auto told_of_target = false;
         auto told_of_source = false;
-        auto told_of_expiry = false;
         for (; !plan().verdict(); pipeline_->advance()) {
             run_handlers();
             auto const now = clock::now();
@@ -379,8 +412,6 @@ private:
                 note("waiting for the target; it may be full, blocking publishers or away");
             if (plan().waits_for_requeue() && !std::exchange(told_of_source, true))
                 note("waiting for the source to requeue the messages of the lost connection");
-            if (pipeline_->expired() != 0 && !std::exchange(told_of_expiry, true))
-                note("warning: moving expired messages, which the target may drop");
             live.set_status(stalled ? "waiting for the target" : "");
             live.show(moved, now);
             if (stop_->requested())
@@ -429,9 +460,6 @@ private:
                  "consumer has them, or they reached its delivery limit");
         if (plan().ran_dry() && !s_.selection.browse)
             note(leftover_warning());
-        if (auto const expired = pipeline_->expired())
-            note("warning: " + counted(expired, "message")
-                 + " had expired, and may not be in the target");
         if (plan().totals().moved != s_.limits.count
             && plan().verdict() != move_verdict::unsearched)
             note(s_.selection.paging_warning(source_.broker));
@@ -479,7 +507,7 @@ private:
             o.add("unknown", t.unknown).add("reconnects", reconnects_);
             if (remaining_)
                 o.add("remaining", *remaining_);
-            o.add("expired", pipeline_->expired());
+            o.add("expired", writer_->expired());
             o.add("source_confirmed", confirmed_);
             o.add("seconds", took_.count()).add("messages_per_second", rate);
             o.add("interrupted", stop_->requested());
