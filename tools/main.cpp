@@ -1,4 +1,5 @@
 // The `sluice` command.
+#include "codec/ascii_case.hpp"
 #include "command.hpp"
 #include "help.hpp"
 #include "tools/audit/report/report_files.hpp"
@@ -82,7 +83,7 @@ std::string fault(CLI::App const& program, CLI::App const& at, CLI::Error const&
 
 bool name_has(CLI::Option const& option, std::initializer_list<char const*> words)
 {
-    auto const name = CLI::detail::to_lower(option.get_name());
+    auto const name = lower_case(option.get_name());
     return std::ranges::any_of(words,
                                [&](char const* word) { return name.find(word) != name.npos; });
 }
@@ -90,10 +91,14 @@ bool name_has(CLI::Option const& option, std::initializer_list<char const*> word
 /// Every number is held against the same rules, before its option looks at it.
 void check_number(CLI::Option& option, bool whole)
 {
+    // The option's own unit is milliseconds, in which nobody would expect a bare number.
+    auto const needs_unit = option.get_name() == "--ttl";
     auto const in_seconds =
         name_has(option, {"timeout", "seconds", "delay", "stall", "keep-closed"}) && !whole;
-    double const unit_ms = in_seconds ? 1000 : option.get_name() == "--ttl" ? 1 : 0;
-    auto const check = [whole, unit_ms](std::string& text) {
+    double const unit_ms = in_seconds ? 1000 : needs_unit ? 1 : 0;
+    auto const check = [whole, unit_ms, needs_unit](std::string& text) {
+        if (needs_unit && number_fault(text, false).empty())
+            return fmt::format("'{0}' needs a unit, as in {0}ms or {0}s", text);
         if (unit_ms != 0)
             convert_duration(text, unit_ms);
         auto const wrong = number_fault(text, whole);
@@ -131,6 +136,7 @@ std::vector<std::string> arguments_of(int argc, char** argv)
         hide_credentials_of(word);
         words.emplace_back(word);
     }
+    overwrite_passwords({argv + 1, argv + std::max(argc, 1)});
     if (!words.empty() && words.front() == "help") {
         words.erase(words.begin());
         words.emplace_back("--help");

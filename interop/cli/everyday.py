@@ -190,8 +190,8 @@ class Everyday(unittest.TestCase):
         self.assertEqual([json.loads(line)['value'] for line in p.stdout.splitlines()], ['one', 'two'])
         self.assertIn(b'received 2: 2 accepted', p.stderr)
 
-    def test_a_line_that_is_no_text_is_sent_as_octets(self):
-        self.send('q', '-', stdin=b'\xff\xfe\n')
+    def test_a_raw_line_is_sent_as_octets(self):
+        self.send('q', '-', '--raw-lines', stdin=b'\xff\xfe\n')
         got, _ = self.recv('q', '--drain')
         self.assertEqual(base64.b64decode(got[0]['data']), b'\xff\xfe')
 
@@ -226,7 +226,7 @@ class Everyday(unittest.TestCase):
                 self.assertEqual(f.read(), content)
 
     def test_properties_have_the_types_that_they_look_like(self):
-        self.send('q', '--body', 'b', '--subject', 's', '--durable', '--ttl', 60000, '--priority', 7, '--message-id',
+        self.send('q', '--body', 'b', '--subject', 's', '--durable', '--ttl', '60s', '--priority', 7, '--message-id',
                   'id-{}', '--to', 't', '--reply-to', 'r', '--correlation-id', 'c', '--content-type', 'text/plain',
                   '-P', 'i=5', '-P', 'd=2.5', '-P', 'b=true', '-P', 's=red', '-P', 'q="5"', '-P', 'e=')
         got, _ = self.recv('q', '--drain')
@@ -376,7 +376,7 @@ class Everyday(unittest.TestCase):
         for arguments in (
                 ('send', url, '--count', -1), ('send', url, '--count', '99999999999999999999'),
                 ('send', url, '--count', '0x10'), ('send', url, '--count', ''), ('send', url, '--ttl', -5),
-                ('send', url, '--ttl', 1 << 32), ('send', url, '--priority', 256), ('send', url, '--rate', 'nan'),
+                ('send', url, '--ttl', '100d'), ('send', url, '--priority', 256), ('send', url, '--rate', 'nan'),
                 ('send', url, '--rate', '-1'), ('send', url, '--window', -1), ('recv', url, '--timeout', 'inf'),
                 ('recv', url, '--count', -1), ('recv', url, '--prefetch', '-1'), ('node', '--idle-timeout', 'nan'),
                 ('node', '--connections-max', -1), ('node', '--stop-timeout', '-0.5'),

@@ -95,9 +95,11 @@ class RabbitMQ(Shell):
         self.sh("sluice send $Q -b 1")
         self.assertEqual(self.finish(follower), b"1\n")
 
-    def test_a_bare_name_warns_that_its_queue_is_not_durable(self):
-        for command in ("send $H/ordres -b x --durable", "recv $H/ordres --drain"):
-            self.sh(f"sluice {command}", says="not durable; write queues/ordres")
+    def test_a_bare_name_is_an_existing_queue(self):
+        for command in ("send $H/ordres -b x", "recv $H/ordres --drain", "send $H -a /queue/ordres -b x"):
+            self.sh(f"sluice {command}", 2, "no queue 'ordres'")
+        self.sh("sluice rabbitmq declare $Q; sluice send $H/${Q##*/} -b x")
+        self.assertEqual(self.values(), ["x"])
 
     def test_nothing_is_destroyed_in_a_virtual_host_that_was_not_meant(self):
         self.sh("sluice rabbitmq declare $Q; sluice rabbitmq declare $Q --vhost other; sluice send $Q -b kept")

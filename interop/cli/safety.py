@@ -332,13 +332,14 @@ class Embedded(Shell):
     def test_a_peer_that_may_read_a_body_as_it_arrives_gets_each_part(self):
         self.assertEqual(self.sections_of_small_parts(1200), [10] * 1200)
 
-    def test_restoring_expired_messages_warns(self):
-        dump = "\n".join(json.dumps({"value": 1, "properties": {"absolute_expiry_time": {"@timestamp": at}}})
-                         for at in (1000, 2000, 0, 4_000_000_000_000))
-        out = self.sh("sluice send $Q --input json - --json", says="2 messages had expired", stdin=dump.encode())
-        self.assertEqual(json.loads(out)["summary"]["expired"], 2)
-        self.sh("sluice send $Q --input json -", stdin=self.sh("sluice recv $Q --drain --format json"))
-        self.assertNotIn("warning", self.errors)
+    def test_expired_messages_are_restored_only_with_a_new_time_to_live(self):
+        dump = "\n".join(json.dumps({"value": n, "properties": {"absolute_expiry_time": {"@timestamp": at}}})
+                         for n, at in enumerate((1000, 2000, 0, 4_000_000_000_000)))
+        summary = json.loads(self.sh("sluice send $Q --input json - --json", 1, stdin=dump.encode()))["summary"]
+        self.assertEqual((summary["expired"], summary["failed_lines"]), (2, "1-2"))
+        self.assertEqual(self.values(), [2, 3])
+        self.sh("sluice send $Q --input json - --ttl 1h", stdin=dump.encode())
+        self.assertEqual(self.values(), [0, 1, 2, 3])
 
     def test_lines_are_read_as_editors_save_them(self):
         for encoding in ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"):
@@ -346,11 +347,89 @@ class Embedded(Shell):
             self.assertEqual(self.values(), ["a", "\u4e0a"])
         self.sh("sluice send $Q -", 1, "UTF-16", stdin="a\nb\n".encode("utf-16-le"))
         self.sh("sluice send $Q - --raw-lines", stdin="\ufeffa\r\n".encode())
-        self.assertEqual(self.values(), ["\ufeffa\r"])
+        self.assertEqual(self.sh("sluice recv $Q --drain --format raw"), "\ufeffa\r".encode())
 
-    def test_a_ttl_of_zero_is_sent_with_a_warning(self):
-        self.sh("sluice send $Q -b x --ttl 0", says="--ttl 0 makes the message expire at once")
-        self.sh("sluice send $Q -b y --ttl 1h")
+    def test_a_line_that_is_not_text_stops_the_send_with_its_number_and_cause(self) -> None:
+        for lines, cause, sent in (
+            (b"a\ncaf\xe9\nb\n", "line 2 is not UTF-8, and may be Windows-1252", ["a"]),
+            ("\u3042\u3044\n\u3046\u3048\n".encode("utf-16-le"), "line 2 has a NUL byte, as UTF-16", []),
+            ("a\nb".encode("utf-16") + b"\0\xdc", "line 2 is not valid UTF-16", []),
+            (b"a\rb\r", "line 1 has a carriage return", []),
+        ):
+            self.sh("sluice send $Q -", 1, cause, stdin=lines)
+            self.assertEqual(self.values(), sent)
+        self.sh("sluice send $Q -b $'caf\\xe9'", 2, "--as-data")
+        self.assertEqual(self.sh("sluice send $Q - --as-data; sluice recv $Q --format raw -c 1", stdin=b"caf\xe9\r\n"), b"caf\xe9")
+
+    def test_a_users_file_opens_in_every_marked_encoding(self) -> None:
+        users = self.folder / "users"
+        self.sh("echo secret | sluice passwd users me --stdin")
+        text = users.read_text()
+        for encoding in "utf-8-sig", "utf-16", "utf-32":
+            users.write_text(text, encoding=encoding)
+            self.assertEqual(self.sh("sluice passwd users --list | cut -d' ' -f1"), b"me\n")
+
+    def test_messages_are_durable_unless_a_flag_a_dump_or_the_source_says_otherwise(self) -> None:
+        for line, expected in (
+            ("send $Q -b x", True),
+            ("send $Q -", True),
+            ("send $Q --file -", True),
+            ("send $Q -b x --settled --durable", True),
+            ("send $Q -b x --settled", False),
+            ("send $Q -b x --durable=false", False),
+            ("send $Q --file - --durable=false", False),
+            ("send $Q --input json -", False),
+            ("send $Q.from --input json -; sluice move $Q.from $Q", False),
+        ):
+            message = json.loads(self.sh(f"sluice {line}; sluice recv $Q -c 1 --format json", stdin=b'{"value": 1}'))
+            self.assertEqual(message.get("header", {}).get("durable", False), expected, line)
+
+    def test_a_password_does_not_stay_in_the_process_list(self) -> None:
+        for arguments in "me:hush@$Q", "$Q -u me -p hush", "$Q -u me -phush", "$Q -u me --password=hush&hush", "$Q -u me --password hush":
+            receiver = self.start("exec sluice recv " + arguments.replace("&", r"\&"))
+            self.sh("sluice send $Q -b x")
+            self.assertEqual(receiver.stdout.readline(), b"x\n")
+            shown = Path(f"/proc/{receiver.pid}/cmdline").read_bytes()
+            receiver.terminate()
+            self.finish(receiver)
+            self.assertNotIn(b"hush", shown)
+            self.assertIn(b"recv", shown)
+
+    def test_the_wait_for_a_broker_does_not_hide_a_mistake(self) -> None:
+        self.absent_broker()
+        self.sh("sluice send amqps://$Q -b x --wait-for-broker", 2, "without TLS")
+        self.sh("sluice send $L --file missing --wait-for-broker", 2, "cannot read missing")
+        self.sh("sluice recv $L --output-file missing/f --wait-for-broker", 2, "cannot write missing/f")
+
+    def test_bench_names_the_connections_that_its_pairs_need(self) -> None:
+        self.sh("sluice bench --embedded --pairs 200", 2, "--connections 2")
+
+    def test_move_refuses_a_topic_unless_it_is_asked_for(self) -> None:
+        node = Node("--topic", "news")
+        self.addCleanup(node.kill)
+        self.sh(f"seq 5 | sluice send $Q -; sluice move $Q {node.url('news')}", 2, "--to-capability topic")
+        self.assertEqual(self.length(), 5)
+        self.sh(f"sluice move $Q {node.url('news')} --to-capability topic", says="moved 5")
+
+    def test_new_messages_do_not_take_the_place_of_counted_ones_unnoticed(self) -> None:
+        for number, options in enumerate(("--copy", "")):
+            relay = self.relay("R")
+            relay.allow(0)
+            self.sh(f"sluice send $Q.{number} -c 2000 -b old")
+            mover = self.start(f"exec sluice move $Q.{number} $R.to --window 10 {options}")
+            self.assertTrue(relay.pass_only(10_000))
+            self.sh(f"sluice send $Q.{number} -c 20 -b new --priority 9")
+            relay.allow(float("inf"))
+            self.finish(mover, 1, "new ones are delivered ahead of them")
+
+    def test_move_takes_a_backlog_of_mixed_priorities(self) -> None:
+        self.sh("for priority in 1 9 4; do sluice send $Q -c 10 --priority $priority; done")
+        self.sh("sluice move $Q $Q.copy --copy; sluice move $Q $Q.to", says="moved 30 to")
+
+    def test_a_ttl_needs_a_unit(self):
+        for bare in 0, 60, 0.5:
+            self.sh(f"sluice send $Q -b x --ttl {bare}", 2, "needs a unit")
+        self.sh("sluice send $Q.zero -b x --ttl 0ms; sluice send $Q -b y --ttl 1h")
         self.assertNotIn("warning", self.errors)
         self.assertEqual(self.values(), ["y"])
 
@@ -420,7 +499,7 @@ class Embedded(Shell):
         self.sh("sluice recv $Q --browse --drain", says="received 2: 2 browsed")
 
     def test_a_dump_can_be_sent_again(self):
-        self.sh("sluice send $Q -b x -P n:int=5 -P zip=01234 -P v:string=1.10 -P price=2.50 -P d:double=nan")
+        self.sh("sluice send $Q -b x -P n:int=5 -P zip=01234 -P v:string=1.10 -P price=2.5 -P d:double=nan")
         self.inject("005375 a00161 005375 a00162")
         self.inject("005373 c00401 a10161")
         before = self.drain("--browse")
@@ -647,7 +726,6 @@ class Embedded(Shell):
     def test_sending_goes_on_after_a_reconnect_and_counts_possible_duplicates(self):
         summary = self.send_across_a_cut("- < <(seq 2000)")
         self.assertEqual((summary["accepted"], summary["reconnects"]), (2000, 1))
-        self.assertIn("--durable", self.errors)
         values = self.values()
         self.assertEqual(list(dict.fromkeys(values)), [str(n) for n in range(1, 2001)])
         self.assertGreaterEqual(summary["possible_duplicates"], max(len(values) - 2000, 1))
@@ -748,9 +826,10 @@ class Embedded(Shell):
         self.finish(mover, 1, "moved 2 to the target")
         self.assertEqual(self.values(), [str(n) for n in range(3, 11)])
 
-    def test_moving_a_queue_onto_itself_ends(self):
-        self.sh("seq 50 | sluice send $Q -; sluice move $Q $Q", 2, "same queue")
-        self.sh(f"sluice move $Q localhost:{self.node.port}/q", says="moved 50")
+    def test_moving_a_queue_onto_itself_is_refused_under_any_url(self):
+        self.sh("seq 50 | sluice send $Q -")
+        for target in "$Q", f"localhost:{self.node.port}/q", "$Q --to-vhost other --follow", "$H/queues/q --copy":
+            self.sh(f"sluice move $Q {target}", 2, "same queue")
         self.assertEqual(self.length(), 50)
 
     def test_move_refuses_two_hostnames_of_one_queue(self):
@@ -909,6 +988,8 @@ class RabbitMQ4(Shell):
 
     def test_a_message_that_ends_the_session_fails_alone(self):
         lines = b'{"message_annotations": {"reserved": true}, "value": "refused"}\n{"value": "good"}\n'
+        self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
+        self.sh("sluice rabbitmq declare $Q")
         self.sh("sluice send $Q - --input json --no-validate --reconnect -t 20", 1, "1 accepted", stdin=lines)
         self.assertEqual(set(self.values()), {"good"})
 
@@ -938,16 +1019,20 @@ class RabbitMQ4(Shell):
         self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")
         self.assertEqual(sorted(self.sh("sluice recv $Q -c 3").split()), [b"1", b"2", b"3"])
 
-    def test_move_counts_the_expired_messages_of_a_quorum_queue(self):
+    def test_move_leaves_expired_messages_unless_their_expiry_is_reset(self):
         node = Node()
         self.addCleanup(node.kill)
-        lines = (json.dumps({"value": 1, "properties": {"absolute_expiry_time": {"@timestamp": at}}})
-                 for at in [1000] * 20 + [0, 4_000_000_000_000])
         self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
         self.sh("sluice rabbitmq declare $Q --type quorum")
+        soon = int(time.time() + 8)
+        lines = (json.dumps({"value": 1, "properties": {"absolute_expiry_time": {"@timestamp": at}}})
+                 for at in [soon * 1000] * 20 + [0, 4_000_000_000_000])
         self.sh("sluice send $Q --input json -", stdin="\n".join(lines).encode())
-        summary = json.loads(self.sh(f"sluice move $Q {node.url('q')} --json", says="20 messages had expired"))["summary"]
-        self.assertEqual((summary["moved"], summary["expired"]), (22, 20))
+        time.sleep(max(soon - time.time(), 0))
+        summary = json.loads(self.sh(f"sluice move $Q {node.url('q')} --json", 1))["summary"]
+        self.assertEqual((summary["moved"], summary["expired"], summary["remaining"]), (0, 1, 22))
+        self.sh(f"sluice move $Q {node.url('q')} --reset-delivery-count", says="moved 22")
+        self.assertEqual(len(self.sh(f"sluice recv {node.url('q')} --drain").split()), 22)
 
     def test_sending_during_an_alarm_says_so_and_times_out(self):
         script = Path(__file__).resolve().parents[1] / "brokers/rabbitmq4/rabbitmq4"
@@ -1003,9 +1088,10 @@ class RabbitMQ3(Shell):
         self.sh("sluice move $Q?vhost=/ $Q", 1, "if they are different queues, use --timeout")
         self.assertEqual(self.sh("sluice recv $Q -c 1"), b"x\n")
 
-    def test_move_warns_of_a_target_that_it_cannot_check(self):
+    def test_move_refuses_a_target_that_drops_unroutable_messages(self):
         for address in ("/exchange/amq.direct/$NAME", "/topic/$NAME"):
-            self.sh(f"sluice move $Q $H --to-address {address} -c 1", says="cannot route")
+            self.sh(f"sluice move $Q $H --to-address {address} -c 1", 2, "cannot route")
+        self.assertEqual(len(self.values()), 100)
 
 
 class StockArtemis(Shell):
@@ -1053,9 +1139,9 @@ class StockArtemis(Shell):
         self.sh("seq 20 | sluice send $Q - --capability queue")
         self.check_hostnames_name_one_queue()
 
-    def test_move_creates_a_queue_and_ends_on_an_alias_of_its_source(self):
+    def test_move_creates_a_queue_and_refuses_an_alias_of_its_source(self):
         self.sh("seq 20 | sluice send $Q.from - --capability queue; sluice move $Q.from $Q", says="moved 20")
-        self.sh("sluice move $Q ${Q/127.0.0.1/localhost}", says="moved 20")
+        self.sh("sluice move $Q ${Q/127.0.0.1/localhost}", 2, "same queue")
         self.assertEqual(len(self.drain("--capability queue")), 20)
 
     def send_with_ids(self, url, ids):
@@ -1100,8 +1186,15 @@ class StockArtemis(Shell):
     def test_small_parts_of_a_pipe_are_joined(self):
         self.check_small_parts_are_joined()
 
-    def test_sending_without_a_capability_warns(self):
-        self.sh("sluice send $Q -b hello", says="--capability queue")
+    def test_a_new_address_keeps_what_is_sent_to_it(self):
+        self.assertEqual(self.sh("sluice send $Q -b hello; sluice recv $Q --drain"), b"hello\n")
+        self.assertNotIn("warning", self.errors)
+
+    def test_move_refuses_an_existing_topic(self) -> None:
+        self.sh("sluice send $Q.news -b x --capability topic; sluice send $Q -b kept")
+        self.sh("sluice move $Q $Q.news", 2, "--to-capability topic")
+        self.sh("sluice move $Q.news $Q", 2, "--from-capability topic")
+        self.assertEqual(self.values(), ["kept"])
 
 
 class ActiveMQ(Shell):
@@ -1170,8 +1263,13 @@ class ActiveMQ(Shell):
         self.sh("sluice send $Q -c 199 -P k=2; sluice send $Q -c 5 -P k=1")
         self.sh("sluice move $Q $Q.to --selector k=1", says="moved 5")
 
-    def test_move_warns_of_a_topic(self):
-        self.sh("sluice send $Q -b x; sluice move $Q $H --to-address topic://nobody -c 1", says="no subscriber")
+    def test_move_refuses_a_topic(self):
+        self.sh("sluice send $Q -b x; sluice move $Q $H --to-address topic://nobody -c 1", 2, "no subscriber")
+
+    def test_a_copy_that_ends_with_the_page_of_a_browser_fails(self) -> None:
+        self.sh("seq 450 | sluice send $Q -")
+        for command in "move $Q $Q.to --copy", "recv $Q --browse --drain":
+            self.sh(f"sluice {command}", 1, "maxBrowsePageSize")
 
     def test_drain_takes_every_message(self):
         for options in ("", "--prefetch 7", "--prefetch 5000"):
@@ -1239,30 +1337,44 @@ class BrokerJ(Shell):
                 self.assertEqual(len((first + self.finish(reader)).replace(b"\n", b"")), 100_000_000)
                 self.assertLess(peak - idle, 60)
 
-    def test_an_exchange_that_discards_gets_a_warning_before_the_first_message(self):
+    def test_move_refuses_an_exchange_that_discards(self):
         self.declare()
-        mover = self.start("exec timeout 60 sluice move $Q $H/amq.direct/ordres --follow")
-        self.assertIn(b"unroutableMessageBehaviour", mover.stderr.readline())
+        self.sh("sluice send $Q -b kept; sluice move $Q $H/amq.direct/ordres", 2, "unroutableMessageBehaviour")
+        self.assertEqual(self.values(), ["kept"])
         self.sh("sluice send $H/amq.direct/ordres -b x", says="unroutableMessageBehaviour")
 
     def test_dead_letters_that_fail_again_move_once(self):
         self.declare(maximumDeliveryAttempts=1, alternateBinding={"destination": self.declare(".dead")})
         self.check_move_of_dead_letters_that_fail_again("$Q.dead", options="")
 
-    def test_a_message_that_waits_for_the_consumer_of_its_group_is_not_downloaded(self):
+    def test_messages_that_wait_for_the_consumer_of_their_group_fail_a_drain_and_a_move_to_another_broker(self):
+        node = Node()
+        self.addCleanup(node.kill)
         self.declare(messageGroupType="STANDARD")
-        self.declare(".to")
         self.sh("sluice send $Q --group-id g -s 90k")
         self.start("exec sluice recv $Q --prefetch 1").stdout.read(1)
-        self.sh("sluice send $Q --group-id g -s 2M")
-        for command in "move $R $Q.to --timeout 1", "recv $R --drain":
-            with self.subTest(command):
-                relay = self.relay("R")
-                relay.rate = 100_000
-                relay.allow(1_900_000)
-                self.assertEqual(self.sh(f"sluice {command}"), b"")
+        self.sh("sluice send $Q --group-id g -c 20")
+        for command in f"move $Q {node.url('q')}", "recv $Q --drain":
+            self.sh(f"sluice {command}", 1, "does not deliver")
 
-    def test_move_warns_of_counted_messages_that_stay_for_the_consumer_of_their_group(self):
+    def test_a_copy_stops_when_the_browser_starts_again(self) -> None:
+        node = Node()
+        self.addCleanup(node.kill)
+        self.declare(type="priority")
+        self.declare(".to")
+        self.sh("seq 3000 | sluice send $Q -")
+        self.start("exec sluice send $Q -b new -c 100000 --rate 200 --priority 9")
+        self.sh("sluice recv $Q --browse -c 1 --selector 'JMSPriority = 9'")
+        for command in f"move $Q {node.url('q')} --copy", "move $Q $Q.to --copy", "recv $Q --browse --format none":
+            self.sh(f"sluice {command}", 1, "higher priority has arrived")
+
+    def test_a_standard_queue_of_mixed_priorities_is_copied(self) -> None:
+        self.declare()
+        self.declare(".to")
+        self.sh("for priority in 1 9 1 9; do seq 100 | sluice send $Q - --priority $priority; done")
+        self.sh("sluice move $Q $Q.to --copy", says="copied 400 to")
+
+    def test_move_fails_if_counted_messages_stay_for_the_consumer_of_their_group(self):
         for kind in "STANDARD", "SHARED_GROUPS":
             self.environment["Q"] += f".{kind}"
             self.declare(messageGroupType=kind)
@@ -1271,7 +1383,7 @@ class BrokerJ(Shell):
             self.assertNotIn("warning", self.errors)
             self.sh("sluice send $Q --group-id g -s 90k")
             self.start("exec sluice recv $Q --prefetch 1").stdout.read(1)
-            self.sh("sluice send $Q --group-id g -c 9; sluice move $Q $Q.to", says="some counted messages did not come")
+            self.sh("sluice send $Q --group-id g -c 9; sluice move $Q $Q.to", 1, "does not deliver")
 
     def test_a_move_to_a_full_queue_prints_no_advice_for_programmers(self):
         self.declare()
@@ -1292,7 +1404,7 @@ class BrokerJ(Shell):
 
     def test_move_tells_virtual_hosts_apart(self):
         self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
-        self.sh("seq 5 | sluice send $Q -; sluice move $Q?hostname=default $Q?hostname=default", 2, "same queue")
+        self.sh("seq 5 | sluice send $Q - --durable=false; sluice move $Q?hostname=default $Q?hostname=default", 2, "same queue")
         self.sh("sluice move $Q $Q?hostname=127.0.0.1", 2, "same queue")
         for target in "localhost", "memory":  # The first is another name of the source.
             self.sh(f"sluice move $Q?hostname=default $Q?hostname={target}", says="moved 5 to")
@@ -1301,7 +1413,7 @@ class BrokerJ(Shell):
 
     def test_an_unlimited_move_needs_the_names_of_both_virtual_hosts(self):
         self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
-        self.sh("seq 5 | sluice send $Q -")
+        self.sh("seq 5 | sluice send $Q - --durable=false")
         for alias in "$Q", "$Q?hostname=", "$Q?hostname=localhost", "$Q?hostname=127.0.0.1":
             self.sh(f"sluice move {alias} $Q?hostname=default --follow", 2, "may be the same queue")
             self.sh(f"sluice move $Q?hostname=default {alias} --timeout 1", 2, "may be the same queue")

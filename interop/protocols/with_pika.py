@@ -84,7 +84,7 @@ class Pika(Shell):
         self.channel.queue_declare(self.name, durable=True, arguments={"x-single-active-consumer": True})
         self.channel.basic_qos(prefetch_count=1)
         self.channel.basic_consume(self.name, lambda *_: None)
-        self.sh("sluice send $Q -c 10; sluice recv $Q --drain", says="still has messages")
+        self.sh("sluice send $Q -c 10; sluice recv $Q --drain", 1, "still has messages")
 
     def test_its_server_may_copy_either_id(self) -> None:
         for copied in "correlation_id", "message_id":

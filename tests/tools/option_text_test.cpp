@@ -28,7 +28,8 @@ TEST(OptionText, PropertiesHaveTheTypeOfTheirForm)
     EXPECT_EQ(typed("-5"), value{std::int64_t{-5}});
     EXPECT_EQ(typed("18446744073709551615"), value{std::uint64_t{18446744073709551615u}});
     EXPECT_EQ(typed("2.5"), value{2.5});
-    EXPECT_EQ(typed("-1e3"), value{-1e3});
+    for (auto const* const text : {"1.10", "1.0", "-1e3", "0.10000000000000000001"})
+        EXPECT_NE(fault_of([=] { typed(text); }).find("state the type"), std::string::npos) << text;
     EXPECT_EQ(typed("99999999999999999999"), value{"99999999999999999999"});
     EXPECT_EQ(typed("true"), value{true});
     EXPECT_EQ(typed("false"), value{false});

@@ -2,7 +2,6 @@
 #include "tools/bench/pairs.hpp"
 
 #include "client/driver/receiving/give_back.hpp"
-#include "tools/common/broker_advice.hpp"
 #include "tools/common/interrupt.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/progress.hpp"
@@ -304,9 +303,6 @@ private:
         auto const is_named = !s_.peer.address.empty();
         auto const prefix =
             is_named ? s_.peer.address_on(connections_.front(), s_.peer.address) : "bench." + mark;
-        if (auto const warning = transient_queue_warning(connections_.front().remote(), prefix);
-            is_named && !warning.empty())
-            out_.note("sluice bench: " + warning);
         for (unsigned i = 0; i != s_.pairs; ++i) {
             auto const& on = connections_[i % s_.connections];
             auto address = s_.pairs == 1 ? prefix : fmt::format("{}.{}", prefix, i);
@@ -318,14 +314,28 @@ private:
             options.source.capabilities = s_.peer.capabilities;
             client::sender_options sending;
             sending.target.capabilities = s_.peer.capabilities;
+            sending.durable = false;  // send() writes the header
+            sending.require_accepted = false;
             // A session each, so that handlers of different links run at the same time.
-            auto from = on.begin().open_receiver(address, options);
-            pairs_.push_back(
-                std::make_unique<pair>(s_, on.begin().open_sender(address, sending), from, mark));
+            auto from = begin_session(on).open_receiver(address, options);
+            pairs_.push_back(std::make_unique<pair>(
+                s_, begin_session(on).open_sender(address, sending), from, mark));
         }
         if (is_named)
             std::this_thread::sleep_for(250ms);
         for (auto const& p : pairs_) p->require_empty_queue();
+    }
+
+    client::session begin_session(client::connection const& on) const
+    try {
+        return on.begin();
+    } catch (boost::system::system_error const& e) {
+        if (e.code() != make_error_code(error::channel_max_exceeded))
+            throw;
+        auto const fitting = std::max<std::size_t>(pairs_.size() / s_.connections, 1);
+        throw std::invalid_argument{
+            fmt::format("bench: one connection has sessions for only {} pairs; give --connections {}",
+                        fitting, (s_.pairs + fitting - 1) / fitting)};
     }
 
     /// @returns the address. Other brokers create the queue when a link attaches.

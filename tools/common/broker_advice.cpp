@@ -73,17 +73,6 @@ bool stores_whole_messages(client::remote_open const& broker)
     return peer != engine::known_peer::unknown && peer != engine::known_peer::sluice;
 }
 
-std::string transient_queue_warning(client::remote_open const& broker, std::string const& address)
-{
-    constexpr std::string_view old_prefix = "/queue/";
-    auto const name = address.substr(address.starts_with(old_prefix) ? old_prefix.size() : 0);
-    if (!rabbitmq::is_supported(broker) || name.find('/') != std::string::npos)
-        return {};
-    return fmt::format("warning: if the queue '{0}' does not exist, this address creates one that "
-                       "is not durable; write queues/{0} to use only an existing queue",
-                       printable(name));
-}
-
 std::string delivery_limit_warning(client::connection const& on, std::string const& address)
 {
     auto const queue = find_rabbitmq_queue(on, address);

@@ -44,9 +44,6 @@ bool stores_whole_messages(client::remote_open const& broker);
 
 /// Each of the following returns one sentence, or an empty string if it does not apply.
 
-/// Attaching to `address` creates a queue that does not survive a restart.
-std::string transient_queue_warning(client::remote_open const& broker, std::string const& address);
-
 /// Returning messages to `address` counts towards a limit after which they are dropped.
 std::string delivery_limit_warning(client::connection const& on, std::string const& address);
 

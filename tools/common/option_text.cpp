@@ -29,8 +29,14 @@ value typed(std::string_view text)
     // from_chars would read "inf" and "nan" too: words, to whoever typed them.
     auto const digits = text.find_first_of("0123456789");
     if (digits <= 2 && text.find_first_not_of("+-.0123456789eE") == text.npos)
-        if (auto const d = number<double>(text))
+        if (auto const d = number<double>(text)) {
+            if (fmt::format("{}", *d) != text)
+                throw std::invalid_argument{
+                    fmt::format("{0} would become the number {1}; state the type, as in "
+                                "NAME:string={0} or NAME:double={0}",
+                                text, *d)};
             return value{*d};
+        }
     return value{text};
 }
 
@@ -86,13 +92,12 @@ std::pair<std::string, value> parse_property(std::string_view text)
     auto const colon = name.rfind(':');
     auto const type =
         colon == name.npos || colon == 0 ? std::nullopt : type_named(name.substr(colon + 1));
-    if (!type)
-        return {std::string{name}, typed(text.substr(equals + 1))};
+    auto const key = type ? name.substr(0, colon) : name;
+    auto const content = text.substr(equals + 1);
     try {
-        return {std::string{name.substr(0, colon)}, parse_scalar(*type, text.substr(equals + 1))};
+        return {std::string{key}, type ? parse_scalar(*type, content) : typed(content)};
     } catch (std::invalid_argument const& e) {
-        throw std::invalid_argument{
-            fmt::format("property '{}': {}", name.substr(0, colon), e.what())};
+        throw std::invalid_argument{fmt::format("property '{}': {}", key, e.what())};
     }
 }
 

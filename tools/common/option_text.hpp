@@ -11,9 +11,10 @@
 namespace sluice::tools {
 
 /// Reads "NAME=VALUE". The form of VALUE decides about its type: true and false are booleans; 5 and
-/// -5 are longs (an integer that only a ulong holds is one); 2.5 and 1e3 are doubles; anything
-/// else, and whatever stands in double quotes, is a string. So are digits that no integer holds as
-/// typed, such as 01234. "NAME:TYPE=VALUE" states the type.
+/// -5 are longs (an integer that only a ulong holds is one); 2.5 is a double; anything else, and
+/// whatever stands in double quotes, is a string. So are digits that no integer holds as typed,
+/// such as 01234. "NAME:TYPE=VALUE" states the type, which a double needs if it would not print as
+/// typed, such as 1.10.
 /// @throws std::invalid_argument with a sentence that says what is expected
 std::pair<std::string, value> parse_property(std::string_view text);
 

@@ -1,6 +1,7 @@
 // Options of every subcommand that connects.
 #include "tools/common/peer_options.hpp"
 
+#include "codec/ascii_case.hpp"
 #include "net/tls_source.hpp"
 #include "tools/common/broker_wait.hpp"
 #include "tools/common/option_text.hpp"
@@ -61,7 +62,7 @@ void refuse_unused_protection(peer_options const& o, net::url const& where)
            "{0}tls-allow-common-name has no effect with {0}tls-insecure; use only one of them");
     refuse(!o.tls.key_file.empty() && o.tls.cert_file.empty(), "{0}tls-key needs {0}tls-cert");
     auto const is_chosen = [&](std::string const& name) {
-        return CLI::detail::to_lower(name) == o.sasl;
+        return lower_case(name) == o.sasl;
     };
     refuse(!o.sasl.empty() && !o.mechanisms.empty()
                && std::ranges::none_of(o.mechanisms, is_chosen),
@@ -222,8 +223,7 @@ CLI::Option* peer_options::add_capability_to(CLI::App& app)
 {
     return app
         .add_option("--capability", capabilities,
-                    "kind of address to ask for, such as queue or topic; repeatable. Artemis "
-                    "creates a topic unless you ask for a queue")
+                    "kind of address to ask for, such as queue or topic; repeatable")
         ->allow_extra_args(false);
 }
 
@@ -256,7 +256,14 @@ std::string peer_options::endpoint() const
 std::string peer_options::address_for(client::remote_open const& broker,
                                       std::string const& target) const
 {
-    return rabbitmq::is_supported(broker) ? rabbitmq_address(target, raw_path()) : target;
+    if (!rabbitmq::is_supported(broker))
+        return target;
+    // For NAME and /queue/NAME, the broker would create a queue that a restart deletes.
+    constexpr std::string_view creating = "/queue/";
+    auto const typed = rabbitmq_address(target, raw_path());
+    if (typed.starts_with(creating))
+        return rabbitmq::queue_address(typed.substr(creating.size()));
+    return typed.starts_with('/') ? typed : rabbitmq::queue_address(typed);
 }
 
 std::string peer_options::address_on(client::connection const& on, std::string const& target) const

@@ -53,6 +53,7 @@ struct peer_options {
     /// @throws std::invalid_argument with what is wrong with the URL, or if there is neither
     std::string target() const;
     /// `target` as this broker needs it: RabbitMQ 4 has a leading '/' and percent-encoding.
+    /// There a plain name is that of an existing queue.
     std::string address_for(client::remote_open const& broker, std::string const& target) const;
     /// As address_for(). On the embedded broker, "queues/NAME" in a URL also gets a leading '/',
     /// unless a queue has exactly that name.

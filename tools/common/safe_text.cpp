@@ -6,6 +6,7 @@
 
 #include <boost/algorithm/string/replace.hpp>
 
+#include <algorithm>
 #include <functional>
 #include <map>
 
@@ -45,6 +46,24 @@ void hide_credentials_of(std::string_view argument)
         hide(argument.substr(scheme_end + 3));
     if (argument.size() > 2 && argument.front() == '-')  // the value of --name=VALUE or -nVALUE
         hide(argument.substr(argument[1] == '-' ? argument.find('=') + 1 : 2));
+}
+
+void overwrite_passwords(std::span<char* const> arguments)
+{
+    auto is_password = false;
+    for (auto* const argument : arguments) {
+        std::string const word = argument;
+        auto const name = word.substr(0, word.starts_with("--") ? word.find('=') : 2);
+        auto const takes_password =
+            name == "-p"
+            || (name.starts_with("--") && name.ends_with("-password") && name != "--no-password");
+        auto const shown = is_password                      ? "***"
+                           : takes_password && word != name ? name + "=***"
+                                                            : net::redact_credentials(word);
+        is_password = !is_password && takes_password && word == name;
+        std::fill_n(argument, word.size(), '\0');
+        shown.copy(argument, word.size());
+    }
 }
 
 std::string safe_text(std::string_view text)

@@ -81,9 +81,11 @@ void send_window::add(client::outcome const& o)
     totals_.count(o);
 }
 
-void send_window::add(client::error_code const& why, std::string const& text)
+void send_window::add(client::error_code const& why, std::string const& text, input_lines lines)
 {
     std::lock_guard const lock{mutex_};
+    if (lines.first != 0)
+        failed_lines_.add(lines.first, lines.last);
     ++totals_.sent;
     totals_.count(why, text);
 }

@@ -72,7 +72,7 @@ public:
               input_lines lines, second_try retry = {});
     /// A message whose outcome is known already.
     void add(client::outcome const& o);
-    void add(client::error_code const& why, std::string const& text);
+    void add(client::error_code const& why, std::string const& text, input_lines lines = {});
 
     /// Waits at most `patience` for room. @returns whether there is some
     bool wait_for_room(std::chrono::milliseconds patience);

@@ -11,7 +11,7 @@
 
 namespace sluice::tools {
 
-body_file::body_file(std::string name, interrupt const& stop) : name_{std::move(name)}, stop_{stop}
+body_file::body_file(std::string name) : name_{std::move(name)}
 {
     if (name_ == "-") {
         name_ = "standard input";
@@ -93,8 +93,8 @@ std::size_t body_file::read_source(std::span<std::byte> into)
 {
     while (!source_ended_) {
         auto const ready =
-            platform::wait_for_input(source_, stop_.descriptor(), std::chrono::hours{1});
-        if (stop_.requested())
+            platform::wait_for_input(source_, stop_->descriptor(), std::chrono::hours{1});
+        if (stop_->requested())
             throw std::runtime_error{"interrupted: the message was given up"};
         if (!ready)
             continue;

@@ -18,7 +18,10 @@ public:
 
     /// @param name "-" is standard input
     /// @throws std::exception that names the file
-    body_file(std::string name, interrupt const& stop);
+    explicit body_file(std::string name);
+
+    /// Lets Ctrl-C end a read. Call it before reading.
+    void watch(interrupt const& stop) noexcept { stop_ = &stop; }
 
     /// Finds the size, reading ahead into memory and then into a temporary file if necessary.
     /// @returns nullopt if the body cannot be one section. `why` gives the reason, and read() still
@@ -36,7 +39,7 @@ private:
     void spool_buffer();
 
     std::string name_;
-    interrupt const& stop_;
+    interrupt const* stop_ = nullptr;
     platform::file_guard opened_;
     int source_ = 0;
     bool source_ended_ = false;

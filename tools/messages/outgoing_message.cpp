@@ -1,8 +1,6 @@
 // Encoding what is sent: the sections that all messages share, then a body.
 #include "tools/messages/outgoing_message.hpp"
 
-#include "tools/json/text.hpp"
-
 #include <sluice/codec/message_writer.hpp>
 
 namespace sluice::tools {
@@ -78,7 +76,7 @@ bytes outgoing_encoder::head(std::uint64_t number) const
 
 bytes outgoing_encoder::with_text(std::uint64_t number, std::string_view text) const
 {
-    if (sections_.text_as_data || !is_utf8(text))
+    if (sections_.text_as_data)
         return with_data(number, std::as_bytes(std::span{text}));
     auto out = head(number);
     append_section(out, 0x77, text);

@@ -29,8 +29,8 @@ public:
 
     /// The sections before the body of message `number`, encoded.
     bytes head(std::uint64_t number) const;
-    /// A message whose body is a string, or one data section if `text` is not UTF-8 or
-    /// text_as_data is set.
+    /// A message whose body is a string, or one data section if text_as_data is set.
+    /// @pre a string is UTF-8
     bytes with_text(std::uint64_t number, std::string_view text) const;
     bytes with_data(std::uint64_t number, bytes_view data) const;
     /// Sets the fields that the sections give, and keeps the others.

@@ -3,6 +3,7 @@
 #include "tools/common/nearest_word.hpp"
 #include "tools/common/option_text.hpp"
 #include "tools/common/safe_text.hpp"
+#include "tools/json/text.hpp"
 #include "tools/messages/sending.hpp"
 
 #include <fmt/format.h>
@@ -30,7 +31,6 @@ struct send_arguments : send_settings {
     std::vector<std::string> annotations;
     std::optional<std::uint32_t> ttl;
     std::optional<std::uint8_t> priority;
-    bool durable = false;
 };
 
 void choose_body(send_arguments& s)
@@ -62,6 +62,9 @@ void choose_body(send_arguments& s)
                                     "for the lines of standard input (--file - sends all of it as "
                                     "one message; --body '' is "
                                     "an empty one)"};
+    s.sections.text_as_data |= s.raw_lines && !s.dump;
+    if (s.body && !s.sections.text_as_data && !is_utf8(*s.body))
+        throw std::invalid_argument{"send: --body is not UTF-8; give --as-data to send its bytes"};
     s.text = s.file.empty() ? s.body.value_or("") : s.file;
     s.origin = !s.dash.empty()        ? body_origin::lines
                : !s.size_text.empty() ? body_origin::size
@@ -98,8 +101,6 @@ void fill_sections(send_arguments const& s, outgoing_sections& to)
     check_symbol("--content-type", s.content_type);
     if (!s.correlation_id.empty())
         to.properties.correlation_id = s.correlation_id;
-    if (s.durable)
-        to.head.durable = true;
     to.head.ttl = s.ttl;
     to.head.priority = s.priority;
     for (auto const& p : s.properties) to.application_properties.push_back(parse_property(p));
@@ -159,7 +160,7 @@ void add_body_options(CLI::App& app, send_arguments& s)
                  "RabbitMQ need this")
         ->group(group);
     app.add_flag("--raw-lines", s.raw_lines,
-                 "with -: keep carriage returns and byte order marks, and do not decode UTF-16")
+                 "with -: send the bytes between line feeds unchanged, as data sections")
         ->group(group);
 }
 
@@ -178,9 +179,12 @@ void add_message_options(CLI::App& app, send_arguments& s)
     add("--annotation", s.annotations,
         "message annotation x-NAME[:TYPE]=VALUE, typed like --property; repeatable")
         ->allow_extra_args(false);
-    app.add_flag("--durable", s.durable, "ask the broker to keep the message across a restart")
+    app.add_flag_function(
+           "--durable", [&s](std::int64_t count) { s.sections.head.durable = count > 0; },
+           "ask the broker to keep the message across a restart. This is the default, except with "
+           "--settled and for a dump; --durable=false turns it off")
         ->group(group);
-    add("--ttl", s.ttl, "time to live in milliseconds, or with a unit: 30s; 0 expires at once");
+    add("--ttl", s.ttl, "time to live, with a unit: 500ms, 30s, 1h (default: no limit)");
     add("--priority", s.priority, "0 (lowest) to 255; brokers assume 4");
     add("--subject", s.subject, "subject (JMSType in JMS)");
     add("--message-id", s.sections.message_id, "message id; {} becomes the message's number");
@@ -232,10 +236,6 @@ void add_send(CLI::App& program, action& chosen)
             fill_sections(*s, s->sections);
             warn_of_misspelt_types(s->sections);
             choose_body(*s);
-            if (s->ttl == 0U)
-                fmt::print(stderr, "sluice send: warning: --ttl 0 makes the message expire at once "
-                                   "on most brokers; "
-                                   "omit --ttl for one that never expires\n");
             return run_send(*s);
         };
     });

@@ -1,7 +1,6 @@
 // `sluice send`: one loop that gives messages to a window, and a summary.
 #include "tools/messages/sending.hpp"
 
-#include "client/state/peer_profile.hpp"
 #include "codec/send_check.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
@@ -16,6 +15,7 @@
 #include "tools/json/text.hpp"
 #include "tools/messages/body_file.hpp"
 #include "tools/messages/section_size.hpp"
+#include "tools/messages/source_inspector.hpp"
 #include "tools/move/message_edits.hpp"
 #include "tools/platform/platform.hpp"
 
@@ -84,6 +84,8 @@ public:
     int execute()
     {
         auto const target = s_.peer.target();
+        if (s_.origin == body_origin::file)
+            file_.emplace(s_.text);  // before the wait for the broker
         container_ = s_.peer.container(true);
         auto peer = s_.peer;
         if (s_.origin == body_origin::file)
@@ -93,7 +95,6 @@ public:
         outages_.emplace(connection_);
         blocked_changes_.emplace(connection_.blocked());
         auto const address = s_.peer.address_on(connection_, target);
-        note(transient_queue_warning(connection_.remote(), address));
         note(native_consumer_warning(connection_.remote()));
         has_core_consumers_ = has_core_consumers(connection_.remote());
         removes_cc_ = copies_to_other_queues(connection_.remote(), address);
@@ -106,25 +107,19 @@ public:
             options.source.outcomes = {"amqp:accepted:list"};
         options.name = s_.peer.link_name;
         options.target.capabilities = s_.peer.capabilities;
+        options.require_accepted = false;
+        if (s_.dump)  // Each message keeps its header.
+            options.durable = false;
         sender_ = connection_.open_sender(address, options);
-        if (s_.peer.capabilities.empty()
-            && client::detail::profile_of(connection_.remote()).creates_topics_by_default)
-            out_.note(
-                "sluice send: warning: by default Artemis makes a new address a topic, which drops "
-                "messages that have no subscriber; use --capability queue or --capability topic");
-        note(check_routing(s_.peer, *container_, connection_.remote(), sender_));
+        if (auto const why = check_routing(s_.peer, *container_, connection_.remote(), sender_);
+            !why.empty() && !is_topic(address, s_.peer.capabilities))
+            note("warning: " + why);
         stop_.emplace();
         began_ = advanced_ = unblocked_ = clock::now();
         send_all();
         finish();
         if (reconnects_ != 0 && s_.settled)
             note("warning: a connection was lost, and with it any presettled messages in flight");
-        else if (reconnects_ != 0 && !s_.sections.head.durable.value_or(false))
-            note("warning: if the broker has restarted, it may have lost the messages that were "
-                 "not durable; use --durable");
-        if (expired_ != 0)
-            note("warning: " + counted(expired_, "message")
-                 + " had expired, and the broker may drop expired messages");
         summary();
         return all_succeeded() && problem_.empty() ? 0 : 1;
     }
@@ -218,7 +213,9 @@ private:
 
     void send_lines()
     {
-        line_options options{.raw = s_.raw_lines};
+        line_options options{.raw = s_.raw_lines,
+                             .must_be_text = !s_.sections.text_as_data,
+                             .remedy = s_.dump ? "" : ", or give --raw-lines to send bytes"};
         if (s_.dump)
             options.line_max = dump_reader::object_max;
         line_reader lines{input_.descriptor(), *stop_, options};
@@ -236,6 +233,9 @@ private:
                 dump.finish();
         } catch (std::invalid_argument const& e) {
             problem_ = fmt::format("stopped at line {}: {}", line_number_, e.what());
+        } catch (std::runtime_error const&) {
+            input_left_ = true;
+            throw;
         }
     }
 
@@ -253,34 +253,50 @@ private:
         if (m.content == message{})
             m.content.body = value{};  // a transfer needs at least one section
         auto const now = timestamp::from(std::chrono::system_clock::now());
-        auto const is_expired = has_expired(m.content.properties.absolute_expiry_time, now);
-        if (submit_restored(encode_sections(std::move(m.content)), m.format, now) && is_expired)
-            ++expired_;
+        if (auto& expiry = m.content.properties.absolute_expiry_time; has_expired(expiry, now)) {
+            if (!s_.sections.head.ttl)
+                return skip_expired();
+            expiry.reset();
+        }
+        submit_restored(encode_sections(std::move(m.content)), m.format, now);
     }
 
-    bool submit_restored(bytes content, std::uint32_t format, timestamp now)
+    /// The broker would accept it and drop it.
+    void skip_expired()
+    {
+        ++expired_;
+        ++number_;
+        window_.add(make_error_code(error::invalid_argument),
+                    "a message was not sent because its absolute_expiry_time has passed; give "
+                    "--ttl to send it with a new time to live",
+                    {lines_sent_ + 1, line_number_});
+        lines_sent_ = line_number_;
+    }
+
+    void submit_restored(bytes content, std::uint32_t format, timestamp now)
     {
         using step = delivery_time_trial::step;
         auto without_time = trial_.keeps_times() || format != 0
                                 ? std::nullopt
                                 : without_passed_delivery_time(content, now);
         auto const next = without_time ? trial_.on_passed_time() : step::send;
-        if (next != step::try_unchanged)
-            return submit(std::move(next == step::send ? content : *without_time), format);
+        if (next != step::try_unchanged) {
+            submit(std::move(next == step::send ? content : *without_time), format);
+            return;
+        }
         auto retry = [this, without_time = std::move(without_time)](client::error_code code,
                                                                     client::outcome const& o) {
             return trial_.on_result(trial_result(code, o)) ? without_time : std::nullopt;
         };
         if (!submit(std::move(content), format, std::move(retry)))
-            return false;
+            return;
         while (!window_.wait_for_all(glance)) {
             if (over())
-                return true;
+                return;
             show_progress();
         }
         if (trial_.removes_times())
             note(std::string{delivery_time_trial::warning});
-        return true;
     }
 
     bool next_line(line_reader& lines, std::string& text)
@@ -384,8 +400,11 @@ private:
         for (; wants_more() && pace(number_); ++number_) {
             file_attempts attempts;
             for (auto is_done = false; !is_done; ++attempts.failed) {
-                body_file file{s_.text, *stop_};
-                is_done = stream_file(file, attempts);
+                if (!file_)
+                    file_.emplace(s_.text);
+                file_->watch(*stop_);
+                is_done = stream_file(*file_, attempts);
+                file_.reset();
             }
         }
     }
@@ -572,7 +591,7 @@ private:
     {
         if (!failed.empty())
             out_.note("sluice send: lines that were not accepted: " + failed.text());
-        if (input_left_)
+        if (input_left_ && lines_sent_ != 0)
             out_.note(fmt::format("sluice send: nothing after line {} was sent", lines_sent_));
     }
 
@@ -636,6 +655,7 @@ private:
     send_settings const& s_;
     terminal out_{stdout, stderr, terminal::when_full::wait};
     line_source input_{s_.lines_file};
+    std::optional<body_file> file_;
     outgoing_encoder encoder_;
     send_window window_;
     delivery_time_trial trial_;  // the container's threads use it while this one waits

@@ -84,9 +84,9 @@ fault_scope scope_of(failure const& why, bool was_working)
 
 bool is_unsuitable_host(failure const& why) noexcept
 {
-    return has_code(why,
-                    {error::tls_verify_failed, error::invalid_protocol_header, error::sasl_required,
-                     error::sasl_no_common_mechanism, error::sasl_unencrypted})
+    return has_code(why, {error::tls_verify_failed, error::tls_handshake_failed,
+                          error::invalid_protocol_header, error::sasl_required,
+                          error::sasl_no_common_mechanism, error::sasl_unencrypted})
            || (why.code == error::sasl_system_error && mentions(why.error, "sys-perm"));
 }
 
