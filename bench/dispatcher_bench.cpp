@@ -134,7 +134,9 @@ times roll_back(rig& r)
     dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
     times out;
     auto const began = clock_type::now();
-    auto const c = d.register_consumer(session.open_receiver("r", o), {.prefetch = rolled_back});
+    auto const c =
+        d.register_consumer(session.open_receiver("r", o),
+                            {.prefetch = rolled_back, .redeliver = dispatch::redelivery::by_peer});
     d.start(true);
     while (c.waiting() < rolled_back) std::this_thread::yield();
     out.receiving = seconds_since(began);

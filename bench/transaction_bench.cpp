@@ -43,7 +43,8 @@ void measure(std::string const& port, std::string const& queue, int count)
     client::receiver_options manual;
     manual.credit_window = 0;
     sluice::dispatch::transacted_session work{session};
-    auto const from = work.incoming().register_consumer(session.open_receiver(queue, manual));
+    auto const from = work.incoming().register_consumer(
+        session.open_receiver(queue, manual), {.redeliver = sluice::dispatch::redelivery::by_peer});
     work.incoming().start();
     auto const commit = rate_of(count, [&] {
         from.receive(30s);

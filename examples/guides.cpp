@@ -365,9 +365,7 @@ void transaction(client::session const& session)
 
 void dispatched(client::session const& session)
 {
-    client::receiver_options from;
-    from.credit_window = 0;
-    auto const receiver = session.open_receiver(client::queue_address("orders"), from);
+    auto const receiver = session.open_receiver(client::queue_address("orders"));
     dispatch::transacted_session work{session};
     auto const billing = work.incoming().register_consumer(receiver);
     work.incoming().start();

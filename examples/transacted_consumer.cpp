@@ -25,29 +25,21 @@ int work(std::string const& url, std::string const& address)
 
     auto const order_queue = client::queue_address(address);
     auto const invoice_queue = client::queue_address(address + ".invoices");
-    client::sender_options to;
-    to.durable = true;  // Otherwise a broker restart loses even committed messages.
 
-    auto const shop = session.open_sender(order_queue, to);
-    for (int n = 1; n <= orders; ++n) shop.send("order " + std::to_string(n)).or_throw();
+    auto const shop = session.open_sender(order_queue);
+    for (int n = 1; n <= orders; ++n) shop.send("order " + std::to_string(n));
 
-    auto const invoices = session.open_sender(invoice_queue, to);
-    // No credit before the dispatcher gives it: what comes earlier could not be put in order.
-    client::receiver_options from;
-    from.credit_window = 0;
-
+    auto const invoices = session.open_sender(invoice_queue);
     dispatch::transacted_session transacted{session};
-    auto const in = transacted.incoming().register_consumer(
-        session.open_receiver(order_queue, from), {.prefetch = 10});
+    auto const in = transacted.incoming().register_consumer(session.open_receiver(order_queue));
     transacted.incoming().start();
 
     auto has_failed = false;
     for (int done = 0; done < orders;) {
         auto const order = in.receive(patience);
         auto const text = order.message().body_text().value_or("");
-        auto const attempt = order.message().header.delivery_count.value_or(0) + 1;
-        std::cout << text << ", attempt " << attempt << '\n';
-        invoices.send("invoice for " + text, transacted.posting()).or_throw();
+        std::cout << text << '\n';
+        invoices.send("invoice for " + text, transacted.posting());
         ++done;
         if (done == 4 && !std::exchange(has_failed, true)) {
             // Order 3 and 4, and their invoices, as if they had not been; 5 and 6 wait behind them.

@@ -41,22 +41,18 @@ std::optional<std::string> invoice_for(client::delivery const& order, std::strin
 void serve(client::connection const& connection, std::string const& prices)
 {
     auto const session = connection.begin();  // Each dispatcher needs its own.
-    client::sender_options to;
-    to.durable = true;  // Otherwise a broker restart loses committed invoices.
-    auto const invoices = session.open_sender(client::queue_address("invoices"), to);
-    client::receiver_options from;
-    from.credit_window = 0;  // The dispatcher gives the credit.
-    auto const orders = session.open_receiver(client::queue_address("orders"), from);
+    auto const invoices = session.open_sender(client::queue_address("invoices"));
+    auto const orders = session.open_receiver(client::queue_address("orders"));
 
-    dispatch::transacted_session work{session, {.rollback_on_exception = true}};
+    dispatch::transacted_session work{session};
     auto const bill = [&](client::delivery const& order) {
         auto const invoice = invoice_for(order, prices);
         if (!invoice)
             return order.reject();
-        invoices.send(*invoice, work.posting()).or_throw();
-        work.commit();  // This accepts the order. Do not accept it yourself.
+        invoices.send(*invoice, work.posting());
+        work.commit();  // This accepts the order.
     };
-    work.incoming().register_consumer(orders, {.redeliver = dispatch::redelivery::local}, bill);
+    work.incoming().register_consumer(orders, {}, bill);
     work.incoming().start();
     for (; !stopping; std::this_thread::sleep_for(50ms))
         for (auto const& why : {orders.error(), invoices.error()})
@@ -73,8 +69,8 @@ try {
     std::future<void> done;
     {
         client::container container;
-        client::reconnect_options const reconnect{.keep_links = 0s};  // A loss frees the prefetch.
-        auto const connection = container.connect(argv[1], {.reconnect = reconnect});
+        auto const connection =
+            container.connect(argv[1], {.reconnect = client::reconnect_options{}});
         for (int const number : {SIGINT, SIGTERM})
             std::signal(number, [](int) { stopping = true; });
         done = std::async(std::launch::async, serve, connection, argv[2]);

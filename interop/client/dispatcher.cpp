@@ -60,6 +60,30 @@ TEST_F(RabbitMq4Dispatcher, RecoversMoreOftenThanTheDeliveryLimitAllows)
     session.end();
 }
 
+TEST_F(RabbitMq4Dispatcher, ShortRunsLeaveTheOtherMessagesInAQuorumQueue)
+{
+    filled(quorum, 50).close();
+    for (int n = 1; n <= 50; ++n) {
+        dispatch::dispatcher d{connection.begin()};
+        auto const c = d.register_consumer(d.session().open_receiver(quorum));
+        d.start();
+        ASSERT_EQ(take(c, 1), numbers{n});
+        d.close();
+        d.session().end();
+    }
+}
+
+TEST_F(RabbitMq4Dispatcher, SkipsNothingOfAStreamWhenItsConsumerIsRegisteredAgain)
+{
+    dispatch::dispatcher d{session};
+    auto const c = d.register_consumer(filled(stream, 150));
+    d.start();
+    for (int first = 1; first < 150; first += 30) {
+        ASSERT_EQ(take(c, 30), from_to(first, first + 29));
+        d.register_consumer(d.unregister_consumer(c));
+    }
+}
+
 TEST_F(RabbitMq4Dispatcher, RecoversOnAStream)
 {
     dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
@@ -72,8 +96,7 @@ TEST_F(RabbitMq4Dispatcher, RecoversOnAStream)
 
 TEST_F(RabbitMq4Dispatcher, RetriesAfterAListenerThrows)
 {
-    for (auto const& [address, counted_by_broker] :
-         {std::pair<std::string, unsigned>{quorum, 2}, {stream, 0}}) {
+    for (auto const* const address : {quorum, stream}) {
         auto calls = 0;
         std::promise<unsigned> failures;
         dispatch::dispatcher d{session};
@@ -85,7 +108,7 @@ TEST_F(RabbitMq4Dispatcher, RetriesAfterAListenerThrows)
         d.start();
         auto result = failures.get_future();
         ASSERT_EQ(result.wait_for(patience), std::future_status::ready) << address;
-        EXPECT_EQ(result.get(), counted_by_broker) << address;
+        EXPECT_EQ(result.get(), 0U) << address;
     }
 }
 

@@ -105,13 +105,12 @@ struct AnyBrokerQueue : testing::Test {
         consuming.stop();
         EXPECT_EQ(handled, range(0, 1'000)) << handled.size();
     }
-    void expect_all_handled_despite_a_rollback(dispatch::redelivery how) const
+    void expect_all_handled_despite_a_rollback() const
     {
         fill(0, 12);
         auto const session = connection.begin();
         dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
-        auto const consumer =
-            d.register_consumer(session.open_receiver(name, with_window(0)), {.redeliver = how});
+        auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)));
         d.start();
         EXPECT_EQ(number_of(consumer.receive(30s)), 0);
         d.recover();
@@ -390,10 +389,9 @@ TEST_F(ArtemisQueue, AReceiverThatOutlivesItsDispatcherKeepsAPurgingQueue)
         EXPECT_EQ(number_of(consumer.receive(30s)), i);
         d.close();
     }
-    EXPECT_NE(log.wait_for("close the receiver first"), "");
 }
 
-TEST_F(ArtemisQueue, ADispatcherThatClosesInAnOutageWarnsOfNoRelease)
+TEST_F(ArtemisQueue, ADispatcherThatClosesInAnOutageLosesNoLastValue)
 {
     declare_last_value();
     fill(0, 30);
@@ -413,8 +411,6 @@ TEST_F(ArtemisQueue, ADispatcherThatClosesInAnOutageWarnsOfNoRelease)
     line.reset_all();
     std::ignore = changes.next(20s);
     work.incoming().close();
-    for (auto const& text : log.lines())
-        EXPECT_EQ(text.find("close the receiver first"), std::string::npos) << text;
     counts_reads = true;  // Artemis counts the loss as a failed delivery.
     expect_content(range(0, 30));
 }
@@ -452,13 +448,14 @@ TEST_F(ArtemisQueue, AClosedDispatcherLeavesNoFurtherConsumerOnItsQueue)
     wait_until([&] { return !code_of([&] { session.open_receiver(name).close(); }); });
 }
 
-TEST_F(ArtemisQueue, AnUnregisteredConsumerKeepsItsExclusiveQueue)
+TEST_F(ArtemisQueue, AnUnregisteredConsumerThatRedeliversByPeerKeepsItsExclusiveQueue)
 {
     declare(R"(\"exclusive\":true)");
     fill(0, 30);
     auto const session = connection.begin();
     dispatch::dispatcher d{session};
-    auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)));
+    auto const consumer = d.register_consumer(session.open_receiver(name, with_window(0)),
+                                              {.redeliver = dispatch::redelivery::by_peer});
     d.start();
     EXPECT_EQ(number_of(consumer.receive(30s)), 0);
     auto const standby = connection.open_receiver(name);
@@ -495,7 +492,7 @@ TEST_F(ArtemisQueue, AnEndIsAnsweredRightAfterADispatcherHasClosed)
 TEST_F(ArtemisQueue, LocalRedeliveryLosesNoLastValue)
 {
     declare_last_value();
-    expect_all_handled_despite_a_rollback(dispatch::redelivery::local);
+    expect_all_handled_despite_a_rollback();
 }
 
 TEST_F(ArtemisQueue, NoPathOfLocalRedeliveryLosesALastValue)
@@ -610,13 +607,7 @@ TEST_F(BrokerJQueue, AConsumerThatPausesSkipsNothingOnANonDestructiveQueue)
 TEST_F(BrokerJQueue, LocalRedeliverySkipsNothingOnANonDestructiveQueue)
 {
     declare(name, R"({"ensureNondestructiveConsumers":true})");
-    expect_all_handled_despite_a_rollback(dispatch::redelivery::local);
-}
-
-TEST_F(BrokerJQueue, ADefaultRollbackNamesTheSafeOption)
-{
-    expect_all_handled_despite_a_rollback(dispatch::redelivery::automatic);
-    EXPECT_NE(log.wait_for("a rollback").find("redeliver to local"), std::string::npos);
+    expect_all_handled_despite_a_rollback();
 }
 
 TEST_F(BrokerJMemoryQueue, APresettledSenderStillLearnsOfARefusal)

@@ -64,6 +64,8 @@ client::receiver without_credit(client::session const& on, std::string const& ad
     return on.open_receiver(address, manual);
 }
 
+constexpr dispatch::consumer_options by_peer{.redeliver = dispatch::redelivery::by_peer};
+
 /// A listener that forwards each message in a transaction. `hook` runs before and after the send.
 struct forwarder {
     using hook_function = std::function<void(int number, bool has_sent)>;
@@ -149,7 +151,7 @@ struct Transacted : testing::Test {
     {
         auto const to = direct.open_sender(in);
         dispatch::transacted_session work{session};
-        auto const from = work.incoming().register_consumer(without_credit(session, in));
+        auto const from = work.incoming().register_consumer(without_credit(session, in), by_peer);
         work.incoming().start();
         std::jthread const producer{[&](std::stop_token const& stop) {
             for (int n = 1; !stop.stop_requested(); ++n) {
@@ -290,28 +292,52 @@ TEST_F(Transacted, AnExceptionBeforeOrAfterTheSendForwardsItsMessageOnce)
     for (auto const after_send : {true, false}) {
         fill(in, 5);
         forwarder listening{fragile.begin(), in, out, throwing_once(2, after_send)};
-        EXPECT_EQ(sorted(content(out, 5)), from_to(1, 5)) << after_send;
+        EXPECT_EQ(content(out, 5), from_to(1, 5)) << after_send;
         listening.work.incoming().close();
         listening.work.incoming().session().end();
         EXPECT_EQ(content(in, 0), numbers{}) << after_send;
     }
 }
 
-TEST_F(Transacted, AnExceptionInABatchRollsItBackIfAsked)
+TEST_F(Transacted, AnExceptionAfterASendInABatchRollsItBack)
 {
-    fill(in, 6);
-    forwarder const listening{
-        session, in, out, throwing_once(2, true), {.rollback_on_exception = true}, 3};
-    EXPECT_EQ(content(out, 6), from_to(1, 6));
+    for (auto const asked : {true, false}) {
+        fill(in, 6);
+        forwarder listening{
+            fragile.begin(), in, out, throwing_once(2, true), {.rollback_on_exception = asked}, 3};
+        EXPECT_EQ(content(out, 6), from_to(1, 6)) << asked;
+        listening.work.incoming().close();
+        listening.work.incoming().session().end();
+    }
 }
 
-TEST_F(Transacted, AnExceptionInABatchOtherwiseWarnsAndItsMessageComesAfterTheCommit)
+TEST_F(Transacted, AListenerThatFailsMoreOftenThanAnyDeliveryLimitLosesNoMessage)
 {
-    fill(in, 2);
-    forwarder listening{session, in, out, throwing_once(2, true), {}, 2};
-    EXPECT_NE(log.wait_for("rollback_on_exception"), "");
-    listening.work.commit();
-    EXPECT_EQ(content(out, 3), (numbers{1, 2, 2}));
+    fill(in, 5);
+    auto const fail_at_first = [tries = std::make_shared<int>()](int, bool has_sent) {
+        if (has_sent && ++*tries <= 25)
+            throw std::runtime_error{"not yet"};
+    };
+    forwarder const listening{session, in, out, fail_at_first, {.failure_backoff_max = 10ms}};
+    EXPECT_EQ(content(out, 5), from_to(1, 5));
+}
+
+TEST_F(Transacted, AnAcceptedMessageComesAgainAfterARollback)
+{
+    fill(in, 3);
+    dispatch::transacted_session work{session};
+    auto const receiver = session.open_receiver(in);
+    auto const from = work.incoming().register_consumer(receiver);
+    work.incoming().start();
+    for (auto const commits : {false, true}) {
+        auto const d = from.receive(patience);
+        ASSERT_EQ(number_of(d), 1);
+        d.accept();
+        commits ? work.commit() : work.rollback();
+    }
+    work.incoming().close();
+    receiver.close();
+    EXPECT_EQ(sorted(content(in, 2)), from_to(2, 3));
 }
 
 TEST_F(Transacted, ARollbackKeepsTheOrderBesideAProducer) { expect_order_beside_a_producer(20); }
@@ -320,7 +346,7 @@ TEST_F(Transacted, DeliveryGoesOnIfAnotherConsumerTakesWhatWasRolledBack)
 {
     fill(in, 10);
     dispatch::transacted_session work{session};
-    auto const from = work.incoming().register_consumer(without_credit(session, in));
+    auto const from = work.incoming().register_consumer(without_credit(session, in), by_peer);
     work.incoming().start();
     EXPECT_EQ(take(from, 10), from_to(1, 10));
     std::atomic<int> taken = 0;

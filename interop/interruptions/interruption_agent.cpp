@@ -319,7 +319,7 @@ void run_listener(program& p, client::container& container)
     listen(p, c, on, [&p](client::delivery const& d) { handle(p, number_of(d.message())); });
 }
 
-/// The option of the guide's transacted listener, in a release that has it.
+/// Earlier releases need this option, if they have it.
 template <class Options>
 Options rolling_back(Options options)
 {

@@ -111,8 +111,7 @@ class Scenario:
     reconnect: bool = False
     lasting: bool = False  # the target fails beyond a consumer's retry_for, while the other messages succeed
     keep_failed: bool = False  # as by default; the target succeeds after all others
-    local: bool = field(default=False, compare=False)  # a dispatcher with redelivery::local
-    keeps_receiver: bool = field(default=False, compare=False)  # and closes it after its dispatcher
+    keeps_receiver: bool = field(default=False, compare=False)  # a dispatcher's, and closes it last
 
 
 SETTLERS = ('receive', 'on_message', 'consume', 'dispatcher')
@@ -133,8 +132,6 @@ SCENARIOS = [
     Scenario('reject and close', ('recv',), 'reject', once=True, pause_ms=300),
     Scenario('roll back', SETTLERS, 'rollback'),
     Scenario('recover', ('dispatcher',), 'recover'),
-    Scenario('roll back locally', ('dispatcher',), 'rollback', local=True),
-    Scenario('recover locally', ('dispatcher',), 'recover', local=True),
     Scenario('cut', HANDLERS + COMMANDS, cut=True, reconnect=True),
     Scenario('overfill', ('send', 'pipeline', 'move'), 'send'),
     Scenario('overfill with reconnect', ('send', 'pipeline'), 'send', reconnect=True),
@@ -198,7 +195,6 @@ class Cell:
             self.sends and self.broker == 'activemq' and self.body == 'small',  # Its limit is in bytes.
             self.scenario.action == 'rollback' and self.broker == 'rabbitmq4',  # It has no transactions.
             self.scenario.action == 'hold' and self.entry == 'move' and self.broker == 'activemq',  # No queue refuses.
-            self.scenario.local and self.kind.name not in ('last-value', 'non-destructive'),
             # With JMS too, that rejection leaves a message without a body, and the queue cannot be read.
             self.broker == 'artemis' and self.kind.keeps and self.body == 'large'
             and self.reference().scenario.action == 'reject',
@@ -229,21 +225,12 @@ def all_cells() -> list[Cell]:
 # The cells that docs/reference/interop.md lists as worse, each with the beginnings of its findings.
 # Any other finding fails the cell.
 KNOWN_WORSE = {
-    # A dispatcher's rollback keeps the order and counts towards the delivery limit, so it returns its messages.
-    r'artemis/last-value/(roll back|recover)/dispatcher/': {'lost'},
-    r'artemis/non-destructive/(roll back|recover)/dispatcher/':
-        {'doubled in the queue', 'handled again', 'delivery-count'},
-    r'broker-j/non-destructive/recover/dispatcher/': {'stalled'},
-    # A dispatcher must not detach a receiver that the application still has, so it releases the prefetch.
-    r'artemis/last-value/close receiver last/': {'lost'},
-    r'artemis/non-destructive/close receiver last/': {'doubled in the queue', 'delivery-count'},
     # Both clients lose the message if the backlog exceeds their prefetch, which is 100 here and 1,000 in JMS.
-    r'artemis/last-value/throw/(receive|on_message|dispatcher)/': {'lost: 1 against 0'},
+    r'artemis/last-value/throw/(receive|on_message)/': {'lost: 1 against 0'},
 }
 
 # The entries whose harm occurs only in some runs: the queue keeps a returned message if credit arrives in time.
-RACES = {r'artemis/last-value/(roll back|recover)/dispatcher/',
-         r'artemis/last-value/throw/(receive|on_message|dispatcher)/'}
+RACES = {r'artemis/last-value/throw/(receive|on_message)/'}
 
 
 def known_harms(cell: Cell) -> set[str]:
@@ -252,7 +239,7 @@ def known_harms(cell: Cell) -> set[str]:
 
 # Cells in which a client easily does harm. The covering subset always has them.
 FRAGILE = re.compile('|'.join((
-    r'/(last-value|non-destructive)/(pause/consume|keep failed/consume|close.*|.* locally/.*)/small',
+    r'/(last-value|non-destructive)/(pause/consume|keep failed/consume|close.*|(roll back|recover)/dispatcher)/small',
     r'broker-j/full \(reject\)/overfill.*/small',
     r'broker-j/delivery limit/throw/.*/small',
     r'/delivery limit/keep failed/',

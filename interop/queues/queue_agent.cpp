@@ -202,10 +202,7 @@ void listen_with(job& j, dispatch::dispatcher& on, dispatch::listener listener)
     options.credit_window = 0;
     auto from = on.session().open_receiver(address_of(j), options);
     auto const kept = j.has("keeps_receiver") ? from : client::receiver{};
-    dispatch::consumer_options how;
-    if (j.has("local"))
-        how.redeliver = dispatch::redelivery::local;
-    auto const consumer = on.register_consumer(std::move(from), how, std::move(listener));
+    auto const consumer = on.register_consumer(std::move(from), {}, std::move(listener));
     on.start();
     j.wait_for_stop();
     on.stop(client::default_timeout);

@@ -102,7 +102,7 @@ class Trial:
                                  self.result, scenario.action == 'accept')
         settings = queue | {'action': scenario.action, 'target': cell.target, 'pause_ms': scenario.pause_ms,
                             'times': cell.times, 'once': scenario.once, 'reconnect': scenario.reconnect,
-                            'local': scenario.local, 'no_prefetch': cell.no_prefetch,
+                            'no_prefetch': cell.no_prefetch,
                             'keeps_receiver': scenario.keeps_receiver, 'lasting': scenario.lasting,
                             'keep_failed': scenario.keep_failed, 'count': cell.count}
         if cell.kind == STREAM and not self.goal:

@@ -1,6 +1,7 @@
 """The verdict names each kind of harm, and the covering subset covers."""
 import unittest
 from dataclasses import replace
+from unittest.mock import patch
 
 from cells import all_cells, covering_cells, pairs
 from verdict import Result, grade, needless_allowances, worse
@@ -59,13 +60,14 @@ class Verdict(unittest.TestCase):
         for done, expected in (OTHERS, 'KNOWN'), (OTHERS[1:], 'WORSE'), (OTHERS[::-1], 'WORSE'), (ALL, 'ok'):
             self.assertEqual(grade(cell, worse(cell, replace(GOOD, done=done), GOOD)), expected)
 
+    @patch('verdict.RACES', set())
     def test_an_allowance_that_no_cell_needs_is_reported(self):
-        cell = CELLS['artemis/last-value/close receiver last/dispatcher/small']
+        cell = CELLS['artemis/last-value/throw/receive/small']
         self.assertEqual(len(needless_allowances([(cell, 'ok')])), 1)
         self.assertEqual(needless_allowances([(cell, 'ok'), (cell, 'KNOWN')]), [])
 
     def test_an_allowance_for_a_race_is_kept_after_a_harmless_run(self):
-        self.assertEqual(needless_allowances([(CELLS['artemis/last-value/recover/dispatcher/small'], 'ok')]), [])
+        self.assertEqual(needless_allowances([(CELLS['artemis/last-value/throw/receive/small'], 'ok')]), [])
 
     def test_a_consumer_dead_letters_a_lasting_failure_unless_it_keeps_it(self):
         dead = replace(GOOD, done=[n for n in ALL if n != 2], dead=fresh([2]))

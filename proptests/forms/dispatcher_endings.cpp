@@ -73,7 +73,8 @@ private:
     std::optional<stopwatch> ending_;
     std::set<unsigned> finished_;
     dispatch::dispatcher_options const options_ = drawn_dispatcher(chance("transacted", 50));
-    std::optional<client::container> container_{drawn_container("worker")};
+    blocked_loop loop_;
+    std::optional<client::container> container_{loop_.container("worker")};
     client::connection connection_ = connect_worker(*container_, world_, chance("reconnect", 50));
     client::session session_ = connection_.begin();
     client::receiver receiver_ = session_.open_receiver("in", without_credit());

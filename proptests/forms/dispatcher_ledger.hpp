@@ -66,7 +66,8 @@ struct ledger {
     bool others_have_posted = false;
     bool is_lost = false;  ///< the transaction, with work in it
     bool is_refused = false;
-    bool has_doubled_sends = false;
+    bool has_outside_work = false;   ///< a send or receive() of code outside the listeners
+    bool lost_outside_work = false;  ///< by a listener's exception, since that code's last request
     /// The guide does not say whether a settled or stale message counts as work of a transaction.
     bool has_remains = false;
 
@@ -120,6 +121,7 @@ struct ledger {
         auto const is_accepted = !to.listens && options.mode == dispatch::acknowledge::automatic;
         m.at = to.presettled || is_accepted ? stage::gone : stage::delivered;
         ++deliveries;
+        has_outside_work |= !to.listens;
         if (to.listens)
             call = {.of = &to,
                     .message = to.presettled ? nullptr : &m,
@@ -131,7 +133,6 @@ struct ledger {
     {
         auto& m = *std::exchange(call.message, nullptr);
         m.at = in_transaction ? stage::enlisted : stage::gone;
-        m.is_overtaken |= in_transaction && m.from->is_local() && !m.from->is_registered;
         call.is_settled = true;
         call.has_posted |= in_transaction;
     }
@@ -152,6 +153,13 @@ struct ledger {
         has_remains |= call.is_unfinished && !call.message;
         others_have_posted |= call.has_posted;
         call = {};
+    }
+
+    /// A commit or rollback from outside the listeners begins.
+    void on_outside_request()
+    {
+        met("an exception has discarded work of another thread", lost_outside_work);
+        is_lost |= std::exchange(lost_outside_work, false);
     }
 
     /// Also acknowledge().
@@ -205,7 +213,6 @@ struct ledger {
         for (auto& m : messages)
             if (m.from == &s) {
                 m.has_exact_count &= !s.is_local();
-                m.is_overtaken |= s.is_local() && m.at == stage::enlisted;
                 m.behind = 0;
             }
     }
@@ -228,22 +235,26 @@ private:
     void on_exception()
     {
         if (options.rollback_on_exception)
-            return has_work() || is_lost ? on_rollback() : void();
+            return has_work() || is_lost ? roll_back_unasked() : void();
         if (!call.message)
             return;
         auto const is_only_message = unacknowledged() == 1;
         auto const is_only_work = is_only_message && !others_have_posted;
-        if (is_lost && is_only_work)
-            return on_rollback();
+        if (is_only_work ? is_lost : call.has_posted)
+            return roll_back_unasked();
         if (transacted() && !(call.has_posted ? is_only_work : is_only_message)) {
             call.message->at = stage::failed;
-            has_doubled_sends |= call.has_posted && !is_lost;
             return;
         }
         return_alone(*call.message);
         met("the sends of a failed call are discarded", call.has_posted);
         if (call.has_posted)
             begin_transaction();
+    }
+    void roll_back_unasked()
+    {
+        lost_outside_work |= transacted() && has_outside_work;
+        on_rollback();
     }
     static void return_seen(entry& m)
     {
@@ -262,7 +273,7 @@ private:
         deliveries = 0;
         call.message = nullptr;
         call.is_unfinished = call.has_posted = false;
-        others_have_posted = is_lost = is_refused = has_remains = false;
+        others_have_posted = has_outside_work = is_lost = is_refused = has_remains = false;
     }
 };
 

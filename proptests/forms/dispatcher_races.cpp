@@ -28,7 +28,7 @@ struct job {
 class forwarder {
 public:
     forwarder(job& of, std::string const& name)
-        : job_{of}, name_{name}, container_{drawn_container(name)}
+        : job_{of}, name_{name}, container_{loop_.container(name)}
     {
         consumer_ = dispatcher_->register_consumer(
             session_.open_receiver("in", without_credit()), drawn_consumer(name),
@@ -136,6 +136,7 @@ private:
     std::string name_;
     bool in_listener_ = false;
     bool is_stopped_ = false;
+    blocked_loop loop_;
     client::container container_;
     client::connection connection_ = connect_worker(container_, job_.w, job_.reconnects);
     client::session session_ = connection_.begin();

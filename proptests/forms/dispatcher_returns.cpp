@@ -19,12 +19,12 @@ public:
     void run()
     {
         auto const moves = chance("registers again during the rollback", 30);
-        // Only a registration that has seen the settlement can wait for its message.
-        may_sweep_ = !moves;
         receive_some("before the cut");
         if (chance("cut", 70)) {
             note("cut");
-            world_.cut();
+            world_.cut(pick("outage", {0ms, 100ms}));
+            if (chance("registers again in the outage", 50))
+                register_again();
             sleep(500ms);
             auto const settled = receive_some("after the cut");
             met("a message comes again after a cut, and is settled", settled > 0);
@@ -54,11 +54,21 @@ private:
                 work_.transaction().accept(d);
                 ++settled;
             }
-            if (may_sweep_ && chance(name + " is followed by held()", 30))
+            if (chance(name + " is followed by held()", 30))
                 std::ignore = work_.incoming().held();
+            if (chance(name + " is followed by a new registration", 15))
+                register_again();
         }
         world_.rest();
         return settled;
+    }
+
+    void register_again()
+    {
+        note("registers again");
+        work_.incoming().unregister_consumer(consumer_);
+        sleep(pick("unregistered for", {0ms, 0ms, 40ms}));
+        work_.incoming().register_consumer(consumer_);
     }
 
     void register_again_during_rollback()
@@ -66,19 +76,19 @@ private:
         world_.stall(300ms);
         require_result(error::timed_out, "A rollback ends at its deadline",
                        [&] { work_.rollback(60ms); });
-        work_.incoming().register_consumer(work_.incoming().unregister_consumer(consumer_));
+        register_again();
         met("a consumer registers again during a rollback");
     }
 
     stepwise_world world_;
     unsigned const count_ = number("messages", 2, 6);
-    bool may_sweep_ = false;
-    client::container container_{drawn_container("worker")};
+    blocked_loop loop_;
+    client::container container_{loop_.container("worker")};
     client::session session_ = connect_worker(container_, world_, true).begin();
     dispatch::transacted_session work_{session_};
-    dispatch::consumer consumer_ = work_.incoming().register_consumer(
-        session_.open_receiver("in", without_credit()),
-        {.prefetch = pick("prefetch", {100U, 1U, 3U}), .redeliver = dispatch::redelivery::local});
+    dispatch::consumer consumer_ =
+        work_.incoming().register_consumer(session_.open_receiver("in", without_credit()),
+                                           {.prefetch = pick("prefetch", {100U, 1U, 3U})});
 };
 
 TEST(FormsDispatcher, KeptMessagesWaitForReturnedOnes)

@@ -5,6 +5,8 @@
 
 #include <sluice/dispatch/transacted_session.hpp>
 
+#include <boost/asio/io_context.hpp>
+
 #include <optional>
 
 namespace sluice::prop::forms::dispatchers {
@@ -19,7 +21,7 @@ inline dispatch::dispatcher_options drawn_dispatcher(bool transacted)
             .drain_timeout = pick("drain_timeout", {10'000ms, 300ms}),
             .delivered_max = pick("delivered_max", {100'000U, 100'000U, 1U, 2U, 4U}),
             .failure_backoff_max = pick("failure_backoff_max", {1'000ms, 1'000ms, 0ms, 30ms}),
-            .rollback_on_exception = chance("rollback_on_exception", 40)};
+            .rollback_on_exception = !chance("no rollback_on_exception", 50)};
 }
 
 inline dispatch::consumer_options drawn_consumer(std::string const& name)
@@ -27,10 +29,24 @@ inline dispatch::consumer_options drawn_consumer(std::string const& name)
     using dispatch::redelivery;
     return {.prefetch = pick(name + " prefetch", {100U, 0U, 1U, 2U, 3U, 4U, 7U}),
             .modified_offered = !chance(name + " lacks modified", 20),
-            .redeliver = chance(name + " redelivers locally", 35) ? redelivery::local
-                         : chance(name + " by_peer", 30)          ? redelivery::by_peer
-                                                                  : redelivery::automatic};
+            .redeliver = chance(name + " by_peer", 50) ? redelivery::by_peer : redelivery::local};
 }
+
+/// Draws a handler_executor that never runs, as if each blocking call occupied its only thread.
+/// Declare it before the container.
+class blocked_loop {
+public:
+    client::container_options container(std::string const& name)
+    {
+        auto options = drawn_container(name);
+        if (chance(name + " has a handler_executor", 35))
+            options.handler_executor = context_.get_executor();
+        return options;
+    }
+
+private:
+    boost::asio::io_context context_;
+};
 
 inline bool keeps_links() { return chance("the broker keeps links", 50); }
 

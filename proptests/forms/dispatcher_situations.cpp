@@ -11,7 +11,8 @@ namespace {
 
 struct scene {
     stepwise_world w{{.transactions_max = 1}};
-    client::container container{drawn_container("worker")};
+    blocked_loop loop;
+    client::container container{loop.container("worker")};
     client::connection connection = connect_worker(container, w, false);
     client::session session = connection.begin();
     dispatch::dispatcher_options options = drawn_dispatcher(chance("transacted", 50));
@@ -68,9 +69,10 @@ void browse(scene& s)
     dispatch::dispatcher d{s.session, {.mode = dispatch::acknowledge::by_user}};
     auto from = without_credit();
     from.source.distribution_mode = "copy";
-    auto const c =
-        d.register_consumer(s.session.open_receiver("browsed", from),
-                            {.prefetch = number("browser prefetch", 1, 5), .browser = true});
+    auto const c = d.register_consumer(s.session.open_receiver("browsed", from),
+                                       {.prefetch = number("browser prefetch", 1, 5),
+                                        .browser = true,
+                                        .redeliver = dispatch::redelivery::by_peer});
     d.start();
     c.receive(1s);
     s.w.rest();
@@ -160,9 +162,9 @@ void settle_a_kept_message(scene& s)
     d.close();
     s.w.rest();
     auto const left = s.w.broker().peek("kept").value();
-    require(left.size() == 3 && left[1].header.delivery_count == 1U
+    require(left.size() == 3 && left[1].header.delivery_count.value_or(0) == 0
                 && left[2].header.delivery_count.value_or(0) == 0,
-            "A close returns only the seen messages as failures");
+            "A close counts no delivery of a kept message");
 }
 
 void roll_back_a_backlog(scene& s)

@@ -43,10 +43,6 @@ public:
         world_.rest();
         require(!listener_.running().delivery, "A dispatcher that has ended delivers nothing");
         check_returned();
-        met("a message is accepted outside its transaction", is_warning_due_);
-        require(accept_warnings_ == 0 ? !is_warning_due_
-                                      : accept_warnings_ == 1 && has_accepted_outside_,
-                "One warning names an accept outside the transaction", accept_warnings_);
     }
 
 private:
@@ -64,17 +60,6 @@ private:
             --unreported_;
             if (chance("on_exception throws", 20))
                 throw std::runtime_error{"on_exception has failed"};
-        };
-        return options;
-    }
-
-    client::container_options noting_warnings()
-    {
-        auto options = drawn_container("worker");
-        options.log = [this](client::log_level, std::string_view line) {
-            note(line);
-            has_warned_ |= line.find("rollback_on_exception") != line.npos;
-            accept_warnings_ += line.find("accepted outside") != line.npos;
         };
         return options;
     }
@@ -136,7 +121,8 @@ private:
         auto& at = seats_[number(step_ + " consumer", 0, 5) % seats_.size()];
         auto& s = *at.of;
         auto const has_work = book_.transacted();
-        auto const is_whole = has_work && !book_.is_lost && !book_.is_refused;
+        auto const is_whole =
+            has_work && !book_.is_lost && !book_.is_refused && !book_.lost_outside_work;
         take_one_step(
             step_,
             {
@@ -198,8 +184,10 @@ private:
             auto const current = dispatcher_.work->transaction();
             rejects ? current.reject(d) : current.accept(d);
         });
-        has_accepted_outside_ |= book_.transacted() && !in_transaction && !rejects && !d.settled();
-        book_.on_settled(in_transaction);
+        auto const awaits_commit = book_.transacted() && !in_transaction && !rejects;
+        met("an accept awaits the commit", awaits_commit);
+        if (!awaits_commit)
+            book_.on_settled(in_transaction);
     }
 
     void receive(seat const& at)
@@ -228,6 +216,7 @@ private:
         auto const by_listener = in_listener() && !draws("from another thread", 15);
         by_listener ? call(post) : post();
         (by_listener ? book_.call.has_posted : book_.others_have_posted) = true;
+        book_.has_outside_work |= !by_listener;
         book_.posted.push_back(id);
     }
 
@@ -236,16 +225,17 @@ private:
         session_.open_sender("deleted").send(numbered(0), dispatcher_.work->posting()).or_throw();
         world_.rest();
         world_.broker().remove("deleted");
-        book_.others_have_posted = book_.is_refused = true;
+        book_.others_have_posted = book_.has_outside_work = book_.is_refused = true;
     }
 
     void on_commit_result(std::error_code result, bool has_failed_send = false)
     {
+        if (!in_listener())
+            book_.on_outside_request();
         auto const fails = book_.is_lost || book_.is_refused || has_failed_send;
         require(fails ? result == error::transaction_rolled_back : !result,
                 "A commit is rolled back if, and only if, a part of its work is lost", result);
         met("a commit fails", fails);
-        is_warning_due_ = has_accepted_outside_;
         book_.call.has_rolled_back |= fails;
         if (book_.is_refused)
             book_.on_failed_commit();
@@ -289,7 +279,8 @@ private:
 
     void on_rollback()
     {
-        is_warning_due_ = has_accepted_outside_;
+        if (!in_listener())
+            book_.on_outside_request();
         book_.call.has_rolled_back = in_listener();
         book_.on_rollback();
         restart_turns();
@@ -442,6 +433,8 @@ private:
             call([&] { dispatcher_.work->posting(); }, error::transaction_rolled_back);
         if (draws("rolls back in the outage", 25)) {
             call([&] { dispatcher_.roll_back(); });
+            if (!in_listener())
+                book_.on_outside_request();
             book_.call.has_rolled_back = in_listener();
             book_.on_failed_commit();
         }
@@ -489,7 +482,7 @@ private:
     {
         if (reconnects_ || draws("closes", 30)) {
             call_in_stall([&](milliseconds t) { dispatcher_->close(t); }, error::timed_out);
-        } else if (!book_.is_refused && draws("commits", 50)) {
+        } else if (!book_.is_refused && !book_.lost_outside_work && draws("commits", 50)) {
             call_in_stall([&](milliseconds t) { dispatcher_.work->commit(t); }, error::timed_out);
             book_.on_commit();
         } else {
@@ -580,8 +573,6 @@ private:
                     held += prefetched;
                 }
         }
-        require(has_warned_ == book_.has_doubled_sends,
-                "A warning says that sends will be doubled");
         auto const is_exact =
             !book_.has_remains && (book_.call.message || !book_.call.is_unfinished);
         if (chance("the program calls held()", 50))
@@ -655,12 +646,9 @@ private:
     int unreported_ = 0;
     unsigned sends_ = 0;
     bool is_running_ = false;
-    bool has_warned_ = false;
-    bool has_accepted_outside_ = false;
-    bool is_warning_due_ = false;
-    int accept_warnings_ = 0;
     bool const reconnects_ = chance("reconnect", 60);
-    client::container container_{noting_warnings()};
+    blocked_loop loop_;
+    client::container container_{loop_.container("worker")};
     client::connection connection_ = connect_worker(container_, world_, reconnects_);
     client::session session_ = connection_.begin();
     client::sender out_ = session_.open_sender("out");
@@ -674,7 +662,8 @@ TEST(FormsDispatcher, EachStepInATransactionHasItsDocumentedEffect)
                    {{"a commit follows a failure in its batch", 8},
                     {"the sends of a failed call are discarded", 5},
                     {"a commit fails", 20},
-                    {"a message is accepted outside its transaction", 5},
+                    {"an accept awaits the commit", 5},
+                    {"an exception has discarded work of another thread", 5},
                     {"a rollback of several messages", 30},
                     {"a cut with unacknowledged messages", 15},
                     {"delivered_max is reached", 20}},

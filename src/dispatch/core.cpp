@@ -95,7 +95,7 @@ void core::give_back_waiting(seat& s)
 /// The delivered messages move too, even if their seat is gone, so that a rollback puts them first.
 void core::adopt(consumer_id id, consumer_id removed)
 {
-    auto const* const old = seat_of(removed);
+    auto* const old = seat_of(removed);
     auto const detaches = old && old->detaches;
     if (!knows(id) || (detaches && !old->handed_back)
         || (goes_back() && serving_ == request_kind::close))
@@ -110,11 +110,14 @@ void core::adopt(consumer_id id, consumer_id removed)
             // Without a seat, it has missed review_order().
             it->superseded |= !detaches && world_.validity_of(*it) == validity::stale;
         }
+    if (old) {
+        s.order.take_notes(old->order);
+        s.last_arrival = std::max(s.last_arrival, old->last_arrival);
+        s.has_retired |= std::exchange(old->has_retired, false);
+    }
     if (!detaches)
         return;
     for (auto* const it : old->waiting) requeue(*it, s);
-    s.last_arrival = old->last_arrival;
-    s.has_retired = old->has_retired;
     seats_.erase(removed);
     world_.forget(removed);
     quiet();
@@ -184,7 +187,7 @@ void core::arrived(std::unique_ptr<item> owned, consumer_id to)
         return;
     s->last_arrival = it.arrival;
     it.browsed = s->how.browser;
-    it.modified_offered = s->how.modified_offered;
+    it.modified_offered = s->how.modified_offered && !s->how.local;
     auto const used_credit = s->how.held == 0;
     if (!used_credit)
         --s->how.held;
@@ -221,7 +224,7 @@ void core::advance_line(seat& s)
 /// Reserves its place for the time after a rollback, if newer messages could overtake it then.
 void core::note_return(item const& it, seat* s, bool is_awaited)
 {
-    if (s && !s->removed && !it.browsed && !it.settled && !it.superseded && !s->stop.has_stand_in()
+    if (s && !it.browsed && !it.settled && !it.superseded && !s->stop.has_stand_in()
         && (s->how.sends_after_drain || (s->how.local && it.retired)))
         s->order.note({world_.fingerprint(it), it.arrival, is_awaited, it.insertion});
 }
@@ -297,18 +300,25 @@ item* core::next()
         s.listed = false;
         if (s.removed || !skip_obsolete(s) || s.paused)
             continue;
-        hand_ = s.waiting.front();
-        s.waiting.pop_front();
+        hand_ = &pop_for_delivery(s);
         hand_->at = item::stage::in_hand;
         list(s);  // behind the others
-        s.how.on_delivered();
         grant(s, false);
         return hand_;
     }
     return nullptr;
 }
 
-bool core::returned(bool threw)
+item& core::pop_for_delivery(seat& s)
+{
+    auto& it = *s.waiting.front();
+    s.waiting.pop_front();
+    if (s.how.prefetch < s.how.prefetch_grows_to && !it.repeated)
+        ++s.how.prefetch;
+    return it;
+}
+
+void core::returned(bool threw)
 {
     assert(hand_);
     auto* it = std::exchange(hand_, nullptr);
@@ -324,10 +334,10 @@ bool core::returned(bool threw)
     } else {
         hand_over(*std::exchange(it, nullptr));
     }
-    auto const doubles = threw && service_ == service::idle && on_failure(it);
+    if (threw && service_ == service::idle)
+        on_failure(it);
     if (how_.transacted)
         transaction_.on_listener_end();
-    return doubles;
 }
 
 /// A failure is never part of a transaction, because some brokers would ignore it there.
@@ -335,9 +345,8 @@ void core::return_failed(item& it)
 {
     auto* const s = seat_of(it.to);
     if (s && (!s->removed || s->detaches) && !it.settled && !world_.answered(it)
-        && world_.keeps_after_failure(it))
+        && world_.keeps(it))
         return requeue(it, *s);
-    world_.warn_if_accepted(it);
     if (how_.transacted)
         note_return(it, s, false);
     world_.tell(it, it.modified_offered ? answer::fail : answer::release);
@@ -366,10 +375,8 @@ void core::take(consumer_id id)
 {
     assert(waiting(id) > 0);
     auto& s = seats_.find(id)->second;
-    auto& it = *s.waiting.front();
-    s.waiting.pop_front();
-    hand_over(it);
-    s.how.on_delivered();
+    transaction_.on_receive();
+    hand_over(pop_for_delivery(s));
     grant(s, false);
 }
 
@@ -416,12 +423,10 @@ void core::acknowledge()
 
 void core::give_back(item& it, seat const* s)
 {
-    auto const seen = it.at != item::stage::waiting || it.repeated;
-    if (s && s->stop.has_stand_in() && (s->how.local || !seen || !it.modified_offered))
+    if (s && s->stop.has_stand_in())
         return world_.tell(it, answer::leave);
-    world_.tell(it, it.browsed                    ? answer::clear
-                    : seen && it.modified_offered ? answer::fail
-                                                  : answer::release);
+    auto const counts = it.modified_offered && (it.at != item::stage::waiting || it.repeated);
+    world_.tell(it, it.browsed ? answer::clear : counts ? answer::fail : answer::release);
 }
 
 void core::finish(item& it)

@@ -93,6 +93,8 @@ void core::begin(request& r)
 {
     r.at = request::phase::running;
     running_ = &r;
+    if (!hand_)
+        transaction_.on_outside_request();
     if (r.kind == request_kind::commit)
         begin_commit();
     else
@@ -100,8 +102,7 @@ void core::begin(request& r)
 }
 
 /// A listener has thrown. @param it its message; null if a request has dealt with that
-/// @returns as returned()
-bool core::on_failure(item* it)
+void core::on_failure(item* it)
 {
     auto const has_sent = transaction_.is_used_by_listener();
     auto const others_have_sent = transaction_.is_used_by_others();
@@ -109,16 +110,18 @@ bool core::on_failure(item* it)
     // The sends for a message that does not come again would not be repeated.
     auto const is_final = it && (it->settled || world_.answered(*it));
     auto const is_only_work = is_only_message && !others_have_sent && !is_final;
-    if (how_.rollback_on_exception ? delivered_ > 0 || has_sent || others_have_sent
-                                   : it && is_only_work && transaction_.is_doomed()) {
-        begin_rollback(request_kind::rollback);
-        return false;
+    auto const would_double_sends = has_sent && !is_only_work && !is_final;
+    if (how_.rollback_on_exception
+            ? delivered_ > 0 || has_sent || others_have_sent
+            : it && (would_double_sends || (is_only_work && transaction_.is_doomed()))) {
+        transaction_.on_listener_failure();
+        return begin_rollback(request_kind::rollback);
     }
     if (!it)
-        return false;
+        return;
     if (how_.transacted && !(has_sent ? is_only_work : is_only_message)) {
         it->failed = true;
-        return has_sent && !is_final && !transaction_.is_doomed();
+        return;
     }
     if (has_sent) {
         assert(transaction_.is_open());  // Its loss would have doomed it.
@@ -128,7 +131,6 @@ bool core::on_failure(item* it)
         world_.discharge(current_transaction::ending::rollback);
     }
     return_failed(*it);
-    return false;
 }
 
 // ---- commit
@@ -172,10 +174,8 @@ bool core::retire_all()
 /// The program may settle a message in the transaction itself.
 void core::note_if_retired(item& it)
 {
-    if (it.at == item::stage::waiting)
+    if (it.at == item::stage::waiting || !world_.answered_in_transaction(it))
         return;
-    if (!world_.answered_in_transaction(it))
-        return world_.warn_if_accepted(it);
     it.retired = true;
     if (auto* const s = seat_of(it.to))
         s->has_retired = true;
@@ -349,7 +349,7 @@ bool core::stays_after_rollback(item const& it, seat const& s) const
     if (it.settled)
         return it.at == item::stage::waiting;
     return !s.stop.has_stand_in() && (s.how.local || !s.has_retired) && !world_.answered(it)
-           && world_.validity_of(it) != validity::stale && world_.keeps_after_rollback(it);
+           && world_.validity_of(it) != validity::stale && world_.keeps(it);
 }
 
 /// Ends the rollback for one consumer.
@@ -524,30 +524,36 @@ void core::review_removed(seat& s)
     }
     if (!std::exchange(s.handed_back, true))
         world_.hand_back(id);
-    if (stays)
+    // Until its transaction ends, the seat notes which messages a rollback would return to the
+    // peer.
+    if (stays || (how_.transacted && s.how.local && (s.has_retired || has_delivered(s))))
         return;
     seats_.erase(id);
     world_.forget(id);
 }
 
+/// A program that chooses redelivery::by_peer may rely on its link, as the owner of an exclusive
+/// queue does.
 bool core::needs_stand_in(seat const& s) const
 {
+    if (!s.how.local)
+        return false;
     auto const has_unseen = !s.waiting.empty() || s.order.held() > 0;
     if (!goes_back())
         return s.detaches && has_unseen && !has_delivered(s);
     if (service_ != service::draining || (s.removed && !s.detaches))
         return false;
     if (serving_ == request_kind::close)
-        return has_unseen || (s.how.local && has_delivered(s));
+        return has_unseen || has_delivered(s);
     // A non-destructive queue offers a message that was rolled back only to a new link.
-    return s.how.local && s.has_retired;
+    return s.has_retired;
 }
 
 bool core::has_delivered(seat const& s) const
 {
     for (auto const* it = first_; it; it = it->after)
         if (it->to == s.id && it->at != item::stage::waiting
-            && (it->retired || !world_.answered(*it)))
+            && (it->retired || !world_.answered(*it) || world_.answered_in_transaction(*it)))
             return true;
     return false;
 }

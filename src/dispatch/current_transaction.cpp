@@ -14,7 +14,13 @@ void current_transaction::enter(state next) noexcept
 void current_transaction::on_use(bool by_listener) noexcept
 {
     (by_listener ? used_by_listener_ : used_by_others_) = true;
+    has_outside_work_ |= !by_listener;
     enter(state_);
+}
+
+void current_transaction::on_outside_request() noexcept
+{
+    doomed_ |= std::exchange(lost_outside_work_, false);
 }
 
 void current_transaction::on_listener_end() noexcept
@@ -59,7 +65,7 @@ bool current_transaction::begin_discharge(ending how) noexcept
     commits_ = how == ending::commit && is_open() && !doomed_;
     result_ =
         make_error_code(commits_ ? error::transaction_in_doubt : error::transaction_rolled_back);
-    doomed_ = used_by_listener_ = used_by_others_ = false;
+    doomed_ = used_by_listener_ = used_by_others_ = has_outside_work_ = false;
     allow_declare();
     if (!is_open())
         return false;

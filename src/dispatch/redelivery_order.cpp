@@ -13,6 +13,11 @@ void redelivery_order::note(returned message)
         noted_.push_back(message);
 }
 
+void redelivery_order::take_notes(redelivery_order& from)
+{
+    for (auto const& message : std::exchange(from.noted_, {})) note(message);
+}
+
 void redelivery_order::begin(std::size_t held_max)
 {
     std::ranges::stable_sort(noted_, {}, [](returned const& m) {

@@ -8,21 +8,15 @@
 
 namespace sluice::dispatch::detail {
 
-bool is_kept_after_rollback(redelivery choice, client::delivery const& d)
+bool is_from_log(client::delivery const& d)
 {
-    if (choice == redelivery::by_peer)
-        return false;
-    auto const facts = client::detail::return_facts_of(d);
-    // A queue has taken a stale delivery back already, so keeping it would duplicate it.
-    return facts.is_from_log()
-           || (!d.stale() && (choice == redelivery::local || facts.source.counts_release));
+    return client::detail::return_facts_of(d).is_from_log();
 }
 
-bool is_kept_after_failure(redelivery choice, client::delivery const& d)
+/// A stale delivery cannot be settled, so a listener that tries to would fail for ever.
+bool is_kept(redelivery choice, client::delivery const& d, bool is_waiting)
 {
-    return choice != redelivery::by_peer
-           && (client::detail::return_facts_of(d).is_from_log()
-               || (!d.stale() && choice == redelivery::local));
+    return (choice == redelivery::local && (is_waiting || !d.stale())) || is_from_log(d);
 }
 
 bool is_last_copy(client::delivery const& d)
@@ -32,7 +26,7 @@ bool is_last_copy(client::delivery const& d)
         return false;
     if (auto const end = held.link->end_reason())  // A server may detach after its last message.
         return end->error.empty() && end->code == error::link_detached_by_peer;
-    if (client::detail::return_facts_of(d).is_from_log())
+    if (is_from_log(d))
         return !held.position;  // Without one, the receiver cannot resume here.
     auto const source = held.link->remote().source;
     auto const is_subscription =

@@ -7,12 +7,12 @@
 
 namespace sluice::dispatch::detail {
 
-/// redelivery::automatic keeps a message if its source would count the return against a delivery
-/// limit, or is a log, which never redelivers.
-bool is_kept_after_rollback(redelivery choice, client::delivery const& d);
+/// A log never redelivers, so the dispatcher returns no message to it.
+bool is_from_log(client::delivery const& d);
 
-/// A queue gets a failed message back, so that its delivery limit and dead-lettering apply.
-bool is_kept_after_failure(redelivery choice, client::delivery const& d);
+/// Whether the dispatcher keeps the message after a rollback or a failure.
+/// @param is_waiting it has not been delivered since then
+bool is_kept(redelivery choice, client::delivery const& d, bool is_waiting);
 
 /// Whether a stale delivery may never come again, so that dropping it would lose the message.
 bool is_last_copy(client::delivery const& d);

@@ -1,5 +1,4 @@
 // The dispatcher's thread, and the calls that wait for it.
-#include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_core.hpp"
 #include "dispatch/link_register.hpp"
 #include "dispatch/redelivery_policy.hpp"
@@ -112,6 +111,8 @@ std::string describe_late_commit(bool is_withdrawn, std::error_code result)
 runner::runner(client::session session, dispatcher_options options, client::transaction first)
     : session_{std::move(session)},
       options_{countable(std::move(options))},
+      lane_{std::make_shared<client::detail::handler_lane>(
+          connection_of(session_).container().make_library_completions())},
       core_{*this, core_options(options_, session_)},
       backoff_{options_.failure_backoff_max},
       transaction_{std::move(first)}
@@ -227,7 +228,7 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
         if (waits && !came.drains)
             p->receiver.set_credit(0);
         // What had come before is no news to its credit.
-        std::vector<client::delivery> here;
+        auto here = take_unread(*p);
         if (!waits)
             while (auto d = p->receiver.try_receive()) here.push_back(std::move(d));
         places_[p->id] = p;
@@ -240,7 +241,8 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
                           .local = p->options.redeliver == redelivery::local,
                           .sends_after_drain = needs_repeated_drains(p->receiver),
                           .renews_only_halves = needs_half_renewals(p->receiver),
- .prefetch_grows_to = p->options.prefetch ? 0 : client::detail::default_prefetch});
+                          .prefetch_grows_to =
+                              p->options.prefetch ? 0 : client::detail::default_prefetch});
         for (auto& d : here) {
             client::detail::delivery_core::of(d).set_unseen(true);
             take_in(p->id, std::move(d));
@@ -259,12 +261,14 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
 
 void runner::listen(consumer_id id)
 {
-    link_of(id).on_message([self = weak_from_this(), id](client::delivery d) {
+    auto handler = [self = weak_from_this(), id](client::delivery d) {
         if (auto const r = self.lock())
             r->dispatch(id, std::move(d));
         else
             give_back(d);
-    });
+    };
+    lane_->queue->reserve_thread();
+    client::detail::receiver_core::of(link_of(id)).set_handler(std::move(handler), lane_);
 }
 
 /// `now`: its receiver is its user's again, and not only when it is quiet.
@@ -580,11 +584,7 @@ void runner::call_listener(message& m, lock& l)
     }
     if (threw)
         observe_connection();
-    if (core_.returned(threw))
-        session_.log(client::log_level::warning, "listener sends",
-                     "a listener threw after sending in a transaction that has other work; a "
-                     "commit applies those sends although the message comes again; set "
-                     "dispatcher_options::rollback_on_exception");
+    core_.returned(threw);
     if (callers_ > 0)
         changed_.notify_all();
 }
@@ -637,13 +637,14 @@ bool runner::closed()
     return core_.closed();
 }
 
-/// A handler of the session cannot wait, because the declare completes on its executor.
+/// The lane can destroy what a listener holds. That code cannot wait, because the declare completes
+/// there.
 client::transaction runner::transaction(bool must_be_open)
 {
     auto l = hold();
     guarded([&] {
         observe_connection();
-        if (!core_.awaits_transaction() || session_.get_executor().running_in_this_thread())
+        if (!core_.awaits_transaction() || lane_->queue->get_executor().running_in_this_thread())
             return;
         client::detail::require_blocking_allowed();
         auto const until = deadline_after(options_.timeout);

@@ -1,9 +1,8 @@
 // The thread of a dispatcher, the calls that wait for it, and its links.
 #pragma once
 
+#include "client/driver/receiver_core.hpp"
 #include "client/driver/receiving/give_back.hpp"
-#include "client/driver/receiving/link_news.hpp"
-#include "client/threads/gate.hpp"
 #include "dispatch/arrival_queue.hpp"
 #include "dispatch/failure_backoff.hpp"
 
@@ -36,6 +35,8 @@ struct place {
     std::weak_ptr<runner> owner{};
     consumer_id id = 0;
     bool registered = false;
+    /// What it would have returned to a log. It gets these first when it is registered again.
+    std::vector<client::delivery> unread{};
 
     // ---- guarded by the register of links, like changes of the receiver
     std::vector<client::receiver> leaving{};  // that it had, and that are not quiet yet
@@ -119,15 +120,13 @@ private:
     void tell(item& it, answer a) override;
     bool answered(item const& it) const override;
     bool answered_in_transaction(item const& it) const override;
-    void warn_if_accepted(item const& it) override;
     validity validity_of(item const& it) const override;
     std::uint64_t fingerprint(item const& it) const override;
     void reassign(item& it) override;
     time_point now() const override { return clock::now(); }
     void end_session() override;
     void dispose(item& it) override;
-    bool keeps_after_rollback(item const& it) const override;
-    bool keeps_after_failure(item const& it) const override;
+    bool keeps(item const& it) const override;
 
     /// Runs a step of the core, with the mutex held. A step that runs out of memory is left half
     /// done, so the dispatcher and its session end, and the peer redelivers what is unsettled.
@@ -150,8 +149,6 @@ private:
     auto on_declared();
     void close_in_outage();
     bool peer_keeps_links() const;
-    void warn_if_unsafe(message const& returned);
-    void warn_if_skipped(client::delivery const& returned) const;
 
     /// Of all that is guarded, with everything that has come by now taken in: who looks sees no
     /// difference to messages that are taken in as they come.
@@ -170,6 +167,10 @@ private:
     static void give_back(client::delivery const& d);
     void on_ready(consumer_id id);
     void on_news(consumer_id id, client::detail::link_news what);
+    void on_attached(client::detail::receiver_core const* link);
+    bool keep_if_from_log(place& p, client::delivery const& d);
+    static std::vector<client::delivery> take_unread(place& p);
+    void take_in_unread(consumer_id id);
     client::receiver const& link_of(consumer_id id) const;
     std::shared_ptr<place> place_of(consumer_id id) const;
     std::vector<consumer_id> removed_from(client::receiver const& link) const;
@@ -193,6 +194,8 @@ private:
 
     client::session const session_;
     dispatcher_options const options_;
+    /// Its messages and events come here, so that no call of it waits for the session's executor.
+    std::shared_ptr<client::detail::handler_lane> const lane_;
 
     // Messages come one by one and are taken in by the batch: whoever brings them does not wait for
     // a thread that works, and wakes one that sleeps once.
@@ -208,9 +211,7 @@ private:
     core core_;
     failure_backoff backoff_;
     bool listener_rolled_back_ = false;
-    bool warned_of_rollback_ = false;
-    std::shared_ptr<std::atomic<bool>> const warned_of_accept_ =
-        std::make_shared<std::atomic<bool>>(false);
+    bool has_unread_ = false;  // a place has got some since the last take_in_all()
     bool close_requested_ = false;
     std::uint64_t listener_turns_ = 0;  // odd while one is running
     std::unordered_map<consumer_id, std::shared_ptr<place>> places_;

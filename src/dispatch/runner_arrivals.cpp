@@ -1,7 +1,8 @@
 // Messages that come to a dispatcher: brought one by one, taken in by the batch.
-#include "client/driver/delivery_core.hpp"
+#include "dispatch/redelivery_policy.hpp"
 #include "dispatch/runner.hpp"
 
+#include <algorithm>
 #include <memory>
 
 namespace sluice::dispatch::detail {
@@ -36,6 +37,39 @@ void runner::take_unseen(consumer_id id)
     }
 }
 
+/// @returns false if it can go back to its source instead
+bool runner::keep_if_from_log(place& p, client::delivery const& d)
+{
+    if (!is_from_log(d))
+        return false;
+    client::detail::delivery_core::of(d).set_unseen(true);
+    std::lock_guard const guard{p.mutex};
+    p.unread.push_back(d);
+    has_unread_ = true;
+    return true;
+}
+
+/// In their order of arrival. Those of an earlier receiver are dropped.
+std::vector<client::delivery> runner::take_unread(place& p)
+{
+    using client::detail::delivery_core;
+    std::unique_lock guard{p.mutex};
+    auto all = std::exchange(p.unread, {});
+    auto const* const link = &client::detail::receiver_core::of(p.receiver);
+    guard.unlock();
+    std::erase_if(all, [&](auto const& d) { return delivery_core::of(d).link.get() != link; });
+    std::ranges::sort(all, {}, [](client::delivery const& d) { return delivery_core::of(d).key; });
+    return all;
+}
+
+void runner::take_in_unread(consumer_id id)
+{
+    for (auto& d : take_unread(*places_.at(id))) {
+        core_.expect(id);
+        take_in(id, std::move(d));
+    }
+}
+
 void runner::take_in(consumer_id to, client::delivery d)
 {
     auto m = spare_.empty() ? std::make_unique<message>() : std::move(spare_.back());
@@ -43,7 +77,9 @@ void runner::take_in(consumer_id to, client::delivery d)
         spare_.pop_back();
     // The dispatcher drops the deliveries of a lost transaction on purpose, and they keep their
     // order.
-    client::detail::delivery_core::of(d).on_drop = client::detail::delivery_core::backoff::never;
+    auto& held = client::detail::delivery_core::of(d);
+    held.on_drop = client::detail::delivery_core::backoff::never;
+    held.awaits_commit.store(options_.mode == acknowledge::transacted, std::memory_order_relaxed);
     m->arrival = order_of(d);
     m->settled = d.settled();
     m->what = std::move(d);
@@ -99,11 +135,17 @@ runner::lock runner::hold()
 
 bool runner::take_in_all()
 {
-    return come_.take_all([this](std::vector<come>& batch) {
+    auto const had_unread = std::exchange(has_unread_, false) && !core_.closed();
+    if (had_unread) [[unlikely]]
+        guarded([&] {
+            for (auto const& [id, p] : places_) take_in_unread(id);
+        });
+    auto const had_arrivals = come_.take_all([this](std::vector<come>& batch) {
         guarded([&] {
             for (auto& m : batch) take_in(m.to, std::move(m.what));
         });
     });
+    return had_unread || had_arrivals;
 }
 
 }  // namespace sluice::dispatch::detail

@@ -1,11 +1,9 @@
 // What the dispatcher's decisions mean for receivers, deliveries and the transaction.
-#include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_core.hpp"
 #include "client/state/returned_messages.hpp"
+#include "dispatch/lane_token.hpp"
 #include "dispatch/link_register.hpp"
 #include "dispatch/redelivery_policy.hpp"
-
-#include <boost/asio/post.hpp>
 
 #include <algorithm>
 
@@ -52,23 +50,36 @@ void runner::add_credit(consumer_id of, std::uint32_t more) { link_of(of).add_cr
 void runner::watch(consumer_id id)
 {
     listen(id);
-    receiver_core::of(link_of(id)).watch(event([id](runner& r, link_news what) {
-        r.on_news(id, what);
-    }));
+    auto& link = receiver_core::of(link_of(id));
+    auto on_event = event([id, of = &link](runner& r, link_news what) {
+        what == link_news::attached ? r.on_attached(of) : r.on_news(id, what);
+    });
+    link.watch([queue = lane_->queue, on_event](link_news what) {
+        queue->post(std::bind_front(on_event, what));
+    });
+}
+
+/// It concerns every consumer of the link, also one that waits to take it over.
+void runner::on_attached(receiver_core const* link)
+{
+    for (auto const& [id, removed] : removed_)
+        if (&receiver_core::of(removed.link) == link)
+            core_.link_restored(id);
+    for (auto const& [id, p] : places_)
+        if (&receiver_core::of(p->receiver) == link)
+            core_.link_restored(id);
 }
 
 void runner::on_news(consumer_id id, link_news what)
 {
-    switch (what) {
-    case link_news::attached: return core_.link_restored(id);
-    case link_news::resumed: return core_.delivery_resumed(id);
-    case link_news::flow:
-    case link_news::ended: collect(id); return core_.echoed(id);
-    }
+    if (what == link_news::resumed)
+        return core_.delivery_resumed(id);
+    collect(id);
+    core_.echoed(id);
 }
 
-/// Runs on the session's executor. No handler is running, but the receiver may have messages that
-/// its handler has not seen.
+/// Runs in the lane. No handler is running, but the receiver may have messages that its handler has
+/// not seen.
 void runner::collect(consumer_id id)
 {
     if (!core_.is_stopping(id))
@@ -92,12 +103,12 @@ void runner::drain(consumer_id of, std::uint64_t round)
     auto const& link = link_of(of);
     // The echo that follows a refusal serves every kind of queue.
     if (client::detail::profile_of(receiver_core::of(link).core().remote()).fails_on_drain)
-        return boost::asio::post(session_.get_executor(),
-                                 [done] { done(make_error_code(error::invalid_state)); });
-    client::detail::initiate<>(link.get_executor(), std::move(done), [link](auto r) {
-        receiver_core::of(link).credit().start_drain(client::detail::drain_purpose::withdraw,
-                                                     std::move(r));
-    });
+        return lane_->queue->post([done] { done(make_error_code(error::invalid_state)); });
+    client::detail::initiate<>(link.get_executor(), in_lane{session_, lane_, std::move(done)},
+                               [link](auto r) {
+                                   receiver_core::of(link).credit().start_drain(
+                                       client::detail::drain_purpose::withdraw, std::move(r));
+                               });
 }
 
 void runner::ask_for_echo(consumer_id of)
@@ -115,34 +126,23 @@ bool runner::returns_by_detach(consumer_id of) const
     return end.reattaches_alone() || end.stand_in_options().has_value();
 }
 
-/// An application that keeps the receiver may rely on its link, as the owner of an exclusive queue
-/// does. Only redelivery::local overrides that.
 bool runner::open_stand_in(consumer_id of)
 {
     auto const& link = link_of(of);
-    auto const choice = place_of(of)->options.redeliver;
     auto done = event([of](runner& r, client::error_code why, client::receiver const& opened) {
         if (!why && r.place_of(of))
             r.stand_ins_[of] = opened;
         r.core_.stand_in_opened(of, !why);
     });
-    if (choice == redelivery::local && receiver_core::of(link).end().reattaches_alone()) {
-        boost::asio::post(session_.get_executor(),
-                          [done] { done(client::error_code{}, client::receiver{}); });
+    if (receiver_core::of(link).end().reattaches_alone()) {
+        lane_->queue->post([done] { done(client::error_code{}, client::receiver{}); });
         return true;
     }
     auto const options = receiver_core::of(link).end().stand_in_options();
-    if (!options || choice == redelivery::by_peer || link.error())
+    if (!options || link.error())
         return false;
-    if (choice == redelivery::automatic && !receiver_core::is_only_handle(link)) {
-        session_.log(
-            client::log_level::warning, "dispatcher close",
-            "a closing dispatcher releases the prefetch of a receiver that is still in use, "
-            "and a last-value or non-destructive queue can lose or double it; close the receiver "
-            "first, or set consumer_options::redeliver to local");
-        return false;
-    }
-    session_.async_open_receiver(options->source.address, *options, std::move(done));
+    session_.async_open_receiver(options->source.address, *options,
+                                 in_lane{session_, lane_, std::move(done)});
     return true;
 }
 
@@ -163,10 +163,12 @@ void runner::hand_back(consumer_id of)
     if (!std::exchange(removed.is_in_register, false))
         return;
     removed.link.on_message({});
-    while (auto const d = removed.link.try_receive()) give_back(d);
+    while (auto const d = removed.link.try_receive())
+        if (!keep_if_from_log(*removed.who, d))
+            give_back(d);
     for (auto& next : link_register::of_all().on_quiet(removed.who, removed.link)) {
-        boost::asio::post(next.owner->session_.get_executor(),
-                          next.owner->event([id = next.id](runner& r) { r.on_ready(id); }));
+        next.owner->lane_->queue->post(
+            next.owner->event([id = next.id](runner& r) { r.on_ready(id); }));
         gone_.push_back(std::move(next.who));
     }
 }
@@ -192,6 +194,7 @@ void runner::on_ready(consumer_id id)
     if (!core_.knows(id))
         return;
     for (auto const removed : removed_from(link_of(id))) core_.adopt(id, removed);
+    take_in_unread(id);
     take_unseen(id);
     watch(id);
     core_.ready(id);
@@ -230,7 +233,8 @@ try {
 
 void runner::doom()
 {
-    text_ = "the transaction, or the link of a message received in it, was lost";
+    text_ = "the transaction, or the link of a message received in it, was lost; or a listener's "
+            "exception has rolled back a part of its work";
     auto& doomed = transaction_core::of(transaction_);
     doomed.posts()->doom(client::detail::make_failure(error::transaction_rolled_back, text_));
     if (!core_.transaction().is_open())  // No discharge follows that would set its error().
@@ -252,7 +256,10 @@ auto runner::on_declared()
     });
 }
 
-void runner::declare() { session_.async_begin_transaction(on_declared()); }
+void runner::declare()
+{
+    session_.async_begin_transaction(in_lane{session_, lane_, on_declared()});
+}
 
 /// The declare follows the discharge on the wire, so its answer also proves that the peer has
 /// processed the rollback of a failed commit.
@@ -261,8 +268,8 @@ void runner::discharge(current_transaction::ending how)
     if (how != current_transaction::ending::close)
         transaction_core::of(transaction_)
             .posts()
-            ->when_closed([session = session_, declared = on_declared()] {
-                session.async_begin_transaction(declared);
+            ->when_closed([session = session_, lane = lane_, declared = on_declared()] {
+                session.async_begin_transaction(in_lane{session, lane, declared});
             });
     auto done = event([discharged = transaction_](runner& r, client::error_code why) {
         auto const said = discharged.error();
@@ -270,9 +277,9 @@ void runner::discharge(current_transaction::ending how)
         r.core_.discharged(why);
     });
     if (how == current_transaction::ending::commit)
-        transaction_.async_commit(std::move(done));
+        transaction_.async_commit(in_lane{session_, lane_, std::move(done)});
     else
-        transaction_.async_rollback(std::move(done));
+        transaction_.async_rollback(in_lane{session_, lane_, std::move(done)});
 }
 
 // ---- answers
@@ -292,16 +299,11 @@ void runner::tell(item& it, answer a)
         return;
     }
     auto const link_ends = a == answer::leave || delivery_core::of(d).link->handlers()->is_closed();
-    auto const is_local = m.from && m.from->options.redeliver == redelivery::local;
-    if (a != answer::leave && !d.stale()) {
-        warn_if_skipped(d);
-        if (!link_ends && !core_.awaits_reconnect())  // The loss has returned it.
-            warn_if_unsafe(m);
-    }
-    client::detail::give_back(d, a == answer::fail && !(link_ends && is_local)
-                                     ? return_cause::failure
-                                 : link_ends ? return_cause::link_end
-                                             : return_cause::unwanted);
+    if (!link_ends && m.from && keep_if_from_log(*m.from, d))
+        return;
+    client::detail::give_back(d, a == answer::fail ? return_cause::failure
+                                 : link_ends       ? return_cause::link_end
+                                                   : return_cause::unwanted);
 }
 
 /// A peer that keeps a link reserves its prefetch, so newer messages would overtake those.
@@ -331,69 +333,10 @@ std::uint64_t runner::fingerprint(item const& it) const
     return client::detail::fingerprint_of(static_cast<message const&>(it).what.body(), false);
 }
 
-/// A rollback has to count a delivery and keep the order, so it cannot take the safe way by
-/// default.
-void runner::warn_if_unsafe(message const& returned)
-{
-    auto const source = delivery_core::of(returned.what).link->source().profile();
-    if (!returned.from || !source.release_can_lose)
-        return;
-    auto const choice = returned.from->options.redeliver;
-    if (choice == redelivery::local && source.returns_by_detach)
-        session_.log(
-            client::log_level::warning, "dispatcher release",
-            "a dispatcher releases messages because their receiver cannot detach, and a last-value "
-            "or non-destructive queue can lose or double them; close the receiver first");
-    if (warned_of_rollback_ || close_requested_ || core_.at() != service::releasing
-        || choice != redelivery::automatic)
-        return;
-    warned_of_rollback_ = true;
-    session_.log(client::log_level::warning, "dispatcher rollback",
-                 "a rollback returns messages to the broker, and a last-value or non-destructive "
-                 "queue can lose or double them; set consumer_options::redeliver to local for such "
-                 "a queue, and to by_peer for others");
-}
-
-/// Any thread may have given the outcome, so only the strand can read it.
-void runner::warn_if_accepted(item const& it)
-{
-    auto& held = delivery_core::of(static_cast<message const&>(it).what);
-    if (options_.mode != acknowledge::transacted || !held.answered || *warned_of_accept_)
-        return;
-    held.link->core().post([d = client::detail::delivery_ref{&held},
-                            warned = warned_of_accept_](client::detail::connection_core& on) {
-        if (d->counted && engine::kind_of(d->encoded_outcome()) == client::outcome_kind::accepted
-            && !warned->exchange(true))
-            on.container().log()->write(
-                client::log_level::warning, "dispatcher accept",
-                "a message of a transacted session was accepted outside its transaction, so a "
-                "rollback cannot return it; leave the accept to commit(), or call "
-                "transaction().accept()");
-    });
-}
-
-void runner::warn_if_skipped(client::delivery const& returned) const
-{
-    if (close_requested_)
-        return;
-    auto const facts = client::detail::return_facts_of(returned);
-    if (auto const offset = facts.message.stream_offset; offset && facts.is_from_log())
-        session_.log(client::log_level::warning, "stream skipped",
-                     "a dispatcher returned the message at offset " + std::to_string(*offset)
-                         + " to a stream, which does not redeliver; open a receiver at that offset "
-                           "to read it");
-}
-
-bool runner::keeps_after_rollback(item const& it) const
+bool runner::keeps(item const& it) const
 {
     auto const& m = static_cast<message const&>(it);
-    return is_kept_after_rollback(m.from->options.redeliver, m.what);
-}
-
-bool runner::keeps_after_failure(item const& it) const
-{
-    auto const& m = static_cast<message const&>(it);
-    return is_kept_after_failure(m.from->options.redeliver, m.what);
+    return is_kept(m.from->options.redeliver, m.what, it.at == item::stage::waiting);
 }
 
 bool runner::answered(item const& it) const

@@ -1,7 +1,7 @@
 // Declares the topology again after a reconnect.
 #include "rabbitmq/restoration.hpp"
 
-#include "client/threads/handler_pool.hpp"
+#include "client/driver/connection_core.hpp"
 #include "rabbitmq/management_state.hpp"
 
 #include <boost/asio/bind_executor.hpp>
@@ -41,7 +41,7 @@ management::restoration::restoration(std::shared_ptr<state> const& of, client::r
     : of_{of},
       connection_{of->connection},
       step_{std::move(step)},
-      strand_{client::detail::make_sibling_strand(connection_.get_executor())},
+      strand_{client::detail::connection_core::of(connection_).container().make_library_strand()},
       number_{++of->restorations}
 {
     plan(*of);

@@ -311,9 +311,32 @@ TEST(DispatcherDelivery, HoldsNoMessageThatIsSettledWhenItsListenerReturns)
     }
 }
 
+TEST(DispatcherDelivery, GrowsASmallPrefetchOnlyWithNewMessages)
+{
+    recorded_core c{by_user};
+    c.add(1, {.prefetch = 1, .listens = false, .local = true, .prefetch_grows_to = 3});
+    auto const window = [&] { return c->credit(1) + c->waiting(1); };
+    EXPECT_EQ(window(), 1U);
+    c.arrive("a");
+    for (auto i = 0; i < 3; ++i) {
+        EXPECT_EQ(c.receive(), "a");
+        EXPECT_EQ(window(), 2U);
+        EXPECT_FALSE(c.run(rollback));
+    }
+    for (auto i = 0; i < 5; ++i) {
+        c.arrive("b");
+        c.receive();
+    }
+    EXPECT_FALSE(c.run(rollback));
+    c.receive();
+    c->acknowledge();
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(window(), 3U);
+}
+
 // ---- failing listeners
 
-TEST(DispatcherFailure, DiscardsTheListenersSendsOnlyIfNothingElseIsLostWithThem)
+TEST(DispatcherFailure, WithoutARollbackOnRequestStillCommitsNoSendTwice)
 {
     struct row {
         /// b: a message came before. s: the listener sends. o: another thread sends. e: an earlier
@@ -321,19 +344,18 @@ TEST(DispatcherFailure, DiscardsTheListenersSendsOnlyIfNothingElseIsLostWithThem
         /// l: the transaction is lost.
         std::string_view what;
         char const* at_once;
-        bool doubles_sends = false;
     };
     for (auto const& r : {row{"", "fail a"},
                           {"s", "roll back; fail a"},
                           {"o", "fail a"},
                           {"b", ""},
-                          {"bs", "", true},
-                          {"os", "", true},
-                          {"es", "", true},
+                          {"bs", "drain 1"},
+                          {"os", "drain 1"},
+                          {"es", "drain 1"},
                           {"sf", ""},
                           {"sp", ""},
                           {"sl", "drain 1"},
-                          {"bsl", ""}}) {
+                          {"bsl", "drain 1"}}) {
         auto const has = [&](char step) { return r.what.find(step) != std::string_view::npos; };
         recorded_core c;
         prepare(c, {}, has('b') || has('e') ? "za" : "a");
@@ -350,7 +372,7 @@ TEST(DispatcherFailure, DiscardsTheListenersSendsOnlyIfNothingElseIsLostWithThem
         if (has('l'))
             c->transaction_lost();
         c.said();
-        EXPECT_EQ(c->returned(true), r.doubles_sends) << r.what;
+        c->returned(true);
         EXPECT_EQ(c.said(), r.at_once) << r.what;
     }
 }
@@ -394,7 +416,7 @@ TEST(DispatcherFailure, ALocalMessageIsNotRepeatedIfItIsSettledOrItsConsumerHasG
             c->remove(1);
         c->returned(true);
         EXPECT_EQ(c->held(), 0U) << how;
-        EXPECT_EQ(c.said(), how == "removed" ? "drain 1; fail a" : "");
+        EXPECT_EQ(c.said(), how == "removed" ? "drain 1; release a" : "");
     }
 }
 
@@ -746,10 +768,10 @@ TEST(DispatcherOrder, KeptMessagesWaitForThoseThatTheListenerRetiredAndForStaleO
     }
 }
 
-TEST(DispatcherOrder, MessagesThatAReleaseWouldCountStayOnlyIfNoOlderOneReturns)
+TEST(DispatcherOrder, MessagesOfALogStayOnlyIfNoOlderOneReturns)
 {
     recorded_core c;
-    c.counts_releases = true;
+    c.is_log = true;
     prepare(c, receives, "abc", 1);
     c.retire('a');
     EXPECT_FALSE(c.run(commit));
@@ -900,21 +922,15 @@ TEST(DispatcherOrder, OnlyTheLinksOwnUnsettledMessagesShowWhetherThePeerHasResum
 
 // ---- returning by a detach
 
-TEST(DispatcherDetach, LeavesAMessageUnsettledUnlessThePeerShouldCountItsFailure)
+TEST(DispatcherDetach, AtACloseLeavesEveryKeptMessageToTheDetach)
 {
-    struct row {
-        bool local;
-        bool modified_offered;
-        std::string seen;
-    };
-    for (auto const& r :
-         {row{true, true, "leave"}, {false, false, "leave"}, {false, true, "fail"}}) {
+    for (auto const local : {true, false}) {
         recorded_core c{by_user};
         c.can_detach = true;
-        prepare(c, {.listens = false, .modified_offered = r.modified_offered, .local = r.local},
-                "ab", 1);
+        prepare(c, {.listens = false, .local = local}, "ab", 1);
         EXPECT_FALSE(c.run(close));
-        EXPECT_EQ(c.said(), "drain 1; stand-in 1; " + r.seen + " a; leave b; reattach 1");
+        EXPECT_EQ(c.said(), local ? "drain 1; stand-in 1; leave a; leave b; reattach 1"
+                                  : "drain 1; fail a; release b");
     }
 }
 
@@ -1018,14 +1034,15 @@ TEST(DispatcherDetach, AlsoReturnsAMessageThatFailsAfterItsConsumerWasRemoved)
 
 TEST(DispatcherDetach, AlsoReturnsHeldBackMessages)
 {
-    recorded_core c{by_user};
-    c.can_detach = true;
-    prepare(c, reordered, "a", 1);
+    recorded_core c;
+    prepare(c, receives_locally, "a", 1);
+    c.retire('a');
     EXPECT_FALSE(c.run(rollback));
+    c.can_detach = true;
     c.arrive("b");
     c.said();
     EXPECT_FALSE(c.run(close));
-    EXPECT_EQ(c.said(), "stand-in 1; leave b; reattach 1");
+    EXPECT_EQ(c.said(), "stand-in 1; roll back for good; leave b; reattach 1");
 }
 
 // A last-value queue may have replaced the returned message.

@@ -104,10 +104,10 @@ TEST(LocalRedelivery, CommitsOnlyWhatWasDeliveredAgainAndReturnsTheRestOnClose)
     work.commit();
     work.incoming().close();
     auto const rest = r.session.open_receiver("q");
-    for (auto const& [number, failures] : {std::pair{3, 1U}, {4, 0U}}) {
+    for (auto const number : {3, 4}) {
         auto const d = rest.receive(patience);
         EXPECT_EQ(number_of(d), number);
-        EXPECT_EQ(d.view().header.prior_deliveries(), failures);
+        EXPECT_EQ(d.view().header.prior_deliveries(), 0U);
         d.accept();
     }
 }
@@ -172,11 +172,13 @@ TEST(DispatcherClose, InAnOutageWaitsToReturnThePrefetchToAPeerThatKeepsLinks)
     }
 }
 
-TEST(LocalRedelivery, AMessageThatAlwaysFailsLetsTheOthersPass)
+TEST(LocalRedelivery, AMessageThatAlwaysFailsLetsTheOthersPassOnRequest)
 {
     rig r;
     std::promise<void> last_seen;
-    dispatch::dispatcher d{r.session, {.on_exception = [](std::exception_ptr const&) {}}};
+    dispatch::dispatcher d{
+        r.session,
+        {.on_exception = [](std::exception_ptr const&) {}, .rollback_on_exception = false}};
     d.register_consumer(r.filled(5), {.prefetch = 1, .redeliver = redelivery::local},
                         [&](client::delivery const& m) {
                             if (number_of(m) == 1)
@@ -226,7 +228,7 @@ std::chrono::nanoseconds time_of_five_failures(redelivery how, bool throws)
 
 TEST(FailingListener, PausesWhetherItThrowsOrRecovers)
 {
-    for (auto const how : {redelivery::automatic, redelivery::local})
+    for (auto const how : {redelivery::by_peer, redelivery::local})
         for (auto const throws : {true, false})
             EXPECT_GE(time_of_five_failures(how, throws), 10ms + 20ms + 40ms + 80ms + 160ms);
 }
@@ -236,8 +238,8 @@ TEST(FailingListener, ReleasesOnRabbitMq3WhichCannotModify)
     auto const product =
         encoded(value_map{{symbol{"product"}, "RabbitMQ"}, {symbol{"version"}, "3.10.8"}});
     client_rig r{{}, strict(), {.container_id = "peer", .properties = {product}}};
-    dispatch::dispatcher d{r.session};
-    d.register_consumer(r.receiver(manual_credit()), {},
+    dispatch::dispatcher d{r.session, {.rollback_on_exception = false}};
+    d.register_consumer(r.receiver(manual_credit()), {.redeliver = redelivery::by_peer},
                         [](client::delivery const&) { throw std::runtime_error{"poison"}; });
     d.start();
     while (r.peer.skip_to<flow>()->link_credit.value_or(0) == 0) {}

@@ -280,41 +280,17 @@ TEST_F(DispatcherHandles, RecoverLeavesAMessageToTheProgramsOwnTransaction)
     EXPECT_EQ(broker.read("q")->length, 1U);
 }
 
-TEST_F(DispatcherHandles, AnAcceptOutsideTheTransactionIsWarnedOfOnce)
+TEST_F(DispatcherHandles, TheLogTellsWhatAListenerThrew)
 {
-    dispatch::transacted_session work{session};
-    auto const c = work.incoming().register_consumer(filled(4));
-    work.incoming().start();
-    c.receive(patience).reject();
-    work.transaction().accept(c.receive(patience));
-    work.commit();
-    session.log(client::log_level::warning, "test", "before");
-    for (auto n = 3; n <= 4; ++n) c.receive(patience).accept();
-    work.commit();
-    session.log(client::log_level::warning, "test", "after");
-    log.wait_for("after");
-    EXPECT_THAT(log.lines(), testing::ElementsAre(
-                                 "before", testing::HasSubstr("outside its transaction"), "after"));
-}
-
-TEST_F(DispatcherHandles, TheLogTellsWhatAListenerThrewAndWhatThatLeftBehind)
-{
-    auto const out = session.open_sender("out");
-    dispatch::transacted_session work{session};
-    work.incoming().register_consumer(filled(3), {}, [&](client::delivery const& m) {
-        auto const n = number_of(m);
-        if (n == 1) {
-            m.accept();
+    dispatch::dispatcher d{session};
+    d.register_consumer(filled(1), {}, [calls = 0](client::delivery const&) mutable {
+        if (++calls == 1)
             throw std::runtime_error{"no database"};
-        }
-        if (n == 3) {
-            out.send("result", work.posting()).or_throw();
+        if (calls == 2)
             throw 3;
-        }
     });
-    work.incoming().start();
-    for (auto const* const part : {"threw an exception: no database", "outside its transaction",
-                                   "of an unknown type", "threw after sending"})
+    d.start();
+    for (auto const* const part : {"threw an exception: no database", "of an unknown type"})
         EXPECT_NE(log.wait_for(part), "") << part;
 }
 
@@ -392,8 +368,7 @@ TEST_F(DispatcherHandles, TheTransactionOfAnEndedSessionSaysThatItIsRolledBack)
     EXPECT_EQ(code_of([&] { std::ignore = lost.posting(); }), error::transaction_rolled_back);
 }
 
-// The answer that ends the rollback would come on the same executor.
-TEST_F(DispatcherHandles, AHandlerOfTheSessionDoesNotWaitForTheNextTransaction)
+TEST_F(DispatcherHandles, AHandlerOfTheSessionWaitsForTheNextTransaction)
 {
     dispatch::transacted_session work{session};
     line.set_stalled(true);
@@ -403,9 +378,9 @@ TEST_F(DispatcherHandles, AHandlerOfTheSessionDoesNotWaitForTheNextTransaction)
     asio::post(session.get_executor(), [&work, result] {
         result->set_value(code_of([&] { std::ignore = work.posting(); }));
     });
-    EXPECT_EQ(get(posted), error::invalid_state);
+    EXPECT_EQ(posted.wait_for(50ms), std::future_status::timeout);
     line.set_stalled(false);
-    EXPECT_FALSE(code_of([&] { std::ignore = work.posting(); }));
+    EXPECT_FALSE(get(posted));
 }
 
 // A commit could not accept them, so it would fail each time.

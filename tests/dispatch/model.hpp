@@ -224,6 +224,7 @@ public:
         auto const rolls_back =
             threw && setting_.rollback_on_exception && !hand_->over && core_.at() == service::idle;
         hand_->threw = threw;
+        has_thrown_ |= threw;
         ++counts_.finished;
         counts_.rollbacks_by_exception += rolls_back;
         core_.returned(threw);
@@ -472,7 +473,11 @@ private:
     void hand_back(consumer_id) override {}
     void forget(consumer_id) override {}
     bool prepare_commit() override { return true; }
-    void doom() override { expect(false, "a commit is doomed without a loss"); }
+    void doom() override
+    {
+        expect(has_thrown_ && setting_.rollback_on_exception, "a commit is doomed without a loss");
+        is_doomed_ = true;
+    }
     dispatch::detail::validity validity_of(dispatch::detail::item const&) const override
     {
         return dispatch::detail::validity::valid;
@@ -497,8 +502,9 @@ private:
         using ending = dispatch::detail::current_transaction::ending;
         auto const fail = how != ending::commit;
         expect(setting_.transacted, "a discharge without a transaction");
-        auto const refused = !fail && std::exchange(refuse_, false);
-        if (!fail)
+        auto const is_doomed = std::exchange(is_doomed_, false);
+        auto const refused = !fail && (is_doomed || std::exchange(refuse_, false));
+        if (!fail && !is_doomed)
             check_commit();
         to_peer_.push_back([this, fail, refused] {
             counts_.refused_commits += refused && !provisional_.empty();
@@ -731,6 +737,8 @@ private:
     bool in_order_ = true;
     bool gets_ready_ = false;
     bool refuse_ = false;
+    bool has_thrown_ = false;
+    bool is_doomed_ = false;
     bool declared_ = true;
     bool ended_ = false;
     dispatch::detail::core core_;

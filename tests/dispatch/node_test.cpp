@@ -175,11 +175,13 @@ TEST(Dispatcher, WhatAListenerThrowsGoesToItsPlaceAndTheMessageBack)
     std::atomic<int> thrown{0};
     dispatch::dispatcher d{r.session, {.on_exception = [&](std::exception_ptr) { ++thrown; }}};
     log seen;
-    d.register_consumer(r.receiver("q"), {.prefetch = 1}, [&](client::delivery const& m) {
-        seen.add(number_of(m) * 10 + static_cast<int>(failures_of(m)));
-        if (failures_of(m) == 0)
-            throw std::runtime_error{"no"};
-    });
+    d.register_consumer(r.receiver("q"),
+                        {.prefetch = 1, .redeliver = dispatch::redelivery::by_peer},
+                        [&](client::delivery const& m) {
+                            seen.add(number_of(m) * 10 + static_cast<int>(failures_of(m)));
+                            if (failures_of(m) == 0)
+                                throw std::runtime_error{"no"};
+                        });
     d.start();
     auto const order = seen.until(4);
     EXPECT_EQ(std::multiset<int>(order.begin(), order.end()), (std::multiset<int>{10, 11, 20, 21}));
@@ -405,10 +407,14 @@ TEST(DispatcherRollback, GivesBackOverAllConsumersInOrderOfArrival)
     dispatch::dispatcher d{r.session, {.mode = acknowledge::by_user}};
     log seen;
     std::vector<dispatch::consumer> all;
-    all.push_back(d.register_consumer(r.receiver("q"), {.prefetch = 7}));
-    all.push_back(d.register_consumer(r.receiver("q"), {.prefetch = 5}));
-    auto const removed = d.register_consumer(r.receiver("q"), {.prefetch = 4});
-    all.push_back(d.register_consumer(r.receiver("q"), {.prefetch = 6},
+    all.push_back(d.register_consumer(r.receiver("q"),
+                                      {.prefetch = 7, .redeliver = dispatch::redelivery::by_peer}));
+    all.push_back(d.register_consumer(r.receiver("q"),
+                                      {.prefetch = 5, .redeliver = dispatch::redelivery::by_peer}));
+    auto const removed = d.register_consumer(
+        r.receiver("q"), {.prefetch = 4, .redeliver = dispatch::redelivery::by_peer});
+    all.push_back(d.register_consumer(r.receiver("q"),
+                                      {.prefetch = 6, .redeliver = dispatch::redelivery::by_peer},
                                       [&](auto const& m) { seen.add(number_of(m)); }));
     d.start();
     take(all[0], 3);
@@ -432,13 +438,15 @@ TEST(DispatcherRollback, FromAListenerIsDoneWhenItReturns)
     dispatch::dispatcher d{r.session, {.mode = acknowledge::by_user}};
     log seen;
     auto rolled_back = false;
-    d.register_consumer(r.receiver("q"), {.prefetch = 10}, [&](client::delivery const& m) {
-        seen.add(number_of(m));
-        if (number_of(m) == 4 && !std::exchange(rolled_back, true)) {
-            d.rollback();
-            EXPECT_TRUE(m.answered());
-        }
-    });
+    d.register_consumer(r.receiver("q"),
+                        {.prefetch = 10, .redeliver = dispatch::redelivery::by_peer},
+                        [&](client::delivery const& m) {
+                            seen.add(number_of(m));
+                            if (number_of(m) == 4 && !std::exchange(rolled_back, true)) {
+                                d.rollback();
+                                EXPECT_TRUE(m.answered());
+                            }
+                        });
     d.start();
     EXPECT_EQ(seen.until(14), (numbers{1, 2, 3, 4, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10}));
 }
@@ -448,7 +456,8 @@ TEST(DispatcherRollback, WhatWasSeenCountsAsAFailureAndTheRestDoesNot)
     rig r;
     r.send("q", 1, 6);
     dispatch::dispatcher d{r.session, {.mode = acknowledge::by_user}};
-    auto const c = d.register_consumer(r.receiver("q"), {.prefetch = 6});
+    auto const c = d.register_consumer(r.receiver("q"),
+                                       {.prefetch = 6, .redeliver = dispatch::redelivery::by_peer});
     d.start();
     take(c, 2);
     d.rollback();
@@ -551,7 +560,8 @@ TEST(DispatcherRollback, ABrowsersMessagesAreDroppedAndStayInTheQueue)
     client::receiver_options browse;
     browse.source.distribution_mode = "copy";
     dispatch::dispatcher d{r.session, {.mode = acknowledge::by_user}};
-    auto const looks = d.register_consumer(r.receiver("q", browse), {.browser = true});
+    auto const looks = d.register_consumer(
+        r.receiver("q", browse), {.browser = true, .redeliver = dispatch::redelivery::by_peer});
     d.start();
     EXPECT_EQ(take(looks, 3), from_to(1, 3));
     while (looks.waiting() < 5) std::this_thread::yield();

@@ -79,7 +79,7 @@ public:
         case fault::register_again:
             if (!core_.remove(id_))
                 return false;
-            keeps_order_ = false;
+            keeps_order_ = keeps_order_ && is_.local;
             return true;
         case fault::count_: break;
         }
@@ -161,7 +161,7 @@ private:
         has_sent_ = false;
         if (threw)
             in_batch_ = 0;
-        expect(!core_.returned(threw), "the sends of a failed call stay in the transaction");
+        core_.returned(threw);
         return true;
     }
     bool ask(request_kind kind)
@@ -402,8 +402,7 @@ private:
     }
     time_point now() const override { return {}; }
     void end_session() override { expect(false, "the session is ended"); }
-    bool keeps_after_rollback(item const&) const override { return is_.local; }
-    bool keeps_after_failure(item const&) const override { return is_.local; }
+    bool keeps(item const&) const override { return is_.local; }
 
     void expect(bool holds, char const* what)
     {

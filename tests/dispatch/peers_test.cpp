@@ -1,7 +1,6 @@
-// What a dispatcher keeps, returns and warns of, for each kind of broker and source.
+// What a dispatcher keeps and returns, for each kind of broker and source.
 #include "support/eventually.hpp"
 #include "support/numbered.hpp"
-#include "support/recorded_log.hpp"
 #include "support/recovery_rig.hpp"
 
 #include <sluice/dispatch/dispatcher.hpp>
@@ -125,23 +124,9 @@ public:
                        .link_credit = 0,
                        .drain = asked.drain});
     }
-    /// Checks that the log has `count` lines about dispatchers with `part`, or none if it is empty.
-    void expect_warning(std::string const& part, unsigned count = 1)
-    {
-        session.log(client::log_level::warning, "test", "the last line");
-        ASSERT_NE(log_.wait_for("the last line"), "");
-        auto lines = log_.lines();
-        std::erase_if(lines, [](auto const& l) {
-            return l.find("dispatcher") == l.npos && l.find("redeliver") == l.npos
-                   && l.find("transacted") == l.npos;
-        });
-        ASSERT_EQ(lines.size(), part.empty() ? 0U : count) << testing::PrintToString(lines);
-        for (auto const& line : lines) EXPECT_THAT(line, testing::HasSubstr(part));
-    }
 
 private:
-    recorded_log log_;
-    client::container container_{{.log = log_.sink()}};
+    client::container container_;
 
 public:
     scripted_peer peer;
@@ -222,6 +207,8 @@ private:
     bool has_credit_ = false;
     bool has_marker_ = false;
 };
+
+constexpr dispatch::consumer_options by_peer{.redeliver = redelivery::by_peer};
 
 /// The tests end without a close, for which the scripted broker would have to answer.
 constexpr auto short_close = 1ms;
@@ -316,7 +303,7 @@ TEST(PrefetchOfAnEndedSession, IsDroppedAlsoIfItWasPresettled)
 
 // ---- who delivers a message again
 
-TEST(Redelivery, IsLocalOnRequestOrWhereAReturnWouldSkipOrCountTheMessage)
+TEST(Redelivery, IsLocalUnlessThePeerIsChosenAndWouldNotSkipTheMessage)
 {
     constexpr auto kept = "accept 0";
     constexpr auto returned = "fail 0";
@@ -327,11 +314,11 @@ TEST(Redelivery, IsLocalOnRequestOrWhereAReturnWouldSkipOrCountTheMessage)
         char const* after_rollback;
         char const* after_exception;
     };
-    for (auto const& r : {row{unknown, from::queue, redelivery::automatic, returned, returned},
+    for (auto const& r : {row{unknown, from::queue, redelivery::by_peer, returned, returned},
                           {unknown, from::queue, redelivery::local, kept, kept},
-                          {unknown, from::log, redelivery::automatic, kept, kept},
-                          {unknown, from::log, redelivery::by_peer, returned, returned},
-                          {rabbitmq4, from::exchange, redelivery::automatic, kept, returned},
+                          {unknown, from::log, redelivery::local, kept, kept},
+                          {unknown, from::log, redelivery::by_peer, kept, kept},
+                          {rabbitmq4, from::exchange, redelivery::local, kept, kept},
                           {rabbitmq4, from::exchange, redelivery::by_peer, returned, returned}})
         for (auto const throws : {false, true}) {
             SCOPED_TRACE(testing::Message{} << r.broker.name << ", " << static_cast<int>(r.source)
@@ -350,22 +337,44 @@ TEST(Redelivery, IsLocalOnRequestOrWhereAReturnWouldSkipOrCountTheMessage)
                                            fail_once),
                        1, true);
             s.expect(throws ? r.after_exception : r.after_rollback, [&] { d.start(); });
-            auto const skips = r.source == from::log && r.choice == redelivery::by_peer;
-            s.expect_warning(skips ? "at offset 0 to a stream" : "");
         }
 }
 
-TEST(Redelivery, ByABrokerThatCanLoseAReleasedMessageIsWarnedOfOnceUnlessItWasChosen)
+TEST(Redelivery, SkipsNothingOfALogWhoseConsumerIsRegisteredAgain)
 {
-    for (auto const& broker : {artemis, broker_j})
-        for (auto const choice : {redelivery::automatic, redelivery::by_peer}) {
-            scene s{broker};
-            dispatch::dispatcher d{s.session, {.timeout = short_close}};
-            s.prefetch(d.register_consumer(s.open(options_of(from::queue)), {.redeliver = choice}),
-                       2);
-            s.expect("release 0; release 1", [&] { d.recover(patience); });
-            s.expect_warning(choice == redelivery::automatic ? "a rollback returns messages" : "");
-        }
+    for (std::string_view const how : {"at once", "after a recover", "in another dispatcher"}) {
+        SCOPED_TRACE(how);
+        scene s;
+        dispatch::dispatcher_options const options{.mode = acknowledge::by_user,
+                                                   .timeout = short_close};
+        dispatch::dispatcher first{s.session, options};
+        dispatch::dispatcher second{s.session, options};
+        auto& next = how == "in another dispatcher" ? second : first;
+        auto const c = first.register_consumer(s.open(options_of(from::log)));
+        s.prefetch(c, 4, true);
+        first.start();
+        second.start();
+        EXPECT_EQ(take(c, 2), from_to(0, 1));
+        s.expect("", [&] { first.unregister_consumer(c); });
+        if (how != "at once")
+            s.expect("",
+                     [&] { &next == &first ? first.recover(patience) : first.close(patience); });
+        next.register_consumer(c);
+        auto const due = from_to(how == "at once" ? 2 : 0, 3);
+        EXPECT_EQ(take(c, static_cast<int>(due.size())), due);
+    }
+}
+
+TEST(Redelivery, KeepsThePrefetchOfALostSubscriptionThroughARecover)
+{
+    scene s{unknown, true};
+    dispatch::dispatcher d{s.session, {.timeout = short_close}};
+    auto const c = d.register_consumer(s.open(options_of(from::topic)));
+    d.start();
+    s.prefetch(c, 2);
+    s.reconnect();
+    s.expect("", [&] { d.recover(patience); });
+    EXPECT_EQ(take(c, 2), from_to(0, 1));
 }
 
 // The drain leaves no credit, so ActiveMQ Classic counts this renewal correctly too.
@@ -391,7 +400,7 @@ TEST(Redelivery, FollowsTheDeliveryIdsAlsoForMessagesThatWereDispatchedByHand)
     s.send(1);
     std::vector const messages{own.receive(patience), own.receive(patience)};
     for (auto const n : {1U, 0U})
-        d.dispatch(d.register_consumer(s.open(options_of(from::queue))), messages[n]);
+        d.dispatch(d.register_consumer(s.open(options_of(from::queue)), by_peer), messages[n]);
     s.expect("release 0; release 1", [&] { d.recover(patience); });
 }
 
@@ -399,22 +408,10 @@ TEST(Redelivery, SkipsABrowsersCopiesWithoutAnOutcome)
 {
     scene s;
     dispatch::dispatcher d{s.session, {.timeout = short_close}};
-    s.prefetch(d.register_consumer(s.open(options_of(from::queue)), {.browser = true}), 1);
+    s.prefetch(d.register_consumer(s.open(options_of(from::queue)),
+                                   {.browser = true, .redeliver = redelivery::by_peer}),
+               1);
     s.expect("settle 0", [&] { d.recover(patience); });
-}
-
-TEST(Redelivery, IsNotWarnedOfForAMessageThatTheProgramHasAccepted)
-{
-    scene s{artemis};
-    dispatch::dispatcher d{s.session, {.mode = acknowledge::by_user, .timeout = short_close}};
-    auto const c = d.register_consumer(s.open(options_of(from::queue)));
-    d.start();
-    s.prefetch(c, 1);
-    s.expect("accept 0", [&] {
-        c.receive(patience).accept();
-        d.recover(patience);
-    });
-    s.expect_warning("");
 }
 
 TEST(ClosingAReceiver, ReleasesWhatCameBeforeTheRegistrationButNotWhatAListenerHasSeen)
@@ -435,13 +432,13 @@ TEST(ClosingAReceiver, ReleasesWhatCameBeforeTheRegistrationButNotWhatAListenerH
 TEST(ClosingAReceiver, StillCountsTheFailureOfItsRunningListener)
 {
     scene s;
-    dispatch::dispatcher d{s.session, {.timeout = short_close}};
+    dispatch::dispatcher d{s.session, {.timeout = short_close, .rollback_on_exception = false}};
     auto const link = s.open(options_of(from::queue));
     auto const close_and_fail = [link](client::delivery const&) {
         link.async_close(asio::detached);
         throw std::runtime_error{"failed"};
     };
-    s.prefetch(d.register_consumer(link, {}, close_and_fail), 1);
+    s.prefetch(d.register_consumer(link, by_peer, close_and_fail), 1);
     s.expect("fail 0; detach 0", [&] { d.start(); });
 }
 
@@ -456,17 +453,15 @@ TEST(PrefetchOnArtemis, ReturnsByADetachWhereThatIsAllowedAndKeepsTheQueue)
         redelivery choice;
         char const* at_close;
         char const* at_unregister;
-        char const* warning = "";
         bool refuses_stand_in = false;
     };
     for (auto const& r :
          {row{from::queue, redelivery::by_peer, released, released},
-          {from::queue, redelivery::automatic, beside_a_stand_in, released},
           {from::queue, redelivery::local, beside_a_stand_in, beside_a_stand_in},
           {from::queue, redelivery::local, "attach; release 0; release 1",
-           "attach; release 0; release 1", "cannot detach", true},
+           "attach; release 0; release 1", true},
           {from::durable_topic, redelivery::local, "detach 0; attach", "detach 0; attach"},
-          {from::topic, redelivery::local, released, released, "cannot detach"}})
+          {from::topic, redelivery::local, released, released}})
         for (auto const closes : {true, false}) {
             SCOPED_TRACE(testing::Message{} << static_cast<int>(r.source) << ", "
                                             << static_cast<int>(r.choice) << ", " << closes);
@@ -480,18 +475,16 @@ TEST(PrefetchOnArtemis, ReturnsByADetachWhereThatIsAllowedAndKeepsTheQueue)
                 s.expect(r.at_close, [&] { d.close(patience); });
             else
                 s.expect(r.at_unregister, [&] { d.unregister_consumer(c); });
-            s.expect_warning(r.warning, 2);
         }
 }
 
-TEST(PrefetchOnArtemis, IsReleasedWithAWarningIfTheProgramStillHasTheReceiver)
+TEST(PrefetchOnArtemis, ReturnsByADetachAlsoIfTheProgramStillHasTheReceiver)
 {
     scene s{artemis};
     dispatch::dispatcher d{s.session};
     auto const link = s.open(options_of(from::queue));
     s.prefetch(d.register_consumer(link), 2);
-    s.expect("release 0; release 1", [&] { d.close(); });
-    s.expect_warning("a receiver that is still in use");
+    s.expect("attach; detach 0; attach; detach 2", [&] { d.close(); });
 }
 
 TEST(PrefetchOnArtemis, NeedsNoStandInOnceItsLinkHasEnded)
@@ -505,7 +498,6 @@ TEST(PrefetchOnArtemis, NeedsNoStandInOnceItsLinkHasEnded)
     s.peer.skip_to<detach>();
     ASSERT_TRUE(eventually([&] { return c.receiver().error() != nullptr; }));
     s.expect("", [&] { d.close(); });
-    s.expect_warning("");
 }
 
 TEST(PrefetchOnArtemis, PassesToTheNextConsumerOfItsReceiverWhileTheOldListenerRuns)
@@ -564,7 +556,7 @@ TEST(StoppingALink, TakesAnEchoOnceTheReceiversOwnTimeoutHasEndedTheDrain)
 {
     scene s;
     dispatch::dispatcher d{s.session, {.timeout = short_close, .drain_timeout = 1h}};
-    s.prefetch(d.register_consumer(s.open(impatient())), 1);
+    s.prefetch(d.register_consumer(s.open(impatient()), by_peer), 1);
     s.ignores_drains = true;
     s.expect("echo; release 0", [&] { d.recover(patience); });
 }
@@ -575,7 +567,7 @@ TEST(StoppingALink, OnArtemisWaitsForTheDrainBeyondEveryTimeout)
     for (auto const drain_timeout : {10ms, milliseconds{1h}}) {
         scene s{artemis};
         dispatch::dispatcher d{s.session, {.timeout = short_close, .drain_timeout = drain_timeout}};
-        s.prefetch(d.register_consumer(s.open(impatient())), 1);
+        s.prefetch(d.register_consumer(s.open(impatient()), by_peer), 1);
         auto recovered = in_background([&] { d.recover(patience); });
         auto asked = s.peer.skip_to<flow>();
         while (!asked->drain) asked = s.peer.skip_to<flow>();

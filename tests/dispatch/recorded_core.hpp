@@ -129,7 +129,7 @@ public:
 
     std::uint64_t arrivals = 0;  ///< the latest delivery-id
     bool can_detach = false;
-    bool counts_releases = false;
+    bool is_log = false;
     bool has_failed_send = false;
     char cannot_retire = 0;
     mutable std::size_t looks_at_answers = 0;
@@ -202,11 +202,7 @@ private:
     }
     time_point now() const override { return now_; }
     void end_session() override { say("end"); }
-    bool keeps_after_rollback(item const& it) const override
-    {
-        return counts_releases || is_local_.at(it.to);
-    }
-    bool keeps_after_failure(item const& it) const override { return is_local_.at(it.to); }
+    bool keeps(item const& it) const override { return is_log || is_local_.at(it.to); }
 
     std::string said_;
     std::map<char, letter*> letters_;

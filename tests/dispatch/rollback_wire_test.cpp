@@ -118,6 +118,9 @@ void answer_drain(scripted_peer& peer, got<flow> const& asked, std::uint32_t sen
                    .drain = true});
 }
 
+constexpr dispatch::consumer_options by_peer{.prefetch = 10,
+                                             .redeliver = dispatch::redelivery::by_peer};
+
 client::receiver_options no_credit()
 {
     client::receiver_options o;
@@ -130,7 +133,7 @@ TEST(RollbackOnTheWire, AMessageInHandAndFiveInFlightGoBackInTheirOrder)
     client_rig rig;
     noting_listener seen{"2"};
     dispatch::dispatcher d{rig.session, {.mode = dispatch::acknowledge::by_user}};
-    d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10}, std::ref(seen));
+    d.register_consumer(rig.receiver(no_credit()), by_peer, std::ref(seen));
     d.start();
     for (std::uint32_t i = 0; i < 5; ++i) rig.peer.deliver(i, data_message(std::to_string(i)));
     ASSERT_TRUE(seen.comes_to(3));
@@ -179,8 +182,10 @@ TEST(RollbackOnTheWire, WithoutTheOutcomeModifiedAllIsReleasedInOneRange)
     client_rig rig;
     noting_listener seen;
     dispatch::dispatcher d{rig.session, {.mode = dispatch::acknowledge::by_user}};
-    d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10, .modified_offered = false},
-                        std::ref(seen));
+    d.register_consumer(
+        rig.receiver(no_credit()),
+        {.prefetch = 10, .modified_offered = false, .redeliver = dispatch::redelivery::by_peer},
+        std::ref(seen));
     d.start();
     for (std::uint32_t i = 0; i < 4; ++i) rig.peer.deliver(i, data_message(std::to_string(i)));
     ASSERT_TRUE(seen.comes_to(4));
@@ -199,7 +204,7 @@ TEST(RollbackOnTheWire, APeerThatCannotDrainIsAskedForAnEchoWithoutCredit)
         rig.session,
         {.mode = dispatch::acknowledge::by_user,
          .drain_timeout = milliseconds{500}}};  // enough for its flow to go out alone
-    auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    auto const consumer = d.register_consumer(rig.receiver(no_credit()), by_peer);
     d.start(true);
     for (std::uint32_t i = 0; i < 4; ++i) rig.peer.deliver(i, data_message(std::to_string(i)));
     auto rolled_back = in_background([&] { d.rollback(); });
@@ -218,7 +223,7 @@ TEST(RollbackOnTheWire, AnotherLinksFlowIsNotTakenForTheEcho)
 {
     client_rig rig;
     dispatch::dispatcher d{rig.session, {.drain_timeout = milliseconds{10}}};
-    d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    d.register_consumer(rig.receiver(no_credit()), by_peer);
     auto const sender = rig.sender();
     auto rolled_back = in_background([&] { d.rollback(); });
     while (!rig.peer.skip_to<flow>()->echo) {}
@@ -236,7 +241,7 @@ TEST(RollbackOnTheWire, ATimeOutOfMoreThanAnyClockHasWaitsForTheDrain)
     client_rig rig;
     dispatch::dispatcher d{
         rig.session, {.mode = dispatch::acknowledge::by_user, .drain_timeout = client::no_timeout}};
-    auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    auto const consumer = d.register_consumer(rig.receiver(no_credit()), by_peer);
     d.start(true);
     for (std::uint32_t i = 0; i < 4; ++i) rig.peer.deliver(i, data_message(std::to_string(i)));
     auto rolled_back = in_background([&] { d.rollback(); });
@@ -252,7 +257,7 @@ TEST(RollbackOnTheWire, WhatIsOnItsWayToARemovedConsumerGoesBackBeforeItReturns)
 {
     client_rig rig;
     dispatch::dispatcher d{rig.session, {.mode = dispatch::acknowledge::by_user}};
-    auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    auto const consumer = d.register_consumer(rig.receiver(no_credit()), by_peer);
     d.start();
     for (std::uint32_t i = 0; i < 3; ++i) rig.peer.deliver(i, data_message(std::to_string(i)));
     for (int i = 0; i < 3; ++i) EXPECT_TRUE(consumer.receive(milliseconds{10'000}));
@@ -272,7 +277,7 @@ TEST(RollbackOnTheWire, AConsumerOnANewLinkGetsCreditWhenItsOldOneIsQuiet)
 {
     client_rig rig;
     dispatch::dispatcher d{rig.session};
-    auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    auto const consumer = d.register_consumer(rig.receiver(no_credit()), by_peer);
     d.start(true);
     auto const next = rig.receiver(no_credit());
     for (std::uint32_t i = 0; i < 3; ++i) rig.peer.deliver(i, data_message(std::to_string(i)));
@@ -293,7 +298,7 @@ TEST(RollbackOnTheWire, ALinkThatIsNeverQuietKeepsItsConsumerWaitingNoLongerThan
 {
     client_rig rig;
     dispatch::dispatcher d{rig.session, {.drain_timeout = milliseconds{50}}};
-    auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    auto const consumer = d.register_consumer(rig.receiver(no_credit()), by_peer);
     d.start();
     auto const next = rig.receiver(no_credit());
     d.unregister_consumer(consumer);
@@ -309,7 +314,7 @@ TEST(RollbackOnTheWire, PastItsDeadlineTheSessionEnds)
 {
     client_rig rig;
     dispatch::dispatcher d{rig.session, {.mode = dispatch::acknowledge::by_user}};
-    auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    auto const consumer = d.register_consumer(rig.receiver(no_credit()), by_peer);
     d.start(true);
     auto rolled_back = in_background([&] { d.rollback(milliseconds{300}); });
     rig.peer.skip_to<end>();
@@ -325,7 +330,7 @@ TEST(RollbackOnTheWire, CloseGivesEverythingBackAndTakesTheCreditAway)
     client_rig rig;
     noting_listener seen;
     dispatch::dispatcher d{rig.session, {.mode = dispatch::acknowledge::by_user}};
-    d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10}, std::ref(seen));
+    d.register_consumer(rig.receiver(no_credit()), by_peer, std::ref(seen));
     d.start();
     rig.peer.deliver(0, data_message("0"));
     ASSERT_TRUE(seen.comes_to(1));
@@ -349,7 +354,7 @@ TEST(RollbackOnTheWire, ItsDrainGrantsNoCreditAfterAReconnect)
     recovery_rig rig;
     dispatch::dispatcher d{rig.session,
                            {.mode = dispatch::acknowledge::by_user, .timeout = milliseconds{1}}};
-    auto const consumer = d.register_consumer(rig.receiver(no_credit()), {.prefetch = 10});
+    auto const consumer = d.register_consumer(rig.receiver(no_credit()), by_peer);
     d.start();
     while (rig.peer.skip_to<flow>()->link_credit != 10u) {}
     rig.peer.deliver(0, data_message("0"));

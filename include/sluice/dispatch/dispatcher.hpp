@@ -53,10 +53,8 @@ private:
 /// after the other, consumers in turn; to others when they call receive().
 /// docs/guides/dispatcher.md tells when to use it and what rollback guarantees.
 ///
-///     dispatch::dispatcher d{session, {.mode = dispatch::acknowledge::by_user}};
-///     client::receiver_options from;
-///     from.credit_window = 0;  // the dispatcher gives the credit
-///     d.register_consumer(session.open_receiver("orders", from), {}, handle_order);
+///     dispatch::dispatcher d{session};
+///     d.register_consumer(session.open_receiver("orders"), {}, handle_order);
 ///     d.start();
 ///
 /// Requests (rollback, recover, commit, close) are served before any message, also while it is
@@ -95,8 +93,8 @@ public:
     void close(milliseconds timeout);
     bool closed() const;
 
-    /// From now on the dispatcher handles the credit and the messages of `from`, which should be
-    /// opened with credit_window 0 so that nothing comes before.
+    /// From now on the dispatcher handles the credit and the messages of `from`. With
+    /// credit_window 0, nothing comes before, so the prefetch is never exceeded.
     /// @param on_message empty: the consumer takes messages with receive()
     /// @pre `from` is of the dispatcher's session
     /// @throws error::invalid_argument for an invalid one, error::invalid_state if it is that of
@@ -125,10 +123,10 @@ public:
     void barrier();
     void barrier(milliseconds timeout);
 
-    /// Gives back, in order of arrival over all consumers, what was delivered and not acknowledged
-    /// (in a transacted_session: in this transaction, which is rolled back), what waits here and
-    /// what is on its way; then it comes again. With consumer_options::redeliver the messages may
-    /// stay here instead. @throws error::timed_out, the session's end
+    /// Delivers again, in order, what was delivered and not acknowledged (in a transacted_session:
+    /// in this transaction, which is rolled back). With redelivery::by_peer, it returns those
+    /// messages and the prefetch to the peer, in order of arrival over all consumers.
+    /// @throws error::timed_out, the session's end
     void rollback();
     void rollback(milliseconds timeout);
     /// The same, for dispatchers without a transaction. @throws error::invalid_state with one

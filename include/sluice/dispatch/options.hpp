@@ -22,10 +22,8 @@ enum class acknowledge : std::uint8_t {
 
 /// Who delivers a message again after a rollback, or after its listener has thrown.
 enum class redelivery : std::uint8_t {
-    automatic,  ///< the peer, except where RabbitMQ would lose messages: see
-                ///< docs/guides/dispatcher.md
-    by_peer,    ///< the message is returned to the peer
-    local,      ///< the dispatcher keeps the message unsettled; its delivery-count does not rise
+    local,    ///< the dispatcher keeps the message unsettled; its delivery-count does not rise
+    by_peer,  ///< the message is returned to the peer, unless that is a stream and would skip it
 };
 
 struct dispatcher_options {
@@ -47,7 +45,8 @@ struct dispatcher_options {
     milliseconds failure_backoff_max{1'000};
     /// A listener that throws is treated as if it had called rollback() or recover() first. All
     /// unacknowledged messages then come again in order, and the transaction's sends are discarded.
-    bool rollback_on_exception = false;
+    /// If false, later messages overtake the failed one, unless that would commit its sends twice.
+    bool rollback_on_exception = true;
 };
 
 struct consumer_options {
@@ -58,14 +57,15 @@ struct consumer_options {
     /// It reads copies (distribution-mode copy): its messages are dropped where those of others are
     /// released.
     bool browser = false;
-    /// The source offers the outcome `modified`. Then what was delivered goes back with
-    /// delivery-failed, and its delivery-count rises; else it is released. [3.4.5, 3.5.3]
+    /// The source offers the outcome `modified`. With redelivery::by_peer, what was delivered then
+    /// goes back with delivery-failed, and its delivery-count rises; else it is released.
+    /// [3.4.5, 3.5.3]
     bool modified_offered = true;
-    redelivery redeliver = redelivery::automatic;
+    redelivery redeliver = redelivery::local;
 };
 
-/// What it throws goes to dispatcher_options::on_exception; the message is then modified
-/// (delivery-failed) or released. docs/guides/dispatcher.md describes the effect on a transaction.
+/// What it throws goes to dispatcher_options::on_exception, and the message comes again: see
+/// dispatcher_options::rollback_on_exception.
 using listener = std::function<void(client::delivery const&)>;
 
 }  // namespace sluice::dispatch

@@ -13,7 +13,7 @@ namespace sluice::dispatch {
 ///     auto const orders = work.incoming().register_consumer(receiver);
 ///     work.incoming().start();
 ///     auto const order = orders.receive();
-///     invoices.send(invoice_for(order), work.posting()).or_throw();
+///     invoices.send(invoice_for(order), work.posting());
 ///     work.commit();
 ///
 /// Thread-safe. An exception is boost::system::system_error.
@@ -35,8 +35,8 @@ public:
     client::transaction transaction() const;
 
     /// Accepts the messages delivered in this transaction, also to consumers removed since, and
-    /// commits it. Do not accept them yourself. The next transaction begins, and the prefetch
-    /// stays.
+    /// commits it; delivery::accept() has no effect before that. The next transaction begins, and
+    /// the prefetch stays.
     /// @throws error::transaction_rolled_back or error::transaction_in_doubt: then everything that
     ///     was held went back as by rollback(), and the next transaction is declared;
     ///     error::timed_out if it has not begun in time, or has ended the session

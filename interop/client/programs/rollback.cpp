@@ -86,6 +86,11 @@ private:
     client::session session_;
 };
 
+dispatch::consumer_options by_peer(std::uint32_t prefetch)
+{
+    return {.prefetch = prefetch, .redeliver = dispatch::redelivery::by_peer};
+}
+
 void send(client::sender const& s, int first, int last)
 {
     for (int n = first; n <= last; ++n) s.send(std::to_string(n)).or_throw();
@@ -112,7 +117,7 @@ void in_hand(broker& b)
     std::mutex mutex;
     std::vector<int> seen;
     std::promise<void> all;
-    work.incoming().register_consumer(b.receiver(queue), {.prefetch = 10},
+    work.incoming().register_consumer(b.receiver(queue), by_peer(10),
                                       [&](client::delivery const& d) {
                                           std::unique_lock lock{mutex};
                                           seen.push_back(number_of(d));
@@ -152,7 +157,7 @@ void work_of(broker& b, int count)
     send(b.sender(in), 1, 2 * count);
     auto const results = b.sender(out);
     dispatch::transacted_session work{b.session()};
-    auto const c = work.incoming().register_consumer(b.receiver(in), {.prefetch = 100});
+    auto const c = work.incoming().register_consumer(b.receiver(in), by_peer(100));
     work.incoming().start();
     for (auto const commits : {false, true}) {
         for (int n = 1; n <= count; ++n) {
@@ -175,8 +180,8 @@ void over_all_consumers(broker& b)
     auto const queue = b.queue("all");
     send(b.sender(queue), 1, 60);
     dispatch::dispatcher d{b.session(), {.mode = dispatch::acknowledge::by_user}};
-    auto const first = d.register_consumer(b.receiver(queue), {.prefetch = 10});
-    auto const second = d.register_consumer(b.receiver(queue), {.prefetch = 7});
+    auto const first = d.register_consumer(b.receiver(queue), by_peer(10));
+    auto const second = d.register_consumer(b.receiver(queue), by_peer(7));
     d.start();
     for (int i = 0; i < 4; ++i) std::ignore = first.receive(patience);
     for (int i = 0; i < 3; ++i) std::ignore = second.receive(patience);

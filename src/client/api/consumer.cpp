@@ -91,12 +91,18 @@ void consumer_core::start()
 void consumer_core::start_stop(milliseconds timeout, reply_ptr<> r)
 {
     auto const by_handler = workers_.runs_here();
-    auto end = [self = shared_from_this(), timeout, by_handler](reply_ptr<> done) {
+    // The detach waits for settlements, which the caller's own thread may have to give.
+    auto const awaits_detach =
+        !by_handler
+        && !(r->blocks() && link().core().container().application_loop()
+             && link().handlers()->inspect(gate::code::handler, std::this_thread::get_id()).here
+                    > 0);
+    auto end = [self = shared_from_this(), timeout, awaits_detach](reply_ptr<> done) {
         self->workers_.stop();
         auto& from = self->link();
-        if (!by_handler)
+        if (awaits_detach)
             return from.start_stop(timeout, std::move(done));
-        from.start_stop(timeout, nullptr);  // It waits for the settlement of the caller's message.
+        from.start_stop(timeout, nullptr);
         from.complete(std::move(done), {}, nullptr);
     };
     close_through_gate(link().core().container(), link().core().io(),

@@ -23,6 +23,22 @@ void check(std::error_code code)
         throw_settle_error(code);
 }
 
+bool is_left_to_commit(detail::delivery_core const& d, bytes const& state)
+{
+    return d.awaits_commit.load(std::memory_order_relaxed)
+           && engine::kind_of({state}) == outcome_kind::accepted;
+}
+
+/// The commit accepts every delivered message, so this only reports why it could not.
+[[gnu::noinline]] std::error_code accept_at_commit(delivery const& d)
+{
+    if (d.settled())
+        return {};
+    if (d.stale())
+        return make_error_code(error::stale_delivery);
+    return d.answered() ? make_error_code(error::already_settled) : std::error_code{};
+}
+
 }  // namespace
 
 delivery::delivery(detail::delivery_core* core, adopt) noexcept : core_{core} {}
@@ -70,6 +86,8 @@ bool delivery::answered() const noexcept { return core_->answered.load(std::memo
 
 SLUICE_FLATTEN std::error_code delivery::try_accept() const
 {
+    if (core_->awaits_commit.load(std::memory_order_relaxed)) [[unlikely]]
+        return accept_at_commit(*this);
     return core_->answer(outcome_kind::accepted);
 }
 std::error_code delivery::try_release() const { return core_->answer(outcome_kind::released); }
@@ -111,6 +129,8 @@ std::error_code accept_all(std::span<delivery const> batch)
 void delivery::answer(bytes encoded_state) const
 {
     detail::require_none(detail::fault_in_state("encoded_state", encoded_state));
+    if (is_left_to_commit(*core_.core, encoded_state))
+        return accept();
     check(core_->answer(outcome_kind::unknown, std::move(encoded_state)));
 }
 
@@ -120,6 +140,13 @@ void delivery::start_settle(bytes state, detail::reply_ptr<> r) const
 {
     if (auto const unfit = detail::refusal(detail::fault_in_state("encoded_state", state)))
         return detail::refuse(*core_->link->completions(), std::move(r), unfit);
+    if (is_left_to_commit(*core_.core, state))
+        return detail::refuse(
+            *core_->link->completions(), std::move(r),
+            detail::make_failure(
+                error::invalid_state,
+                "settle() cannot accept a message of a transacted session, because "
+                "only a commit settles it; call commit()"));
     core_->link->unsettled().start_settle(core_.core, std::move(state), std::move(r));
 }
 void delivery::start_read(std::span<std::byte> into, detail::reply_ptr<std::size_t> r) const

@@ -24,7 +24,8 @@ public:
                  // Reports that are queued behind a blocked caller cannot start.
                  .counts_queued =
                      !blocks_ || !plan_.completions->get_executor().running_in_this_thread(),
-                 .counts_replies = plan_.waits_first}},
+                 .counts_replies = plan_.waits_first,
+                 .loop = container.application_loop()}},
           reply_{std::move(r)}
     {
     }

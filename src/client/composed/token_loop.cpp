@@ -22,7 +22,7 @@ gate& gate_of(connection const& c)
 token_loop::token_loop(connection on, io::backoff retries, callbacks calls)
     : connection_{std::move(on)},
       calls_{std::move(calls)},
-      strand_{make_sibling_strand(connection_.get_executor())},
+      strand_{connection_core::of(connection_).container().make_library_strand()},
       retries_{retries}
 {
 }

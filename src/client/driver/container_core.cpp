@@ -179,6 +179,23 @@ std::shared_ptr<completion_queue> container_core::make_completions(
                                               sink_, parent ? parent->handlers() : gate_, pool_);
 }
 
+bool container_core::can_one_call_block_handlers() const
+{
+    return application_loop() || handler_threads_max() == 1;
+}
+
+executor container_core::make_library_strand() const
+{
+    return can_one_call_block_handlers() ? make_own_strand()
+                                         : make_sibling_strand(completions_->get_executor());
+}
+
+std::shared_ptr<completion_queue> container_core::make_library_completions() const
+{
+    return std::make_shared<completion_queue>(make_library_strand(), sink_, gate_,
+                                              can_one_call_block_handlers() ? own_pool_ : pool_);
+}
+
 std::shared_ptr<io_thread> container_core::next_io_thread() noexcept
 {
     return io_[next_io_.fetch_add(1, std::memory_order_relaxed) % io_.size()];
@@ -233,6 +250,7 @@ void container_core::stop()
     handler_wait::settings how{
         .timeout = default_timeout, .except = std::this_thread::get_id(), .counts_queued = false};
     how.counts_replies = !options_.io_executor;  // In direct mode, nothing may be running the I/O.
+    how.loop = application_loop();
     handler_wait settling{gate_, how};
     settling.wait_here();                 // Running handlers can still settle.
     for (auto const& hook : stop_hooks_)  // The lists no longer change.

@@ -69,11 +69,22 @@ public:
     /// would go on.
     boost::asio::any_io_executor own_executor() const { return own_pool_->get_executor(); }
     executor make_own_strand() const { return make_sibling_strand(own_strand_); }
-    /// The same for code of the user's.
+    /// The same for token providers and reconnect steps. Direct mode runs them on its executor.
     boost::asio::any_io_executor token_executor() const
     {
-        return options_.handler_executor ? *options_.handler_executor : own_executor();
+        return pool_ || application_loop() ? own_executor() : *options_.handler_executor;
     }
+    /// The application's executor for handlers, if blocking calls are allowed on it. Such a call
+    /// may occupy its only thread.
+    std::optional<boost::asio::any_io_executor> application_loop() const
+    {
+        return options_.handler_executor == options_.io_executor ? std::nullopt
+                                                                 : options_.handler_executor;
+    }
+    /// For a component's own steps, which a blocking call may wait for. They run beside the
+    /// handlers, unless one such call could keep them from running there.
+    executor make_library_strand() const;
+    std::shared_ptr<completion_queue> make_library_completions() const;
 
     container_order& order() noexcept { return order_; }
     /// How many connections are on loan to handlers; see connection_loan.
@@ -93,6 +104,7 @@ public:
 
 private:
     std::shared_ptr<handler_pool> make_pool(unsigned threads_max);
+    bool can_one_call_block_handlers() const;
     void retry_threads_later();
     void on_io_exception(std::exception const& e);
     void share_input();

@@ -93,6 +93,8 @@ public:
     std::atomic<bool> away{false};
     std::atomic<bool> unseen{false};           ///< in the prefetch of a dispatcher
     std::atomic<bool> has_transaction{false};  ///< then any thread may read `transaction`
+    /// A transacted session has it, and accepts it when it commits.
+    std::atomic<bool> awaits_commit{false};
 
     /// The outcome with which the sender has settled it, if that has made it stale.
     std::atomic<outcome_kind> taken_back_as{outcome_kind::none};

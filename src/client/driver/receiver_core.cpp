@@ -7,8 +7,6 @@
 #include "codec/flatten.hpp"
 #include "io/memory_limit.hpp"
 
-#include <boost/asio/post.hpp>
-
 #include <thread>
 
 namespace sluice::client::detail {
@@ -691,16 +689,24 @@ std::string receiver_core::why_nothing_comes() const
     if (ready > 1 && core().in_turn())
         core().lend();
     if (ready > 0)
-        core().answer_in_group(*completions(), handler_entry_.for_queue(self()),
-                               handler_entry_.followed);
+        queue_handler();
 }
 
-void receiver_core::set_handler(std::function<void(client::delivery)> handler)
+/// Any thread. @pre the inbox has just given the caller the dispatching
+void receiver_core::queue_handler()
+{
+    auto const lane = inbox_.lane();
+    core().answer_in_group(lane ? *lane->queue : *completions(),
+                           handler_entry_.for_queue(self(), lane), handler_entry_.followed);
+}
+
+void receiver_core::set_handler(std::function<void(client::delivery)> handler,
+                                std::shared_ptr<handler_lane> lane)
 {
     auto next =
         handler ? std::make_shared<inbox::handler::element_type>(std::move(handler)) : nullptr;
-    if (inbox_.swap_handler(next))
-        completions()->push(handler_entry_.for_queue(self()));
+    if (inbox_.swap_handler(next, std::move(lane)))
+        queue_handler();
     else if (adaptive() && (adaptive()->on_miss() || inbox_.has_handler()))
         request_refill();
 }
@@ -725,10 +731,14 @@ SLUICE_FLATTEN std::optional<delivery_number> receiver_core::dispatch(
     inbox::handler handler;
     for (auto may_take = true; !gate_->is_closed();) {
         inbox::handler replaced;
-        auto got = inbox_.take_for_handler(handler, replaced, may_take);
+        auto got = inbox_.take_for_handler(handler, replaced, may_take, handler_entry_.lane());
         replaced.reset();  // before the new one runs
         if (!got) {
             on_miss();
+            return std::nullopt;
+        }
+        if (got->changes_lane) [[unlikely]] {
+            queue_handler();
             return std::nullopt;
         }
         auto const next = got->next;
@@ -790,7 +800,7 @@ void receiver_core::watch(std::function<void(link_news)> watcher)
 [[gnu::noinline]] void receiver_core::tell_watcher(link_news what)
 {
     if (watcher_)
-        boost::asio::post(completions()->get_executor(), std::bind_front(watcher_, what));
+        watcher_(what);
 }
 
 /// The peer redelivers what is unsettled, so a handler would do that work twice.

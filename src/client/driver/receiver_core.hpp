@@ -39,12 +39,13 @@ public:
     /// Looks only into the inbox.
     /// @param fills_batch the caller has a message already, and does not wait for another
     client::delivery try_receive(bool fills_batch = false);
-    void set_handler(std::function<void(client::delivery)> handler);
+    /// @param lane where it runs; null for the session's executor
+    void set_handler(std::function<void(client::delivery)> handler,
+                     std::shared_ptr<handler_lane> lane = nullptr);
     std::shared_ptr<gate> const& handlers() const noexcept { return gate_; }
     static std::shared_ptr<gate> handlers_of(client::receiver const& r) { return r.core_->gate_; }
-    static bool is_only_handle(client::receiver const& r) { return r.core_.use_count() == 1; }
     static receiver_core& of(client::receiver const& r) { return *r.core_; }
-    /// Replaces the watcher, which runs on the session's executor.
+    /// Replaces the watcher, which runs on the strand and must not block.
     void watch(std::function<void(link_news)> watcher);
     void start_close(amqp_error why, reply_ptr<> r);
     /// Ends the link as the loss of its last handle does, and reports when that is done.
@@ -74,7 +75,7 @@ public:
         return std::static_pointer_cast<receiver_core>(shared_from_this());
     }
 
-    // ---- the session's executor
+    // ---- the session's executor, or the handler's lane
 
     delivery_number next_for_handler() { return inbox_.oldest(); }
     /// Runs the handler until the slice is over, or `until` is older than the next delivery.
@@ -186,6 +187,7 @@ private:
     std::string why_nothing_comes() const;
     void fail_receive(reply_ptr<client::delivery> r, failure_ptr const& why);
     void serve();
+    void queue_handler();
 
     receiver_options options_;
     std::shared_ptr<gate> const gate_ = std::make_shared<gate>(completions()->handlers());

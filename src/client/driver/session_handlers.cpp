@@ -5,36 +5,48 @@
 
 namespace sluice::client::detail {
 
-owned_reply session_handlers::entry::for_queue(std::shared_ptr<receiver_core> receiver) noexcept
+owned_reply session_handlers::entry::for_queue(std::shared_ptr<receiver_core> receiver,
+                                               std::shared_ptr<handler_lane> lane) noexcept
 {
     receiver_ = std::move(receiver);
+    runs_in_ = lane.get();
+    queued_in_ = std::move(lane);
     followed = false;
     return owned_reply{this};
 }
 
 void session_handlers::entry::run()
 {
-    auto const session = receiver_->session();
-    auto& all = session->message_handlers();
-    all.order_.add(*this, receiver_->next_for_handler());
+    auto const lane = std::move(queued_in_);
+    auto const& session = receiver_->session();
+    auto const all =
+        lane ? self_ptr{lane, &lane->handlers} : self_ptr{session, &session->message_handlers()};
+    all->queue_ = lane ? lane->queue.get() : session->completions().get();
+    all->order_.add(*this, receiver_->next_for_handler());
     if (!followed)
-        all.run_slice(session);
+        all->run_slice(all);
+}
+
+void session_handlers::entry::discard() noexcept
+{
+    queued_in_.reset();
+    receiver_.reset();  // It may own this.
 }
 
 void session_handlers::run()
 {
-    auto const session = std::exchange(queued_for_, nullptr);
+    auto const self = std::exchange(queued_, nullptr);
     if (!order_.empty())
-        run_slice(session);
+        run_slice(self);
 }
 
 void session_handlers::discard() noexcept
 {
-    auto const session = std::exchange(queued_for_, nullptr);  // owns this
+    auto const self = std::exchange(queued_, nullptr);
     order_.clear([](handler_order::link* l) { static_cast<entry*>(l)->discard(); });
 }
 
-void session_handlers::run_slice(std::shared_ptr<session_core> const& session)
+void session_handlers::run_slice(self_ptr const& self)
 {
     handler_slice slice;
     order_.begin_slice();
@@ -46,10 +58,10 @@ void session_handlers::run_slice(std::shared_ptr<session_core> const& session)
             run_link(*chosen, slice);
         }
     } catch (...) {
-        end_slice(session, true);
+        end_slice(self, true);
         throw;
     }
-    end_slice(session, slice.is_out_of_time());
+    end_slice(self, slice.is_out_of_time());
 }
 
 void session_handlers::run_link(handler_order::choice const& chosen, handler_slice& slice)
@@ -70,13 +82,13 @@ void session_handlers::run_link(handler_order::choice const& chosen, handler_sli
     }
 }
 
-void session_handlers::end_slice(std::shared_ptr<session_core> const& session, bool out_of_time)
+void session_handlers::end_slice(self_ptr const& self, bool out_of_time)
 {
     order_.end_slice(out_of_time);
-    if (order_.empty() || queued_for_)
+    if (order_.empty() || queued_)
         return;
-    queued_for_ = session;
-    session->completions()->push(owned_reply{this});
+    queued_ = self;
+    queue_->push(owned_reply{this});
 }
 
 }  // namespace sluice::client::detail

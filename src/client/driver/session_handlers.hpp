@@ -8,6 +8,8 @@
 
 namespace sluice::client::detail {
 
+struct handler_lane;
+
 /// Limits how long handlers run before the session's other work can run.
 class handler_slice {
 public:
@@ -31,8 +33,8 @@ private:
     bool out_of_time_ = false;
 };
 
-/// Carries out a handler_order. It runs only in the session's completion_queue, and needs no lock.
-/// While links have deliveries left, it is itself in that queue.
+/// Carries out a handler_order. It runs only in the completion_queue of its session or lane, and
+/// needs no lock. While links have deliveries left, it is itself in that queue.
 class session_handlers final : public reply_base {
 public:
     /// A receiver's part. It goes through the queue when the receiver gets work for its handler.
@@ -40,16 +42,22 @@ public:
     public:
         entry() noexcept : reply_base{true} {}
         /// Keeps `receiver` alive until its inbox is empty. @pre it has no work yet
-        owned_reply for_queue(std::shared_ptr<receiver_core> receiver) noexcept;
+        /// @param lane whose queue it is for; null for the session's
+        owned_reply for_queue(std::shared_ptr<receiver_core> receiver,
+                              std::shared_ptr<handler_lane> lane) noexcept;
+        /// Where it runs, while it has work.
+        handler_lane const* lane() const noexcept { return runs_in_; }
         void run() override;
         void deliver() noexcept override {}
-        void discard() noexcept override { receiver_.reset(); }
+        void discard() noexcept override;
 
         bool followed = false;  ///< by another entry, with which it shares the first slice
 
     private:
         friend session_handlers;
         std::shared_ptr<receiver_core> receiver_;
+        std::shared_ptr<handler_lane> queued_in_;
+        handler_lane const* runs_in_ = nullptr;
     };
 
     session_handlers() noexcept : reply_base{true} {}
@@ -59,12 +67,25 @@ public:
     void discard() noexcept override;
 
 private:
-    void run_slice(std::shared_ptr<session_core> const& session);
+    /// It shares the ownership of the session or lane.
+    using self_ptr = std::shared_ptr<session_handlers>;
+
+    void run_slice(self_ptr const& self);
     void run_link(handler_order::choice const& chosen, handler_slice& slice);
-    void end_slice(std::shared_ptr<session_core> const& session, bool out_of_time);
+    void end_slice(self_ptr const& self, bool out_of_time);
 
     handler_order order_;
-    std::shared_ptr<session_core> queued_for_;  // set while this is in the queue
+    completion_queue* queue_ = nullptr;
+    self_ptr queued_;  // set while this is in the queue
+};
+
+/// Runs the library's own message handlers apart from the session's. A handler of the session, or
+/// the application's loop, can then block in a call that needs a message.
+struct handler_lane {
+    explicit handler_lane(std::shared_ptr<completion_queue> own) noexcept : queue{std::move(own)} {}
+
+    std::shared_ptr<completion_queue> const queue;
+    session_handlers handlers;
 };
 
 }  // namespace sluice::client::detail

@@ -162,6 +162,7 @@ gate::held_coroutine gate::hold(std::shared_ptr<gate> const& of, strand const& o
     boost::asio::any_io_executor marking{coroutine_executor{on, held}};
     std::unique_lock lock{of->mutex_};
     ++of->coroutines_;
+    of->coroutines_thread_ = std::this_thread::get_id();
     lock.unlock();
     auto const leave = [of, held](void*) {
         std::lock_guard const leaving{of->mutex_};
@@ -205,6 +206,7 @@ void gate::add_to(activity& sum, code up_to, std::thread::id except) const noexc
     sum.replies += replies_;
     sum.working += coroutines_;
     sum.closing += coroutines_closing_;
+    sum.here += coroutines_thread_ == except ? coroutines_ : 0;
     for (auto const& e : entries_) {
         if (e.kind_ > up_to || e.thread_ == except)
             continue;

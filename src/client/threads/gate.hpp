@@ -48,10 +48,11 @@ public:
     /// The application code of a gate and its descendants at one moment.
     struct activity {
         unsigned working = 0;
-        unsigned waiting = 0;     ///< in a Sluice call
-        unsigned closing = 0;     ///< coroutines among the working that have started a close
-        unsigned queued = 0;      ///< reports that have not started
-        unsigned replies = 0;     ///< of a responder, without an outcome
+        unsigned waiting = 0;  ///< in a Sluice call
+        unsigned closing = 0;  ///< coroutines among the working that have started a close
+        unsigned here = 0;     ///< coroutines among the working that started on the excepted thread
+        unsigned queued = 0;   ///< reports that have not started
+        unsigned replies = 0;  ///< of a responder, without an outcome
         std::uint64_t calls = 0;  ///< changes when one that waits begins another call
     };
 
@@ -111,6 +112,7 @@ private:
     bool closes_children_ = false;
     unsigned coroutines_ = 0;
     unsigned coroutines_closing_ = 0;
+    std::thread::id coroutines_thread_;  // on which the latest one started
 };
 
 }  // namespace sluice::client::detail

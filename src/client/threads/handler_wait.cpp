@@ -1,6 +1,8 @@
 // Polls a gate with a growing pause.
 #include "client/threads/handler_wait.hpp"
 
+#include "client/threads/completion_queue.hpp"
+
 #include <algorithm>
 #include <string>
 
@@ -9,7 +11,11 @@ namespace sluice::client::detail {
 std::optional<handler_wait::duration> handler_wait::poll()
 {
     constexpr duration pause_max{10'000};
-    auto const now = inspect(how_.except);
+    auto now = inspect(how_.except);
+    if (now.here > 0 && is_loop_stalled()) {
+        now.working -= now.here;
+        now.waiting += now.here;
+    }
     auto const returned = now.working + now.waiting + (how_.counts_queued ? now.queued : 0) == 0;
     if (returned && (now.replies == 0 || !how_.counts_replies))
         return end_round(result::returned);
@@ -32,9 +38,22 @@ std::optional<handler_wait::duration> handler_wait::poll()
 gate::activity handler_wait::inspect(std::thread::id except) const noexcept
 {
     auto now = of_->inspect(how_.up_to, except);
-    if (by_coroutine_)  // It waits neither for itself nor for one that waits for it.
+    if (by_coroutine_) {  // It waits neither for itself nor for one that waits for it.
         now.working -= now.closing;
+        now.here -= std::min(now.here, now.closing);
+    }
     return now;
+}
+
+/// An executor does not tell how many threads run it, so a function is posted to find out.
+bool handler_wait::is_loop_stalled()
+{
+    if (!how_.loop || !probe_.expired())
+        return how_.loop.has_value();
+    auto probe = net::detail::retry_allocation([] { return std::make_shared<char>(); });
+    probe_ = probe;
+    let_go_at(*how_.loop, std::move(probe));
+    return false;
 }
 
 bool handler_wait::is_outlasted(std::thread::id caller) const noexcept

@@ -13,7 +13,8 @@ namespace sluice::client::detail {
 /// The caller polls. That costs nothing if no handler runs, and keeps handlers free of wake-ups.
 ///
 /// A handler that is blocked in a Sluice call may be waiting for this very close, so the wait ends
-/// early when only such handlers are left.
+/// early when only such handlers are left. A coroutine counts as blocked too while the waiting
+/// thread keeps the application's loop from resuming it.
 class handler_wait {
 public:
     using duration = std::chrono::microseconds;
@@ -30,6 +31,8 @@ public:
         /// The first round also waits for a responder's replies, within all_calls_max, because a
         /// request is accepted only once its reply has an outcome.
         bool counts_replies = false;
+        /// See container_core::application_loop().
+        std::optional<boost::asio::any_io_executor> loop{};
     };
 
     handler_wait(std::shared_ptr<gate> of, settings how) : of_{std::move(of)}, how_{how} {}
@@ -61,13 +64,15 @@ private:
     };
 
     gate::activity inspect(std::thread::id except) const noexcept;
+    bool is_loop_stalled();
     std::nullopt_t end_round(result how);
 
     std::shared_ptr<gate> of_;
     settings how_;
     bool by_coroutine_ = gate::is_in_coroutine();
     std::optional<round> round_;
-    clock::duration spent_{};  // in earlier rounds
+    std::weak_ptr<void> probe_;  // exists until the loop has run the function that holds it
+    clock::duration spent_{};    // in earlier rounds
     result last_ = result::returned;
 };
 

@@ -34,7 +34,7 @@ struct SLUICE_EXPORT item {
     // ---- the core's
     enum class stage : std::uint8_t { waiting, in_hand, delivered };
     stage at = stage::waiting;
-    bool modified_offered = false;
+    bool modified_offered = false;  // and a return may count as a failure
     bool browsed = false;
     bool failed = false;    // its listener threw
     bool over = false;      // answered while in hand
@@ -95,8 +95,6 @@ public:
     virtual void tell(item& it, answer a) = 0;  ///< unless its user has answered it
     virtual bool answered(item const& it) const = 0;
     virtual bool answered_in_transaction(item const&) const { return false; }
-    /// Warns once if the application has accepted it outside the transaction.
-    virtual void warn_if_accepted(item const&) {}
     virtual validity validity_of(item const& it) const = 0;
     /// The same for each delivery of one message.
     virtual std::uint64_t fingerprint(item const& it) const = 0;
@@ -105,8 +103,7 @@ public:
     virtual time_point now() const = 0;
     virtual void end_session() = 0;
     /// Whether the message stays for local redelivery instead of returning to the peer.
-    virtual bool keeps_after_rollback(item const&) const { return false; }
-    virtual bool keeps_after_failure(item const&) const { return false; }
+    virtual bool keeps(item const&) const { return false; }
     virtual void dispose(item& it) { delete &it; }  ///< nothing refers to it any more
 
 protected:
@@ -141,10 +138,8 @@ struct settings {
     /// While its peer has credit left, it miscounts a renewal of less than half of the prefetch.
     /// Otherwise all free credit follows each commit or rollback, so that no batch waits for it.
     bool renews_only_halves = false;
-    /// Up to this size, `prefetch` grows by one with each message that the user gets.
+    /// Up to this size, `prefetch` grows by one with each new message that the user gets.
     std::uint32_t prefetch_grows_to = 0;
-
-    void on_delivered() noexcept { prefetch += prefetch < prefetch_grows_to ? 1 : 0; }
 };
 
 /// Messages that wait for one consumer, and the credit of its link.
@@ -204,7 +199,8 @@ public:
     /// What waits for it is released, at once or in its place in a rollback under way. What was
     /// delivered to it stays. @returns false if it is not known
     bool remove(consumer_id id);
-    /// `id` takes over the link of a removed consumer, with the messages that await its detach.
+    /// `id` takes over the link of a removed consumer, with its delivered messages, their places
+    /// in the order, and the messages that await its detach.
     void adopt(consumer_id id, consumer_id removed);
     /// Removes all. @returns their ids, in order
     std::vector<consumer_id> clear();
@@ -247,8 +243,7 @@ public:
     /// The next message for a listener, now in hand; null if nothing may be delivered.
     item* next();
     /// The listener has returned, or thrown.
-    /// @returns true if a commit would apply its sends although its message comes again
-    bool returned(bool threw);
+    void returned(bool threw);
     /// The listener was not called after all: the message in hand is released.
     void withhold();
     /// While a consumer is paused, next() passes it over. An unknown id is ignored.
@@ -323,7 +318,7 @@ private:
     void review_transaction();
     void complete(std::error_code why);
     std::error_code result_at_end(request const& r) const;
-    bool on_failure(item* it);
+    void on_failure(item* it);
     void return_failed(item& it);
     seat* seat_of(consumer_id id);
     void carry_out(seat& s, link_stop::action what);
@@ -345,6 +340,7 @@ private:
     bool goes_back() const noexcept;  // what is held will be released in its order
     std::size_t room(seat const& s) const noexcept;
     void grant(seat& s, bool all);
+    item& pop_for_delivery(seat& s);
     void hand_over(item& it);  // delivered: who answers it?
     void finish(item& it);     // forgets it
     void awaited_no_more(item& it);

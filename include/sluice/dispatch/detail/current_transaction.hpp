@@ -21,7 +21,13 @@ public:
     /// The application has asked for the transaction, and may send in it.
     /// @param by_listener during the listener call that is running
     void on_use(bool by_listener) noexcept;
+    /// A consumer without a listener has taken a message.
+    void on_receive() noexcept { has_outside_work_ = true; }
     void on_listener_end() noexcept;
+    /// A listener's exception rolls it back. Code outside the listeners does not see that.
+    void on_listener_failure() noexcept { lost_outside_work_ |= has_outside_work_; }
+    /// Code outside the listeners commits or rolls back. If it has lost work, the commit is doomed.
+    void on_outside_request() noexcept;
     /// @param has_messages some were delivered in it
     void on_lost(bool has_messages) noexcept;
     /// @returns whether to declare. After two failures in a row it waits for allow_declare().
@@ -51,6 +57,8 @@ private:
     bool doomed_ = false;
     bool used_by_listener_ = false;
     bool used_by_others_ = false;
+    bool has_outside_work_ = false;
+    bool lost_outside_work_ = false;  // since the last outside request
     unsigned failed_declares_ = 0;
     std::error_code result_{};
 };

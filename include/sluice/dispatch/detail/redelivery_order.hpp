@@ -30,6 +30,7 @@ public:
     /// Remembers a message for the next begin().
     void note(returned message);
     void forget_notes() noexcept { noted_.clear(); }
+    void take_notes(redelivery_order& from);
     /// The noted messages get the first places, in their order of arrival.
     void begin(std::size_t held_max);
     void add(item& arrived, std::uint64_t fingerprint);

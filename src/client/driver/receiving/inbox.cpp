@@ -69,22 +69,31 @@ inbox::taken inbox::take_more()
     return handler_ || deliveries_.empty() || calls_wait_ ? taken{} : pop();
 }
 
-bool inbox::swap_handler(handler& next)
+bool inbox::swap_handler(handler& next, std::shared_ptr<handler_lane> lane)
 {
     std::lock_guard const lock{mutex_};
     if (next && closed_ && deliveries_.empty())
         return false;
     handler_.swap(next);
+    lane_.swap(lane);
     return handler_ && !deliveries_.empty() && !calls_wait_ && !std::exchange(dispatching_, true);
 }
 
+std::shared_ptr<handler_lane> inbox::lane() const
+{
+    std::lock_guard const lock{mutex_};
+    return lane_;
+}
+
 std::optional<inbox::taken> inbox::take_for_handler(handler& current, handler& replaced,
-                                                    bool may_take)
+                                                    bool may_take, handler_lane const* here)
 {
     std::lock_guard const lock{mutex_};
     if (current != handler_)
         replaced = std::exchange(current, handler_);
     if (current && !deliveries_.empty()) {
+        if (lane_.get() != here) [[unlikely]]
+            return taken{.changes_lane = true};
         auto out = may_take ? pop() : taken{};
         if (!deliveries_.empty())
             out.next = deliveries_.front()->id;

@@ -11,6 +11,8 @@
 
 namespace sluice::client::detail {
 
+struct handler_lane;
+
 /// A delivery that the engine has reported, and that is not in the inbox yet.
 struct arrival {
     engine::incoming_delivery* delivery;
@@ -32,6 +34,7 @@ public:
         delivery_ref delivery{};
         bool needs_refill = false;              ///< the strand has more, and there is room now
         std::optional<delivery_number> next{};  ///< for a handler: the oldest that is left
+        bool changes_lane = false;              ///< dispatching has to go on in lane()
     };
     enum class refusal : std::uint8_t {
         none,
@@ -55,11 +58,15 @@ public:
     taken take_more();
     /// Exchanges `next` with the current handler. @returns true if the caller must start
     /// dispatching
-    bool swap_handler(handler& next);
+    /// @param lane where `next` runs; null for the session's executor
+    bool swap_handler(handler& next, std::shared_ptr<handler_lane> lane);
+    std::shared_ptr<handler_lane> lane() const;
     /// Updates `current` to the handler in force, which `replaced` receives the previous one from.
     /// @param may_take false to check only whether dispatching goes on
+    /// @param here the caller's lane
     /// @returns nothing once dispatching has stopped
-    std::optional<taken> take_for_handler(handler& current, handler& replaced, bool may_take);
+    std::optional<taken> take_for_handler(handler& current, handler& replaced, bool may_take,
+                                          handler_lane const* here);
     /// The id of the next delivery; any id if there is none.
     delivery_number oldest();
     /// Ends dispatching without another delivery. @returns the handler
@@ -120,6 +127,7 @@ private:
     std::size_t refill_at_ = 0;
     std::size_t in_line_ = 0;
     handler handler_;
+    std::shared_ptr<handler_lane> lane_;
     std::atomic<std::size_t>* total_ = nullptr;
     bool has_backlog_ = false;
     bool more_waits_ = false;
