@@ -436,14 +436,14 @@ class Everyday(unittest.TestCase):
     def test_a_sender_to_a_full_channel_can_be_interrupted(self):
         url = self.node.url('')
         self.assertEqual(run('channel', 'send', 'c', url, '--capacity', 1, '--body', 'one').returncode, 0)
-        for body, line in (([], b'two\n'), (['--body', 'two'], b'')):
+        for body, line, place in (([], b'two\n', b'line 1'), (['--body', 'two'], b'', b'--body')):
             p = subprocess.Popen([SLUICE, 'channel', 'send', 'c', url, *body], stdin=subprocess.PIPE, stderr=subprocess.PIPE)
             p.stdin.write(line)
             p.stdin.flush()
-            self.assertIn(b'is full: waiting to send: two', p.stderr.readline())
+            self.assertIn(b'is full: waiting to send: ' + place, p.stderr.readline())
             p.send_signal(signal.SIGINT)
             _, said = p.communicate(timeout=PATIENCE)
-            self.assertEqual((p.returncode, said), (1, b'interrupted: not sent: two\n'))
+            self.assertEqual((p.returncode, said), (1, b'interrupted: not sent: %s\n' % place))
             self.assertIn(b'waiting senders   0', run('channel', 'stat', 'c', url).stdout)
 
     def test_an_interrupted_sender_says_what_was_settled(self):

@@ -207,7 +207,8 @@ def command(rig: Rig, count: int) -> None:
     lines = ''.join(f'{i}\n' for i in range(count // 100))
     rig.channel('send', 'c', url, '--capacity', str(count), stdin=lines.replace('\n', '\r\n').encode('utf-8-sig'))
     rig.channel('close', 'c', url)
-    assert 'not sent: a\\x1b' in rig.channel('send', 'c', url, '--body', 'a\x1b', succeeds=False)
+    refused = rig.channel('send', 'c', url, stdin=b'hush\n', succeeds=False)
+    assert 'not sent: line 1' in refused and 'hush' not in refused
     assert 'rediss://' in rig.channel('stat', 'c', url, '--tls-insecure', succeeds=False)
     assert 'AMQP only' in rig.channel('stat', 'c', url, '--sasl', 'plain', succeeds=False)
     assert 'hush' not in rig.channel('stat', 'c', f'redis://u:hush@{server.address}', succeeds=False)

@@ -7,6 +7,7 @@ With the command of an earlier release, it checks instead that both share channe
 
 import json
 import re
+import select
 import shutil
 import signal
 import subprocess
@@ -140,6 +141,40 @@ def an_interrupted_recv_leaves_nothing_behind(rig: Rig, url: str) -> None:
     assert first + receiver.stdout.read() + rig.channel('recv', *where).encode() == numbers(200)
 
 
+def a_slow_reader_gets_each_value_once(rig: Rig, url: str) -> None:
+    where = ('slow', url, '--capacity', '4', '--visibility-timeout', '2')
+    lines = b''.join(letter * 100_000 + b'\n' for letter in (b'a', b'b'))  # Each fills the pipe.
+    rig.channel('send', *where, stdin=lines)
+    rig.channel('close', *where)
+    receiver = rig.spawn(rig.sluice, 'channel', 'recv', *where, stdout=PIPE)
+    until('it holds a value', lambda: stat(rig, *where)['unacknowledged'] == '1')
+    time.sleep(3)
+    assert receiver.communicate(timeout=120)[0] == lines and receiver.returncode == 0
+
+
+def a_reader_that_reads_nothing_takes_nothing(rig: Rig, url: str) -> None:
+    where = ('unread', url, '--capacity', '4')
+    rig.channel('send', *where, stdin=numbers(3))
+    rig.channel('close', *where)
+    for is_interrupted in (False, True):
+        receiver = rig.spawn(rig.sluice, 'channel', 'recv', *where, stdout=PIPE, stderr=subprocess.DEVNULL)
+        assert receiver.stdout and select.select([receiver.stdout], [], [], 120)[0]
+        if is_interrupted:
+            receiver.send_signal(signal.SIGINT)
+        else:
+            receiver.stdout.close()
+        assert receiver.wait(120) == 1
+    assert rig.channel('recv', *where) == numbers(3).decode()
+
+
+def recv_adopts_options_and_refuses_another_codec(rig: Rig, url: str) -> None:
+    rig.channel('send', 'text', url, '--capacity', '1', '--body', 'v')
+    assert "codec is 'text'" in rig.channel('recv', 'text', url, '--codec', 'json', succeeds=False)
+    assert rig.channel('recv', 'text', url, '--now') == 'v\n'
+    rig.channel('send', 'once', url, '--capacity', '1', '--at-most-once', '--body', 'v')
+    assert rig.channel('recv', 'once', url, '--now') == 'v\n'
+
+
 def releases_share_a_channel(one: Rig, other: Rig, url: str) -> None:
     for sender, receiver in ((one, other), (other, one)):
         for capacity in ('0', '3', '100'):
@@ -169,6 +204,9 @@ def main() -> int:
             return 0
         an_interrupted_send_stops_and_says_how_far_it_got(rig, url)
         an_interrupted_recv_leaves_nothing_behind(rig, url)
+        a_slow_reader_gets_each_value_once(rig, url)
+        a_reader_that_reads_nothing_takes_nothing(rig, url)
+        recv_adopts_options_and_refuses_another_codec(rig, url)
         dead_letters_return_in_order_as_room_allows(rig, url, example)
         only_the_bad_job_is_a_dead_letter(rig, url, example)
     return 0

@@ -13,6 +13,7 @@ struct channel_arguments : channel_settings {
     std::optional<std::uint32_t> capacity;
     std::optional<double> seconds;
     bool at_most_once = false;
+    bool renews = true;
 };
 
 using run_command = int (*)(channel_settings const&);
@@ -59,6 +60,7 @@ CLI::App& add_one(CLI::App& channel, action& chosen, std::shared_ptr<channel_arg
         chosen = [s, run] {
             s->options.create = s->capacity.has_value();
             s->options.capacity = s->capacity.value_or(0);
+            s->options.renews = s->renews && !s->at_most_once;
             if (s->at_most_once)
                 s->options.delivery = channels::guarantee::at_most_once;
             if (s->seconds)
@@ -94,8 +96,9 @@ void add_channel(CLI::App& program, action& chosen)
     auto& recv = add_one(channel, chosen, s, "recv",
                          "Print values until the channel is closed and drained", run_channel_recv);
     recv.add_option("-c,-n,--count", s->count, "stop after this many values");
-    recv.add_flag("--renews", s->options.renews,
-                  "keep a value beyond the visibility timeout while standard output blocks");
+    recv.add_flag("--renews", s->renews,
+                  "keep a value beyond the visibility timeout while its reader is slow "
+                  "(default; --renews=false lets it go to another receiver)");
     add_waiting(recv, *s);
     auto& close =
         add_one(channel, chosen, s, "close",

@@ -17,7 +17,6 @@
 #include <chrono>
 #include <cstdio>
 #include <memory>
-#include <span>
 #include <stdexcept>
 #include <stop_token>
 #include <system_error>
@@ -59,11 +58,8 @@ int with_channel(channel_settings const& s, F f)
     auto const run = [&]<char const * Name>() {
         auto const c = opened<as_text<Name>>(connection, s);
         if (auto const codec = c.core()->in_force().codec; !s.codec.empty() && codec != s.codec)
-            fmt::print(stderr, "warning: the channel's codec is '{}', not '{}'\n", printable(codec),
-                       s.codec);
-        if (s.options.delivery == channels::guarantee::at_most_once
-            && c.core()->in_force().delivery != s.options.delivery)
-            fmt::print(stderr, "warning: the channel is at-least-once, despite --at-most-once\n");
+            throw std::runtime_error{
+                fmt::format("the channel's codec is '{}', not '{}'", printable(codec), s.codec)};
         auto const status = f(c);
         c.stop();
         return status;
@@ -91,23 +87,23 @@ auto start_send(Channel const& c, std::string const& value, channels::millisecon
         });
 }
 
+/// @param place names the value in reports, because its content may be confidential
 /// @param stop ends the wait for a slot
 template <class Channel>
 bool send_one(Channel const& c, channel_settings const& s, std::string const& value,
-              interrupt const& stop)
+              std::string_view place, interrupt const& stop)
 {
     if (s.now) {
         if (c.try_send(value))
             return true;
-        fmt::print(stderr, "channel '{}' is full: not sent: {}\n", safe_text(s.name),
-                   printable(value));
+        fmt::print(stderr, "channel '{}' is full: not sent: {}\n", safe_text(s.name), place);
         return false;
     }
     using namespace std::chrono_literals;
     auto sent = start_send(c, value, s.timeout.value_or(channels::no_timeout));
     if (sent.wait_for(300ms) != std::future_status::ready) {
         fmt::print(stderr, "channel '{}' is not responding or is full: waiting to send: {}\n",
-                   safe_text(s.name), printable(value));
+                   safe_text(s.name), place);
         while (sent.wait_for(50ms) != std::future_status::ready)
             if (stop.requested()) {
                 c.stop();  // asks the node: the value is withdrawn, or was taken after all
@@ -118,26 +114,46 @@ bool send_one(Channel const& c, channel_settings const& s, std::string const& va
     if (!code)
         return true;
     if (stop.requested() && code == channels::errc::channel_stopped) {
-        fmt::print(stderr, "interrupted: not sent: {}\n", printable(value));
+        fmt::print(stderr, "interrupted: not sent: {}\n", place);
         return false;
     }
     auto const unknown = code == error::outcome_unknown || text.find("may have taken") != text.npos;
     throw std::runtime_error{fmt::format("{}: {}: {}: {}", text, code.message(),
-                                         unknown ? "possibly sent" : "not sent", printable(value))};
+                                         unknown ? "possibly sent" : "not sent", place)};
 }
 
 enum class printed : std::uint8_t { one, nothing, lost };
 
-bool print_line(std::string line)
+/// Waits until the line is on the disk or has left the pipe. After Ctrl-C, a reader has a second.
+void await_arrival(output_stream& out, std::stop_token const& stop)
 {
-    static bool const is_terminal = platform::is_terminal(platform::standard_output);
-    if (is_terminal)
-        line = terminal_text(line);
-    line += '\n';
+    using namespace std::chrono_literals;
+    using clock = std::chrono::steady_clock;
+    auto const began = clock::now();
+    for (auto uninterrupted = began; out.arrived() != out.position();) {
+        auto const now = clock::now();
+        if (!stop.stop_requested())
+            uninterrupted = now;
+        else if (now - uninterrupted > 1s)
+            throw std::system_error{std::make_error_code(std::errc::interrupted),
+                                    "the last line has not been read"};
+        std::this_thread::yield();
+        out.await_reader(
+            std::min(std::chrono::floor<std::chrono::milliseconds>(now - began), 20ms));
+    }
+}
+
+bool print_line(output_stream& out, std::string_view line, std::stop_token const& stop)
+{
+    auto const before = out.position();
     try {
-        write_all(platform::standard_output, std::as_bytes(std::span{line}), "standard output");
+        out.append(line);
+        out.append("\n");
+        out.flush();
+        await_arrival(out, stop);
         return true;
     } catch (std::system_error const& e) {
+        out.truncate(before);
         fmt::print(stderr, "sluice channel recv: {}\n", e.what());
         return false;
     }
@@ -159,19 +175,15 @@ std::optional<channels::received<std::string>> take(
         },
         [](client::error_code& code,
            raw_answer& raw) -> std::optional<channels::received<std::string>> {
-            if (code || raw.what != channels::detail::came::values)
-                return std::nullopt;
-            auto held = std::move(raw.held);
-            auto v = channels::detail::decode_one<std::string, Codec>(raw, held, 0, true);
-            if (v)
+            channels::detail::lease held;
+            if (auto v = channels::detail::hold_value<std::string, Codec>(code, raw, held))
                 return channels::received<std::string>{std::move(*v), std::move(held)};
-            code = make_error_code(channels::errc::undecodable);
             return std::nullopt;
         });
 }
 
 /// A late acknowledgement, as after a failover, causes a redelivery and is no reason to stop.
-void acknowledge(channels::received<std::string>& value)
+void acknowledge(channels::received<std::string>& value, std::uint64_t number)
 {
     try {
         value.ack();
@@ -179,28 +191,29 @@ void acknowledge(channels::received<std::string>& value)
         if (e.code() != channels::errc::expired && e.code() != error::outcome_unknown
             && e.code() != error::timed_out)
             throw;
-        fmt::print(stderr, "sluice channel recv: may be delivered again: {}\n", printable(*value));
+        fmt::print(stderr, "sluice channel recv: may be delivered again: value {}\n", number);
     }
 }
 
-/// Acknowledged after it was written, and given back if it could not be.
+/// Acknowledged after it has arrived, and given back if it could not be written or was not read.
 template <class Channel>
-printed print_one(Channel const& c, channel_settings const& s, std::stop_token const& stop)
+printed print_one(Channel const& c, channel_settings const& s, output_stream& out,
+                  std::uint64_t number, std::stop_token const& stop)
 {
     auto value = take(c, s, stop);
     if (!value)
         return printed::nothing;
-    if (print_line(**value)) {
-        acknowledge(*value);
+    if (print_line(out, **value, stop)) {
+        acknowledge(*value, number);
         return printed::one;
     }
     value->release();
     return printed::lost;
 }
 
-/// At most once: there is nobody to give it back to, so it is named.
+/// At most once: there is nobody to give it back to.
 template <class Channel>
-printed print_unacknowledged(Channel const& c, channel_settings const& s,
+printed print_unacknowledged(Channel const& c, channel_settings const& s, output_stream& out,
                              std::stop_token const& stop)
 {
     auto const value =
@@ -208,10 +221,10 @@ printed print_unacknowledged(Channel const& c, channel_settings const& s,
               : c.async_recv(s.timeout.value_or(channels::no_timeout), client::until_stopped{stop});
     if (!value)
         return printed::nothing;
-    if (print_line(*value))
+    if (print_line(out, *value, stop))
         return printed::one;
-    fmt::print(stderr, "sluice channel recv: lost, because the channel is at-most-once: {}\n",
-               safe_text(*value));
+    fmt::print(stderr,
+               "sluice channel recv: a value is lost, because the channel is at-most-once\n");
     return printed::lost;
 }
 
@@ -219,8 +232,10 @@ template <class Channel>
 int print_values(Channel const& c, channel_settings const& s, std::stop_token const& stop)
 try {
     auto const acknowledges = c.core()->in_force().delivery != channels::guarantee::at_most_once;
+    output_stream out{{}, false};
     for (std::uint64_t i = 0; (!s.count || i < *s.count) && !stop.stop_requested(); ++i) {
-        auto const came = acknowledges ? print_one(c, s, stop) : print_unacknowledged(c, s, stop);
+        auto const came = acknowledges ? print_one(c, s, out, i + 1, stop)
+                                       : print_unacknowledged(c, s, out, stop);
         if (came == printed::lost)
             return 1;
         if (came == printed::nothing)
@@ -247,8 +262,10 @@ int send_input_lines(Channel const& c, channel_settings const& s, interrupt cons
     using result = line_reader::result;
     line_reader lines{platform::standard_input,
                       stop,
-                      {.raw = s.raw_lines || c.core()->in_force().codec == bytes_name}};
+                      {.raw = s.raw_lines || c.core()->in_force().codec == bytes_name,
+                       .remedy = ", or give --raw-lines"}};
     std::string line;
+    std::uint64_t number = 0;
     std::uint64_t sent = 0;
     auto status = 0;
     for (auto what = lines.next(line); what != result::end; what = lines.next(line)) {
@@ -262,7 +279,7 @@ int send_input_lines(Channel const& c, channel_settings const& s, interrupt cons
         }
         if (what != result::line)
             continue;
-        if (send_one(c, s, line, stop))
+        if (send_one(c, s, line, fmt::format("line {}", ++number), stop))
             ++sent;
         else
             status = 1;
@@ -291,15 +308,9 @@ void print_channel_details(channels::detail::channel_core& c)
                o.visibility_timeout_ms / 1e3, o.tries_max,
                safe_text(queue.empty() ? "none" : queue),
                o.dead_letter.empty() ? " (default)" : "");
-    try {
-        auto const details = inspect_channel(c).details;
-        fmt::print("dead letters      {}\nkeep closed       {} s\n", details.dead_letters,
-                   (details.kept_ms + 999) / 1'000);
-    } catch (boost::system::system_error const& e) {
-        if (e.code() != error::precondition_failed)
-            throw;
-        fmt::print("dead letters      unknown (needs a node of Sluice 1.6 or later)\n");
-    }
+    auto const details = inspect_channel(c).details;
+    fmt::print("dead letters      {}\nkeep closed       {} s\n", details.dead_letters,
+               (details.kept_ms + 999) / 1'000);
 }
 
 /// The server moves each dead letter atomically. `wanted` bounds the work, because a returned value
@@ -345,7 +356,7 @@ int run_channel_send(channel_settings const& s)
     return with_channel(s, [&](auto const& c) {
         interrupt const stop;
         if (s.body)
-            return send_one(c, s, *s.body, stop) ? 0 : 1;
+            return send_one(c, s, *s.body, "--body", stop) ? 0 : 1;
         return send_input_lines(c, s, stop);
     });
 }
