@@ -35,7 +35,8 @@ char const* text(errc e) noexcept
         return "an at_most_once channel has no acknowledgements; use at_least_once for recv_ack, "
                "async_ack or capacity 0";
     case errc::not_a_node:
-        return "this peer has no channels; connect to a Sluice node (`sluice node`, 1.6 or later) or to Redis";
+        return "this peer has no channels; connect to a Sluice node (`sluice node`, 1.6 or later) "
+               "or to Redis";
     case errc::protocol_broken:
         return "the server sent an invalid reply; check its address and version";
     case errc::handler_failed: return "the handler of the selected case threw an exception";

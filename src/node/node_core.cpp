@@ -99,7 +99,8 @@ result<std::uint16_t> node_core::listen(std::string const& host, std::uint16_t p
                     return unexpected{tls.error()};
                 peers_->set_tls(std::move(*tls));
             }
-            if (!options_.allow_anonymous && admits_anybody(under) && net::is_beyond_loopback(io_->executor(), host)) {
+            if (!options_.allow_anonymous && admits_anybody(under)
+                && net::is_beyond_loopback(io_->executor(), host)) {
                 if (fault)
                     *fault = "anybody who can reach '" + host
                              + "' could read and purge every queue; set node_options::users_file, "
@@ -348,7 +349,8 @@ void node_core::on_channel_value_kept(std::string_view channel, std::string_view
 {
     warn(warning::kept_value, [&] {
         return "channel '" + std::string{channel}
-               + "': a value was rejected, has used up its tries or cannot be decoded, and is kept in the queue '"
+               + "': a value was rejected, has used up its tries or cannot be decoded, and is kept "
+                 "in the queue '"
                + std::string{queue} + "'";
     });
 }

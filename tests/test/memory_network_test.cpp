@@ -125,7 +125,8 @@ TEST(MemoryNetwork, RefusesAPortThatIsInUse)
     client::container container;
     auto const first = container.listen("memory", 9, network.server());
     EXPECT_EQ(first.port(), 9);
-    EXPECT_THROW(std::ignore = container.listen("memory", 9, network.server()), boost::system::system_error);
+    EXPECT_THROW(std::ignore = container.listen("memory", 9, network.server()),
+                 boost::system::system_error);
     first.close();
 }
 

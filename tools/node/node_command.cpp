@@ -85,7 +85,8 @@ node::node_options options_of(node_arguments const& s)
         o.tls = s.tls;
         o.tls->client_required = !s.tls_client_optional;
     }
-    o.inherit_dead_letter = false;  // --queue starts from the defaults, and `dead_letter=` clears it.
+    o.inherit_dead_letter =
+        false;  // --queue starts from the defaults, and `dead_letter=` clears it.
     o.users_file = s.users;
     o.allow_plain_unencrypted = s.allow_plain_unencrypted;
     return o;

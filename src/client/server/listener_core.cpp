@@ -45,8 +45,9 @@ std::error_code listener_core::open(std::string const& host, std::uint16_t port,
         set_tls(std::move(*tls));
     }
     auto const on = io()->executor();
-    auto const checks_clients = options_.users || options_.check_password || handlers_.on_connection
-                                || (options_.tls && net::requires_client_certificate(*options_.tls));
+    auto const checks_clients =
+        options_.users || options_.check_password || handlers_.on_connection
+        || (options_.tls && net::requires_client_certificate(*options_.tls));
     if (!checks_clients && !options_.acceptor && net::is_beyond_loopback(on, host)) {
         fault = "anybody who can reach '" + host
                 + "' would be let in; set listener_options::users, or decide on each client in "

@@ -9,7 +9,7 @@ using protocol::status;
 
 namespace {
 
-/// A rejected or undecodable value that must stay in its channel lets the others pass for this long.
+/// A dead letter that must stay in its channel lets the others pass for this long.
 constexpr clock_time refused_letter_delay{5'000};
 
 }  // namespace

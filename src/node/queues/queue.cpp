@@ -47,8 +47,8 @@ free_room queue::room() const noexcept
     if (length_ >= options().length_max || bytes_ >= bytes_max_ || !core().can_store(1))
         return {};
     return {.messages = options().length_max - length_,
-            .bytes =
-                std::min(bytes_max_ - bytes_, core().memory().stored_max() - core().stored_bytes())};
+            .bytes = std::min(bytes_max_ - bytes_,
+                              core().memory().stored_max() - core().stored_bytes())};
 }
 
 bool queue::fits(entry const& e) const noexcept
