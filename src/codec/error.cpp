@@ -85,9 +85,11 @@ char const* frame_text(error e) noexcept
         return "the connection has no container id; set connection_options::container_id to a name "
                "that no other running program uses";
     case error::channel_max_exceeded:
-        return "no channel is free below the lower channel-max of both sides; end a session, open another connection, or raise connection_options::channel_max";
+        return "no channel is free below the lower channel-max of both sides; end a session, open "
+               "another connection, or raise connection_options::channel_max";
     case error::handle_max_exceeded:
-        return "no handle is free below the lower handle-max of both sides; detach a link, begin another session, or raise session_options::handle_max";
+        return "no handle is free below the lower handle-max of both sides; detach a link, begin "
+               "another session, or raise session_options::handle_max";
     default: return nullptr;
     }
 }
