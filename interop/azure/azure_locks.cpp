@@ -55,6 +55,15 @@ void run_slow_jobs(connection const& on,
     ask("await gone=30 failures=0");
 }
 
+void every_number_is_a_fixed_prefetch(connection const& on)
+{
+    for (auto const prefetch : {10U, 11U, 12U}) {
+        auto const receiver = on.open_receiver("q", {.prefetch = prefetch});
+        ask("await credit=" + std::to_string(prefetch));
+        receiver.close();
+    }
+}
+
 void slow_receives(connection const& on)
 {
     run_slow_jobs(on, [](auto const& link) { return link.receive(patience); });
@@ -579,6 +588,7 @@ try {
                   {"last_handle_unlocks", last_handle_unlocks},
                   {"connection_close_unlocks", connection_close_unlocks},
                   {"consumer_stop_unlocks", consumer_stop_unlocks},
+                  {"every_number_is_a_fixed_prefetch", every_number_is_a_fixed_prefetch},
                   {"receivers_in_turn_leave_no_lock", receivers_in_turn_leave_no_lock},
                   {"throttled_drain_is_given_up", throttled_drain_is_given_up}};
     if (argc != 3) {

@@ -5,9 +5,8 @@
 
 namespace sluice::azure {
 
-/// The `prefetch` with which a receiver requests only the messages that the program waits for. It
-/// is also the most that can be unsettled, so it can be read and scaled like any other value.
-inline constexpr std::uint32_t on_demand = 11;
+/// The `prefetch` with which a receiver requests only the messages that the program waits for.
+inline constexpr std::uint32_t on_demand = 0xffff'ffff;
 
 struct receiver_options {
     /// The maximum of unsettled messages plus outstanding credit. With any value but `on_demand`,
