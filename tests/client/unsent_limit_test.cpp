@@ -6,7 +6,6 @@
 #include "support/held_thread.hpp"
 #include "support/hooked_stream.hpp"
 #include "support/numbered.hpp"
-#include "support/recorded_log.hpp"
 #include "support/socket_peer.hpp"
 
 #include <boost/asio/detached.hpp>
@@ -220,14 +219,16 @@ TEST(UnsentLimit, ByDefaultLeavesTheEndOfAnyRunOfSendsToTheSocket)
 }
 #endif
 
-TEST(UnsentLimit, OnRequestWarnsOfATransportWithoutIt)
+TEST(UnsentLimit, OnRequestRefusesATransportWithoutIt)
 {
-    recorded_log log;
-    client::container container{{.log = log.sink()}};
-    socket_peer peer{false};
-    auto const connection =
-        peer.connect(container, hooked([](net::readiness) {}, {.always_limit_unsent = true}));
-    EXPECT_NE(log.wait_for("always_limit_unsent has no effect"), "");
+    client::container container;
+    auto const listener = container.listen("127.0.0.1", 0, {}, {});
+    auto const connect = [&] {
+        container.connect("amqp://" + listener.address(),
+                          hooked([](net::readiness) {}, {.always_limit_unsent = true}));
+    };
+    EXPECT_THAT(connect, testing::ThrowsMessage<boost::system::system_error>(
+                             testing::HasSubstr("turn always_limit_unsent off")));
 }
 
 TEST(UnsentLimit, OnRequestNeedsASize)

@@ -166,15 +166,11 @@ engine::connection_options connection_core::engine_options() const
     return o;
 }
 
-void connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
+bool connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
                                  engine::connection_options options)
 {
     set_text(peer_, stream->peer());
-    if (options_.always_limit_unsent && !stream->limit_unsent(0))
-        container().log()->write(log_level::warning, "limits on unsent bytes",
-                                 "always_limit_unsent has no effect on the connection to " + where()
-                                     + ": its transport cannot limit unsent bytes; give a busy "
-                                       "sender its own connection");
+    auto const is_fit = !options_.always_limit_unsent || stream->limit_unsent(0);
     auto const audited = audit_watch::mode_of(options_) != audit_mode::off;
     pump_.emplace(io(), shared_from_this(),
                   pump::settings{.input_buffer_size = options_.input_buffer_size,
@@ -190,6 +186,12 @@ void connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
     if (audited)
         audit_ = std::make_unique<audit_watch>(options_, is_server(), where(), completions(),
                                                reports_.audit(), container().log());
+    if (!is_fit)
+        lose(make_error_code(error::invalid_argument),
+             "the transport to " + where()
+                 + " cannot limit unsent bytes; turn always_limit_unsent off, and give a busy "
+                   "sender its own connection");
+    return is_fit;
 }
 
 void connection_core::dial()
@@ -209,7 +211,8 @@ void connection_core::on_dialed(net::connect_result r)
             return on_closed(r.code);
         }
         auto const security = r.stream->security();
-        start_pump(std::move(r.stream), engine_options());
+        if (!start_pump(std::move(r.stream), engine_options()))
+            return;
         login_.reset(engine(), *dialer_, security);
         if (auto const failed = engine().open())
             lose(failed,

@@ -157,7 +157,8 @@ public:
     void note_settlement() noexcept { has_settled_ = true; }
 
     engine::connection_options engine_options() const;
-    void start_pump(std::unique_ptr<net::byte_stream> stream, engine::connection_options options);
+    /// @returns false if the connection has ended, because the transport does not suit the options
+    bool start_pump(std::unique_ptr<net::byte_stream> stream, engine::connection_options options);
     void note_remote_open();
 
     /// Gives the cause of the end that the engine is about to report. The first one counts.

@@ -31,7 +31,8 @@ void accepted_connection::start(std::unique_ptr<net::byte_stream> stream, clock_
             stream->security());
         auto options = owner_.engine_options();
         login_->configure(options, time_left);
-        owner_.start_pump(std::move(stream), std::move(options));
+        if (!owner_.start_pump(std::move(stream), std::move(options)))
+            return;
         owner_.engine().sasl_offer(login_->mechanisms());
         std::ignore = owner_.engine().tick(owner_.now());
     });
