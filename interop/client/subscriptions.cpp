@@ -315,6 +315,13 @@ TEST_F(AnyBrokerSubscription, ASharedOneOutlastsItsFirstMemberOrIsRefused)
     expect_numbers(staying, 3, 10);
 }
 
+TEST_F(AnyBrokerSubscription, ADurableOneIsRefusedWithAGeneratedContainerId)
+{
+    EXPECT_THAT(failure_of([&] { connection.open_receiver(topic, audit()); }),
+                HasSubstr(broker.starts_with("rabbitmq") ? "declare a queue and bind it"
+                                                         : "container_options::id"));
+}
+
 TEST_F(AnyBrokerSubscription, ADurableSourceWithTheDefaultExpiryIsKeptOrRefused)
 {
     auto options = client::subscribe({.name = "audit"});

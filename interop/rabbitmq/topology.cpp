@@ -201,6 +201,22 @@ TEST_F(RabbitMqNode, ReceiversReturnDuringAnAlarmAndTheTopologyAfterIt)
     EXPECT_EQ(accept_text(from_mine), "after");
 }
 
+TEST_F(RabbitMqNode, ANewQueueAndItsMessageOutlastARestart)
+{
+    connection.open_sender(client::queue_address(name)).send("kept");
+    ASSERT_TRUE(succeeds(script("ctl", "-- stop_app")));
+    ASSERT_TRUE(succeeds(script("ctl", "-- start_app")));
+    auto const after = container.connect(url_at(broker_port()));
+    EXPECT_EQ(accept_text(after.open_receiver(queue_address(name))), "kept");
+}
+
+TEST_F(RabbitMqNode, RefusesAVirtualHostInThePath)
+{
+    EXPECT_THAT(failure_of([&] { container.connect(url_at(broker_port()) + "/other"); }),
+                HasSubstr("?vhost="));
+    EXPECT_EQ(failure_of([&] { container.connect(url_at(broker_port()) + "/").close(); }), "");
+}
+
 TEST_F(RabbitMqNode, SendsToTheChosenVirtualHost)
 {
     auto const by_url = container.connect(url_at(broker_port()) + "?vhost=other");
