@@ -34,7 +34,7 @@ void durable(std::string const& url, std::string const& topic)
 
     auto const options = client::subscribe({.name = "audit", .durable = true});
     connection.open_receiver(topic, options).close();  // The subscription stays.
-    connection.open_sender(topic).send("while nobody listened").or_throw();
+    connection.open_sender(topic).send("while nobody listened");
     auto const receiver = connection.open_receiver(topic, options);
     auto const kept = receiver.receive(10s);
     kept.accept();
@@ -46,15 +46,13 @@ void durable(std::string const& url, std::string const& topic)
 
 void shared(client::session const& session, std::string const& topic)
 {
-    // [shared]
     client::subscription workers{.name = "workers", .shared = true};
     auto const first = session.open_receiver(topic, client::subscribe(workers));
     workers.receiver_number = 1;
     auto const second = session.open_receiver(topic, client::subscribe(workers));
-    // [shared]
     auto const sender = session.open_sender(topic);
     constexpr int count = 10;
-    for (int i = 0; i < count; ++i) sender.send(std::to_string(i)).or_throw();
+    for (int i = 0; i < count; ++i) sender.send(std::to_string(i));
     auto left = count;
     auto const until = std::chrono::steady_clock::now() + 10s;
     while (left > 0 && std::chrono::steady_clock::now() < until)
@@ -75,9 +73,9 @@ void of_others(client::session const& session, std::string const& url, std::stri
     client::receiver_options options;
     options.source.filter = client::source_filters{.no_local = true}.encoded();
     auto const receiver = session.open_receiver(topic, client::subscribe({}, options));
-    session.open_sender(topic).send("mine").or_throw();
+    session.open_sender(topic).send("mine");
     client::container somebody_else{"somebody else"};  // Artemis goes by the container-id
-    somebody_else.connect(url).open_sender(topic).send("theirs").or_throw();
+    somebody_else.connect(url).open_sender(topic).send("theirs");
     auto const d = receiver.receive(10s);
     d.accept();
     expect(text_of(d) == "theirs", "a receiver without local messages has those of others");
@@ -108,7 +106,7 @@ void selected(client::session const& session, std::string const& queue)
     for (auto const* const colour : {"red", "green", "red"}) {
         sluice::message m{colour};
         m.application_properties["colour"] = colour;
-        sender.send(m).or_throw();
+        sender.send(m);
     }
     // [selector]
     client::receiver_options options;
@@ -128,7 +126,7 @@ void relayed(client::session const& session, std::string const& queue)
 {
     sluice::message m{"by relay"};
     m.properties.to = queue;
-    session.open_sender("").send(m).or_throw();
+    session.open_sender("").send(m);
     auto const receiver = session.open_receiver(client::queue_address(queue));
     auto const d = receiver.receive(10s);
     d.accept();

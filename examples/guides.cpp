@@ -44,11 +44,8 @@ void send_one(client::session const& session)
     sluice::message m{"two teas"};
     m.properties.subject = "tea";
     m.application_properties["table"] = 7;
-    client::outcome const outcome = sender.send(m);
-    if (!outcome.accepted())
-        std::cerr << "not accepted: " << outcome.to_string() << '\n';
+    sender.send(m);
     // [send]
-    expect(outcome.accepted(), "accepted");
 }
 
 void send_many(client::session const& session)
@@ -58,12 +55,10 @@ void send_many(client::session const& session)
     for (int i = 0; i < 1000; ++i)
         outcomes.push_back(
             sender.async_send("order " + std::to_string(i), boost::asio::use_future));
-    for (auto& o : outcomes) o.get().or_throw();  // throws unless accepted
-    // [presettled]
+    for (auto& o : outcomes) o.get();  // throws unless accepted
     sender.send("may get lost", {.settled = true});
-    // [presettled]
     try {
-        sender.try_send("now or never").or_throw();
+        sender.try_send("now or never");
     } catch (boost::system::system_error const& e) {
         if (e.code() != sluice::error::no_credit)
             throw;
@@ -78,16 +73,12 @@ void batches(client::session const& session)
     for (int i = 0; i < 1000; ++i) pipeline.push("order " + std::to_string(i));
     pipeline.flush().or_throw();  // throws unless all were accepted
     // [send pipeline]
-    // [prefetch]
     client::receiver_options options;
     options.credit_window = 500;
     auto const receiver = session.open_receiver(client::queue_address("batches"), options);
-    // [prefetch]
-    // [batch]
     auto const batch = receiver.receive_batch(50, 10s);
     for (auto const& d : batch) std::cout << d.message().body_text().value_or("") << '\n';
     client::accept_all(batch);
-    // [batch]
     expect(!batch.empty() && batch.size() <= 50 && batch.back().answered(), "a batch is accepted");
     receiver.close();
 }
@@ -105,7 +96,7 @@ void messages(client::session const& session)
     m.application_properties["table"] = 7;
     m.message_annotations["x-opt-origin"] = "terrace";
     // [build message]
-    session.open_sender("built").send(m).or_throw();
+    session.open_sender("built").send(m);
     auto const receiver = session.open_receiver("built");
     auto const delivery = receiver.receive(10s);
     // [read message]
@@ -130,7 +121,7 @@ sluice::value_list values_of_many_types()
 
 void types(client::session const& session)
 {
-    session.open_sender("types").send(sluice::message{values_of_many_types()}).or_throw();
+    session.open_sender("types").send(sluice::message{values_of_many_types()});
     auto const receiver = session.open_receiver("types");
     auto const delivery = receiver.receive(10s);
     auto const values = *delivery.message().body_value()->get_if<sluice::value_list>();
@@ -191,7 +182,6 @@ void receive(client::session const& session)
 
 void credit_by_hand(client::session const& session)
 {
-    // [credit]
     client::receiver_options options;
     options.credit_window = 0;  // no prefetch
     auto receiver = session.open_receiver(client::queue_address("orders"), options);
@@ -199,14 +189,13 @@ void credit_by_hand(client::session const& session)
     auto const first = receiver.receive(10s);
     receiver.drain();  // Nothing more arrives after this.
     while (auto const d = receiver.try_receive()) d.accept();
-    // [credit]
     first.accept();
     receiver.close();
 }
 
 void empty_a_queue(client::session const& session)
 {
-    session.open_sender(client::queue_address("reports")).send("monday").or_throw();
+    session.open_sender(client::queue_address("reports")).send("monday");
     // [empty a queue]
     auto const receiver = session.open_receiver(client::queue_address("reports"));
     while (auto const d = receiver.receive_unless_empty()) {
@@ -219,7 +208,6 @@ void empty_a_queue(client::session const& session)
 
 void handler(client::session const& session)
 {
-    // [handler]
     std::promise<void> done;
     auto receiver = session.open_receiver(client::queue_address("orders"));
     receiver.on_message([&](client::delivery d) {
@@ -228,7 +216,6 @@ void handler(client::session const& session)
         done.set_value();
     });
     done.get_future().wait();
-    // [handler]
     receiver.close();
 }
 
@@ -291,7 +278,7 @@ void wait_for_several(client::session const& session)
     auto const b = session.open_receiver("b");
     for (auto const* const queue : {"a", "b"}) {
         auto const sender = session.open_sender(queue);
-        for (int i = 0; i < count; ++i) sender.send("body").or_throw();
+        for (int i = 0; i < count; ++i) sender.send("body");
     }
     asio::io_context io;
     asio::steady_timer timer{io};
@@ -318,7 +305,7 @@ void wait_for_several(client::session const& session)
 void work(client::session const& session)
 {
     auto const receiver = session.open_receiver("jobs");
-    session.open_sender("jobs").send("paint").or_throw();
+    session.open_sender("jobs").send("paint");
     // [worker]
     std::jthread const worker{[&](std::stop_token const& stop) {
         try {
@@ -391,13 +378,10 @@ void requests(client::session const& session)
 {
     // [responder]
     auto const price_of = [](sluice::message const& m) {
-        // An exception rejects the request.
         return sluice::message{m.body_text().value_or("") == "tea" ? 3 : 5};
     };
-    client::responder_options options;
-    options.receiver.adaptive_prefetch = true;
     auto const serving =
-        client::responder::open(session, client::queue_address("prices"), price_of, options);
+        client::responder::open(session, client::queue_address("prices"), price_of);
     // [responder]
     // [requester]
     auto const prices = client::requester::open(session, client::queue_address("prices"));
@@ -410,12 +394,10 @@ void requests(client::session const& session)
 
 void relay(client::session const& session)
 {
-    // [relay]
     auto const relay = session.open_sender("");  // no target address
     sluice::message m{"hello"};
     m.properties.to = "orders";
-    relay.send(m).or_throw();
-    // [relay]
+    relay.send(m);
 }
 
 // [server]
@@ -516,7 +498,7 @@ bool server_admits(client::container& container, sluice::net::access_grant const
         std::make_shared<net::sasl_users const>(net::sasl_users::parse(line, "users").value()));
     auto const connection = container.connect("amqp://ada:secret@" + listener.address());
     try {
-        connection.open_sender("log").send("a line").or_throw();
+        connection.open_sender("log").send("a line");
     } catch (boost::system::system_error const& e) {
         expect(std::string{e.what()}.find("may not write") != std::string::npos, e.what());
     }
@@ -530,7 +512,7 @@ void server(client::container& container)
     storage kept;
     auto const listener = serve(container, kept);
     auto const connection = container.connect("amqp://" + listener.address());
-    connection.open_sender("log").send("a line").or_throw();
+    connection.open_sender("log").send("a line");
     std::string refusal;
     try {
         connection.begin().begin_transaction().rollback();

@@ -24,12 +24,12 @@ void send(client::sender sender, std::size_t parts)
 {
     // [one section]
     sluice::bytes head;
-    sluice::message_writer{head}.header({.durable = true}).application_property("name", "scan");
+    sluice::message_writer{head}.application_property("name", "scan");
     auto const stream = sender.stream();
     stream.write(head);
     stream.write(sluice::data_section_header(parts * part_size));
     for (std::size_t i = 0; i < parts; ++i) stream.write(make_part(i));
-    stream.finish().or_throw();
+    stream.finish();
     // [one section]
     std::cout << "outcome: accepted\n";
 }
