@@ -24,13 +24,11 @@ asio::awaitable<void> count(sluice::channel<int> to)
     co_await to.async_close(asio::use_awaitable);
 }
 
-// [coroutine]
 asio::awaitable<void> square(sluice::channel<int> from, sluice::channel<int> to)
 {
     while (auto const v = co_await from.next())
         co_await to.async_send(*v * *v, asio::use_awaitable);
 }
-// [coroutine]
 
 asio::awaitable<long> add_up(sluice::channel<int> from)
 {

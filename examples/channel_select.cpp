@@ -37,13 +37,10 @@ int main(int argc, char** argv)
     auto const orders = sluice::channel<int>::open(connection, "orders");
     auto const results = sluice::channel<std::string>::open(connection, "results");
 
-    // [otherwise]
     auto const idle = sluice::select(sluice::on_recv(orders), sluice::otherwise()).wait();
     std::cout << (idle.index == 1 ? "nobody has ordered yet\n" : "an order\n");
-    // [otherwise]
 
     std::jthread const other{customer, url};
-    // [select]
     std::vector<std::string> ready;
     auto open = true;
     auto const take = [&](std::optional<int> order) {
@@ -60,6 +57,5 @@ int main(int argc, char** argv)
                 sluice::on_send(results, ready.front(), [&] { ready.erase(ready.begin()); }))
                 .wait();
     }
-    // [select]
     std::cout << "closed\n";
 }

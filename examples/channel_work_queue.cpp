@@ -32,7 +32,6 @@ struct job {
 BOOST_DESCRIBE_STRUCT(job, (), (id, what, effort_ms))
 // [job]
 
-// [tolerant]
 template <>
 struct sluice::channels::codec<job> {
     using any_json = codec<boost::json::value>;
@@ -53,7 +52,6 @@ struct sluice::channels::codec<job> {
         return boost::json::value_to<job>(known);
     }
 };
-// [tolerant]
 
 namespace {
 

@@ -567,7 +567,6 @@ void embedded(client::container& container)
 
 void in_memory(client::container& container)
 {
-    // [in memory]
     sluice::test::memory_network const network;
     client::server_handlers handlers;
     handlers.on_link = [](client::link_request asked) {
@@ -578,7 +577,6 @@ void in_memory(client::container& container)
     auto const connection =
         container.connect("amqp://memory:" + std::to_string(listener.port()), network.client());
     auto const outcome = connection.open_sender("q").send("hello");  // accepted
-    // [in memory]
     expect(outcome.accepted(), "accepted in memory");
     connection.close();
     listener.stop();

@@ -28,16 +28,14 @@ struct order_service {
     explicit order_service(std::string const& url)
     {
         auto const connection = container.connect(url, {.reconnect = client::reconnect_options{}});
-        client::sender_options durable;
-        durable.durable = true;
-        auto const results = connection.open_sender(client::queue_address("results"), durable);
+        auto const results = connection.open_sender("results");
         auto const ship = [results](client::delivery const& order) {
             auto const item = order.message().body_text().value_or("");
             if (item.empty())
                 return order.reject();
-            results.send("shipped " + item).or_throw();
+            results.send("shipped " + item);
         };
-        orders = connection.consume(client::queue_address("orders"), ship);
+        orders = connection.consume("orders", ship);
     }
 
     client::container container;
@@ -55,6 +53,7 @@ TEST_F(OrderService, ForwardsAnOrder)
     ASSERT_TRUE(drained("orders"));
     EXPECT_EQ(broker.peek("results").value().at(0).body_text(), "shipped tea");
 }
+// [tests]
 
 TEST_F(OrderService, DeadLettersAnEmptyOrder)
 {
@@ -73,4 +72,3 @@ TEST_F(OrderService, SurvivesALostConnection)
     ASSERT_TRUE(drained("orders"));
     EXPECT_EQ(broker.peek("results").value().at(0).body_text(), "shipped tea");
 }
-// [tests]
