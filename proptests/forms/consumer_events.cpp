@@ -108,9 +108,9 @@ private:
         if (!chance(name + " lasts long", 40))
             return;
         rest(1s);
-        auto const before = paused.handle.counters();
+        auto const before = paused.handle.status();
         sleep(8s);
-        auto const after = paused.handle.counters();
+        auto const after = paused.handle.status();
         require(paused.promises.is_stopped() || !queue_.is_exact()
                     || after.released + after.modified == before.released + before.modified,
                 "A paused consumer keeps its messages");

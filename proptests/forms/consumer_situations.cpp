@@ -145,7 +145,8 @@ void bad_message()
     auto const status = consumer.handle.status();
     auto const is_poison = !o.keep_failed && !o.ordered_groups;
     met("a poison message is returned", is_poison);
-    require((status.modified > 0) == is_poison && status.modified <= 4s / o.backoff_max + 1,
+    require((status.modified > 0) == is_poison
+                && std::cmp_less_equal(status.modified, 4s / o.backoff_max + 1),
             "Only without keep_failed, a message that keeps failing is returned", status.modified);
     require(!others_succeed || !status.stalled, "One bad message does not stall a consumer");
     require(status.waiting_for_group == (o.ordered_groups ? 2U : 0U),

@@ -601,7 +601,7 @@ private:
         auto const& s = *at.of;
         auto const credit = at.consumer.credit();
         auto const window = credit + prefetched;
-        auto const prefetch = std::max(s.options.prefetch, 1U);
+        auto const prefetch = std::max(s.options.prefetch.value_or(100), 1U);
         if (!s.is_registered)
             return require(window == 0, "An unregistered consumer has no prefetch");
         require(credit == 0 || queue.ready == 0, "The broker has the credit that credit() reports");

@@ -37,8 +37,6 @@ TEST(TransactedEnd, AnOutcomeMissesTheCommitIfThePeerWillNotCountIt)
 
 TEST(TransactedEnd, DoomsATransactionOnlyIfItLosesAnOutcome)
 {
-    auto const forgetful = peer_with(&peer_profile::drops_transactional_outcomes_on_detach);
-
     // The bits of each position: would repeat, mode second, ended by the peer, confirmed.
     auto const losses = [](peer_profile const& peer) {
         std::string marks;

@@ -131,7 +131,7 @@ private:
         auto const body = std::to_string(sent_++);
         message m{body};
         m.properties.to = "q";
-        m.properties.subject = std::string(below(limits_.bytes_max - 50), 'x');
+        m.properties.subject = std::string(below(*limits_.bytes_max - 50), 'x');
         c->deliver(link, encoded(m), [&](transfer& t) { t.settled = below(2) == 0; });
         ++counts_[link];
         waiting_.push_back({body, encoded(m).size(), link == "anonymous"});
@@ -146,7 +146,7 @@ private:
     void compare()
     {
         for (; !waiting_.empty() && stored_.size() < limits_.length_max
-               && stored_bytes() + waiting_.front().size <= limits_.bytes_max;
+               && stored_bytes() + waiting_.front().size <= *limits_.bytes_max;
              waiting_.pop_front())
             stored_.push_back(waiting_.front());
         has_waited = has_waited || !waiting_.empty();
@@ -160,7 +160,7 @@ private:
             << "every other message is accepted at once";
         EXPECT_LE(stats.received, sent_);
         if (waiting_.empty() && stored_.size() < limits_.length_max
-            && stored_bytes() < limits_.bytes_max) {
+            && stored_bytes() < *limits_.bytes_max) {
             EXPECT_GT(credit_of(links_[below(links_.size())]), 0U);
         }
     }

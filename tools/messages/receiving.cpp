@@ -39,7 +39,7 @@ using clock = std::chrono::steady_clock;
 /// A pause that ends a batch. The broker may be waiting for the batch's settlements.
 constexpr auto batch_pause = 2ms;
 /// How long a queue may have messages without delivering one, before they count as withheld.
-constexpr auto withheld_patience = 3s;
+constexpr auto withheld_for_max = 3s;
 
 struct recv_totals {
     std::uint64_t received = 0;
@@ -234,7 +234,7 @@ private:
         }
         if (!withheld_since_ || *withheld_since_ < last_)
             withheld_since_ = clock::now();
-        if (clock::now() - *withheld_since_ > withheld_patience)
+        if (clock::now() - *withheld_since_ > withheld_for_max)
             fail(cause);
         else
             std::this_thread::sleep_for(glance);
