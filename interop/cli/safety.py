@@ -35,6 +35,12 @@ from everyday import PATIENCE, Node
 COMPLETION = Path(__file__).resolve().parents[2] / "tools/completion/sluice.bash"
 
 
+def control_broker(command: str, *arguments: str) -> None:
+    name = os.environ["BROKER_NAME"]
+    script = Path(__file__).resolve().parents[1] / "brokers" / name / name
+    subprocess.run([script, command, "--dir", os.environ["BROKER_DIR"], *arguments], check=True)
+
+
 def described(code, *fields):
     content = b"".join(fields)
     return bytes([0, 0x53, code, 0xC0, len(content) + 1, len(fields)]) + content
@@ -1014,6 +1020,18 @@ class RabbitMQ4(Shell):
         for _ in range(2):
             self.assertEqual(self.sh("sluice recv $Q --browse -c 3"), b"1\n2\n3\n")
 
+    def test_an_unlimited_copy_of_a_stream_to_another_url_of_it_is_refused(self) -> None:
+        self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
+        self.relay("R")
+        self.sh("sluice rabbitmq declare $Q --type stream; sluice move $Q $R --copy --timeout 1", 2, "may be the same queue")
+
+    def test_a_sent_message_outlasts_a_restart(self) -> None:
+        self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
+        self.sh("sluice rabbitmq declare $Q --type classic; sluice send $Q -b kept")
+        for step in "stop_app", "start_app":
+            control_broker("ctl", "--", step)
+        self.assertEqual(self.values(), ["kept"])
+
     def test_releasing_counts_once_against_the_delivery_limit(self):
         self.fill("quorum")
         self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")
@@ -1190,6 +1208,19 @@ class StockArtemis(Shell):
         self.assertEqual(self.sh("sluice send $Q -b hello; sluice recv $Q --drain"), b"hello\n")
         self.assertNotIn("warning", self.errors)
 
+    def test_a_dump_is_restored_although_the_broker_knows_its_duplicate_ids(self) -> None:
+        self.send_with_ids("$Q", [1, 2, 2, 3])
+        self.sh("sluice recv $Q --drain --format json > dump; sluice send $Q --input json dump")
+        self.assertEqual(self.values(), [1, 2, 3])
+
+    def test_a_selector_fails_if_its_matches_are_paged_out(self) -> None:
+        paging = {"maxSizeBytes": 100_000, "pageSizeBytes": 50_000, "addressFullMessagePolicy": "PAGE", "maxReadPageBytes": 100_000}
+        self.environment["BODY"] = json.dumps([self.environment["Q"].split("/")[1], json.dumps(paging)])
+        self.sh('sluice send $H/activemq.management -b "$BODY" -P _AMQ_ResourceName=broker -P _AMQ_OperationName=addAddressSettings')
+        self.sh("sluice send $Q -c 1000 -s 1k -P k=2; sluice send $Q -c 5 -P k=1")
+        for command in "recv $Q --drain", "move $Q $Q.to":
+            self.sh(f"sluice {command} --selector k=1", 1, "does not deliver")
+
     def test_move_refuses_an_existing_topic(self) -> None:
         self.sh("sluice send $Q.news -b x --capability topic; sluice send $Q -b kept")
         self.sh("sluice move $Q $Q.news", 2, "--to-capability topic")
@@ -1244,10 +1275,11 @@ class ActiveMQ(Shell):
         self.finish(mover, 0)
         self.assertIn(1 + len(self.sh("sluice recv $Q.to --drain").split()), range(100, 201))
 
-    def test_move_says_that_a_page_may_hide_identical_messages(self):
-        self.use_page(100)
-        self.sh("sluice send $Q -b same -c 300; sluice move $Q $Q.to", says="cannot tell")
-        self.assertNotIn("another consumer", self.errors)
+    def test_move_fails_if_a_page_has_hidden_identical_messages(self):
+        for backlog in 300, 150:
+            self.use_page(100)
+            self.sh(f"sluice send $Q -b same -c {backlog}; sluice move $Q $Q.to", 1, "maxBrowsePageSize")
+            self.assertNotIn("another consumer", self.errors)
 
     def test_move_refuses_two_hostnames_of_one_queue(self):
         self.sh("seq 20 | sluice send $Q -")
@@ -1285,9 +1317,10 @@ class ActiveMQ(Shell):
     def test_a_long_selector_works(self):
         self.check_long_selector()
 
-    def test_a_selector_warns_that_it_may_miss_messages(self):
-        for command in ("move $Q $Q.to", "recv $Q --drain"):
-            self.sh(f"sluice {command} --selector k=1", says="behind a backlog")
+    def test_a_selector_fails_if_the_broker_may_not_have_searched_the_whole_queue(self):
+        self.sh("sluice send $Q -c 1000 -P k=2; sluice send $Q -P k=1; sluice send $Q.large -c 2 -s 1M")
+        for command in "recv $Q --drain", "recv $Q --drain --browse", "move $Q $Q.to --copy", "move $Q.large $Q.to":
+            self.sh(f"sluice {command} --selector k=1", 1, "cannot be confirmed")
 
     def test_move_fails_if_messages_wait_for_the_consumer_of_their_group(self):
         self.check_move_behind_a_group()
@@ -1420,6 +1453,12 @@ class BrokerJ(Shell):
         self.sh("sluice move $Q $Q?hostname=memory --follow -c 2", says="moved 2 to")
         self.sh("sluice move $Q?hostname=default $Q?hostname=memory --timeout 2", says="moved 3 to")
 
+    def test_an_unlimited_move_to_another_url_of_the_source_is_refused(self) -> None:
+        self.declare()
+        self.relay("R")
+        for options in "--follow", "--copy --timeout 1":
+            self.sh(f"sluice move $Q $R {options}", 2, "may be the same queue")
+
     def test_move_overtaken_by_a_producer_takes_its_backlog_and_ends(self):
         self.declare(type="priority")
         self.declare(".to")
@@ -1491,6 +1530,16 @@ class BrokerJ(Shell):
     def test_a_long_selector_works(self):
         self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
         self.check_long_selector()
+
+
+class Restart(Shell):
+    """Needs an Artemis or a Broker-J of its own."""
+
+    def test_a_sent_message_outlasts_a_restart(self) -> None:
+        self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
+        self.sh("sluice send $Q -b kept")
+        control_broker("restart", "--port", os.environ["BROKER_PORT"])
+        self.assertEqual(self.values(), ["kept"])
 
 
 if __name__ == "__main__":

@@ -230,8 +230,7 @@ struct paged_queue {
             while (is_never_short && ready.size() < page) ready.push_back(ids++);
             auto const length = static_cast<std::ptrdiff_t>(std::min(page, ready.size()));
             source_listing seen{.fingerprints = {ready.begin(), ready.begin() + length},
-                                .is_whole = true,
-                                .may_be_page = true};
+                                .is_whole = true};
             auto const is_old = [&](auto id) {
                 return id < backlog && !moves.contains(id) && !previous.contains(id);
             };

@@ -14,7 +14,6 @@ struct source_listing {
     bool may_be_cut = false;                    ///< but the broker may have ended it early
     std::uint64_t allowance = 0;                ///< for messages that will overtake the listed ones
     bool is_outrun = false;                     ///< they come faster than they move
-    bool may_be_page = false;  ///< the broker can be set to show only so many messages, however few
     /// It has a message that was there at the first listing, but not in the previous one. This is
     /// found out only from the third listing on, and only if the previous one may have been a page.
     bool has_old = false;

@@ -168,6 +168,7 @@ dumped_message read_dump_object(json_tree const& json)
                 "unknown key; --input json reads the output of 'sluice "
                 "recv --format json'. Use --input text to send each line as a body"};
     });
+    out.was_received = seen.contains("delivery_tag");
     if (seen.contains("json"))
         apply_json_body(json.member("json"), m);
     return out;

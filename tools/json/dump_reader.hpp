@@ -9,7 +9,8 @@ namespace sluice::tools {
 
 struct dumped_message {
     message content{};
-    std::uint32_t format = 0;  ///< the transfer's message-format
+    std::uint32_t format = 0;   ///< the transfer's message-format
+    bool was_received = false;  ///< it has a delivery_tag, so it has passed through a broker
 };
 
 /// Reads one object per message. An object may span lines. Blank lines and the summary of

@@ -81,8 +81,6 @@ public:
         complete_output();
         explain_empty_stream();
         warn_of_skipped_messages();
-        if (s_.drain && !over())
-            note(s_.selection.paging_warning(broker_));
         finish();
         summary();
         warn_of_unconfirmed_settlements();

@@ -247,6 +247,8 @@ private:
             annotations.erase(cc_annotation);
         if (has_core_consumers_)
             m.content.application_properties.erase(compression_property);
+        if (has_core_consumers_ && m.was_received)
+            m.content.application_properties.erase(duplicate_id_property);
         encoder_.apply_to(m.content, number_);
         if (auto const violation = s_.unchecked ? std::nullopt : find_send_violation(m.content))
             throw std::invalid_argument{*violation + " (--no-validate sends it anyway)"};

@@ -41,6 +41,15 @@ bool is_refusal(boost::system::system_error const& e)
     return true;
 }
 
+/// ActiveMQ Classic stamps a message when it arrives and whenever a browser gets it. Only a
+/// selector can read the stamps. Their difference is the message's age, whatever this machine's
+/// clock says.
+std::string older_than(std::chrono::steady_clock::duration age)
+{
+    return "JMSActiveMQBrokerOutTime - JMSActiveMQBrokerInTime >= "
+           + std::to_string(age / std::chrono::milliseconds{1});
+}
+
 bool is_broker_j(client::remote_open const& broker)
 {
     return engine::identify_peer(broker.product, broker.version) == engine::known_peer::broker_j;
@@ -131,13 +140,29 @@ bool source_inspector::may_hide_messages() const
 try {
     if (!reads_only_first_page(source_.connection))
         return false;
-    if (source_.is_browsed)
-        return taken_ == browser_page;
-    if (!source_.is_filtered || !source_.can_list)
+    if (!source_.is_filtered)
+        return source_.is_browsed && taken_ == browser_page;
+    if (!source_.is_browsed && !source_.can_list)
         return false;
-    return !browse(view::unfiltered, {.messages = selector_page}, {});
+    std::size_t size = 0;
+    auto const is_whole =
+        browse(view::unfiltered, {.messages = source_.is_browsed ? browser_page : selector_page},
+               [&](client::delivery const& d) { size += d.body().size(); });
+    return !is_whole || size >= page_bytes_min;
 } catch (boost::system::system_error const& e) {
     return !is_refusal(e);
+}
+
+bool source_inspector::may_have_backlog()
+try {
+    if (!first_listing_)
+        return false;
+    old_selector_ = older_than(std::chrono::steady_clock::now() - *first_listing_);
+    auto is_found = false;
+    browse(view::old, {.messages = 1}, [&](client::delivery const&) { is_found = true; });
+    return is_found;
+} catch (boost::system::system_error const&) {
+    return true;
 }
 
 /// A reply that does not count our own receiver is not the queue's; see confirm_counts().
@@ -237,7 +262,6 @@ source_report source_inspector::list()
     if (reads_only_first_page(source_.connection)) {
         seen.is_whole = seen.is_whole && seen.fingerprints.size() != browser_page;
         seen.may_be_cut = seen.fingerprints.size() >= selector_page || size >= page_bytes_min;
-        seen.may_be_page = true;
         // A listing that is shorter than another one was no full page.
         longest_ = std::max(longest_, seen.fingerprints.size());
         seen.has_old = !previous_page_.empty() && previous_page_.size() == longest_
@@ -252,9 +276,7 @@ source_report source_inspector::list()
     return {.ready = ready, .is_estimate = true, .listing = std::move(seen)};
 }
 
-/// ActiveMQ Classic stamps a message when it arrives and whenever a browser gets it. Only a
-/// selector can read the stamps. Their difference is the message's age, whatever this machine's
-/// clock says. A refusal of that selector leaves the listing valid.
+/// A refusal of the selector leaves the listing valid.
 bool source_inspector::has_old(source_listing const& seen,
                                std::chrono::steady_clock::duration since_first)
 try {
@@ -262,8 +284,7 @@ try {
         seen.fingerprints, [this](std::uint64_t one) { return previous_page_.contains(one); }));
     if (repeated == seen.fingerprints.size())
         return false;
-    old_selector_ = "JMSActiveMQBrokerOutTime - JMSActiveMQBrokerInTime >= "
-                    + std::to_string(since_first / std::chrono::milliseconds{1});
+    old_selector_ = older_than(since_first);
     auto is_found = false;
     browse(view::old, {.messages = repeated + 1}, [&](client::delivery const& d) {
         is_found = is_found || !previous_page_.contains(listing_fingerprint(d.body()));

@@ -60,6 +60,8 @@ public:
     /// Whether messages may remain behind the part of the queue that the broker searches or shows.
     /// False if browsing is refused.
     bool may_hide_messages() const;
+    /// On a broker that shows only a page: whether a message from before the first listing is left.
+    bool may_have_backlog();
     static constexpr char const* hidden_messages =
         "the result cannot be confirmed, because this broker applies a selector only to the start "
         "of a long queue, and shows a browser only its start; take the other messages too, or "

@@ -85,14 +85,6 @@ std::uint32_t source_selection::frame_size(std::uint32_t usual) const
     return std::max(usual, static_cast<std::uint32_t>(needed));
 }
 
-std::string source_selection::paging_warning(client::remote_open const& broker) const
-{
-    if (selector.empty() || !drains_prematurely(broker))
-        return {};
-    return "warning: this broker applies a selector only to the messages that it has paged in, so "
-           "matches behind a backlog of other messages may remain";
-}
-
 client::receiver_options source_selection::apply(client::receiver_options o,
                                                  client::connection const& on,
                                                  std::string const& address) const

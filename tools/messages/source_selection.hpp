@@ -34,8 +34,6 @@ struct source_selection {
     /// A frame size of at least `usual` that holds an attach with the filters, which the broker
     /// repeats in its answer.
     std::uint32_t frame_size(std::uint32_t usual) const;
-    /// A warning if matching messages may remain in a source that looks empty; otherwise empty.
-    std::string paging_warning(client::remote_open const& broker) const;
     /// `o` with the filters and the distribution mode for this broker. The session window bounds
     /// each drain, so the caller repeats it until it brings nothing.
     /// @throws std::invalid_argument if the broker would not apply a filter

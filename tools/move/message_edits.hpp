@@ -19,6 +19,9 @@ bool may_have_property(bytes_view content, std::string_view name);
 /// @pre `view` is of `content`, and has the message annotation `name`
 bytes without_annotation(bytes_view content, message_view const& view, std::string_view name);
 
+/// Artemis drops a message if its address has had one with the same value.
+inline constexpr std::string_view duplicate_id_property = "_AMQ_DUPL_ID";
+
 /// Broker-J reads either as the time before which it must not deliver a message.
 inline constexpr std::string_view delivery_time_annotations[] = {"x-opt-delivery-time",
                                                                  "x-qpid-not-valid-before"};

@@ -159,7 +159,6 @@ bool move_pipeline::carry_out(move_plan::action action)
         if (plan_.verdict() && report.answered && !report.is_estimate)
             remaining_ = report.ready;
         has_seen_more_ = plan_.verdict() && report.is_estimate && report.ready > 0u;
-        may_be_page_ = report.listing && report.listing->may_be_page;
     }
     return action.what != kind::none;
 }
@@ -181,6 +180,9 @@ void move_pipeline::confirm_end()
 {
     if (plan_.ran_dry() && inspector_.may_hide_messages())
         plan_.on_unsearched();
+    else if (plan_.ran_dry() && has_seen_more_ && inspector_.may_have_backlog())
+        fail("source: messages from before the move may be left, because this broker shows only "
+             "the start of a queue (maxBrowsePageSize); run the command again, or give --timeout");
 }
 
 void move_pipeline::release_source()

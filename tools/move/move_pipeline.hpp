@@ -48,8 +48,6 @@ public:
     std::optional<std::uint64_t> remaining() const noexcept { return remaining_; }
     /// Whether a browser found messages in the source when the move ended.
     bool has_seen_more() const noexcept { return has_seen_more_; }
-    /// Whether those may be part of the backlog, which the broker showed only in part.
-    bool may_have_missed() const noexcept { return has_seen_more_ && may_be_page_; }
 
 private:
     using clock = std::chrono::steady_clock;
@@ -73,7 +71,6 @@ private:
     std::uint64_t traffic_ = 0;
     bool receiving_ = false;
     bool has_seen_more_ = false;
-    bool may_be_page_ = false;  // of the latest report
     bool withdrawn_ = false;
     std::optional<client::error_code> drained_;  // not reported to the plan yet
     std::optional<std::uint64_t> remaining_;

@@ -19,8 +19,6 @@
 namespace sluice::tools {
 namespace {
 
-constexpr std::string_view duplicate_id_property = "_AMQ_DUPL_ID";
-
 /// Empty for a message that cannot be decoded, which is moved as it is.
 message_view sections_of(client::delivery const& d)
 try {

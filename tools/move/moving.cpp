@@ -159,19 +159,30 @@ std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
         is_same = selected == virtual_host_for(target.broker, to);
     if (is_same == true)
         throw std::invalid_argument{"move: the source and the target are the same queue"};
-    if (!has_one_url)
-        return {};
     // A name of the machine selects the default virtual host, which the other end may name.
     auto const is_default = [&](auto const& name) {
-        return name.empty() || name == x.host || name == "localhost" || name == "127.0.0.1"
-               || name == "::1";
+        return name.empty() || name == x.host || name == y.host || name == "localhost"
+               || name == "127.0.0.1" || name == "::1";
     };
-    if (!s.limits.until_empty && !s.limits.count && (is_default(from) || is_default(to)))
+    auto const is_unlimited = !s.limits.until_empty && !s.limits.count;
+    if (has_one_url && is_unlimited && (is_default(from) || is_default(to)))
         throw std::invalid_argument{"move: the source and the target may be the same queue; name "
                                     "both virtual hosts with ?hostname=, or give --count"};
-    return is_same.has_value() ? ""
-                               : "warning: the source and the target are the same queue, unless "
-                                 "?hostname= selects a virtual host or another broker";
+    if (has_one_url)
+        return is_same.has_value()
+                   ? ""
+                   : "warning: the source and the target are the same queue, unless "
+                     "?hostname= selects a virtual host or another broker";
+    if (!is_unlimited || !selected || is_same == false)
+        return {};
+    // Two RabbitMQ clusters can have one name, so only a loop that multiplies is refused there.
+    auto const& chosen = s.selection;
+    if (is_rabbitmq(source.broker) ? source.rabbitmq_virtual_host == target.rabbitmq_virtual_host
+                                         && (chosen.browse || chosen.offset || chosen.sql)
+                                   : from == to || is_default(from) || is_default(to))
+        throw std::invalid_argument{"move: the source and the target may be the same queue, "
+                                    "because both brokers have one identity; give --count"};
+    return {};
 }
 
 /// Empty if the summary or the pipeline's problem says enough.
@@ -458,11 +469,8 @@ private:
         if (remaining_ && *remaining_ < plan().totals().returned)
             note("warning: the source has fewer messages than were returned to it; another "
                  "consumer has them, or they reached its delivery limit");
-        if (plan().ran_dry() && !s_.selection.browse)
+        if (plan().ran_dry() && problem_.empty() && !s_.selection.browse)
             note(leftover_warning());
-        if (plan().totals().moved != s_.limits.count
-            && plan().verdict() != move_verdict::unsearched)
-            note(s_.selection.paging_warning(source_.broker));
         if (plan().totals().moved == 0 && problem_.empty() && drains_prematurely(source_.broker))
             note("check the name of the source; this broker may create a missing queue");
         confirmed_ = (answers || !stop_->requested()) && !source_.connection.error()
@@ -475,10 +483,6 @@ private:
 
     char const* leftover_warning() const
     {
-        if (pipeline_->may_have_missed())
-            return "warning: the source still has messages, and the command cannot tell whether "
-                   "they arrived during the move or were there before, because this broker may "
-                   "show only the start of a queue (maxBrowsePageSize)";
         if (pipeline_->has_seen_more())
             return "warning: the source still has messages; they may have arrived during the move, "
                    "or another consumer may own them or their group";
