@@ -75,7 +75,7 @@ void read_a_stream(client::connection const& connection, rabbitmq::management co
     for (auto const* const region : {"us", "eu"}) {
         sluice::message event{region};
         event.application_properties["region"] = region;
-        sender.send(event).or_throw();
+        sender.send(event);
     }
 
     auto const receiver = connection.open_receiver(

@@ -222,7 +222,7 @@ def all_cells() -> list[Cell]:
     return [cell for cell in cells if cell.exists()]
 
 
-# The cells that docs/reference/interop.md lists as worse, each with the beginnings of its findings.
+# The cells in which Sluice is known to do worse, each with the beginnings of its findings.
 # Any other finding fails the cell.
 KNOWN_WORSE = {
     # Both clients lose the message if the backlog exceeds their prefetch, which is 100 here and 1,000 in JMS.
