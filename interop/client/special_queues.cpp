@@ -697,7 +697,7 @@ TEST_F(BrokerJQueue, APipelineWithReconnectDoublesNothingInAFullQueue)
     std::ignore = pipeline.flush();
     auto const sent = to.counters();
     EXPECT_EQ(sent.accepted + sent.rejected, 100u);
-    wait_until([&] { return reading.counters().accepted >= sent.accepted; });
+    wait_until([&] { return reading.status().accepted >= sent.accepted; });
     reading.stop();
     EXPECT_EQ(arrived.size(), sent.accepted);
     EXPECT_TRUE(std::ranges::adjacent_find(arrived, std::greater_equal{}) == arrived.end());
