@@ -319,6 +319,11 @@ class Publishing(unittest.TestCase):
             self.assertIn(f"| {verdict.partition(', ')[2]} |", self.published())
             self.assertIn(f"| {verdict} | 1.00 (0.9", self.published(self.MANUAL))
 
+    def test_the_costs_are_published_outside_the_manual(self):
+        self.save("rates", "a new case", [300], [100])
+        self.assertNotIn("CPU ns", self.published(self.MANUAL))
+        self.assertIn(f"| a new case | {CLIENT.name} |", self.published("bench/README.md"))
+
     def test_there_is_no_winner_if_the_range_includes_one(self):
         self.save("rates", cases.DEFAULT_OPTIONS.name, [90, 200, 300], [100] * 3)
         self.assertIn("| 2.00 (0.90–3.00), no clear winner |", self.published(self.MANUAL))

@@ -18,6 +18,8 @@ class Part:
     render: Callable[[Results], str] = micro.render
     default: bool = True
     page: str = ""
+    details: Callable[[Results], str] | None = None
+    """Renders a further table, for the block NAME-details of bench/README.md."""
 
 
 PEERS = ("socket_bench", "proton_peer", "proton-0.40/proton_peer")
@@ -27,7 +29,14 @@ WITH_CASES = ("rates", "api", "latency", "variants", "costs", "broker-j")
 MANUAL, COMPONENTS = "docs/reference/performance.md", "bench/README.md"
 
 PARTS = {
-    "rates": Part("throughput over TCP and TLS", PEERS, partial(tcp.measure, cases.RATES), tcp.render, page=MANUAL),
+    "rates": Part(
+        "throughput over TCP and TLS",
+        PEERS,
+        partial(tcp.measure, cases.RATES),
+        tcp.render_rates,
+        page=MANUAL,
+        details=tcp.render_costs,
+    ),
     "api": Part("message objects", PEERS, partial(tcp.measure, cases.API), tcp.render, page="bench/messages.md"),
     "latency": Part("round trips", PEERS, partial(tcp.measure, cases.LATENCY), tcp.render, page="bench/latency.md"),
     "broker-j": Part(
@@ -115,4 +124,7 @@ PARTS = {
 
 
 def markdown(part: str, results: Results | str) -> str:
-    return results if isinstance(results, str) else PARTS[part].render(results)
+    """All tables of a part."""
+    if isinstance(results, str):
+        return results
+    return "\n\n".join(render(results) for render in (PARTS[part].render, PARTS[part].details) if render)

@@ -5,14 +5,14 @@ import os
 import platform
 import re
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Self
 
 from . import chart, headlines
 from .comparisons import without_earlier
-from .parts import PARTS, markdown
+from .parts import COMPONENTS, PARTS
 from .process import BenchError, output_of, proc_field
 from .rounds import ROOT, Results
 
@@ -83,14 +83,14 @@ def origin(machine: str) -> str:
     return f"{'Development version after' if unreleased else 'Version'} {version}, measured on {machine}"
 
 
-def block(part: str, record: Record | None) -> str:
+def block(part: str, record: Record | None, render: Callable[[Results], str]) -> str:
     if not record:
         return f"Run `./dev bench {part}` for these figures."
     warning = f" (other programs were using {record.busy_percent} % of the CPUs)" if record.busy_percent > 20 else ""
     results = record.results
     if not isinstance(results, str):
-        results = {case: without_earlier(rounds) for case, rounds in results.items()}
-    return f"`{record.command}`. {origin(record.machine)}{warning}:\n\n{markdown(part, results)}"
+        results = render({case: without_earlier(rounds) for case, rounds in results.items()})
+    return f"`{record.command}`. {origin(record.machine)}{warning}:\n\n{results}"
 
 
 def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
@@ -108,9 +108,11 @@ def publish(folder: Path, root: Path, only: Sequence[str] = ()) -> None:
     if others:
         raise BenchError(f"the results in {folder} come from different machines; delete them and measure again")
 
-    pages = {PARTS[part].page: (root / PARTS[part].page).read_text("utf-8") for part in parts}
-    for part in parts:
-        pages[PARTS[part].page] = fill(pages[PARTS[part].page], part, block(part, records.get(part)))
+    blocks = [(PARTS[part].page, part, part, PARTS[part].render) for part in parts]
+    blocks += [(COMPONENTS, f"{part}-details", part, details) for part in parts if (details := PARTS[part].details)]
+    pages = {page: (root / page).read_text("utf-8") for page, *_ in blocks}
+    for page, name, part, render in blocks:
+        pages[page] = fill(pages[page], name, block(part, records.get(part), render))
     samples = {part: record.results for part, record in records.items() if not isinstance(record.results, str)}
     if not missing:
         lines = headlines.select(samples)

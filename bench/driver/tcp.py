@@ -171,6 +171,10 @@ def render_costs(results: Results) -> str:
     return table(["Work", "Contender", "Credit/batch", "CPU ns", "Context switches", "Page faults", "Busy CPUs"], rows)
 
 
+def render_rates(results: Results) -> str:
+    return comparisons.render(compared(results))
+
+
 def render(results: Results) -> str:
-    tables = comparisons.render(compared(results)), render_bodies(results), render_costs(results)
+    tables = render_rates(results), render_bodies(results), render_costs(results)
     return "\n\n".join(filter(None, tables))
