@@ -4,7 +4,8 @@
     scoreboard.py SLUICE FOLDER PAGE [PEER...]
 
 SLUICE is the command in a build folder that also has interop/probe_client. Each peer's results are kept in
-FOLDER/PEER.jsonl, and the pages need all of them. The traces go to FOLDER/traces.md. After editing scoreboard.toml,
+FOLDER/PEER.jsonl, and the pages need all of them. PAGE is docs/reference/scoreboard.md. The faults go to
+interop/probe/faults.md, and their traces to FOLDER/traces.md. After editing scoreboard.toml,
 name one quick peer, such as sluice-client, to write the pages again.
 """
 import json
@@ -90,6 +91,7 @@ def main(sluice: str, results: str, page: str, *chosen: str) -> None:
     except Unpublishable as reasons:
         sys.exit(f'The pages were not written. The results are in {folder}.\n{reasons}')
     pathlib.Path(page).write_text(scoreboard_pages.summary(board), encoding='utf-8')
+    (pathlib.Path(page).parent / scoreboard_pages.FAULTS_PAGE).write_text(scoreboard_pages.faults(board), encoding='utf-8')
     (folder / 'traces.md').write_text(scoreboard_pages.traces(board), encoding='utf-8')
 
 

@@ -1,4 +1,4 @@
-"""Writes the scoreboard and its page of traces as Markdown."""
+"""Writes the scoreboard and its pages of faults and traces as Markdown."""
 import collections
 import re
 import textwrap
@@ -6,6 +6,13 @@ import textwrap
 from scoreboard_results import (CLIENT_SECONDS, CONNECTIONS, LARGE_LOAD, LONG_LOAD, LONG_SECONDS, LONG_SEEDS, SEQUENCES,
                                 Board, Record, Sighting, symptom)
 
+FAULTS_PAGE = '../../interop/probe/faults.md'  # relative to the scoreboard
+FAULTS_INTRODUCTION = """\
+# Faults on the scoreboard
+
+`./dev interop scoreboard` writes this page with [the scoreboard](../../docs/reference/scoreboard.md). To reproduce a fault, pass its "Replay" options to
+`sluice probe URL` for a broker, or to `sluice probe --listen` for a client.
+A fault links to the upstream issue or documentation if we know of one. We did not search issue trackers exhaustively."""
 LEGEND = """\
 **MUST** and **SHOULD**: the implementation breaks that requirement of AMQP 1.0. **fails**: it stalls or ends on legal
 traffic, where the standard states no requirement. **affected**: a fault graded in another row also breaks this behaviour.
@@ -16,8 +23,7 @@ faults need settings that few peers use. The probe, the Sluice node and the Slui
 developed together, so Sluice's columns are not independent evidence."""
 METHOD = f"""\
 `./dev interop scoreboard` writes this page, and a trace of each fault to `build/release/scoreboard/traces.md`. It needs
-current Rust and Go toolchains. To reproduce a fault, pass its "Replay" options to `sluice probe URL` for a broker, or to
-`sluice probe --listen` for a client.
+current Rust and Go toolchains.
 
 - Every broker gets all of the probe's numbered cases and the same {SEQUENCES} generated sequences, without a time limit.
 - Every [client program](../../interop/clients/README.md) makes {CONNECTIONS} connections to the probe, with seeds 1 to {CONNECTIONS}. The last {CONNECTIONS // 2} use
@@ -25,7 +31,6 @@ current Rust and Go toolchains. To reproduce a fault, pass its "Replay" options 
   {LARGE_LOAD[1]:,} bytes with a prefetch of 10. A run that does not succeed within {CLIENT_SECONDS} s does not pass.
 - To expose races, seeds {LONG_SEEDS[0]} to {LONG_SEEDS[-1]} each carry {LONG_LOAD[0]:,} messages of {LONG_LOAD[1]} bytes, with `--zero-ids` and a limit of {LONG_SECONDS} s.
 - Each failure is attributed to a fault in `interop/probe/scoreboard.toml`. An unexplained failure stops the page's generation.
-- A fault links to the upstream issue or documentation if we know of one. We did not search issue trackers exhaustively.
 
 Some faults depend on timing, and a fault that ends a test can hide another. The counts below therefore vary between runs,
 and do not rank the implementations. "Runs finished" counts the tests in which the client program exited successfully.
@@ -52,7 +57,7 @@ def heading(fault: Record) -> str:
 
 
 def anchor(fault: Record) -> str:
-    return '#' + re.sub(r'[^\w -]', '', heading(fault).lower()).replace(' ', '-')
+    return FAULTS_PAGE + '#' + re.sub(r'[^\w -]', '', heading(fault).lower()).replace(' ', '-')
 
 
 def overview(board: Board) -> str:
@@ -83,7 +88,7 @@ def entry(board: Board, name: str, fault: Record) -> str:
     replays = '; '.join(f'{peer} with {replay_options(seen.example)}' for peer, seen in examples(board, name) if seen.example)
     facts = {'Trigger': fault['trigger'], 'Cost': fault['cost'], 'Standard': fault['standard'],
              'Upstream documentation': fault.get('upstream')}
-    return '\n'.join([f'#### {heading(fault)}', '', *(wrapped(f'- **{label}:** {text}') for label, text in facts.items() if text),
+    return '\n'.join([f'### {heading(fault)}', '', *(wrapped(f'- **{label}:** {text}') for label, text in facts.items() if text),
                       *([f'- **Replay:** {replays}'] if replays else [])])
 
 
@@ -117,13 +122,17 @@ def summary(board: Board) -> str:
     parts = ['# Flow-control scoreboard',
              f'Faults that [`sluice probe`](../guides/probe.md) finds in {len(board.catalogue["brokers"])} brokers (left) '
              f'and {len(board.catalogue["clients"])} clients (right).\nThe [versions](#method) are below.',
-             LEGEND, overview(board), CAVEATS, '## Faults']
+             LEGEND, overview(board), CAVEATS, '## Method', METHOD, totals(board), '### Unsupported and inconclusive tests',
+             'These are not faults. Case 8.7 needs settle mode `second`. A stall that does not repeat is inconclusive.',
+             undecided(board)]
+    return '\n\n'.join(parts) + '\n'
+
+
+def faults(board: Board) -> str:
+    parts = [FAULTS_INTRODUCTION]
     for engine in dict.fromkeys(fault['engine'] for fault in board.faults().values()):
-        parts += [f'### {engine}', wrapped(board.catalogue['engines'].get(engine, ''))]
+        parts += [f'## {engine}', wrapped(board.catalogue['engines'].get(engine, ''))]
         parts += [entry(board, name, fault) for name, fault in board.faults().items() if fault['engine'] == engine]
-    parts += ['## Method', METHOD, totals(board), '### Unsupported and inconclusive tests',
-              'These are not faults. Case 8.7 needs settle mode `second`. A stall that does not repeat is inconclusive.',
-              undecided(board)]
     return '\n\n'.join(filter(None, parts)) + '\n'
 
 

@@ -5,7 +5,7 @@ import unittest
 from unittest import mock
 
 import scoreboard
-from scoreboard_pages import summary, traces
+from scoreboard_pages import faults, summary, traces
 from scoreboard_results import CATALOGUE, LARGE_LOAD, LONG_LOAD, LONG_SEEDS, Board, Record, Unpublishable
 
 SLUICE = PROBE_CLIENT = ''
@@ -40,12 +40,12 @@ class Scoreboard(unittest.TestCase):
 
     def test_a_shared_engine_has_one_entry_and_one_trace_on_the_other_page(self) -> None:
         both = board(artemis=[failing('session-window')], activemq=[failing('session-window')])
-        self.assertEqual(summary(both).count('#### '), 1)
-        self.assertIn("**Replay:** Artemis with `--replay 'send:1'`\n", summary(both))
-        self.assertEqual([page(both).count('THE FRAMES') for page in (summary, traces)], [0, 1])
+        self.assertEqual(faults(both).count('### '), 1)
+        self.assertIn("**Replay:** Artemis with `--replay 'send:1'`\n", faults(both))
+        self.assertEqual([page(both).count('THE FRAMES') for page in (summary, faults, traces)], [0, 0, 1])
 
     def test_a_documented_fault_says_so(self) -> None:
-        self.assertIn('**Upstream documentation:** RabbitMQ lists', summary(board(rabbitmq4=[failing('aborted-delivered')])))
+        self.assertIn('**Upstream documentation:** RabbitMQ lists', faults(board(rabbitmq4=[failing('aborted-delivered')])))
 
     def test_a_run_that_did_not_finish_is_not_a_pass(self) -> None:
         self.assertIn('| Qpid JMS 1 | 3 | 2 | 1 | 0 | 0 | 2 |', summary(board(java=[{'trouble': 'hung'}])))

@@ -333,8 +333,10 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(mishandles_aborted),
         .engine_switch = &engine::workarounds::aborts_by_detach,
         .behaviour = "RabbitMQ [delivers an aborted "
-                     "message](scoreboard.md#rabbitmq-delivers-an-aborted-message), and Classic "
-                     "[stalls](scoreboard.md#activemq-classic-settles-nothing-after-an-abort). "
+                     "message](../../interop/probe/faults.md"
+                     "#rabbitmq-delivers-an-aborted-message), and Classic "
+                     "[stalls](../../interop/probe/faults.md"
+                     "#activemq-classic-settles-nothing-after-an-abort). "
                      "Artemis can stop answering if a large message follows.",
         .remedy = "Instead of sending an abort, waits for the outcomes of earlier sends, and then "
                   "detaches and reattaches the sender, even without `reconnect`. The sender's "
@@ -387,7 +389,8 @@ inline constexpr row table[] = {
         SLUICE_SWITCH(answers_drain_early),
         .engine_switch = &engine::workarounds::repeats_drain,
         .behaviour = "It can [end a drain "
-                     "early](scoreboard.md#proton-j-ends-a-drain-in-the-middle-of-a-message). It "
+                     "early](../../interop/probe/faults.md"
+                     "#proton-j-ends-a-drain-in-the-middle-of-a-message). It "
                      "also leaves a drain unanswered if its messages have used all the credit. "
                      "Artemis 2.57 does so too if two drains come close together.",
         .remedy = "Repeats the drain until one brings no message, and repeats an unanswered drain "
@@ -458,10 +461,10 @@ inline constexpr row table[] = {
     {
         SLUICE_SWITCH(fails_on_mixed_settlement),
         .engine_switch = &engine::workarounds::separates_presettled,
-        .behaviour =
-            "It [drops the "
-            "connection](scoreboard.md#broker-j-drops-a-connection-that-mixes-settle-modes) "
-            "if it reads a presettled and an unsettled delivery of one link together.",
+        .behaviour = "It [drops the "
+                     "connection](../../interop/probe/faults.md"
+                     "#broker-j-drops-a-connection-that-mixes-settle-modes) "
+                     "if it reads a presettled and an unsettled delivery of one link together.",
         .remedy = "Writes a flow between them.",
         .broker = "broker-j",
         .test = "BrokerJFlow.PresettledAndUnsettledSendsShareALink",
