@@ -1,5 +1,4 @@
 // Runs one pattern of the guides as a process: interruption_agent ENTRY [KEY VALUE]...
-// It needs only the interface of release 1.5.0, so that it can also test that release.
 #include "ending.hpp"
 #include "messages.hpp"
 #include "program.hpp"

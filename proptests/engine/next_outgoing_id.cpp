@@ -1,5 +1,6 @@
 // Exact flow state under any interleaving: the peer here counts transfer frames on the wire and
-// knows the standard only.
+// checks the standard. It also objects to a continuation with a delivery-id, which is legal but
+// which the engine never writes.
 //
 // The engine under test has two senders and a receiver on one session and talks to a scripted peer
 // that moves windows and credit at will. A step is one command, one frame of the peer, or one pull

@@ -1,4 +1,3 @@
-// These programs use only the interface of 1.5.0.
 #include "compat/wire/programs.hpp"
 
 #include <sluice/client/requester.hpp>

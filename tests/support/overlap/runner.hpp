@@ -3,7 +3,6 @@
 //  - Isolation. A call fails only for a reason in excuses.hpp, and with that reason's code.
 //  - Truth. Each call completes once, results agree with the queues, and nothing stays locked.
 //  - Integrity. A message arrives as it was sent.
-// It uses only the interface of version 1.6, so that it also runs on earlier releases.
 #pragma once
 
 #include "ledger.hpp"
