@@ -12,10 +12,7 @@ constexpr unsigned orders = 20;
 
 void produce(client::connection const& connection, std::string const& queue)
 {
-    client::sender_options options;
-    options.durable = true;           // The broker stores each message before it accepts it.
-    options.require_accepted = true;  // Any other outcome throws.
-    auto const sender = connection.open_sender(client::queue_address(queue), options);
+    auto const sender = connection.open_sender(client::queue_address(queue));
     for (unsigned i = 0; i < orders; ++i) {
         sluice::message m{"one tea"};
         m.properties.message_id = "order-" + std::to_string(i);  // for deduplication

@@ -28,14 +28,12 @@ client::connection connect_from_file(client::container& container)
 
 void use_own_context(client::connection_options& options, char const* ca_file)
 {
-    // [context]
     std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> const context{
         SSL_CTX_new(TLS_client_method()), SSL_CTX_free};
     if (!context || SSL_CTX_load_verify_file(context.get(), ca_file) != 1)
         throw std::runtime_error{"cannot load the CA file"};
     SSL_CTX_set_min_proto_version(context.get(), TLS1_3_VERSION);
     options.tls.context = sluice::net::share_ssl_context(context.get());
-    // [context]
 }
 
 client::connection connect_to(client::container& container, char const* url, char const* proxy_url,
@@ -64,7 +62,7 @@ try {
                                                   argc > 3 ? argv[3] : nullptr)
                                      : connect_from_file(container);
     auto const queue = client::queue_address("q");
-    connection.open_sender(queue).send("hello, world").or_throw();
+    connection.open_sender(queue).send("hello, world");
     auto delivery = connection.open_receiver(queue).receive();
     std::cout << delivery.message().body_text().value_or("(no text)") << '\n';
     delivery.accept();

@@ -31,12 +31,9 @@ asio::awaitable<void> serve(std::string url, std::string input, std::string outp
     client::container container{client::container_options{.io_executor = executor}};
     client::connection_options const recovering{.reconnect = client::reconnect_options{}};
     auto const connection = co_await container.async_connect(url, recovering);
-    client::sender_options to;
-    to.durable = true;  // Otherwise a broker restart can lose the result of an accepted order.
-    auto const results = co_await connection.async_open_sender(client::queue_address(output), to);
+    auto const results = co_await connection.async_open_sender(client::queue_address(output));
     auto const signals = std::make_shared<asio::signal_set>(executor, SIGINT, SIGTERM);
 
-    // [consumer]
     // Returning accepts the order. An exception retries it.
     auto const handle = [results, signals](client::delivery order) -> asio::awaitable<void> {
         if (results.error())  // The sender has ended for good, so no retry can succeed.
@@ -44,7 +41,7 @@ asio::awaitable<void> serve(std::string url, std::string input, std::string outp
         auto const result = process(order);
         client::send_options const bounded{.total_timeout = 20s};
         if (result)
-            (co_await results.async_send(*result, bounded)).or_throw();
+            co_await results.async_send(*result, bounded);
         else
             order.reject();
     };
@@ -63,7 +60,6 @@ asio::awaitable<void> serve(std::string url, std::string input, std::string outp
     // The stop can time out during an outage. The close then ends the handlers' sends.
     co_await orders.async_stop(25s, asio::redirect_error(asio::use_awaitable, error));
     co_await connection.async_close();
-    // [consumer]
     if (failure)
         throw std::runtime_error{failure->text};
     if (error)

@@ -39,9 +39,7 @@ asio::awaitable<void> serve(std::string url, std::string input, std::string outp
                                                           .io_executor = executor}};
     client::connection_options const recovering{.reconnect = client::reconnect_options{}};
     auto const connection = co_await container.async_connect(url, recovering);
-    client::sender_options checked;
-    checked.require_accepted = true;
-    auto const to = co_await connection.async_open_sender(client::queue_address(output), checked);
+    auto const to = co_await connection.async_open_sender(client::queue_address(output));
     auto const from = co_await connection.async_open_receiver(client::queue_address(input));
 
     asio::signal_set signals{executor, SIGINT, SIGTERM};

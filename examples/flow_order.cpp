@@ -44,7 +44,6 @@ void serve(engine::connection& server, engine::event const& e)
     }
 }
 
-// [checker]
 namespace audit = sluice::audit;
 
 void verify(audit::checker& checker, sluice::bytes_view written, sluice::bytes_view answer)
@@ -54,7 +53,6 @@ void verify(audit::checker& checker, sluice::bytes_view written, sluice::bytes_v
     if (audit::finding found; checker.poll_finding(found))
         throw std::runtime_error{found.text()};
 }
-// [checker]
 
 struct connected_engines {
     engine::connection client{{.container_id = "flow_order"}};
@@ -83,7 +81,6 @@ struct connected_engines {
     }
 };
 
-// [source]
 /// A streamed body that grants credit in the middle of each of its frames.
 struct interrupting_body final : engine::body_source {
     explicit interrupting_body(engine::receiver& r) : receiver{r} {}
@@ -101,7 +98,6 @@ struct interrupting_body final : engine::body_source {
     sluice::bytes message = sluice::encoded(sluice::message{std::string(600, 'x')});
     sluice::bytes_view rest{message};
 };
-// [source]
 
 }  // namespace
 
@@ -114,13 +110,11 @@ try {
     auto& receiver = *session.attach_receiver(link_named("in")).value();
     engines.exchange();
 
-    // [requests]
     interrupting_body body{receiver};
     sender.send(body).value();  // queues a message of two frames
     receiver.add_credit(2);     // These two requests merge, and pass the queued message.
     receiver.add_credit(3);
     std::cout << engines.exchange();  // calls write(), and returns the frames as text
-    // [requests]
 } catch (std::exception const& e) {
     std::cerr << "flow_order: " << e.what() << '\n';
     return 1;

@@ -14,7 +14,7 @@ void hello(std::string const& url)
 {
     client::container container;
     auto connection = container.connect(url);
-    connection.open_sender("q").send("hello").or_throw();
+    connection.open_sender("q").send("hello");
     auto d = connection.open_receiver("q").receive();
     std::cout << d.message().body_text().value_or("") << '\n';
     d.accept();
@@ -47,7 +47,7 @@ client::receiver by_hand(client::connection const& c)
 // [other thread]
 void send_from_elsewhere(client::sender const& s, sluice::message const& m)
 {
-    s.send(m).or_throw();  // from any thread
+    s.send(m);  // from any thread
 }
 // [other thread]
 

@@ -9,17 +9,12 @@
 #include <sluice/test/memory_network.hpp>
 
 #include <boost/asio/as_tuple.hpp>
-#include <boost/asio/bind_cancellation_slot.hpp>
-#include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
-#include <boost/uuid/uuid_generators.hpp>
 
 #include <atomic>
-#include <bit>
-#include <fstream>
 #include <future>
 #include <iostream>
 #include <thread>
@@ -108,44 +103,6 @@ void messages(client::session const& session)
     delivery.accept();
 }
 
-sluice::value_list values_of_many_types()
-{
-    // [build types]
-    sluice::value_list const values{
-        std::uint32_t{7}, sluice::symbol{"green"}, sluice::value_map{{"cups", 2}},
-        sluice::value_array{.element = sluice::value_type::int_, .items = {1, 2, 3}},
-        sluice::described_value{.descriptor = sluice::symbol{"shop:price"}, .content = 2.5}};
-    // [build types]
-    return values;
-}
-
-void types(client::session const& session)
-{
-    session.open_sender("types").send(sluice::message{values_of_many_types()});
-    auto const receiver = session.open_receiver("types");
-    auto const delivery = receiver.receive(10s);
-    auto const values = *delivery.message().body_value()->get_if<sluice::value_list>();
-    delivery.accept();
-    // [read types]
-    for (sluice::value const& v : values) {
-        if (auto const* const symbol = v.get_if<sluice::symbol_string>())
-            std::cout << "symbol " << symbol->text << '\n';
-        else if (auto const* const array = v.get_if<sluice::value_array>())
-            std::cout << "array of " << array->items.size() << '\n';
-        else if (auto const* const described = v.get_if<sluice::described_value>())
-            std::cout << described->descriptor << " is " << described->content << '\n';
-    }
-    // [read types]
-    expect(values == values_of_many_types(), "the values keep their types");
-
-    // [uuid]
-    auto const id = std::bit_cast<sluice::uuid>(boost::uuids::random_generator{}());
-    auto const text = sluice::id_text(id);
-    auto const parsed = std::bit_cast<sluice::uuid>(boost::uuids::string_generator{}(text));
-    // [uuid]
-    expect(parsed == id && text[14] == '4', "a random UUID keeps its byte order");
-}
-
 // [forward]
 sluice::message for_next_hop(sluice::message m)
 {
@@ -230,23 +187,6 @@ void deadline(client::session const& session)
             throw;
         std::cout << "nothing within 20 ms\n";
     }
-}
-
-void cancel(client::session const& session)
-{
-    auto const receiver = session.open_receiver("empty");
-    // [cancel]
-    std::promise<client::error_code> ended;
-    boost::asio::cancellation_signal stop;
-    receiver.async_receive(boost::asio::bind_cancellation_slot(
-        stop.slot(), [&](client::error_code code, client::delivery d) {
-            if (!code)
-                d.accept();
-            ended.set_value(code);  // error::operation_aborted: no delivery was lost
-        }));
-    stop.emit(boost::asio::cancellation_type::terminal);
-    // [cancel]
-    expect(ended.get_future().get() == sluice::error::operation_aborted, "cancelled");
 }
 
 // [several]
@@ -533,7 +473,7 @@ void server(client::container& container)
 void traced_send(client::sender const& to, sluice::message m, client::trace_context const& span)
 {
     span.inject(m);
-    to.send(m).or_throw();
+    to.send(m);
 }
 // [traced send]
 
@@ -582,18 +522,6 @@ void in_memory(client::container& container)
     listener.stop();
 }
 
-void audited(client::container& container, std::string const& url)
-{
-    std::ofstream log{"/dev/null"};
-    // [audit]
-    sluice::client::connection_options o;
-    o.audit = sluice::client::audit_mode::fatal;  // off, on, fatal
-    o.on_finding = [&log](sluice::audit::finding const& f) { log << f.text() << '\n'; };
-    auto connection = container.connect(url, o);
-    // [audit]
-    connection.close();
-}
-
 }  // namespace
 
 int main()
@@ -607,14 +535,12 @@ try {
     send_many(session);
     batches(session);
     messages(session);
-    types(session);
     forwarding();
     receive(session);
     credit_by_hand(session);
     empty_a_queue(session);
     handler(session);
     deadline(session);
-    cancel(session);
     wait_for_several(session);
     work(session);
     recovering(container, url);
@@ -626,7 +552,6 @@ try {
     dynamic_source(container);
     closed_by_peer(container);
     traced(session);
-    audited(container, url);
     embedded(container);
     in_memory(container);
     connection.close();

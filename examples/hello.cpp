@@ -10,7 +10,7 @@ try {
     auto const address = sluice::client::queue_address(argc > 2 ? argv[2] : "q");
 
     auto sender = connection.open_sender(address);
-    std::cout << sender.send("hello, world").or_throw().to_string() << '\n';
+    std::cout << sender.send("hello, world").to_string() << '\n';
 
     auto receiver = connection.open_receiver(address);
     auto delivery = receiver.receive();

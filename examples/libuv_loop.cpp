@@ -59,7 +59,7 @@ bool receive_one(std::string const& url)
             d.accept();
             uv_stop(uv_default_loop());
         });
-        connection.open_sender("q").send("hello").or_throw();
+        connection.open_sender("q").send("hello");
         uv_run(uv_default_loop(), UV_RUN_DEFAULT);
     }
     uv_close(reinterpret_cast<uv_handle_t*>(&wake), nullptr);

@@ -2,13 +2,11 @@
 // messages to a queue, and waits until it has received as many.
 //   poll_loop HOST PORT [ADDRESS [COUNT [BODY_SIZE [presettled]]]]
 // For a login, set AMQP_USER and AMQP_PASSWORD.
-// [includes]
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/message.hpp>
 #include <sluice/engine/connection.hpp>
 
 namespace engine = sluice::engine;
-// [includes]
 
 #include <netdb.h>
 #include <poll.h>
@@ -71,7 +69,6 @@ public:
     /// The first error; empty if there was none.
     std::string const& failure() const noexcept { return failure_; }
 
-    // [events]
     void handle(engine::event const& e)
     {
         using enum engine::event_kind;
@@ -90,10 +87,8 @@ public:
         default: return;
         }
     }
-    // [events]
 
 private:
-    // [login]
     void log_in()
     {
         auto const* const mechanism = settings_.user.empty() ? "ANONYMOUS" : "PLAIN";
@@ -105,7 +100,6 @@ private:
             settings_.user.empty() ? "" : '\0' + settings_.user + '\0' + settings_.password;
         check(connection_.sasl_init(mechanism, std::as_bytes(std::span{response})));
     }
-    // [login]
 
     // [attach]
     void attach()
@@ -169,7 +163,6 @@ private:
         return text;
     }
 
-    // [receive]
     void receive(engine::incoming_delivery& d)
     {
         if (received_ == settings_.count)
@@ -182,9 +175,7 @@ private:
         d.link().settle(d);  // Accepts it. `d` is gone now.
         close_if_done();
     }
-    // [receive]
 
-    // [close]
     void close_if_done()
     {
         if (sent_ == settings_.count && received_ == settings_.count)
@@ -209,7 +200,6 @@ private:
             failure_ = std::move(text);
         connection_.close({}, true);  // at once
     }
-    // [close]
 
     engine::connection& connection_;
     settings settings_;
@@ -306,7 +296,6 @@ try {
                          .password = environment("AMQP_PASSWORD")};
     auto const* const host = argv[1];
     descriptor const socket{host, argv[2]};
-    // [open]
     engine::connection connection{{.container_id = "poll_loop-" + std::to_string(::getpid()),
                                    .hostname = host,  // the virtual host
                                    .sasl = engine::sasl_mode::required}};
@@ -316,7 +305,6 @@ try {
     run(connection, {.fd = socket.get()}, w);
     if (!w.failure().empty())
         throw std::runtime_error{w.failure()};
-    // [open]
     std::cout << given.count << (given.presettled ? " sent" : " sent, accepted")
               << " and received\n";
 } catch (std::exception const& e) {

@@ -104,7 +104,7 @@ try {
     auto const connection = container.connect(url);
     auto const session = connection.begin();
     auto const queue = client::queue_address("q");
-    session.open_sender(queue).send("hello").or_throw();
+    session.open_sender(queue).send("hello");
     auto const receiver = session.open_receiver(queue);
     receiver.receive().accept();
 

@@ -53,7 +53,7 @@ void dead_letter(client::connection const& connection, rabbitmq::management cons
                               .arguments = {{"x-dead-letter-exchange", ""},
                                             {"x-dead-letter-routing-key", "refused"},
                                             {"x-message-ttl", 10min}}});
-    connection.open_sender(rabbitmq::queue_address("teas")).send("blue tea").or_throw();
+    connection.open_sender(rabbitmq::queue_address("teas")).send("blue tea");
     auto const teas = connection.open_receiver(rabbitmq::queue_address("teas"));
     auto const delivery = teas.receive(30s);
     // [dead letter]
@@ -116,7 +116,7 @@ void log_in_with_tokens(std::string const& url, std::string const& token_file)
         url, {.token = [fetch] { return fetch().text; }, .reconnect = client::reconnect_options{}});
     rabbitmq::token_renewal const renewal{connection, fetch};
     // [tokens]
-    connection.open_sender(rabbitmq::queue_address("orders")).send("one coffee").or_throw();
+    connection.open_sender(rabbitmq::queue_address("orders")).send("one coffee");
 }
 
 }  // namespace

@@ -33,9 +33,8 @@ try {
     early.attach_first = true;
     auto const registry = connection.open_sender("registry", early);
     // The step stays registered while `registration` exists.
-    auto const registration = connection.on_reconnect([registry](client::reconnect_step const&) {
-        registry.send("worker 7 is back").or_throw();
-    });
+    auto const registration = connection.on_reconnect(
+        [registry](client::reconnect_step const&) { registry.send("worker 7 is back"); });
     // [step]
 
     auto const announcements = connection.open_receiver("registry");

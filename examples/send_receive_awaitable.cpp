@@ -21,8 +21,7 @@ asio::awaitable<void> produce(client::sender sender, int count)
 {
     for (int i = 0; i < count; ++i) {
         sluice::message const m{"message " + std::to_string(i)};
-        auto const outcome = co_await sender.async_send(m);
-        outcome.or_throw();  // throws unless accepted
+        co_await sender.async_send(m);  // throws unless accepted
     }
     std::cout << count << " sent\n";
 }

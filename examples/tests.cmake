@@ -47,6 +47,16 @@ if(TARGET rapidcheck AND TARGET sluice_test)
     set_tests_properties(example.property_fails_and_shrinks PROPERTIES LABELS example TIMEOUT 120
         ENVIRONMENT RC_PARAMS=seed=1 PASS_REGULAR_EXPRESSION "Falsifiable.*\n.10.\n")
 endif()
+if(TARGET rapidcheck)
+    sluice_add_program(guide_flow_property NAME flow_property FOLDER examples
+        SOURCES ${PROJECT_SOURCE_DIR}/examples/testing/flow_property.cpp LIBRARIES sluice_engine rapidcheck)
+    add_test(NAME example.flow_property COMMAND guide_flow_property)
+    set_tests_properties(example.flow_property PROPERTIES LABELS example TIMEOUT 120)
+endif()
+if(TARGET example_scram_login)
+    add_test(NAME example.scram_login COMMAND example_scram_login)
+    set_tests_properties(example.scram_login PROPERTIES LABELS example TIMEOUT 60 PASS_REGULAR_EXPRESSION "logged in")
+endif()
 if(TARGET GTest::gtest_main AND TARGET sluice_node)
     sluice_add_program(guide_service_test NAME service_test FOLDER examples
         SOURCES ${PROJECT_SOURCE_DIR}/examples/testing/service_test.cpp LIBRARIES sluice_node GTest::gtest_main)

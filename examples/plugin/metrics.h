@@ -7,7 +7,6 @@
 extern "C" {
 #endif
 
-// [interface]
 struct metrics;
 
 /* Starts connecting, and keeps at most `values_max` unsent values. Returns NULL on failure. */
@@ -18,7 +17,6 @@ int metrics_put(struct metrics* m, void const* data, size_t size);
 size_t metrics_pending(struct metrics* m);
 /* Drops those values, disconnects and frees `m`. */
 void metrics_close(struct metrics* m);
-// [interface]
 
 #ifdef __cplusplus
 }
