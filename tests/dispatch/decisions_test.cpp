@@ -200,15 +200,19 @@ TEST(DispatcherDelivery, ABarrierWaitsForTheListenersMessagesAlsoIfTheyComeAgain
     EXPECT_TRUE(passes_after(3));
 }
 
-TEST(DispatcherDelivery, AKeptMessageStillCountsAsSeen)
+TEST(DispatcherDelivery, AKeptMessageThatWasSeenCountsAsFailedOnlyWithByPeer)
 {
-    recorded_core c{by_user};
-    prepare(c, receives_locally, "ab", 1);
-    EXPECT_FALSE(c.run(rollback));
-    EXPECT_FALSE(c.run(rollback));
-    c.said();
-    EXPECT_FALSE(c.run(close));
-    EXPECT_EQ(c.said(), "drain 1; fail a; release b");
+    for (auto const by_peer : {true, false}) {
+        recorded_core c{by_user};
+        c.is_log = by_peer;
+        prepare(c, by_peer ? receives : receives_locally, "ab", 1);
+        EXPECT_FALSE(c.run(rollback));
+        EXPECT_FALSE(c.run(rollback));
+        c.said();
+        EXPECT_FALSE(c.run(close));
+        EXPECT_EQ(c.said(),
+                  by_peer ? "drain 1; fail a; release b" : "drain 1; release a; release b");
+    }
 }
 
 TEST(DispatcherDelivery, AKeptMessageIsSkippedOnceTheProgramHasSettledIt)
@@ -795,7 +799,7 @@ TEST(DispatcherOrder, AConsumerThatIsRemovedDuringARollbackKeepsNothing)
     c->remove(1);
     EXPECT_EQ(c.said(), "drain 1; roll back; hand back 1");
     EXPECT_FALSE(c.finish());
-    EXPECT_EQ(c.said(), "fail a; release b; forget 1");
+    EXPECT_EQ(c.said(), "release a; release b; forget 1");
 }
 
 TEST(DispatcherOrder, TheWaitEndsWhenMoreThanThePrefetchIsHeldBack)
@@ -1274,7 +1278,7 @@ TEST(DispatcherEnd, InAnOutageReturnsWhatARunningRollbackWouldHaveKept)
     c->connection_lost();
     c.begin(rollback);
     c->close_disconnected();
-    EXPECT_EQ(c.said(), "drain 1; credit 1=0; fail a; release b");
+    EXPECT_EQ(c.said(), "drain 1; credit 1=0; release a; release b");
 }
 
 TEST(DispatcherEnd, InAnOutageFailsTheRequestsAheadOfTheClose)

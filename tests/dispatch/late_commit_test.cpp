@@ -7,7 +7,6 @@
 #include <sluice/dispatch/transacted_session.hpp>
 #include <sluice/node/node.hpp>
 
-#include <boost/asio/post.hpp>
 #include <gmock/gmock.h>
 
 #include <atomic>
@@ -84,24 +83,19 @@ TEST(DoomedCommit, ThatIsLateSaysThatItIsRolledBack)
             coordinate(controls.at(opened) = request.accept_receiver(), accepted{});
             ++opened;
         }});
+    stalling_line line{router.port(), relay::origin::server};
     auto const session =
-        container.connect("amqp://127.0.0.1:" + std::to_string(router.port())).begin();
+        container.connect("amqp://127.0.0.1:" + std::to_string(line.port())).begin();
     dispatch::transacted_session work{session};
     std::ignore = work.posting();
     ASSERT_TRUE(eventually([&] { return opened == 1; }));
     controls[0].close();
     ASSERT_TRUE(eventually([&] { return work.transaction() && opened == 2; }));
     std::ignore = work.posting();
-    std::promise<void> is_busy;
-    std::promise<void> may_complete;
-    boost::asio::post(session.get_executor(), [&is_busy, busy = may_complete.get_future()] {
-        is_busy.set_value();
-        busy.wait();
-    });
-    is_busy.get_future().wait();
-    EXPECT_THAT([&] { work.commit(10ms); },
+    line.set_stalled(true);
+    EXPECT_THAT([&] { work.commit(500ms); },
                 testing::ThrowsMessage<boost::system::system_error>(HasSubstr("is rolled back")));
-    may_complete.set_value();
+    line.set_stalled(false);
 }
 
 TEST(UnconfirmedCommit, IsInDoubtIfThePeerAnswersModified)
