@@ -131,6 +131,13 @@ class RabbitMQ(Broker):
             self.script('ctl', '--', 'start_app')
 
 
+class RabbitMQ3(Broker):
+    def restart(self, kill: bool) -> None:
+        """Its script cannot revive a killed broker. This stop also deletes all that is not durable."""
+        self.script('ctl', '--', 'stop_app')
+        self.script('ctl', '--', 'start_app')
+
+
 class Node(Broker):
     has_store = False
 
@@ -183,4 +190,4 @@ class Redis(Server):
 
 
 SERVERS: dict[str, type[Server]] = {'broker-j': BrokerJ, 'artemis': Artemis, 'activemq': Broker, 'rabbitmq4': RabbitMQ,
-                                    'sluice': Node, 'redis': Redis}
+                                    'rabbitmq': RabbitMQ3, 'sluice': Node, 'redis': Redis}

@@ -1,9 +1,11 @@
 """Creates a queue of a given kind, with a dead-letter queue of its own, and deletes both afterwards."""
 import base64
 import contextlib
+import functools
 import http.client
 import json
 import os
+import subprocess
 import threading
 import uuid
 from collections.abc import Iterator
@@ -30,6 +32,10 @@ class Admin:
     def create(self, name: str, kind: Kind, settings: Settings, undo: contextlib.ExitStack) -> tuple[str, str]:
         """Returns the addresses of the queue and of its dead-letter queue, which is empty if it has none."""
         raise NotImplementedError
+
+    def existing(self, address: str) -> str:
+        """The address that reads a queue without declaring it."""
+        return address
 
     def blocks_sender(self, queue: Settings) -> bool:
         """Whether the broker reports that it has blocked the queue's sender, and has not released it."""
@@ -158,6 +164,9 @@ class RabbitMQ(AmqpAdmin):
         return (self.connection.create_sender(self.NODE, name='admin', options=Paired()),
                 self.connection.create_receiver(self.NODE, name='admin', options=Paired(), credit=10), '$me')
 
+    def existing(self, address: str) -> str:
+        return address if address.startswith('/') else f'/queues/{address}'
+
     def request(self, verb: str, path: str, body: Settings | None) -> None:
         reply = self.exchange(subject=verb, address=path, body=body)
         assert reply.subject.startswith('2'), reply.body
@@ -172,6 +181,23 @@ class RabbitMQ(AmqpAdmin):
             return put(name, settings), ''
         dead = put(f'{name}-dead', {})
         return put(name, settings | {'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': f'{name}-dead'}), dead
+
+
+class RabbitMQ3(Admin):
+    """The first link creates the queue, and its name selects a policy."""
+
+    @functools.cached_property
+    def full_prefix(self) -> str:
+        script = Path(__file__).resolve().parents[1] / 'brokers/rabbitmq/rabbitmq'
+        subprocess.run([script, 'ctl', '--dir', os.environ['BROKER_DIR'], '--', 'set_policy', 'full', '^full-',
+                        json.dumps({'max-length': 10, 'overflow': 'reject-publish'})], check=True, stdout=subprocess.DEVNULL)
+        return 'full-'
+
+    def create(self, name: str, kind: Kind, settings: Settings, undo: contextlib.ExitStack) -> tuple[str, str]:
+        return self.full_prefix + name if kind.full else name, ''
+
+    def existing(self, address: str) -> str:
+        return f'/amq/queue/{address}'
 
 
 class Node(AmqpAdmin):
@@ -191,4 +217,5 @@ class Node(AmqpAdmin):
         return name, dead
 
 
-ADMINS = {'broker-j': BrokerJ, 'artemis': Artemis, 'activemq': Classic, 'rabbitmq4': RabbitMQ, 'sluice': Node}
+ADMINS = {'broker-j': BrokerJ, 'artemis': Artemis, 'activemq': Classic, 'rabbitmq': RabbitMQ3, 'rabbitmq4': RabbitMQ,
+          'sluice': Node}

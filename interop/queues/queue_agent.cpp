@@ -1,4 +1,6 @@
 // Runs the jobs of the queue comparison with Sluice's default options. README.md has the protocol.
+#include "agent.hpp"
+
 #include <sluice/client/client.hpp>
 #include <sluice/client/responder.hpp>
 #include <sluice/client/send_pipeline.hpp>
@@ -8,13 +10,8 @@
 
 #include <algorithm>
 #include <atomic>
-#include <future>
-#include <iostream>
-#include <list>
 #include <map>
-#include <mutex>
 #include <numeric>
-#include <sstream>
 #include <stdexcept>
 #include <thread>
 
@@ -28,24 +25,9 @@ struct handler_failure : std::runtime_error {
     handler_failure() : std::runtime_error{"the handler fails"} {}
 };
 
-class job {
+class job : public interop::agent_job {
 public:
-    job(std::string id, std::istream& words) : id_{std::move(id)}
-    {
-        for (std::string key, value; words >> key >> value;) settings_[key] = value;
-    }
-
-    bool has(std::string const& key) const { return settings_.contains(key); }
-    std::string const& text(std::string const& key) const { return settings_.at(key); }
-    int number(std::string const& key) const { return std::stoi(text(key)); }
-
-    void report(std::string event) const
-    {
-        static std::mutex output;
-        std::ranges::replace(event, '\n', ' ');
-        std::lock_guard const lock{output};
-        std::cout << id_ << ' ' << event << std::endl;
-    }
+    using agent_job::agent_job;
 
     /// The application's work. Returns what to do with the message, or throws.
     std::string handle(sluice::message const& m)
@@ -71,14 +53,6 @@ public:
         return action;
     }
 
-    void stop()
-    {
-        if (!stopped_.exchange(true))
-            stop_.set_value();
-    }
-    bool stopped() const { return stopped_; }
-    void wait_for_stop() { stop_.get_future().wait(); }
-
 private:
     /// The other messages are slow, so that they keep succeeding while the target fails.
     std::string lasting_action(int n)
@@ -90,12 +64,8 @@ private:
         return "accept";
     }
 
-    std::string id_;
-    std::map<std::string, std::string> settings_;
     std::atomic<int> tries_{0};
     std::atomic<int> others_done_{0};
-    std::atomic<bool> stopped_{false};
-    std::promise<void> stop_;
 };
 
 client::typed_address address_of(job const& j)
@@ -246,12 +216,9 @@ void run_responder(job& j, client::connection const& c)
 
 sluice::message numbered(job const& j, int n)
 {
-    auto const digits = std::to_string(10'000 + n).substr(1);
-    auto body = '#' + digits + '#';
-    body.resize(static_cast<std::size_t>(j.number("bytes")), 'x');
-    sluice::message m{std::move(body)};
+    sluice::message m{j.body(n)};
     if (j.has("key"))
-        m.application_properties = {{"k", digits}};
+        m.application_properties = {{"k", std::to_string(10'000 + n).substr(1)}};
     if (j.has("group"))
         m.properties.group_id = std::to_string(n % 3);
     if (j.has("priority"))
@@ -263,9 +230,14 @@ void run_send(job& j, client::connection const& c)
 {
     auto const to = c.open_sender(address_of(j));
     for (int n = 0; n < j.number("count") && !j.stopped();) {
-        if (to.send(numbered(j, n)).accepted()) {
+        try {
+            to.send(numbered(j, n));
             j.report("sent " + std::to_string(n++));
-        } else {
+        } catch (boost::system::system_error const& e) {
+            std::error_code const code{e.code()};
+            if (code != sluice::error::rejected && code != sluice::error::released
+                && code != sluice::error::modified)
+                throw;
             j.report("refused");
             std::this_thread::sleep_for(200ms);
         }
@@ -301,43 +273,20 @@ void run(std::shared_ptr<job> const& j, std::string const& entry)
         {"receive", run_receive},       {"on_message", run_on_message}, {"consume", run_consume},
         {"dispatcher", run_dispatcher}, {"responder", run_responder},   {"send", run_send},
         {"pipeline", run_pipeline}};
-    try {
-        auto const log = [j](client::log_level, std::string_view text) {
-            j->report("log " + std::string{text});
-        };
-        client::container container{{.id = j->text("container"), .log = log}};
-        client::connection_options options{.audit = client::audit_mode::off};
-        if (j->has("reconnect"))
-            options.reconnect.emplace();
-        if (j->has("sole"))
-            options.desired_capabilities = {"sole-connection-for-container"};
-        auto const c = container.connect("amqp://127.0.0.1:" + j->text("port"), options);
-        entries.at(entry)(*j, c);
-        c.close();
-    } catch (std::exception const& e) {
-        j->report(std::string{"error "} + e.what());
-    }
-    j->report("end");
+    auto const log = [j](client::log_level, std::string_view text) {
+        j->report("log " + std::string{text});
+    };
+    client::container container{{.id = j->text("container"), .log = log}};
+    client::connection_options options{.audit = client::audit_mode::off};
+    if (j->has("reconnect"))
+        options.reconnect.emplace();
+    if (j->has("sole"))
+        options.desired_capabilities = {"sole-connection-for-container"};
+    auto const c = container.connect("amqp://127.0.0.1:" + j->text("port"), options);
+    entries.at(entry)(*j, c);
+    c.close();
 }
 
 }  // namespace
 
-int main()
-{
-    std::cin.tie(nullptr);
-    std::map<std::string, std::shared_ptr<job>> jobs;
-    std::list<std::future<void>> running;
-    for (std::string line; std::getline(std::cin, line);) {
-        std::istringstream words{line};
-        std::string id, entry;
-        words >> id >> entry;
-        if (entry == "stop") {
-            jobs.at(id)->stop();
-            continue;
-        }
-        running.remove_if([](auto& f) { return f.wait_for(0s) == std::future_status::ready; });
-        jobs[id] = std::make_shared<job>(id, words);
-        running.push_back(std::async(std::launch::async, run, jobs[id], entry));
-    }
-    for (auto const& each : jobs) each.second->stop();
-}
+int main() { interop::serve_jobs(run); }
