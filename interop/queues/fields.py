@@ -79,7 +79,7 @@ def observe(admin: Admin, agent: Agent | None) -> dict[str, str]:
         port = int(url.rpartition(':')[2])
         if agent:
             result = Result()
-            settings = queue | {'port': port, 'count': 1, 'bytes': 100, 'default_durability': True, 'once': True,
+            settings = queue | {'port': port, 'count': 1, 'bytes': 100, 'once': True,
                                 'action': 'accept', 'times': 0}
             for entry in 'send', 'receive':
                 agent.start(entry, settings, result).wait(HANG_SECONDS)

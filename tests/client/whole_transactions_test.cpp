@@ -123,16 +123,12 @@ TEST_F(WholeTransaction, RollsBackOrMovesIfAnErrorEndsTheSessionOfItsAccept)
     auto const from = other.open_receiver("in");
     auto const d = from.receive(20s);
     auto const unrelated = other.begin_transaction();
-    // A handler's calls reach the engine together, so that the end overtakes the accept.
-    auto const ended = std::make_shared<std::promise<void>>();
-    fill("trigger", 1);
-    auto const trigger = session.open_receiver("trigger");
-    trigger.on_message([&, ended](client::delivery const& go) {
-        go.accept();
+    std::future<void> ended;
+    all_at_once(*container, [&] {  // The end overtakes the accept.
         tx.accept(d);
-        other.async_end({.condition = "app:failed"}, [ended](error_code) { ended->set_value(); });
+        ended = other.async_end({.condition = "app:failed"}, asio::use_future);
     });
-    get(ended->get_future());
+    ended.wait();
     auto const commit = get(in_background([&] { tx.commit(); })).code;
     connection.close();
     EXPECT_EQ(length("q"), commit ? 0u : 1u);

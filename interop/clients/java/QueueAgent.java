@@ -101,7 +101,6 @@ public class QueueAgent {
     void send(Connection connection, int window) throws Exception {
         var session = connection.createSession();
         var to = session.createProducer(address(session));
-        if (!has("default_durability")) to.setDeliveryMode(DeliveryMode.NON_PERSISTENT);
         var waiting = new TreeSet<Integer>();
         for (int n = 0; n < number("count"); n++) waiting.add(n);
         while (!waiting.isEmpty() && !stop.isDone()) {
