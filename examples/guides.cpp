@@ -284,7 +284,7 @@ void transaction(client::session const& session)
 
     auto tx = session.begin_transaction();
     tx.accept(delivery);
-    done.send(for_next_hop(delivery.message()), tx.posting()).or_throw();
+    done.send(for_next_hop(delivery.message()), tx.posting());
     tx.commit();  // Without a commit, both are rolled back.
     // [transaction]
     receiver.close();
