@@ -13,6 +13,7 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -66,9 +67,9 @@ try {
 }
 
 struct AnyBrokerQueue : testing::Test {
-    void fill(int first, int end) const
+    void fill(int first, int end, client::sender_options const& options = {}) const
     {
-        client::send_pipeline const to{connection.open_sender(name)};
+        client::send_pipeline const to{connection.open_sender(name, options)};
         for (auto const n : range(first, end)) {
             message m{std::to_string(n)};
             m.application_properties["k"] = std::to_string(n);
@@ -594,7 +595,10 @@ struct BrokerJMemoryQueue : BrokerJQueue {
         host = "memory";
         url += "?hostname=memory";
         connection = container.connect(url);
+        transient.durable = false;
     }
+
+    client::sender_options transient;
 };
 
 TEST_F(BrokerJQueue, AConsumerThatPausesSkipsNothingOnANonDestructiveQueue)
@@ -638,8 +642,8 @@ TEST_F(BrokerJMemoryQueue, ARefusedPresettledMessageEndsAMixedSender)
 
 TEST_F(BrokerJMemoryQueue, WithReconnectARefusedPresettledMessageIsReportedAndItsSenderGoesOn)
 {
-    auto const to =
-        container.connect(url, {.reconnect = client::reconnect_options{}}).open_sender(name);
+    auto const to = container.connect(url, {.reconnect = client::reconnect_options{}})
+                        .open_sender(name, transient);
     auto const detaches = to.detached();
     message durable{"9"};
     durable.header.durable = true;
@@ -659,7 +663,7 @@ TEST_F(BrokerJMemoryQueue, ATransactionWithARefusedPresettledMessageFailsAsAWhol
     for (auto const durable : {false, true}) {
         auto const session = connection.begin();
         auto const tx = session.begin_transaction();
-        session.open_sender(name).send("0", tx.posting()).or_throw();
+        session.open_sender(name, transient).send("0", tx.posting());
         message m{"1"};
         m.header.durable = durable;
         auto const to = session.open_sender(durable ? name : name + "full");
@@ -672,8 +676,9 @@ TEST_F(BrokerJMemoryQueue, ATransactionWithARefusedPresettledMessageFailsAsAWhol
 TEST_F(BrokerJMemoryQueue, ARefusedMessageIsRejectedAndItsSenderGoesOn)
 {
     declare_for_twenty();
-    fill(0, 20);
-    auto const to = connection.open_sender(name);
+    fill(0, 20, transient);
+    transient.require_accepted = false;
+    auto const to = connection.open_sender(name, transient);
     auto const refused = to.send("20");
     EXPECT_TRUE(refused.rejected());
     EXPECT_FALSE(refused.error().description.empty());
@@ -682,6 +687,12 @@ TEST_F(BrokerJMemoryQueue, ARefusedMessageIsRejectedAndItsSenderGoesOn)
     durable.header.durable = true;
     EXPECT_TRUE(to.send(durable).rejected());  // by the memory store
     EXPECT_TRUE(to.send("22").accepted());
+}
+
+TEST_F(BrokerJMemoryQueue, ADefaultSendFailsAndNamesTheOption)
+{
+    EXPECT_THAT([&] { connection.open_sender(name).send("0"); },
+                testing::ThrowsMessage<std::exception>(testing::HasSubstr("sender_options::durable")));
 }
 
 TEST_F(BrokerJQueue, APipelineWithReconnectDoublesNothingInAFullQueue)
@@ -724,27 +735,27 @@ TEST_F(BrokerJQueue, ATransactionWithARefusedMessageFailsAsAWhole)
     }
 }
 
-TEST_F(BrokerJQueue, ASenderThatListsRejectedItselfCommitsTheRest)
+TEST_F(BrokerJQueue, ARefusalRollsBackAlsoIfTheSenderListsRejectedItself)
 {
     declare_for_twenty();
     client::sender_options options;
     options.source.outcomes = {"amqp:accepted:list", "amqp:rejected:list"};
     auto const to = connection.open_sender(name, options);
     auto const tx = connection.default_session().begin_transaction();
-    for (int i = 0; i < 21; ++i)
-        EXPECT_EQ(to.send(std::to_string(i), tx.posting()).rejected(), i == 20);
-    tx.commit();
-    expect_content(range(0, 20));
+    for (int i = 0; i < 20; ++i) to.send(std::to_string(i), tx.posting());
+    EXPECT_EQ(code_of([&] { to.send("20", tx.posting()); }), error::rejected);
+    EXPECT_EQ(code_of([&] { tx.commit(); }), error::transaction_rolled_back);
+    expect_content({});
 }
 
-TEST_F(BrokerJQueue, AHandlerThatThrowsReachesTheDeliveryLimit)
+TEST_F(BrokerJQueue, AHandlerThatModifiesReachesTheDeliveryLimit)
 {
     declare(name + "dead", "{}");
     declare(name, R"({"maximumDeliveryAttempts":3,"alternateBinding":{"destination":")" + name
                       + R"(dead"}})");
     fill(0, 1);
     auto const from = connection.open_receiver(name);
-    from.on_message([](client::delivery const&) { throw std::runtime_error{"bad"}; });
+    from.on_message([](client::delivery const& d) { d.modify(); });
     EXPECT_EQ(number_of(connection.open_receiver(name + "dead").receive(20s)), 0);
     EXPECT_EQ(from.counters().messages, 3u);
 }

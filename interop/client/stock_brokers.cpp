@@ -125,9 +125,9 @@ TEST_F(Artemis, RunsTheServiceExampleUntilSigterm)
 TEST_F(Artemis, MovesAPoisonMessageToItsDeadLetterQueue)
 {
     connection.open_sender(queue_address("poison")).send("x").or_throw();
-    connection.open_receiver(queue_address("poison")).on_message([this](client::delivery const&) {
+    connection.open_receiver(queue_address("poison")).on_message([this](client::delivery const& d) {
         ++calls;
-        throw std::runtime_error{"bad"};
+        d.modify();
     });
     EXPECT_EQ(take("DLQ").body_text(), "x");
     EXPECT_EQ(calls, 10);

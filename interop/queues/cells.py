@@ -165,7 +165,7 @@ class Cell:
             return self.scenario.count if self.sends else self.times + 2
         if self.broker == 'artemis' and self.sends and self.kind.full == 'blocks':
             return 1200  # more than a sender's credit
-        if self.drops_without_credit and self.reference().scenario.action == 'throw':
+        if self.drops_without_credit and self.scenario.action == 'throw' and self.entry != 'responder':
             return 300  # more than Sluice's prefetch
         return self.scenario.count
 
@@ -211,7 +211,11 @@ class Cell:
             action = 'accept'  # The broker must not notice the failures.
         elif action == 'throw' and self.entry == 'responder':
             action = 'reject'  # That is the responder's contract.
-        elif action == 'throw' and self.kind.limited:
+        elif action == 'throw' and not self.scenario.lasting:
+            action = 'accept'  # Sluice retries it locally.
+        elif action in ('rollback', 'recover') and self.entry == 'dispatcher':
+            action = 'accept'  # The same.
+        elif action == 'throw':
             action = 'modify'  # A JMS listener that throws releases its message, which evades the limit.
         return replace(self, scenario=replace(self.scenario, action=action), entry='send' if self.sends else 'receive')
 
@@ -220,21 +224,6 @@ def all_cells() -> list[Cell]:
     cells = (Cell(broker, kind, scenario, entry, body) for broker, kinds in KINDS.items() for kind in kinds
              for scenario in SCENARIOS for entry in scenario.entries for body in BODY_BYTES)
     return [cell for cell in cells if cell.exists()]
-
-
-# The cells in which Sluice is known to do worse, each with the beginnings of its findings.
-# Any other finding fails the cell.
-KNOWN_WORSE = {
-    # Both clients lose the message if the backlog exceeds their prefetch, which is 100 here and 1,000 in JMS.
-    r'artemis/last-value/throw/(receive|on_message)/': {'lost: 1 against 0'},
-}
-
-# The entries whose harm occurs only in some runs: the queue keeps a returned message if credit arrives in time.
-RACES = {r'artemis/last-value/throw/(receive|on_message)/'}
-
-
-def known_harms(cell: Cell) -> set[str]:
-    return {harm for pattern, harms in KNOWN_WORSE.items() if re.match(pattern, str(cell)) for harm in harms}
 
 
 # Cells in which a client easily does harm. The covering subset always has them.
@@ -260,7 +249,7 @@ def covering_cells() -> list[Cell]:
     # A known harm costs the whole wait for the missing messages. On a busy machine, `bench` can send before it sees
     # the first message, which displaces others from a full queue.
     cells = [cell for cell in all_cells()
-             if not known_harms(cell) and not (cell.entry == 'bench' and cell.kind.full)
+             if not (cell.entry == 'bench' and cell.kind.full)
              and not (cell.entry == 'move' and cell.scenario.cut and cell.broker != 'rabbitmq4')]
     cells.sort(key=lambda cell: zlib.crc32(str(cell).encode()))  # a shuffle that new cells do not disturb
     chosen = [cell for cell in cells if FRAGILE.search(str(cell))]

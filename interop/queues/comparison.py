@@ -11,7 +11,7 @@ from cells import Cell
 from jobs import Agent
 from queue_admin import Admin
 from trial import SenderForgotten, Trial
-from verdict import Result, grade, needless_allowances, worse
+from verdict import Result, worse
 
 TRIALS_MAX = 4
 
@@ -61,7 +61,7 @@ class Comparison:
             print(f'ERROR {cell}\n{traceback.format_exc()}', end='', flush=True)
             return 'ERROR'
         findings = worse(cell, ours, theirs)
-        verdict = grade(cell, findings)
+        verdict = 'WORSE' if findings else 'ok'
         if findings or self.options.verbose:
             print(f'{verdict} {cell}: {"; ".join(findings)}\n'
                   f'  Sluice: {summary(ours)}\n  other:  {summary(theirs)}\n', end='', flush=True)
@@ -70,11 +70,6 @@ class Comparison:
     def run(self, cells: list[Cell]) -> bool:
         cells = random.Random(1).sample(cells, len(cells))  # Neighbours would wait for the same reference.
         with ThreadPoolExecutor(self.options.jobs) as pool:
-            grades = list(pool.map(self.compare, cells))
-        verdicts = Counter(grades)
-        needless = needless_allowances(list(zip(cells, grades, strict=True))) if self.options.all else []
-        for pattern in needless:
-            print(f'no cell of {pattern} is worse; remove it from KNOWN_WORSE and from the manual')
-        print(f'{verdicts["ok"]} of {len(cells)} cells are no worse than with the other client; '
-              f'{verdicts["KNOWN"]} are known to be worse')
-        return not verdicts['WORSE'] and not verdicts['ERROR'] and not needless
+            verdicts = Counter(pool.map(self.compare, cells))
+        print(f'{verdicts["ok"]} of {len(cells)} cells are no worse than with the other client')
+        return verdicts['ok'] == len(cells)

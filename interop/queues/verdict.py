@@ -1,10 +1,9 @@
 """Decides whether Sluice did worse than the other client. No I/O."""
-import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cells import KNOWN_WORSE, RACES, Cell, known_harms
+from cells import Cell
 
 Deliveries = list[tuple[int, int]]  # the number of each message, and its delivery-count
 
@@ -81,22 +80,8 @@ def worse(cell: Cell, ours: Result, theirs: Result) -> list[str]:
     # Artemis counts a cut as a failed delivery in some runs, with either client.
     if highest_count(cell, ours) > max(highest_count(cell, theirs), int(cell.scenario.cut)):
         findings.append(f'delivery-count: {highest_count(cell, ours)} against {highest_count(cell, theirs)}')
-    retries_itself = cell.entry == 'consume' and cell.scenario.action == 'throw' and not cell.scenario.lasting
-    if cell.target in numbers(theirs.dead) and cell.target not in numbers(ours.dead):
-        if not cell.sends and not retries_itself:
-            findings.append('the failing message is not dead-lettered')
+    if cell.target in numbers(theirs.dead) and cell.target not in numbers(ours.dead) and not cell.sends:
+        findings.append('the failing message is not dead-lettered')
     if ours.errors and not theirs.errors:
         findings.append(f'fails: {ours.errors[0]}')
     return findings
-
-
-def grade(cell: Cell, findings: list[str]) -> str:
-    if not findings:
-        return 'ok'
-    return 'KNOWN' if all(finding.startswith(tuple(known_harms(cell))) for finding in findings) else 'WORSE'
-
-
-def needless_allowances(grades: list[tuple[Cell, str]]) -> list[str]:
-    """The patterns of KNOWN_WORSE whose cells did no harm, except those that depend on a race."""
-    return [pattern for pattern in KNOWN_WORSE
-            if pattern not in RACES and {given for cell, given in grades if re.match(pattern, str(cell))} == {'ok'}]

@@ -1,10 +1,9 @@
 """The verdict names each kind of harm, and the covering subset covers."""
 import unittest
 from dataclasses import replace
-from unittest.mock import patch
 
 from cells import all_cells, covering_cells, pairs
-from verdict import Result, grade, needless_allowances, worse
+from verdict import Result, worse
 
 CELLS = {str(cell): cell for cell in all_cells()}
 ALL = list(range(12))
@@ -49,25 +48,11 @@ class Verdict(unittest.TestCase):
         self.assertEqual(findings('plain/cut/receive', replace(GOOD, done=ALL * 3)), ['handled again'])
 
     def test_a_failing_message_must_reach_the_delivery_limit(self):
-        self.assertEqual(findings('delivery limit/throw/on_message', GOOD, replace(GOOD, done=OTHERS, dead=fresh([6]))),
+        self.assertEqual(findings('delivery limit/modify/receive', GOOD, replace(GOOD, done=OTHERS, dead=fresh([6]))),
                          ['the failing message is not dead-lettered'])
 
     def test_a_cut_excuses_no_further_loss(self):
         self.assertEqual(findings('plain/cut/receive', replace(GOOD, done=[]), replace(GOOD, done=OTHERS)), ['lost'])
-
-    def test_a_known_cell_may_do_only_its_own_harm(self):
-        cell = CELLS['artemis/last-value/throw/receive/small']
-        for done, expected in (OTHERS, 'KNOWN'), (OTHERS[1:], 'WORSE'), (OTHERS[::-1], 'WORSE'), (ALL, 'ok'):
-            self.assertEqual(grade(cell, worse(cell, replace(GOOD, done=done), GOOD)), expected)
-
-    @patch('verdict.RACES', set())
-    def test_an_allowance_that_no_cell_needs_is_reported(self):
-        cell = CELLS['artemis/last-value/throw/receive/small']
-        self.assertEqual(len(needless_allowances([(cell, 'ok')])), 1)
-        self.assertEqual(needless_allowances([(cell, 'ok'), (cell, 'KNOWN')]), [])
-
-    def test_an_allowance_for_a_race_is_kept_after_a_harmless_run(self):
-        self.assertEqual(needless_allowances([(CELLS['artemis/last-value/throw/receive/small'], 'ok')]), [])
 
     def test_a_consumer_dead_letters_a_lasting_failure_unless_it_keeps_it(self):
         dead = replace(GOOD, done=[n for n in ALL if n != 2], dead=fresh([2]))

@@ -37,6 +37,7 @@ struct link_state {
     unsigned results = 0;
     unsigned handler = 0;  // counts the calls of on_message()
     bool has_handler = false;
+    bool is_adaptive = false;
     std::optional<stopwatch> closed{};
     unsigned starts_after_close = 0;
     std::set<unsigned> accepted{};
@@ -97,6 +98,7 @@ private:
             o.adaptive_prefetch = chance(name + " adaptive_prefetch", 20);
             o.failure_backoff_max = backoff_max;
             links_.push_back({name, sessions_.back()});
+            links_.back().is_adaptive = o.adaptive_prefetch;
             links_.back().handle = sessions_.back().handle.open_receiver(name, o);
         }
         out_ = sessions_.front().handle.open_sender("out");
@@ -236,8 +238,9 @@ private:
             require(!back.empty(), "A message is handled once", id);
             require(!back.mapped().was_first || back.mapped().since.elapsed() >= 9ms,
                     "A message returns after a backoff");
-            require(d.message().header.prior_deliveries() == (back.mapped().has_failed ? 1U : 0U),
-                    "An exception counts as a failed delivery, and a drop does not");
+            auto const counts = back.mapped().has_failed && link.is_adaptive;
+            require(d.message().header.prior_deliveries() == (counts ? 1U : 0U),
+                    "Only an exception under an adaptive prefetch counts as a failed delivery");
         }
     }
 

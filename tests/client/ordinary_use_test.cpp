@@ -1,5 +1,6 @@
 // Everyday use with default options: no message is lost, nothing spins, nothing is ignored.
 #include "support/client_rig.hpp"
+#include "support/eventually.hpp"
 #include "support/recorded_log.hpp"
 
 #include <sluice/client/requester.hpp>
@@ -61,14 +62,15 @@ TEST_F(OrdinaryUse, AHandlerOnATemporaryReceiverIsCalled)
     EXPECT_EQ(get(text), "x");
 }
 
-TEST_F(OrdinaryUse, APoisonMessageBacksOffAndCountsItsAttempts)
+TEST_F(OrdinaryUse, AHandlerThatThrowsGetsTheMessageAgainAfterABackoff)
 {
     auto const done = std::make_shared<std::promise<void>>();
     auto finished = done->get_future();
     auto const begin = std::chrono::steady_clock::now();
     auto const from = session.open_receiver("q");
-    from.on_message([done](client::delivery const& d) {
-        if (d.message().header.delivery_count.value_or(0) < 5)
+    from.on_message([done, calls = 0](client::delivery const& d) mutable {
+        EXPECT_EQ(d.message().header.prior_deliveries(), 0u);
+        if (++calls <= 5)
             throw std::runtime_error{"bad \x1b[31m json"};
         d.accept();
         done->set_value();
@@ -80,12 +82,41 @@ TEST_F(OrdinaryUse, APoisonMessageBacksOffAndCountsItsAttempts)
                 testing::AllOf(HasSubstr("json"), testing::Not(HasSubstr("\x1b"))));
 }
 
-TEST_F(OrdinaryUse, AnExceptionInAReceiveLoopCountsAsAFailedAttempt)
+void fail_to_process(client::delivery const&) { throw std::runtime_error{"bad"}; }
+
+TEST_F(OrdinaryUse, AnExceptionInAReceiveLoopCostsNoDeliveryAttempt)
 {
-    to.send("x").or_throw();
+    to.send("x");
     auto const from = session.open_receiver("q");
-    auto const process = [](client::delivery const&) { throw std::runtime_error{"bad"}; };
-    EXPECT_THROW(process(from.receive(10s)), std::runtime_error);
+    for (int i = 0; i < 3; ++i)
+        EXPECT_THROW(fail_to_process(from.receive(10s)), std::runtime_error);
+    auto const again = from.receive_unless_empty();
+    ASSERT_TRUE(again);
+    EXPECT_EQ(again.message().body_text(), "x");
+    EXPECT_EQ(from.counters().messages, 1u);
+    again.accept();
+    EXPECT_TRUE(eventually([&] { return broker.read("q")->length == 0; }));
+}
+
+TEST_F(OrdinaryUse, AnExceptionThatEndsTheReceiverCostsNoDeliveryAttempt)
+{
+    to.send("x");
+    for (int i = 0; i < 3; ++i) {
+        auto const from = session.open_receiver("q");
+        EXPECT_THROW(fail_to_process(from.receive(10s)), std::runtime_error);
+        i == 0 ? from.close() : from.stop();
+    }
+    EXPECT_EQ(session.open_receiver("q").receive(10s).message().header.prior_deliveries(), 0u);
+}
+
+TEST_F(OrdinaryUse, WithManualCreditAnExceptionReturnsTheMessageAsFailed)
+{
+    to.send("x");
+    client::receiver_options manual;
+    manual.credit_window = 0;
+    auto const from = session.open_receiver("q", manual);
+    from.add_credit(2);
+    EXPECT_THROW(fail_to_process(from.receive(10s)), std::runtime_error);
     EXPECT_EQ(from.receive(10s).message().header.delivery_count, 1u);
 }
 

@@ -392,24 +392,25 @@ TEST(Receive, WhatAHandlerThrowsGoesToTheContainer)
     peer.begin_session();
     peer.attach_link();
     auto const receiver = get(opening).value.value();
-    std::promise<void> second;
+    std::promise<void> third;
     auto calls = 0;
     receiver.on_message([&](delivery d) {
         if (++calls == 1)
             throw std::runtime_error{"oops"};
         d.accept();
-        second.set_value();
+        if (calls == 3)
+            third.set_value();
     });
     peer.deliver(0, data_message("a"));
     peer.deliver(1, data_message("b"));
     EXPECT_EQ(get(thrown.get_future()), "oops");
-    get(second.get_future());
-    delivery_state s;
+    get(third.get_future());
     auto said = peer.skip_to<disposition>();
-    if (said->first != delivery_number{0})  // The failure is reported after a backoff.
+    if (said->first != delivery_number{0})  // The one that threw is handled again after a backoff.
         said = peer.skip_to<disposition>();
+    delivery_state s;
     ASSERT_FALSE(decode(said->state, s));
-    EXPECT_TRUE(std::holds_alternative<modified>(s));  // the one that threw
+    EXPECT_TRUE(std::holds_alternative<accepted>(s));
     peer.shut();
 }
 

@@ -49,6 +49,14 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
     d->link->core().push_outcome(last);
 }
 
+void delivery_core::undo_drop() noexcept
+{
+    outcome = outcome_kind::none;
+    failed = dropped = false;
+    handles_.store(1, std::memory_order_relaxed);
+    answered.store(false, std::memory_order_release);
+}
+
 std::error_code delivery_core::claim() noexcept
 {
     if (link->ended() || stale.load(std::memory_order_acquire))

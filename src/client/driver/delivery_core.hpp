@@ -54,6 +54,8 @@ public:
     void add_handle() noexcept { handles_.fetch_add(1, std::memory_order_relaxed); }
     /// The last handle releases a delivery that has no outcome.
     static void drop_handle(delivery_core* d) noexcept;
+    /// Makes it ready for a new first handle. On the strand. @pre drop_handle() has queued it
+    void undo_drop() noexcept;
     bool has_handles() const noexcept { return handles_.load(std::memory_order_acquire) > 0; }
 
     /// While it is set, the link's end returns the delivery like one that is still in the inbox.

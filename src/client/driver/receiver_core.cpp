@@ -228,6 +228,7 @@ void receiver_core::release_surplus()
     }
     std::vector<std::uint64_t> keys;
     for (auto const i : adaptive()->policy().surplus(releasable)) keys.push_back(queued[i]->key);
+    std::ranges::sort(keys);
     auto surplus = inbox_.extract_if(
         [&](delivery_core const& d) { return std::ranges::binary_search(keys, d.key); });
     while (!surplus.empty()) {
@@ -467,6 +468,13 @@ client::delivery receiver_core::hand_out(inbox::taken taken)
     if (taken.needs_refill)
         adaptive() ? refill() : request_refill();
     return delivery_core::make_handle(std::move(d));
+}
+
+void receiver_core::hand_out_again(delivery_ref const& d)
+{
+    d->undo_drop();
+    inbox_.put_back(d);
+    serve();
 }
 
 [[gnu::noinline]] void receiver_core::request_refill()

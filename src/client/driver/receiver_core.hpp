@@ -111,6 +111,8 @@ public:
         if (credit_.count_batched_outcome()) [[unlikely]]
             flush_after_events();
     }
+    /// Queues a delivery whose last handle an exception has destroyed, behind those that wait.
+    void hand_out_again(delivery_ref const& d);
     empty_watch& emptiness() noexcept { return emptiness_; }
     /// Whether a receive with if_empty::complete waits.
     bool awaits_empty() const;

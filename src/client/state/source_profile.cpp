@@ -98,4 +98,13 @@ way_back plan_return(return_cause cause, source_profile const& source,
     std::abort();
 }
 
+way_back plan_retry(failing_receiver const& link, source_profile const& source) noexcept
+{
+    if (link.is_ending)
+        return plan_return(return_cause::link_end, source, {});
+    if (link.has_window && !link.is_streamed && !link.is_server && !link.has_locks)
+        return way_back::keep;
+    return plan_return(return_cause::failure, source, {});
+}
+
 }  // namespace sluice::client::detail

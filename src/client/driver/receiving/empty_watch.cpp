@@ -61,7 +61,7 @@ void empty_watch::on_answer(bool answered, bool is_quiet)
 {
     if (!check_ || link_.ended())
         return;
-    if (!is_quiet)
+    if (!is_quiet || link_.unsettled().has_failed())
         check_->on_traffic(now());
     check_->on_drained(answered, now());
     if (!check_->is_empty() && !check_->is_unanswered())

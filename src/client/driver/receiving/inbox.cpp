@@ -149,6 +149,16 @@ std::size_t inbox::add(handover_list<delivery_ref>& deliveries, level added, boo
     return level_.count;
 }
 
+void inbox::put_back(delivery_ref d)
+{
+    std::lock_guard const lock{mutex_};
+    ++level_.count;
+    level_.bytes += d->body.size();
+    if (total_)
+        *total_ += d->body.size();
+    deliveries_.push(std::move(d));
+}
+
 void inbox::forget_backlog()
 {
     std::lock_guard const lock{mutex_};

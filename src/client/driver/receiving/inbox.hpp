@@ -85,6 +85,8 @@ public:
     /// @returns how many it holds now
     std::size_t add(handover_list<delivery_ref>& deliveries, level added, bool has_backlog,
                     bool more_waits, std::size_t notify_after);
+    /// Queues a delivery that the application has had before.
+    void put_back(delivery_ref d);
     /// The link is lost.
     void forget_backlog();
     void set_calls_wait(bool waiting);

@@ -166,6 +166,11 @@ std::uint32_t receiver_credit::unsettled_max() const noexcept
     return adaptive_ && adaptive_->is_on() ? adaptive_->unsettled_max() : plan_.window();
 }
 
+bool receiver_credit::has_window() const noexcept
+{
+    return !(adaptive_ && adaptive_->is_on()) && plan_.window() > 0;
+}
+
 // ---- drains
 
 void receiver_credit::start_drain(drain_purpose purpose, reply_ptr<> r)

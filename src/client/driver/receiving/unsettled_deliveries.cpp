@@ -168,7 +168,7 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
 {
     link_.on_traffic();
     auto const is_delayed = (d->dropped || d->paced) && backs_off(*d);
-    if (d->incoming && !d->has_handles())
+    if (d->incoming && !d->has_handles() && !d->failed)
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
     if (is_delayed) [[unlikely]]
         hold_failed(d);
@@ -185,14 +185,23 @@ bool unsettled_deliveries::is_ending() const
 
 [[gnu::noinline]] way_back unsettled_deliveries::way_for_dropped(delivery_core const& d) const
 {
-    auto const cause = d.failed      ? return_cause::failure
-                       : is_ending() ? return_cause::link_end
-                                     : return_cause::unwanted;
-    return plan_return(cause, link_.source().profile(), {});
+    auto const source = link_.source().profile();
+    if (!d.failed)
+        return plan_return(is_ending() ? return_cause::link_end : return_cause::unwanted, source,
+                           {});
+    auto const stops = link_.closes() || link_.end().stop().state() != stop_state::running;
+    return plan_retry({.is_ending = is_ending() || stops || d.stale,
+                       .has_window = link_.credit().has_window(),
+                       .is_streamed = link_.streamed(),
+                       .is_server = link_.core().is_server(),
+                       .has_locks = link_.core().profile().keeps_locks_of_ended_links},
+                      source);
 }
 
 [[gnu::noinline]] void unsettled_deliveries::give_back(delivery_ref const& d, way_back how)
 {
+    if (how == way_back::keep)
+        return link_.hand_out_again(d);
     d->set_way_back(how);
     settle(d);
 }

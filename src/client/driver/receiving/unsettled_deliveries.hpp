@@ -44,6 +44,8 @@ public:
     /// The sender has taken `d` back. It is settled, and stale for the application.
     void on_withdrawn(delivery_ref const& d);
     bool all_have_outcomes() { return ledger_.all_have_outcomes(); }
+    /// Whether a delivery waits for the end of its backoff, and may come again.
+    bool has_failed() const noexcept { return !failed_.empty(); }
     /// Makes the deliveries stale that are marked as unseen. The caller returns them.
     std::vector<delivery_ref> claim_unseen();
     /// The link is about to end. Writes the outcomes that are held back, and holds back no more.
