@@ -69,6 +69,12 @@ struct BrokerJSubscriptionHost : BrokerJSubscription {
         };
         return eventually(has_them, 10s);
     }
+    client::sender to_memory_store() const
+    {
+        client::sender_options options;
+        options.durable = false;
+        return connection.open_sender(topic, options);
+    }
     client::connection subscriber(bool is_sole = true)
     {
         auto options = reconnecting();
@@ -87,13 +93,13 @@ TEST_F(BrokerJSubscription, AReconnectBeforeTheBrokerNoticesTheLossKeepsTheBackl
                                    publisher(topic));
 }
 
-TEST_F(BrokerJSubscription, AReconnectThatClosesThePreviousConnectionKeepsTheBacklog)
+TEST_F(BrokerJSubscription, ASubscriberWhoseReconnectWouldCloseThePreviousConnectionIsRefused)
 {
     auto options = reconnecting();
     options.properties =
         encoded(value{value_map{{symbol{"sole-connection-enforcement-policy"}, 1U}}});
-    expect_backlog_to_outlast_cuts(container.connect(url_at(line.port()), options),
-                                   publisher(topic));
+    EXPECT_THAT(failure_of([&] { container.connect(url, options).open_receiver(topic, audit()); }),
+                HasSubstr("no sole-connection-enforcement-policy"));
 }
 
 TEST_F(BrokerJSubscription, ASecondInstanceIsRefusedAndTheBacklogStays)
@@ -227,7 +233,7 @@ TEST_F(BrokerJSubscriptionHost, ARefusedSourceThatNeverExpiresLeavesNoQueue)
 TEST_F(BrokerJSubscriptionHost, ASharedDurableOneOutlastsReconnectsAndLeavesNoQueue)
 {
     expect_backlog_to_outlast_cuts(
-        subscriber(), connection.open_sender(topic),
+        subscriber(), to_memory_store(),
         client::subscribe({.name = "audit", .durable = true, .shared = true}));
     EXPECT_TRUE(comes_to_have_queues(0));
 }
@@ -249,7 +255,7 @@ TEST_F(BrokerJSubscriptionHost, APlainSubscriberLeavesNoQueueAfterAQuickReconnec
     auto const unnamed = cut.open_receiver(topic);
     auto const named = cut.open_receiver(topic, client::subscribe({.name = "news"}));
     line.reset_all(1s);
-    auto const to = connection.open_sender(topic);
+    auto const to = to_memory_store();
     ASSERT_TRUE(eventually([&] { return cut.reconnects() > 0; }));
     auto const both_receive = [&] {
         std::ignore = to.send("news");

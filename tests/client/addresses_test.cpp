@@ -201,6 +201,17 @@ TEST_F(PlainAddressOnArtemis, StaysATopicAfterAReconnect)
     EXPECT_EQ(first_attach_after_reconnect(), role::sender);
 }
 
+TEST_F(PlainAddressOnArtemis, RefusesADurableSourceOnATopicBeforeItsAttach)
+{
+    rig.emplace(from_zero(), recovering(), greeting);
+    client::receiver_options options;
+    options.source.durable = terminus_durability::configuration;
+    options.source.expiry_policy = "never";
+    auto subscribing = in_background([&] { return rig->session.open_receiver("news", options); });
+    refuse_browser("amqp:illegal-state");
+    EXPECT_THAT(get(subscribing).what, HasSubstr("subscription::name"));
+}
+
 TEST_F(PlainAddressOnArtemis, OpensWithTheSessionsLastHandle)
 {
     begin(0);

@@ -16,9 +16,9 @@ class link_core;
 /// creates a new address as a queue, and refuses the browser for a topic, which stays as it is.
 /// The capability on the link itself would add a queue to that topic, and divert its messages.
 ///
-/// Nothing waits for a browser's answer, because the peer takes a session's attaches in order. A
-/// refusal is ignored: the peer creates the queue before it checks the right to browse. Strand
-/// only.
+/// Most links do not wait for a browser's answer, because the peer takes a session's attaches in
+/// order. A refusal is ignored: the peer creates the queue before it checks the right to browse.
+/// Strand only.
 class queue_browsers {
 public:
     /// @param follower is told if the address is a topic

@@ -124,9 +124,15 @@ result<engine::link*> receiver_core::attach(engine::session& on)
 {
     if (adaptive())
         adaptive()->on_attach_sent();
-    if (!is_durable_subscription(options_, {}, broker())
-        || !has_fixed_names(options_, source_.subscriber()))
+    auto const may_subscribe = is_durable_subscription(options_, {}, broker());
+    if (!may_subscribe || !has_fixed_names(options_, source_.subscriber())) {
         ask_for_queue(source_.current());
+        // On a topic, this attach would leave a subscription that no later run finds. Only the
+        // browser's detach tells, so the link waits for it as it would for the browser's handle.
+        if (may_subscribe && !has_sent_attach() && may_become_topic(source_.current(), broker())
+            && session()->browsers().any())
+            return unexpected{sluice::error::handle_max_exceeded};
+    }
     auto made = on.attach_receiver(to_engine());
     if (!made)
         return unexpected{made.error()};

@@ -160,6 +160,13 @@ bool asks_to_be_sole(connection_options const& options)
     return std::ranges::count(options.desired_capabilities, "sole-connection-for-container") > 0;
 }
 
+bool excludes_second_connection(connection_options const& options)
+{
+    map_reader const properties{raw_value{options.properties}};
+    return asks_to_be_sole(options)
+           && as_integer(properties.find("sole-connection-enforcement-policy")).value_or(0) == 0;
+}
+
 bool is_sole(connection_options const& options, peer_profile const& peer)
 {
     return peer.refuses_second_connection || asks_to_be_sole(options);

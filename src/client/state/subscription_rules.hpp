@@ -46,6 +46,9 @@ std::string source_identity(std::string const& address, std::string const& link_
 
 /// Whether it asks to be the only connection of its container id.
 bool asks_to_be_sole(connection_options const& options);
+/// Whether the broker is asked to refuse a second connection. With the policy of closing the first
+/// instead, Broker-J serves the second before the first has ended.
+bool excludes_second_connection(connection_options const& options);
 /// Whether the peer refuses another connection of its container id while it is open.
 bool is_sole(connection_options const& options, peer_profile const& peer);
 
@@ -77,7 +80,7 @@ std::string why_no_topic(terminus const& asked, peer_profile const& peer);
 /// What a subscription depends on, besides its receiver's options and the peer.
 struct subscriber_facts {
     bool has_generated_id = false;  ///< the next run of the program has another container id
-    bool is_sole = false;           ///< see asks_to_be_sole()
+    bool is_sole = false;           ///< see excludes_second_connection()
     bool reconnects = false;
     bool has_found_topic = false;  ///< the peer has said so, though not in its attach
 };
@@ -89,7 +92,7 @@ bool has_fixed_names(receiver_options const& asked, subscriber_facts const& subs
 inline constexpr char remedy_for_takeover[] =
     "this broker deletes a durable subscription's backlog if a second connection with the same "
     "container id opens it; add sole-connection-for-container to "
-    "connection_options::desired_capabilities";
+    "connection_options::desired_capabilities, and set no sole-connection-enforcement-policy";
 
 /// Why the receiver would not get what its source asks for, with the remedy; empty if it would.
 /// Promises:

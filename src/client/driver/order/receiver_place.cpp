@@ -55,7 +55,7 @@ bool receiver_place::ask_to_attach()
         hold_sends(verdict.holds_sends && !link_.comes_back());
     else if (hold_ != 0)
         await_write();
-    if (verdict.may_steal && !asks_to_be_sole(on.options())
+    if (verdict.may_steal && !excludes_second_connection(on.options())
         && has_capability(asked_.source, "topic")) {
         link_.on_ended(make_failure(error::precondition_failed,
                                     link_.refers_to() + ": " + remedy_for_takeover));

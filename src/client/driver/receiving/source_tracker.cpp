@@ -143,7 +143,7 @@ subscriber_facts source_tracker::subscriber() const
     auto const& on = link_.core();
     return {.has_generated_id =
                 on.container().has_generated_id() && on.options().container_id.empty(),
-            .is_sole = asks_to_be_sole(on.options()),
+            .is_sole = excludes_second_connection(on.options()),
             .reconnects = on.recovers(),
             .has_found_topic = link_.has_found_topic()};
 }
