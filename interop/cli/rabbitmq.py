@@ -44,7 +44,7 @@ class RabbitMQ(Shell):
         self.sh("sluice rabbitmq declare $Q?vhost=other; sluice send $Q?vhost=other -b x")
         self.assertEqual(self.stat("$Q?vhost=other")["messages"], 1)
         self.sh("sluice rabbitmq stat $Q", 2, "not found")
-        self.sh("sluice recv $H/other -a /queues/classic --drain", says="?vhost=")
+        self.sh("sluice recv $H/other -a /queues/classic --drain", 2, "?vhost=")
 
     def test_declares_binds_purges_and_deletes(self):
         self.sh("sluice rabbitmq declare $Q --type quorum --argument x-max-length=10")

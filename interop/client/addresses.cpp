@@ -143,7 +143,7 @@ TEST_F(RabbitMq4Address, ABareNameDeclaresADurableQueue)
     std::ignore = connection.open_receiver(client::queue_address(name + ".from"));
     // A declaration fails if the queue exists with another durability.
     for (auto const* const end : {".to", ".from"})
-        EXPECT_EQ(failure_of([&] { management.declare_queue({.name = name + end}); }), "");
+        EXPECT_NO_THROW(management.declare_queue({.name = name + end}));
 }
 
 TEST_F(RabbitMq4Address, ATemporaryQueueNeedsNoCapability)

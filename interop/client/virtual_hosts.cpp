@@ -37,6 +37,13 @@ struct BrokerJVirtualHost : testing::Test {
         return container.connect(url + "?hostname=" + name, options);
     }
 
+    static client::sender sender_on(client::connection const& connection)
+    {
+        client::sender_options options;
+        options.durable = false;  // The store is in memory.
+        return connection.open_sender("q", options);
+    }
+
     std::string const name = "shop" + std::to_string(::getpid());
     std::string const node = "virtualhostnode/" + name;
     std::string const url = real_rabbitmq::url_at(real_rabbitmq::broker_port());
@@ -56,7 +63,7 @@ TEST_F(BrokerJVirtualHost, AWrongNameFailsWithTheBrokersRefusal)
 TEST_F(BrokerJVirtualHost, AReconnectOutlastsAStoppedNode)
 {
     auto const connection = connect();
-    auto const to = connection.open_sender("q");
+    auto const to = sender_on(connection);
     manage("POST", node, R"({"desiredState": "STOPPED"})");
     EXPECT_TRUE(eventually([&] { return refusals >= 2 || connection.error(); }));
     manage("POST", node, R"({"desiredState": "ACTIVE"})");
@@ -66,7 +73,7 @@ TEST_F(BrokerJVirtualHost, AReconnectOutlastsAStoppedNode)
 TEST_F(BrokerJVirtualHost, ACommitAfterAReconnectNamesTheTransactionsTimeout)
 {
     auto const connection = connect();
-    auto const to = connection.open_sender("q");
+    auto const to = sender_on(connection);
     auto const tx = connection.default_session().begin_transaction();
     to.send("x", tx.posting());
     ASSERT_TRUE(eventually([&] { return connection.reconnects() == 1; }));

@@ -40,7 +40,7 @@ TEST_F(RabbitMqNode, DeclaresBindsPurgesAndDeletesWithAnyName)
     EXPECT_EQ(admin.purge_queue(odd), 2u);
     connection.open_sender(queue_address(odd)).send("x").or_throw();
     admin.unbind(binding);
-    EXPECT_TRUE(to.send("x").released());
+    EXPECT_THAT(failure_of([&] { to.send("x"); }), HasSubstr("released"));
     EXPECT_EQ(admin.delete_queue(odd), 1u);
     admin.delete_exchange(odd);
     EXPECT_THAT(failure_of([&] { admin.get_queue(odd); }), HasSubstr("404"));
@@ -61,7 +61,9 @@ TEST_F(RabbitMqNode, UnbindsOnlyTheBindingWithTheSameArguments)
     admin.bind(with_size(1));
     admin.bind(with_size(2));
     admin.unbind(with_size(std::int64_t{2}));
-    auto const to = connection.open_sender(exchange_address("amq.headers"));
+    client::sender_options any_outcome;
+    any_outcome.require_accepted = false;
+    auto const to = connection.open_sender(exchange_address("amq.headers"), any_outcome);
     for (int const size : {1, 2}) {
         message m{"x"};
         m.application_properties["size"] = size;
@@ -86,7 +88,8 @@ TEST_F(RabbitMqNode, UnbindsWithArgumentsThatTheBrokerConverts)
         rabbitmq::binding const b{.source = name, .to_queue = name, .arguments = {{"v", argument}}};
         admin.bind(b);
         admin.unbind(b);
-        ASSERT_TRUE(to.send("x").released()) << to_string(argument);
+        ASSERT_THAT(failure_of([&] { to.send("x"); }), HasSubstr("released"))
+            << to_string(argument);
     }
     EXPECT_THAT(failure_of([&] {
                     admin.bind({.source = name,
@@ -214,7 +217,7 @@ TEST_F(RabbitMqNode, RefusesAVirtualHostInThePath)
 {
     EXPECT_THAT(failure_of([&] { container.connect(url_at(broker_port()) + "/other"); }),
                 HasSubstr("?vhost="));
-    EXPECT_EQ(failure_of([&] { container.connect(url_at(broker_port()) + "/").close(); }), "");
+    EXPECT_NO_THROW(container.connect(url_at(broker_port()) + "/").close());
 }
 
 TEST_F(RabbitMqNode, SendsToTheChosenVirtualHost)
@@ -255,7 +258,9 @@ TEST_F(RabbitMqNode, ServesTheReceiverWithTheHigherPriority)
 {
     auto const address = declare(queue_type::classic);
     auto const low = connection.open_receiver(address);
-    auto const high = connection.open_receiver(address, rabbitmq::consumer_priority(5));
+    auto preferred = rabbitmq::consumer_priority(5);
+    preferred.credit_window = 10;  // A priority counts only while there is credit.
+    auto const high = connection.open_receiver(address, preferred);
     auto const to = connection.open_sender(address);
     for (int i = 0; i < 10; ++i) to.send("x").or_throw();
     for (int i = 0; i < 10; ++i) EXPECT_EQ(accept_text(high), "x");
