@@ -169,7 +169,7 @@ def a_reader_that_reads_nothing_takes_nothing(rig: Rig, url: str) -> None:
 
 def recv_adopts_options_and_refuses_another_codec(rig: Rig, url: str) -> None:
     rig.channel('send', 'text', url, '--capacity', '1', '--body', 'v')
-    assert "codec is 'text'" in rig.channel('recv', 'text', url, '--codec', 'json', succeeds=False)
+    assert "codec is 'text'" in rig.channel('recv', 'text', url, '--codec', 'json', '--now', succeeds=False)
     assert rig.channel('recv', 'text', url, '--now') == 'v\n'
     rig.channel('send', 'once', url, '--capacity', '1', '--at-most-once', '--body', 'v')
     assert rig.channel('recv', 'once', url, '--now') == 'v\n'
