@@ -13,28 +13,43 @@
 
 namespace sluice {
 
-value::value(value const& other) : held_(other.held_) {}
-
-SLUICE_FLATTEN value::value(value&& other) noexcept : held_{}
+value::value(value const& other)
 {
-    if (auto* const text = other.get_if<std::string>())
-        value_access::emplace<std::string>(*this, std::move(*text));
-    else
-        std::construct_at(&held_, std::move(other.held_));
+    value_access::visit([this]<class T>(T const& held) { make<T>(held); }, other);
+}
+
+SLUICE_FLATTEN value::value(value&& other) noexcept
+{
+    if (other.type_ == value_type::string)
+        make<std::string>(std::move(other.held_.string));
+    else if (!other.is_null())
+        value_access::visit(
+            [this]<class T>(T const& held) { make<T>(std::move(const_cast<T&>(held))); }, other);
 }
 
 value& value::operator=(value const& other)
 {
-    held_ = other.held_;
+    if (type_ != other.type_ || type_ >= value_type::list)  // `other` may be an element of this
+        return *this = value(other);
+    value_access::visit([this]<class T>(T const& held) { const_cast<T&>(as<T>()) = held; }, other);
     return *this;
 }
 
 [[gnu::noinline]] value& value::operator=(value&& other) noexcept
 {
-    if (!is_null())
-        held_ = std::move(other.held_);
-    else if (!other.is_null())
-        std::construct_at(this, std::move(other));
+    if (is_null()) {
+        if (!other.is_null())
+            ::new (this) value(std::move(other));
+    } else if (type_ >= value_type::list) {
+        value const old(std::move(*this));  // keeps `other` if it is an element of this
+        destroy_any();
+        make<std::monostate>();
+        if (this != &other)
+            ::new (this) value(std::move(other));
+    } else if (this != &other) {
+        destroy();
+        ::new (this) value(std::move(other));
+    }
     return *this;
 }
 
@@ -46,7 +61,10 @@ SLUICE_FLATTEN void value::assign_text(std::string_view text)
         *this = value{text};  // `text` may refer to what is held
 }
 
-[[gnu::noinline]] void value::destroy_any() noexcept { std::destroy_at(&held_); }
+[[gnu::noinline]] void value::destroy_any() noexcept
+{
+    value_access::visit([](auto const& held) { std::destroy_at(&held); }, *this);
+}
 
 SLUICE_FLATTEN value& value_map::operator[](std::string_view key)
 {
@@ -123,7 +141,7 @@ bool operator==(value_map const& a, value_map const& b) noexcept
 
 std::optional<std::int64_t> value::integer() const noexcept
 {
-    return std::visit(
+    return value_access::visit(
         []<class T>(T const& v) -> std::optional<std::int64_t> {
             if constexpr (std::is_integral_v<T> && !std::is_same_v<T, bool>
                           && !std::is_same_v<T, char32_t>) {
@@ -132,16 +150,16 @@ std::optional<std::int64_t> value::integer() const noexcept
             }
             return std::nullopt;
         },
-        held_);
+        *this);
 }
 
 bool operator==(value const& a, value const& b) noexcept
 {
-    if (a.held_.index() != b.held_.index())
+    if (a.type_ != b.type_)
         return false;
-    return std::visit(
+    return value_access::visit(
         [&b]<class T>(T const& left) {
-            auto const& right = *std::get_if<T>(&b.held_);
+            auto const& right = b.as<T>();
             if constexpr (std::is_same_v<T, float>)
                 return std::bit_cast<std::uint32_t>(left) == std::bit_cast<std::uint32_t>(right);
             else if constexpr (std::is_same_v<T, double>)
@@ -151,7 +169,7 @@ bool operator==(value const& a, value const& b) noexcept
             else
                 return left == right;
         },
-        a.held_);
+        a);
 }
 
 namespace {

@@ -211,7 +211,7 @@ std::byte* write_held(std::byte* p, T const& v) noexcept
 
 std::byte* write_any(std::byte* p, value const& v) noexcept
 {
-    return std::visit([p](auto const& held) { return write_held(p, held); }, value_access::held(v));
+    return value_access::visit([p](auto const& held) { return write_held(p, held); }, v);
 }
 
 std::size_t bound_of_all(std::vector<value> const& values) noexcept
@@ -225,7 +225,7 @@ std::size_t bound_of_all(std::vector<value> const& values) noexcept
 
 std::size_t encoded_size_bound(value const& v) noexcept
 {
-    return std::visit(
+    return value_access::visit(
         []<class T>(T const& held) -> std::size_t {
             if constexpr (std::is_same_v<T, std::monostate>) {
                 return 1;
@@ -242,7 +242,7 @@ std::size_t encoded_size_bound(value const& v) noexcept
                 return sluice::encoded_size_bound(held);
             }
         },
-        value_access::held(v));
+        v);
 }
 
 std::byte* encode(value const& v, std::byte* out) noexcept { return write_value(out, v); }

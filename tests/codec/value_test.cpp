@@ -239,6 +239,31 @@ TEST(Value, CopiesAreIndependent)
     EXPECT_EQ(c, a);
 }
 
+TEST(Value, CanBeAssignedOneOfItsOwnElements)
+{
+    std::string const text(100, 'x');
+    value_list const nested{text, text, text};
+    for (value const& element : value_list{7, text, nested, value_map{{"a", text}, {"b", text}}}) {
+        for (auto const moves : {false, true}) {
+            auto const assign = [moves](value& to, value& from) {
+                if (moves)
+                    to = std::move(from);
+                else
+                    to = from;
+            };
+            value list = value_list(1, element);
+            assign(list, list.get_if<value_list>()->front());
+            EXPECT_EQ(list, element);
+            value map = value_map{{"k", element}};
+            assign(map, map.get_if<value_map>()->at("k"));
+            EXPECT_EQ(map, element);
+            value described = described_value{symbol{"d"}, element};
+            assign(described, described.get_if<described_value>()->content);
+            EXPECT_EQ(described, element);
+        }
+    }
+}
+
 TEST(ValueMap, KeepsOrderAndFindsStringsAndSymbols)
 {
     value_map m;

@@ -5,10 +5,12 @@
 #include <sluice/codec/reader.hpp>
 #include <sluice/export.hpp>
 
+#include <array>
 #include <chrono>
 #include <concepts>
 #include <iosfwd>
 #include <memory>
+#include <new>
 #include <utility>
 #include <variant>
 
@@ -122,11 +124,30 @@ private:
     std::unique_ptr<T> held_;
 };
 
-template <class T, class Variant>
-inline constexpr bool is_alternative = false;
-template <class T, class... Alternatives>
-inline constexpr bool is_alternative<T, std::variant<Alternatives...>> =
-    (std::same_as<T, Alternatives> || ...);
+template <class... Types>
+struct type_list {
+    template <class T>
+    static constexpr bool has = (std::is_same_v<T, Types> || ...);
+
+    /// @pre has<T>
+    template <class T>
+    static constexpr std::size_t index_of() noexcept
+    {
+        std::size_t index = 0;
+        static_cast<void>(((std::is_same_v<T, Types> || (++index, false)) || ...));
+        return index;
+    }
+};
+
+/// What a value can hold, in the order of value_type.
+using held_types =
+    type_list<std::monostate, bool, std::uint8_t, std::uint16_t, std::uint32_t, std::uint64_t,
+              std::int8_t, std::int16_t, std::int32_t, std::int64_t, float, double, decimal32,
+              decimal64, decimal128, char32_t, timestamp, uuid, bytes, std::string, symbol_string,
+              value_list, value_map, box<value_array>, box<described_value>>;
+
+template <class T>
+inline constexpr auto held_as = static_cast<value_type>(held_types::index_of<T>());
 
 }  // namespace detail
 
@@ -135,36 +156,37 @@ inline constexpr bool is_alternative<T, std::variant<Alternatives...>> =
 /// Distinct objects: safe to use concurrently. Shared object: unsafe.
 class SLUICE_EXPORT value {
 public:
-    constexpr value() noexcept : held_{} {}
+    constexpr value() noexcept {}  // NOLINT(modernize-use-equals-default): `value{}` must not zero it
     // NOLINTBEGIN(google-explicit-constructor): what a value can hold is a value
-    value(std::nullptr_t) noexcept : held_{} {}
+    value(std::nullptr_t) noexcept {}
     template <scalar T>
         requires(!std::same_as<T, bytes_view> && !std::same_as<T, std::string_view>
                  && !std::same_as<T, symbol>)
-    value(T v) noexcept : held_{v}
+    value(T v) noexcept
     {
+        make<T>(v);
     }
     /// `long long` or `long`, whichever is not `std::int64_t`, and its unsigned form.
     template <std::integral T>
         requires(!scalar<T> && sizeof(T) == sizeof(std::int64_t))
     value(T v) noexcept
-        : held_{std::conditional_t<std::is_signed_v<T>, std::int64_t, std::uint64_t>{v}}
     {
+        make<std::conditional_t<std::is_signed_v<T>, std::int64_t, std::uint64_t>>(v);
     }
     /// A duration is a long in milliseconds, as brokers expect for arguments such as x-message-ttl.
     template <class Rep, class Period>
         requires std::convertible_to<std::chrono::duration<Rep, Period>, std::chrono::milliseconds>
     value(std::chrono::duration<Rep, Period> v) noexcept
-        : held_{std::int64_t{std::chrono::milliseconds{v}.count()}}
     {
+        make<std::int64_t>(std::chrono::milliseconds{v}.count());
     }
-    value(std::string v) noexcept : held_{std::move(v)} {}
-    value(std::string_view v) : held_{std::string{v}} {}
-    value(char const* v) : held_{std::string{v}} {}
-    value(symbol_string v) noexcept : held_{std::move(v)} {}
-    value(symbol v) : held_{symbol_string{std::string{v.text}}} {}
-    value(bytes v) noexcept : held_{std::move(v)} {}
-    value(bytes_view v) : held_{bytes(v.begin(), v.end())} {}
+    value(std::string v) noexcept { make<std::string>(std::move(v)); }
+    value(std::string_view v) { make<std::string>(v); }
+    value(char const* v) { make<std::string>(v); }
+    value(symbol_string v) noexcept { make<symbol_string>(std::move(v)); }
+    value(symbol v) { make<symbol_string>(symbol_string{std::string{v.text}}); }
+    value(bytes v) noexcept { make<bytes>(std::move(v)); }
+    value(bytes_view v) { make<bytes>(v.begin(), v.end()); }
     value(value_list v) noexcept;
     value(value_map v) noexcept;
     value(value_array v);
@@ -184,14 +206,14 @@ public:
             assign_text(v);
         } else {
             destroy();
-            std::construct_at(&held_, std::in_place_type<T>, v);
+            make<T>(v);
         }
         return *this;
     }
     ~value() { destroy(); }
 
-    value_type type() const noexcept { return static_cast<value_type>(held_.index()); }
-    bool is_null() const noexcept { return held_.index() == 0; }
+    value_type type() const noexcept { return type_; }
+    bool is_null() const noexcept { return type_ == value_type::null; }
 
     /// The held object if it is a T: bool, the integers, float, double, decimals, char32_t,
     /// timestamp, uuid, bytes, std::string, symbol_string, value_list, value_map, value_array,
@@ -200,12 +222,11 @@ public:
     T const* get_if() const noexcept SLUICE_DETAIL_LIFETIMEBOUND
     {
         if constexpr (std::same_as<T, value_array> || std::same_as<T, described_value>) {
-            auto const* const b = std::get_if<detail::box<T>>(&held_);
-            return b ? &**b : nullptr;
-        } else if constexpr (detail::is_alternative<T, storage>) {
-            return std::get_if<T>(&held_);
+            return type_ == detail::held_as<detail::box<T>> ? &*as<detail::box<T>>() : nullptr;
+        } else if constexpr (detail::held_types::has<T>) {
+            return type_ == detail::held_as<T> ? &as<T>() : nullptr;
         } else {
-            static_assert(detail::is_alternative<T, storage>,
+            static_assert(detail::held_types::has<T>,
                           "value::get_if<T>: T must be bool, std::int8_t to std::int64_t, "
                           "std::uint8_t to std::uint64_t, float, double, decimal32, decimal64, "
                           "decimal128, char32_t, timestamp, uuid, bytes (for binary), std::string, "
@@ -230,31 +251,54 @@ public:
                                                                value const& b) noexcept;
 
 private:
-    // In the order of value_type.
-    using storage =
-        std::variant<std::monostate, bool, std::uint8_t, std::uint16_t, std::uint32_t,
-                     std::uint64_t, std::int8_t, std::int16_t, std::int32_t, std::int64_t, float,
-                     double, decimal32, decimal64, decimal128, char32_t, timestamp, uuid, bytes,
-                     std::string, symbol_string, value_list, value_map, detail::box<value_array>,
-                     detail::box<described_value>>;
+    // Not a std::variant, which takes a tenth of a small program's compile time, and whose
+    // destructor costs an indirect call for every type.
+    union storage {
+        constexpr storage() noexcept : null{} {}
+        ~storage() {}  // NOLINT(modernize-use-equals-default): that would delete it
 
+        std::monostate null;
+        /// Holds the types before binary.
+        alignas(std::uint64_t) alignas(double) std::array<std::byte, 16> plain;
+        bytes binary;
+        std::string string;
+        symbol_string symbolic;
+        value_list list;
+        value_map map;
+        detail::box<value_array> array;
+        detail::box<described_value> described;
+    };
+
+    /// @pre it holds a T
+    template <class T>
+    T const& as() const noexcept
+    {
+        return *static_cast<T const*>(static_cast<void const*>(&held_));
+    }
+    /// Leaves type() as it was if it throws. @pre it holds nothing that needs to be destroyed
+    template <class T, class... Arguments>
+    T& make(Arguments&&... arguments)
+    {
+        static_assert(detail::held_types::has<T> && sizeof(T) <= sizeof(storage));
+        auto* const made = ::new (&held_) T(std::forward<Arguments>(arguments)...);
+        type_ = detail::held_as<T>;
+        return *made;
+    }
     SLUICE_DETAIL_ABI_TAG void assign_text(std::string_view text);
-    /// Ends the lifetime of `held_`. The types before binary own no memory.
+    /// Ends the lifetime of what it holds. The types before binary own no memory.
     void destroy() noexcept
     {
-        if (type() < value_type::binary)
+        if (type_ < value_type::binary)
             return;
-        if (auto* const text = std::get_if<std::string>(&held_))
-            std::destroy_at(text);
+        if (type_ == value_type::string)
+            std::destroy_at(&held_.string);
         else
             destroy_any();
     }
     void destroy_any() noexcept;
 
-    // In a union, because the variant's own destructor costs an indirect call for every type.
-    union {
-        storage held_;
-    };
+    storage held_;
+    value_type type_ = value_type::null;
 
     friend struct value_access;
 };
@@ -274,10 +318,10 @@ struct described_value {
     friend bool operator==(described_value const&, described_value const&) noexcept = default;
 };
 
-inline value::value(value_list v) noexcept : held_{std::move(v)} {}
-inline value::value(value_map v) noexcept : held_{std::move(v)} {}
-inline value::value(value_array v) : held_{detail::box<value_array>{std::move(v)}} {}
-inline value::value(described_value v) : held_{detail::box<described_value>{std::move(v)}} {}
+inline value::value(value_list v) noexcept { make<value_list>(std::move(v)); }
+inline value::value(value_map v) noexcept { make<value_map>(std::move(v)); }
+inline value::value(value_array v) { make<detail::box<value_array>>(std::move(v)); }
+inline value::value(described_value v) { make<detail::box<described_value>>(std::move(v)); }
 inline std::optional<std::string_view> value::text() const noexcept
 {
     if (auto const* const s = get_if<std::string>())

@@ -6,23 +6,38 @@
 namespace sluice {
 
 struct value_access {
-    static auto const& held(value const& v) noexcept { return v.held_; }
-    static auto& held(value& v) noexcept { return v.held_; }
+    /// Calls `f` with what `v` holds: one of detail::held_types.
+    template <class Function>
+    static auto visit(Function f, value const& v)
+    {
+        return visit(f, v, detail::held_types{});
+    }
 
-    /// Like variant::emplace(), which builds a second variant and moves it. Leaves null if it
-    /// throws. @pre `arguments` do not refer to what `v` holds
+    /// Replaces what `v` holds. Leaves null if it throws.
+    /// @pre `arguments` do not refer to what `v` holds
     template <class T, class... Arguments>
     static T& emplace(value& v, Arguments&&... arguments)
     {
         v.destroy();
         try {
-            std::construct_at(&v.held_, std::in_place_type<T>,
-                              std::forward<Arguments>(arguments)...);
+            return v.make<T>(std::forward<Arguments>(arguments)...);
         } catch (...) {
-            std::construct_at(&v.held_);
+            v.make<std::monostate>();
             throw;
         }
-        return *std::get_if<T>(&v.held_);
+    }
+
+private:
+    template <class T, class Function>
+    static auto visit_as(Function f, value const& v)
+    {
+        return f(v.as<T>());
+    }
+    template <class Function, class... Types>
+    static auto visit(Function f, value const& v, detail::type_list<Types...> /*all*/)
+    {
+        static constexpr std::array cases{&visit_as<Types, Function>...};
+        return cases[static_cast<std::size_t>(v.type_)](f, v);
     }
 };
 
