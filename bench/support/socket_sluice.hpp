@@ -118,7 +118,7 @@ inline void sluice_consume(socket_work const& w, client::delivery const& d)
 inline void sluice_settings(socket_work const&)
 {
     client::connection_options const connection;
-    print_figures({{"window", client::session_options{}.incoming_window},
+    print_figures({{"window", engine::session_options{}.incoming_window},
                    {"frame", connection.max_frame_size},
                    {"input", static_cast<double>(connection.input_buffer_size)},
                    {"output", static_cast<double>(connection.output_buffer_size)}});

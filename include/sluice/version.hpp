@@ -1,7 +1,7 @@
 // The version of these headers. No other header includes this one.
 #pragma once
 
-/// MAJOR * 10000 + MINOR * 100 + PATCH, as in SLUICE_API_VERSION.
+/// MAJOR * 10000 + MINOR * 100 + PATCH.
 #define SLUICE_VERSION 11300
 
 /// "MAJOR.MINOR.PATCH"

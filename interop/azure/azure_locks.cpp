@@ -423,7 +423,8 @@ void consumer_stop_unlocks(connection const& on)
 void receivers_in_turn_leave_no_lock(connection const& on)
 {
     ask("fill q 30");
-    for (auto const prefetch : {azure::receiver_options{}.prefetch, 1u, 2u, 10u, 20u}) {
+    using prefetches = std::vector<std::optional<std::uint32_t>>;
+    for (auto const prefetch : prefetches{azure::on_demand, 1u, 2u, 10u, 20u}) {
         auto const receiver = on.open_receiver("q", {.prefetch = prefetch});
         receiver.complete(receiver.receive(patience));
         receiver.close();

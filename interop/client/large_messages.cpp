@@ -119,14 +119,14 @@ TEST_F(BrokerJSlowLine, HeartbeatsGetThroughAndEachMessageComesOnce)
 TEST_F(BrokerJSlowLine, ADrainBringsMoreMessagesThanTheWindowHolds)
 {
     fill(3'100, 5'000);
-    for (auto const window : {client::session_options{}.incoming_window, 50U}) {
+    for (auto const window : {client::session_options{}.incoming_window, std::optional{50U}}) {
         auto const session = connection.begin({.incoming_window = window});
         auto const from = session.open_receiver(name, without_prefetch());
         from.add_credit(3'000);
         from.drain();
         int count = 0;
         for (; auto const d = from.try_receive(); ++count) d.release();
-        EXPECT_EQ(count, 3'000) << "with a window of " << window;
+        EXPECT_EQ(count, 3'000) << (window ? "with a narrow window" : "with the default window");
         session.end();
     }
 }

@@ -23,7 +23,7 @@ namespace sluice::test::broker_model {
 
 /// The options of one case. All are legal.
 struct settings {
-    std::uint32_t incoming_window = 2048;
+    std::optional<std::uint32_t> incoming_window{};
     std::uint32_t max_frame_size = 65536;
     std::uint32_t outgoing_frame_max = 65536;
     std::uint32_t first_id = 0;

@@ -101,7 +101,7 @@ TEST(AnyBrokerCommits, AreWholeIfAReceiverInModeSecondEndsFirst)
     if (!peer.has_transactions()) {
         client::container container{quiet()};
         auto const session = container.connect(url_at(broker_port())).begin();
-        EXPECT_THROW(session.begin_transaction(), boost::system::system_error);
+        EXPECT_THROW(static_cast<void>(session.begin_transaction()), boost::system::system_error);
         return;
     }
     mover const m{receiver_settle_mode::second};

@@ -93,7 +93,8 @@ TEST_F(AnyBrokerEnding, AHandlerThatDoesNotSettleIsSlowedDownAndReported)
 TEST_F(AnyBrokerEnding, ATransactionIsWholeAlthoughItsReceiverGoesFirst)
 {
     if (!peer.has_transactions()) {
-        EXPECT_THROW(connect().begin().begin_transaction(), boost::system::system_error);
+        EXPECT_THROW(static_cast<void>(connect().begin().begin_transaction()),
+                     boost::system::system_error);
         return;
     }
     for (auto const closes : {false, true}) {

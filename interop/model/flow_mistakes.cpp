@@ -90,7 +90,9 @@ TEST_F(BrokerJFlow, ABacklogOfLargeMessagesArrivesWithDefaultOptions)
     // The auditor reports the overrun only for a window that was set.
     for (auto const is_default : {true, false}) {
         fill(count, 5'000'000);
-        auto const session = connect().begin({.incoming_window = is_default ? 2'048U : 2'049U});
+        auto const session =
+            connect().begin(is_default ? client::session_options{}
+                                       : client::session_options{.incoming_window = 2'049U});
         auto const from = session.open_receiver(queue);
         ASSERT_TRUE(eventually([&] {
             return is_default ? session.counters().transfers_received >= 2'048

@@ -180,7 +180,8 @@ private:
 settings any_settings()
 {
     using rc::gen::element;
-    return {.incoming_window = *element(2048u, 1u, 2u, 3u, 64u).as("incoming_window"),
+    auto const window = *element(0u, 1u, 2u, 3u, 64u).as("incoming_window, or 0 for unset");
+    return {.incoming_window = window == 0 ? std::nullopt : std::optional{window},
             .max_frame_size = *element(65536u, 512u, 1024u, 4096u).as("max_frame_size"),
             .outgoing_frame_max = *element(65536u, 512u, 4096u).as("outgoing_frame_max"),
             .first_id = *element(0u, 0xffff'fffdu, 0x7fff'fffdu).as("first_id"),

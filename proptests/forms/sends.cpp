@@ -316,8 +316,10 @@ private:
     static client::pipeline_options drawn_window()
     {
         client::pipeline_options o;
-        o.messages_max = pick<std::size_t>("messages_max", {o.messages_max, 1, 2, 5, 8});
-        o.bytes_max = pick<std::size_t>("bytes_max", {o.bytes_max, o.bytes_max, 40, 4'000});
+        if (auto const most = pick<std::size_t>("messages_max", {0, 1, 2, 5, 8}))
+            o.messages_max = most;
+        if (auto const most = pick<std::size_t>("bytes_max", {0, 0, 40, 4'000}))
+            o.bytes_max = most;
         o.failures_max = pick<std::size_t>("failures_max", {o.failures_max, 1, 3});
         o.send.total_timeout = pick("total_timeout", {0ms, 0ms, 0ms, 100ms});
         return o;
@@ -348,7 +350,7 @@ private:
         auto const lag = std::min<std::size_t>(queued_.size() - reported_, 1);
         auto const can_fill =
             to.outstanding() + lag + 1 >= messages_max_
-            || to.outstanding_bytes() + lag * 71'000 + encoded_size_bound(m) >= window_.bytes_max;
+            || to.outstanding_bytes() + lag * 71'000 + encoded_size_bound(m) >= bytes_max_;
         note(name, ": ", form);
         stopwatch const calling;
         auto const code = code_of([&] {
@@ -396,11 +398,11 @@ private:
     {
         met("a push waits", has_waited);
         require(could_fill || !has_waited, "A push waits only for a full window");
-        require(to.outstanding() < messages_max_ && to.outstanding_bytes() < window_.bytes_max,
+        require(to.outstanding() < messages_max_ && to.outstanding_bytes() < bytes_max_,
                 "A push waits while the window is full", to.outstanding());
         require(!has_waited
                     || (to.outstanding() <= messages_max_ / 2
-                        && to.outstanding_bytes() <= window_.bytes_max / 2),
+                        && to.outstanding_bytes() <= bytes_max_ / 2),
                 "A push waits until half of the window is free", to.outstanding());
     }
 
@@ -454,7 +456,8 @@ private:
     unsigned const thread_count_ = pick("pushing threads", {1U, 1U, 1U, 2U, 3U});
     client::pipeline_options const window_ = drawn_window();
     std::size_t const messages_max_ =
-        std::min<std::size_t>(window_.messages_max, options.outstanding_max);
+        std::min<std::size_t>(window_.messages_max.value_or(131'072), options.outstanding_max);
+    std::size_t const bytes_max_ = window_.bytes_max.value_or(64U << 20U);
     client::send_pipeline const pipeline_{to, window_};
     std::vector<unsigned> queued_;
     std::uint64_t reported_ = 0;

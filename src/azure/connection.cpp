@@ -117,7 +117,7 @@ detail::task<receiver> connection::open_receiver_task(service_ptr on, std::strin
     auto const round_trip =
         std::chrono::ceil<client::milliseconds>(std::chrono::steady_clock::now() - asked);
     constexpr std::uint32_t unsettled_max = 11;
-    if (options.prefetch == on_demand)
+    if (!options.prefetch)
         co_await client::detail::request_on_demand(link, unsettled_max, round_trip);
     co_return receiver{std::make_shared<detail::entity>(on, token, name, link.name()), link};
 }

@@ -6,6 +6,8 @@
 
 #include <sluice/client/source_filters.hpp>
 
+#include <algorithm>
+
 namespace sluice::azure::detail {
 namespace {
 

@@ -6,6 +6,8 @@
 
 #include <sluice/codec/printable.hpp>
 
+#include <algorithm>
+
 namespace sluice::azure::detail {
 namespace {
 

@@ -105,7 +105,7 @@ client::receiver_options link_options_for(receiver_options const& options)
         fail(error::invalid_argument,
              "receiver_options::session_id and next_session are both set; use only one");
     client::receiver_options out;
-    out.credit_window = options.prefetch == on_demand ? 0 : options.prefetch;
+    out.credit_window = options.prefetch.value_or(0);
     out.timeout = options.timeout;
     out.snd_settle_mode =
         options.receive_and_delete ? sender_settle_mode::settled : sender_settle_mode::unsettled;

@@ -1,6 +1,7 @@
 // How the client and the listener of the library come onto a memory_network.
 #include "test/memory_pipe.hpp"
 
+#include <sluice/net/tcp_listener.hpp>
 #include <sluice/test/memory_network.hpp>
 
 #include <boost/asio/post.hpp>

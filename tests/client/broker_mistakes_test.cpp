@@ -51,7 +51,7 @@ struct product_rig {
     }
     client::receiver receiver(client::receiver_options options = {})
     {
-        ask_for_queue(options.source, session);
+        ask_for_queue(options.source, connection);
         auto opening = in_background([&] { return session.open_receiver("q", options); });
         peer.attach_link();
         return get(opening).value.value();
@@ -610,7 +610,7 @@ TEST(StreamsFromRabbitMq3, KeepTheWholeWindowSoThatNoTransferWaitsBehindADetach)
     streamed.stream_buffer_max = 16U << 20;
     auto const receiver = rig.receiver(streamed);
     rig.peer.skip_to<flow>();
-    auto const window = client::session_options{}.incoming_window;
+    std::uint32_t const window = 2048;  // the default
     bytes const part(4096);
     for (std::uint32_t i = 0; i < window; ++i) rig.peer.deliver(0, part, false, {}, true);
     EXPECT_EQ(rig.peer.skip_to<flow>()->incoming_window, window);

@@ -33,7 +33,7 @@ TEST(Connect, OpensAndTellsWhoThePeerIs)
     EXPECT_EQ(theirs->hostname, "127.0.0.1");
     peer.send(open{.container_id = "peer"});
     auto const connection = get(call).value.value();
-    EXPECT_EQ(connection.remote_container_id(), "peer");
+    EXPECT_EQ(connection.remote().container_id, "peer");
     EXPECT_EQ(connection.peer(), "127.0.0.1:" + std::to_string(peer.port()));
     EXPECT_EQ(connection.error(), nullptr);
 

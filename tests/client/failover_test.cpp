@@ -285,7 +285,7 @@ TEST(Failover, ARedirectToAListedHostIsFollowedAtTheFirstConnect)
     first.open_connection({.container_id = "p", .properties = {failed}});
     redirect(first, target);
     target.open_connection({.container_id = "target"});
-    EXPECT_EQ(get(call).value.value().remote_container_id(), "target");
+    EXPECT_EQ(get(call).value.value().remote().container_id, "target");
 }
 
 TEST(Failover, ARedirectElsewhereNeedsPermission)

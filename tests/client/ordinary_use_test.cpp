@@ -309,13 +309,27 @@ TEST_F(OrdinaryUse, HandlerAndIoThreadsBlockAsynchronousSignals)
 }
 #endif
 
+TEST_F(OrdinaryUse, LinkOptionsTakeDesignatedInitialisers)
+{
+    to = connection.open_sender("q", {.name = "to", .text_as_data = true});
+    auto const from =
+        connection.async_open_receiver("q", {.name = "from", .credit_window = 1}, use_future).get();
+    EXPECT_EQ(to.name(), "to");
+    EXPECT_EQ(from.name(), "from");
+    to.send("first");
+    to.send("second");
+    auto const held = from.receive(10s);
+    EXPECT_EQ(held.message().kind(), body_kind::data);
+    EXPECT_EQ(connection.open_receiver("q").receive(10s).message().body_text(), "second");
+}
+
 TEST(ScriptedUse, ThePeersOpenAndAttachAreReadable)
 {
     auto const properties =
         encoded(value{value_map{{symbol{"product"}, "Broker"}, {symbol{"version"}, "1.2"}}});
     client_rig rig{{}, strict(), {.container_id = "peer", .properties = {properties}}};
     EXPECT_EQ(rig.connection.remote().product, "Broker");
-    EXPECT_EQ(rig.session.remote_connection().version, "1.2");
+    EXPECT_EQ(rig.connection.remote().version, "1.2");
     client::receiver_options options;
     options.offered_capabilities = {"echoed"};
     auto const theirs = rig.receiver(options).remote();

@@ -105,7 +105,7 @@ TEST(StopToken, EndsAPipelinesWaitAndLosesNoResult)
 TEST(StopToken, EndsABeginOfATransaction)
 {
     client_rig rig;
-    EXPECT_EQ(stopped([&](auto stop) { rig.session.begin_transaction(stop); },
+    EXPECT_EQ(stopped([&](auto stop) { (void)rig.session.begin_transaction(stop); },
                       [&] { rig.peer.skip_to<attach>(); }),
               error::operation_aborted);
 }
@@ -146,7 +146,7 @@ TEST(StopToken, EndsAnOpenAndDetachesItsLink)
              },
              [](auto const& on, auto stop) { client::requester::open(on, "q", {}, stop); },
              [&](auto const& on, auto stop) {
-                 client::responder::open(on, "q", echo, {}, stop);
+                 (void)client::responder::open(on, "q", echo, {}, stop);
              }}) {
         client_rig rig;
         EXPECT_EQ(stopped([&](auto stop) { call(rig.session, stop); },

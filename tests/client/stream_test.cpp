@@ -226,20 +226,21 @@ TEST(Stream, OneReadTakesAllTheFramesThatHaveCome)
 TEST(Stream, NarrowsOnlyTheDefaultSessionWindow)
 {
     bytes const part(4096);
-    auto const renewal_of = [&](std::uint32_t window) {
+    auto const renewal_of = [&](std::optional<std::uint32_t> window) {
         client_rig rig{{.incoming_window = window}};
         client::receiver_options o;
         o.streamed = true;
         o.stream_buffer_max = 16u << 20;
         auto const receiver = rig.receiver(o);
         rig.peer.skip_to<flow>();
-        for (auto i = 0u; i < window; ++i) rig.peer.deliver(0, part, false, {}, true);
+        for (auto i = 0u; i < window.value_or(2048); ++i)
+            rig.peer.deliver(0, part, false, {}, true);
         return rig.peer.skip_to<flow>()->incoming_window;
     };
-    EXPECT_EQ(renewal_of(2047), 2047u);
+    EXPECT_EQ(renewal_of(2048), 2048u);
     // A pause of a second between two frames ends the narrowing, so a stalled run is repeated.
-    auto renewed = renewal_of(2048);
-    for (int i = 0; i < 5 && renewed == 2048; ++i) renewed = renewal_of(2048);
+    auto renewed = renewal_of({});
+    for (int i = 0; i < 5 && renewed == 2048; ++i) renewed = renewal_of({});
     EXPECT_EQ(renewed, (1u << 20) / part.size());
 }
 

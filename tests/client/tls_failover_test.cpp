@@ -49,7 +49,7 @@ TEST(TlsFailover, AnUntrustedHostIsSkipped)
     auto options = trusting(ca);
     options.reconnect->urls = {at(second.port())};
     client::container container;
-    EXPECT_EQ(container.connect("amqps://" + at(first.port()), options).remote_container_id(),
+    EXPECT_EQ(container.connect("amqps://" + at(first.port()), options).remote().container_id,
               "standby");
 }
 

@@ -37,7 +37,7 @@ TEST(ClientTls, AListenerTakesConnectionsInOverTlsAndOverWebSocket)
         auto const c = container.connect((websocket ? "wss://127.0.0.1:" : "amqps://127.0.0.1:")
                                              + std::to_string(listener.port()),
                                          o);
-        EXPECT_EQ(c.remote_container_id(), server.id());
+        EXPECT_EQ(c.remote().container_id, server.id());
         c.close();
     }
 }
@@ -137,7 +137,7 @@ TEST(ClientTls, AConnectionComesBackOverTls)
     o.reconnect->initial_delay = client::milliseconds{1};
     o.reconnect->max_delay = client::milliseconds{10};
     auto const c = container.connect("amqps://127.0.0.1:" + std::to_string(dying.port()), o);
-    EXPECT_EQ(c.remote_container_id(), first->id());
+    EXPECT_EQ(c.remote().container_id, first->id());
     auto const changes = c.state_changes();
     first.reset();  // its end closes every connection at once
     for (;;) {
@@ -146,7 +146,7 @@ TEST(ClientTls, AConnectionComesBackOverTls)
         if (change->state == client::connection_state::open && change->reconnects > 0)
             break;
     }
-    EXPECT_EQ(c.remote_container_id(), second.id());
+    EXPECT_EQ(c.remote().container_id, second.id());
 }
 
 }  // namespace

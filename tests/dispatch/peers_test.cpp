@@ -60,7 +60,10 @@ public:
         o.desired_capabilities = {"sole-connection-for-container"};
         if (reconnects)
             o.reconnect->keep_links = 0s;
-        auto begun = in_background([&] { session = container_.connect(peer.url(), o).begin(); });
+        auto begun = in_background([&] {
+            connection = container_.connect(peer.url(), o);
+            session = connection.begin();
+        });
         greet();
         get(begun);
     }
@@ -68,7 +71,7 @@ public:
 
     client::receiver open(client::receiver_options options)
     {
-        ask_for_queue(options.source, session);
+        ask_for_queue(options.source, connection);
         client::receiver link;
         expect("attach", [&] { link = session.open_receiver(options.source.address, options); });
         return link;
@@ -130,6 +133,7 @@ private:
 
 public:
     scripted_peer peer;
+    client::connection connection;
     client::session session;
     bool refuses_receivers = false;
     bool ignores_drains = false;

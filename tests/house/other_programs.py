@@ -119,6 +119,9 @@ def compiler_options(sluice):
     sluice.runs('no_coroutines', '-DBOOST_ASIO_DISABLE_CO_AWAIT')
     for header in ('client/lean.hpp', 'engine/connection.hpp', 'node/node.hpp', 'audit/finding.hpp'):
         sluice.stops_the_compiler('-std=c++17', header, 'Sluice needs C++20')
+    for header in ('lean.hpp', 'requester.hpp'):
+        included = run(COMPILER, '-std=c++20', *sluice.cflags, '-M', '-xc++', ROOT / 'include/sluice/client' / header)
+        assert 'sluice/client/sender.hpp' in included and not re.search(r'engine/connection|asio/ip/tcp', included), header
     run(COMPILER, '-std=c++17', *sluice.cflags, '-fsyntax-only', ROOT / 'tests/house/consumer/main.cpp')
 
 

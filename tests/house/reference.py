@@ -63,7 +63,11 @@ def compare(page: str, owner: str, names: Iterable[str], listed: Rows) -> Iterat
 
 
 def option_faults(project: pathlib.Path) -> Iterator[str]:
-    sections = dict(re.findall(r'^## (\w+)\n(.*?)(?=^## |\Z)', (project / OPTIONS).read_text('utf-8'), re.S | re.M))
+    sections: dict[str, str] = {}
+    page = (project / OPTIONS).read_text('utf-8')
+    for structs, text in re.findall(r'^## (\w+(?: and \w+)?)\n(.*?)(?=^## |\Z)', page, re.S | re.M):
+        for struct in structs.split(' and '):
+            sections[struct] = sections.get(struct, '') + text
     for header in sorted((project / 'include/sluice/client').glob('*.hpp')):
         for struct, body in STRUCT.findall(code(header)):
             matches = (MEMBER.fullmatch(statement.strip()) for statement in body.split(';'))

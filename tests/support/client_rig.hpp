@@ -141,9 +141,9 @@ private:
 };
 
 /// Names the kind of node for a scripted Artemis, which would otherwise get a browser first.
-inline void ask_for_queue(client::terminus& node, client::session const& on)
+inline void ask_for_queue(client::terminus& node, client::connection const& on)
 {
-    if (on.remote_connection().product.ends_with("artemis") && node.capabilities.empty())
+    if (on.remote().product.ends_with("artemis") && node.capabilities.empty())
         node.capabilities = {"queue"};
 }
 
@@ -175,7 +175,7 @@ struct client_rig {
 
     client::sender sender(std::uint32_t credit = 0, client::sender_options options = {})
     {
-        ask_for_queue(options.target, session);
+        ask_for_queue(options.target, connection);
         auto s = in_background([&] { return session.open_sender("q", options); });
         auto const theirs = peer.attach_link();
         if (credit > 0)
@@ -186,7 +186,7 @@ struct client_rig {
     }
     client::receiver receiver(client::receiver_options options = {})
     {
-        ask_for_queue(options.source, session);
+        ask_for_queue(options.source, connection);
         auto r = in_background([&] { return session.open_receiver("q", options); });
         peer.attach_link();
         auto out = get(r);

@@ -23,9 +23,9 @@ public:
     static constexpr std::uint32_t message_format = 0x8001'3700;
 
     /// @param size_max in bytes
-    explicit batch(std::size_t size_max) noexcept : size_max_{size_max} {}
     /// @param count_max the most messages that it takes
-    batch(std::size_t size_max, std::size_t count_max) noexcept
+    explicit batch(std::size_t size_max,
+                   std::size_t count_max = (std::numeric_limits<std::size_t>::max)()) noexcept
         : size_max_{size_max}, count_max_{count_max}
     {
     }
@@ -46,7 +46,7 @@ public:
 
 private:
     std::size_t size_max_;
-    std::size_t count_max_ = (std::numeric_limits<std::size_t>::max)();
+    std::size_t count_max_;
     std::size_t count_ = 0;
     value partition_key_;
     bytes encoded_;

@@ -2,9 +2,8 @@
 #pragma once
 
 #include <sluice/azure/credentials.hpp>
-#include <sluice/client/lean.hpp>
-// After lean.hpp, which has to be the first of the client's headers.
 #include <sluice/client/detail/spawn.hpp>
+#include <sluice/client/lean.hpp>
 #include <sluice/export.hpp>
 
 namespace sluice::azure {

@@ -5,14 +5,14 @@
 
 namespace sluice::azure {
 
-/// The `prefetch` with which a receiver requests only the messages that the program waits for.
-inline constexpr std::uint32_t on_demand = 0xffff'ffff;
+/// The `prefetch` with which a receiver requests only the messages that the program waits for. At
+/// most 11 can then be unsettled.
+inline constexpr std::nullopt_t on_demand = std::nullopt;
 
 struct receiver_options {
-    /// The maximum of unsettled messages plus outstanding credit. With any value but `on_demand`,
-    /// so many are requested in advance, and their locks run while they wait. 0: grant credit
-    /// manually with link().add_credit().
-    std::uint32_t prefetch = on_demand;
+    /// The maximum of unsettled messages plus outstanding credit. So many are requested in advance,
+    /// and their locks run while they wait. 0: grant credit manually with link().add_credit().
+    std::optional<std::uint32_t> prefetch = on_demand;
     /// At-most-once: the service removes each message as it sends it, and nothing is settled.
     bool receive_and_delete = false;
     std::optional<std::string> session_id{};  ///< locks this session

@@ -236,7 +236,7 @@ public:
 
     std::shared_ptr<detail::channel_core> const& core() const noexcept { return core_; }
 
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#ifdef __cpp_lib_jthread
     // ---- blocking calls that a stop request cancels
 
     template <detail::stop_token Stop>

@@ -60,7 +60,7 @@ public:
         return async_answer(dead_letter, std::move(why), std::forward<Token>(token));
     }
 
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#ifdef __cpp_lib_jthread
     /// Blocking, until a stop is requested. A stop before the call leaves the value unsettled.
     template <detail::stop_token Stop>
     void ack(Stop stop)

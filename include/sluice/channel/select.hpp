@@ -215,7 +215,7 @@ public:
 
     /// Blocking. @throws boost::system::system_error, and what a handler throws
     selected<Cases...> wait() { return wait_with(detail::blocking{}); }
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#ifdef __cpp_lib_jthread
     /// A stop request cancels the select.
     template <detail::stop_token Stop>
     selected<Cases...> wait(Stop stop)
@@ -360,7 +360,7 @@ public:
                             });
     }
     std::size_t wait() { return wait_with(detail::blocking{}); }
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#ifdef __cpp_lib_jthread
     template <detail::stop_token Stop>
     std::size_t wait(Stop stop)
     {

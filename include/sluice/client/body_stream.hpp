@@ -31,7 +31,7 @@ public:
     {
         return detail::initiate<std::size_t>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, data](detail::reply_ptr<std::size_t> r) {
+            [self = *this, data](auto r) {
                 self.start_write(data, false, std::move(r));
             });
     }
@@ -45,7 +45,7 @@ public:
     {
         return detail::initiate<std::size_t>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, content](detail::reply_ptr<std::size_t> r) {
+            [self = *this, content](auto r) {
                 self.start_write(content, true, std::move(r));
             });
     }
@@ -58,7 +58,7 @@ public:
     {
         return detail::initiate<outcome>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<outcome> r) { self.start_finish(std::move(r)); });
+            [self = *this](auto r) { self.start_finish(std::move(r)); });
     }
     outcome finish() const;
 

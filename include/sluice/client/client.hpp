@@ -26,4 +26,5 @@
 #include <sluice/net/tcp.hpp>
 #include <sluice/net/tcp_listener.hpp>
 
+#include <boost/asio/any_completion_handler.hpp>
 #include <boost/asio/use_future.hpp>

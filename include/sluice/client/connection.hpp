@@ -29,7 +29,7 @@ public:
     {
         return detail::initiate<session>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, o = std::move(options)](detail::reply_ptr<session> r) mutable {
+            [self = *this, o = std::move(options)](auto r) mutable {
                 self.start_begin(std::move(o), std::move(r));
             });
     }
@@ -95,7 +95,7 @@ public:
     sender open_sender(Address&& address, sender_options options, Stop stop) const
     {
         return async_open_sender(std::forward<Address>(address), std::move(options),
-                                 detail::until_stopped{std::move(stop)});
+                                 detail::stopped_by(std::move(stop)));
     }
     template <class Address, detail::stop_token Stop>
     sender open_sender(Address&& address, Stop stop) const
@@ -106,7 +106,7 @@ public:
     receiver open_receiver(Address&& address, receiver_options options, Stop stop) const
     {
         return async_open_receiver(std::forward<Address>(address), std::move(options),
-                                   detail::until_stopped{std::move(stop)});
+                                   detail::stopped_by(std::move(stop)));
     }
     template <class Address, detail::stop_token Stop>
     receiver open_receiver(Address&& address, Stop stop) const
@@ -116,7 +116,7 @@ public:
     template <detail::stop_token Stop>
     session begin(session_options options, Stop stop) const
     {
-        return async_begin(std::move(options), detail::until_stopped{std::move(stop)});
+        return async_begin(std::move(options), detail::stopped_by(std::move(stop)));
     }
 #endif
 
@@ -133,7 +133,7 @@ public:
         return detail::initiate<consumer>(
             get_executor(), std::forward<Token>(token),
             [self = *this, h = detail::as_consumer_handler(std::move(handler)),
-             o = std::move(options)](detail::reply_ptr<consumer> r) mutable {
+             o = std::move(options)](auto r) mutable {
                 self.start_consume(std::move(h), std::move(o), std::move(r));
             });
     }
@@ -143,7 +143,7 @@ public:
                                    consumer_options options = {}) const
     {
         set_source(options.receiver.source, std::move(address));
-        return detail::wait_for<consumer>([&](detail::reply_ptr<consumer> r) {
+        return detail::wait_for<consumer>([&](auto r) {
             start_consume(detail::as_consumer_handler(std::move(handler)), std::move(options),
                           std::move(r));
         });
@@ -159,7 +159,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<> r) { self.start_close({}, std::move(r)); });
+            [self = *this](auto r) { self.start_close({}, std::move(r)); });
     }
     void close() const;
     /// Closes at once with an error. Writes the settlements and sends that fit, and drops the rest.
@@ -168,14 +168,12 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, why = std::move(why)](detail::reply_ptr<> r) mutable {
+            [self = *this, why = std::move(why)](auto r) mutable {
                 self.start_close(std::move(why), std::move(r));
             });
     }
     void close(amqp_error why) const;
 
-    /// What the peer's open said: its container-id; empty before.
-    std::string remote_container_id() const;
     /// The peer's product, version, properties and capabilities. Empty before its open.
     remote_open remote() const;
     /// "host:port" of the peer.
@@ -193,7 +191,7 @@ public:
     /// Registers a step between each reconnect and the return of the links, for example to put a
     /// token or declare a queue. Steps run on the container's threads, one after the other in the
     /// order of registration, each within connection_options::timeout. They may block, except in
-    /// direct mode, and can use only links with link_options::attach_first.
+    /// direct mode, and can use only links with the option `attach_first`.
     ///
     /// The connection keeps no step alive: it is removed when the result is destroyed.
     [[nodiscard]] step_registration on_reconnect(std::function<void(reconnect_step)> step) const;
@@ -203,7 +201,7 @@ public:
     auto async_sleep(milliseconds delay, Token&& token = {}) const
     {
         return detail::initiate<>(get_executor(), std::forward<Token>(token),
-                                  [self = *this, delay](detail::reply_ptr<> r) {
+                                  [self = *this, delay](auto r) {
                                       self.start_sleep(delay, std::move(r));
                                   });
     }

@@ -67,8 +67,9 @@ using consumer_function = std::function<void(delivery const&)>;
 using consumer_coroutine = std::function<boost::asio::awaitable<void>(delivery const&)>;
 using consumer_handler = std::variant<consumer_function, consumer_coroutine>;
 
-template <class Handler>
-consumer_handler as_consumer_handler(Handler handler)
+/// @tparam Result a parameter, so that only programs with a consumer compile the variant
+template <class Handler, class Result = consumer_handler>
+Result as_consumer_handler(Handler handler)
 {
     constexpr bool takes_delivery = std::is_invocable_v<Handler&, delivery const&>;
     static_assert(takes_delivery,
@@ -77,11 +78,11 @@ consumer_handler as_consumer_handler(Handler handler)
         return {};  // Avoids further errors.
     } else if constexpr (std::is_same_v<std::invoke_result_t<Handler&, delivery const&>,
                                         boost::asio::awaitable<void>>) {
-        return consumer_coroutine{std::move(handler)};
+        return Result{std::in_place_type<consumer_coroutine>, std::move(handler)};
     } else {
         static_assert(std::is_void_v<std::invoke_result_t<Handler&, delivery const&>>,
                       "a handler returns void or asio::awaitable<void>");
-        return consumer_handler{std::in_place_type<consumer_function>, std::move(handler)};
+        return Result{std::in_place_type<consumer_function>, std::move(handler)};
     }
 }
 
@@ -104,10 +105,9 @@ public:
     template <detail::token Token = default_token>
     auto async_stop(milliseconds timeout, Token&& token = {}) const
     {
-        return detail::initiate<>(get_executor(), std::forward<Token>(token),
-                                  [self = *this, timeout](detail::reply_ptr<> r) {
-                                      self.start_stop(timeout, std::move(r));
-                                  });
+        return detail::initiate<>(
+            get_executor(), std::forward<Token>(token),
+            [self = *this, timeout](auto r) { self.start_stop(timeout, std::move(r)); });
     }
     /// Blocks until the running handlers have returned and the other messages are back with the
     /// broker. After `timeout`, it detaches at once and throws.

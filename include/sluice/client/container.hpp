@@ -62,7 +62,7 @@ public:
         return detail::initiate<connection>(
             get_executor(), std::forward<Token>(token),
             [core = core_, u = std::move(url),
-             o = std::move(options)](detail::reply_ptr<connection> r) mutable {
+             o = std::move(options)](auto r) mutable {
                 start_connect(core, std::move(u), std::move(o), std::move(r));
             });
     }
@@ -79,7 +79,7 @@ public:
     connection connect(std::string url, connection_options options, Stop stop)
     {
         return async_connect(std::move(url), std::move(options),
-                             detail::until_stopped{std::move(stop)});
+                             detail::stopped_by(std::move(stop)));
     }
     template <detail::stop_token Stop>
     connection connect(std::string url, Stop stop)

@@ -10,10 +10,6 @@
 
 #include <chrono>
 
-#ifndef SLUICE_DETAIL_LEAN  // see lean.hpp
-#include <sluice/engine/connection.hpp>
-#endif
-
 namespace sluice::client {
 
 /// What came of sends. Each send that has ended is in exactly one of the outcomes or in `failed`.

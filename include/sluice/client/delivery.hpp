@@ -26,8 +26,9 @@ struct modification {
 /// earlier.
 ///
 /// A delivery whose last handle goes without an answer is released, so that the peer may give it to
-/// somebody else. If an exception destroyed the handle, the outcome is `modified` with
-/// delivery-failed, after a backoff. A delivery that the sender settled needs no answer.
+/// somebody else. If an exception destroyed the handle, the receiver hands the delivery out again
+/// after a backoff; see receiver_options::failure_backoff_max. A delivery that the sender settled
+/// needs no answer.
 ///
 /// Distinct handles: safe to use concurrently. Answers to one delivery from several threads: the
 /// first one counts.
@@ -90,7 +91,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, state = std::move(encoded_state)](detail::reply_ptr<> r) mutable {
+            [self = *this, state = std::move(encoded_state)](auto r) mutable {
                 self.start_settle(std::move(state), std::move(r));
             });
     }
@@ -107,7 +108,7 @@ public:
     {
         return detail::initiate<std::size_t>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, into](detail::reply_ptr<std::size_t> r) mutable {
+            [self = *this, into](auto r) mutable {
                 self.start_read(into, std::move(r));
             });
     }

@@ -7,11 +7,6 @@
 #include <functional>
 #include <string_view>
 
-#ifndef SLUICE_DETAIL_LEAN  // see lean.hpp
-#include <sluice/net/sasl_users.hpp>
-#include <sluice/net/tcp_listener.hpp>
-#endif
-
 namespace sluice::net {
 class sasl_users;
 class tcp_listener;

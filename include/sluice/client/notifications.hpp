@@ -37,16 +37,15 @@ public:
     /// code (error::operation_aborted if it has none). Cancelling takes no fact out.
     /// Destroying the last copy of this object ends the wait, and destroys its handler uncalled.
     template <detail::token Token = default_token>
-    auto async_next(Token&& token = {}) const
+    auto async_next(Token&& token = {}) const&
     {
         return detail::initiate<T>(
             channel_->get_executor(), std::forward<Token>(token),
             [c = channel_](detail::reply_ptr<T> r) { c->start_next(std::move(r)); });
     }
     /// On a temporary that is the only copy, the wait lasts until it completes.
-    // No type matches `int`, so `&notifications::async_next<Token>` names only the overload above.
-    template <int = 0, detail::token Token>
-    auto async_next(Token&& token) &&
+    template <detail::token Token = default_token>
+    auto async_next(Token&& token = {}) &&
     {
         auto const is_only_copy = channel_.use_count() == 1;
         return detail::initiate<T>(channel_->get_executor(), std::forward<Token>(token),

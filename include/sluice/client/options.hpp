@@ -21,10 +21,6 @@
 #include <string>
 #include <vector>
 
-#ifndef SLUICE_DETAIL_LEAN  // see lean.hpp
-#include <sluice/net/tcp.hpp>
-#endif
-
 namespace sluice::client {
 
 using std::chrono::milliseconds;
@@ -206,8 +202,10 @@ struct session_options {
     /// The ids to begin with. Unset: 0.
     std::optional<transfer_id> next_outgoing_id{};
     std::optional<delivery_number> next_delivery_id{};
-    std::uint32_t incoming_window = 2048;  ///< transfer frames that may wait here
-    std::uint32_t handle_max = 1023;       ///< highest handle; each link has one, from 0
+    /// Transfer frames that may wait here. Unset: 2,048, which is narrowed on brokers that would
+    /// otherwise delay other messages and answers.
+    std::optional<std::uint32_t> incoming_window{};
+    std::uint32_t handle_max = 1023;  ///< highest handle; each link has one, from 0
     /// Octets of deliveries that you have not taken yet. Beyond, the window shuts.
     std::size_t buffered_bytes_max = 8u << 20;
     /// Of a server: requests for links that the peer has taken back and whose handler has not run;
@@ -265,13 +263,12 @@ inline typed_address topic_address(std::string name)
     return {typed_address::kind::topic, std::move(name)};
 }
 
-/// What senders and receivers have in common.
-struct link_options {
+/// Settings of a sender.
+struct sender_options {
     std::string name{};  ///< empty: one that no other link of this container has
     sender_settle_mode snd_settle_mode = sender_settle_mode::mixed;
     receiver_settle_mode rcv_settle_mode = receiver_settle_mode::first;
-    /// In bytes; a larger incoming message detaches the link. 0: 1 GiB, or a quarter of the
-    /// process's memory limit if that is less; no limit for senders and streamed receivers.
+    /// In bytes, as the attach states it. 0: no limit.
     std::uint64_t max_message_size = 0;
     milliseconds timeout{0};  ///< of calls on it that expect an answer; 0: the session's
     std::vector<std::string> offered_capabilities{};
@@ -280,10 +277,6 @@ struct link_options {
     /// Attaches at once after a reconnect, so that the steps of connection::on_reconnect() can use
     /// it. Other links wait for those steps.
     bool attach_first = false;
-};
-
-/// Settings of a sender. Assign its members: g++ warns of braces that leave the base out.
-struct sender_options : link_options {
     terminus source{};
     terminus target{};       ///< its address is set by open_sender(address)
     bytes encoded_target{};  ///< instead of `target`: a coordinator, say
@@ -317,8 +310,21 @@ enum class surplus_release : std::uint8_t {
     any_order,
 };
 
-/// Settings of a receiver. Assign its members: g++ warns of braces that leave the base out.
-struct receiver_options : link_options {
+/// Settings of a receiver.
+struct receiver_options {
+    std::string name{};  ///< empty: one that no other link of this container has
+    sender_settle_mode snd_settle_mode = sender_settle_mode::mixed;
+    receiver_settle_mode rcv_settle_mode = receiver_settle_mode::first;
+    /// In bytes; a larger incoming message detaches the link. 0: 1 GiB, or a quarter of the
+    /// process's memory limit if that is less; no limit for a streamed receiver.
+    std::uint64_t max_message_size = 0;
+    milliseconds timeout{0};  ///< of calls on it that expect an answer; 0: the session's
+    std::vector<std::string> offered_capabilities{};
+    std::vector<std::string> desired_capabilities{};
+    encoded_map properties{};
+    /// Attaches at once after a reconnect, so that the steps of connection::on_reconnect() can use
+    /// it. Other links wait for those steps.
+    bool attach_first = false;
     terminus source{};  ///< its address is set by open_receiver(address)
     terminus target{};
     bytes encoded_target{};  ///< instead of `target`: a coordinator, say
@@ -333,8 +339,10 @@ struct receiver_options : link_options {
     bool streamed = false;  ///< deliveries come at their first frame and are read in parts
     /// Octets of a streamed delivery that wait to be read. Beyond, its frames wait in the session.
     std::size_t stream_buffer_max = 1u << 20;
-    /// An unsettled delivery that an exception destroys is returned to the peer after a backoff,
-    /// which starts at 10 ms and doubles up to this value while failures continue.
+    /// An unsettled delivery that an exception destroys is handed out again after a backoff,
+    /// which starts at 10 ms and doubles up to this value while failures continue. It returns to
+    /// the peer as failed instead if the receiver is streamed, has manual or adaptive credit,
+    /// belongs to a listener, or reads from Service Bus.
     milliseconds failure_backoff_max{1'000};
     /// For a source that is a log: the message annotation that holds each message's ascending
     /// position. After a reconnect, messages that were already settled are not delivered again.

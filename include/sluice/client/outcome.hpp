@@ -5,10 +5,6 @@
 #include <sluice/engine/outcome_kind.hpp>
 #include <sluice/export.hpp>
 
-#ifndef SLUICE_DETAIL_LEAN  // see lean.hpp
-#include <sluice/engine/delivery.hpp>
-#endif
-
 #include <concepts>
 #include <iosfwd>
 

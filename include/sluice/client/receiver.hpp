@@ -40,7 +40,7 @@ public:
     auto async_receive(milliseconds timeout, Token&& token = {}) const
     {
         return detail::initiate<delivery>(get_executor(), std::forward<Token>(token),
-                                          [self = *this, timeout](detail::reply_ptr<delivery> r) {
+                                          [self = *this, timeout](auto r) {
                                               self.start_receive(timeout, std::move(r));
                                           });
     }
@@ -56,7 +56,7 @@ public:
     template <detail::stop_token Stop>
     delivery receive(milliseconds timeout, Stop stop) const
     {
-        return async_receive(timeout, detail::until_stopped{std::move(stop)});
+        return async_receive(timeout, detail::stopped_by(std::move(stop)));
     }
     template <detail::stop_token Stop>
     delivery receive(Stop stop) const
@@ -81,7 +81,7 @@ public:
     auto async_receive_unless_empty(milliseconds timeout, Token&& token = {}) const
     {
         return detail::initiate<delivery>(get_executor(), std::forward<Token>(token),
-                                          [self = *this, timeout](detail::reply_ptr<delivery> r) {
+                                          [self = *this, timeout](auto r) {
                                               self.start_unless_empty(timeout, std::move(r));
                                           });
     }
@@ -101,7 +101,7 @@ public:
     {
         return detail::initiate<std::vector<delivery>>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, count_max, timeout](detail::reply_ptr<std::vector<delivery>> r) {
+            [self = *this, count_max, timeout](auto r) {
                 self.start_batch(count_max, timeout, std::move(r));
             });
     }
@@ -112,7 +112,7 @@ public:
     std::vector<delivery> receive_batch(std::size_t count_max, milliseconds timeout,
                                         Stop stop) const
     {
-        return async_receive_batch(count_max, timeout, detail::until_stopped{std::move(stop)});
+        return async_receive_batch(count_max, timeout, detail::stopped_by(std::move(stop)));
     }
 #endif
 
@@ -121,7 +121,7 @@ public:
     ///
     /// A handler may call anything from within: set another handler, close anything, drop the last
     /// handle. What it throws goes to container_options::on_exception; the delivery, unless
-    /// settled, is returned as failed after a backoff (receiver_options::failure_backoff_max).
+    /// settled, is handed out again after a backoff (receiver_options::failure_backoff_max).
     /// A delivery that it drops without an outcome is released after the same backoff.
     void on_message(std::function<void(delivery)> handler) const&;
     /// On a temporary that is the only handle, the link stays open until its session or connection
@@ -150,7 +150,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<> r) { self.start_drain(std::move(r)); });
+            [self = *this](auto r) { self.start_drain(std::move(r)); });
     }
     void drain() const;
 
@@ -169,7 +169,7 @@ public:
     auto async_stop(milliseconds timeout, Token&& token = {}) const
     {
         return detail::initiate<>(get_executor(), std::forward<Token>(token),
-                                  [self = *this, timeout](detail::reply_ptr<> r) {
+                                  [self = *this, timeout](auto r) {
                                       self.start_stop(timeout, std::move(r));
                                   });
     }
@@ -183,7 +183,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<> r) { self.start_close({}, std::move(r)); });
+            [self = *this](auto r) { self.start_close({}, std::move(r)); });
     }
     void close() const;
     template <detail::token Token = default_token>
@@ -191,7 +191,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, why = std::move(why)](detail::reply_ptr<> r) mutable {
+            [self = *this, why = std::move(why)](auto r) mutable {
                 self.start_close(std::move(why), std::move(r));
             });
     }
@@ -206,7 +206,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<> r) { self.start_unsubscribe(std::move(r)); });
+            [self = *this](auto r) { self.start_unsubscribe(std::move(r)); });
     }
     void unsubscribe() const;
 

@@ -4,8 +4,8 @@
 #include <sluice/client/options.hpp>
 #include <sluice/codec/value.hpp>
 
-#include <algorithm>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace sluice::client {
@@ -18,7 +18,11 @@ struct remote_extensions {
 
     bool offers(std::string_view capability) const
     {
-        return std::ranges::find(offered_capabilities, capability) != offered_capabilities.end();
+        // NOLINTNEXTLINE(readability-use-anyofallof): <algorithm> is slow to compile
+        for (auto const& offered : offered_capabilities)
+            if (offered == capability)
+                return true;
+        return false;
     }
 };
 

@@ -93,7 +93,7 @@ public:
                           Stop stop)
     {
         return async_open(on, std::forward<Address>(address), std::move(options),
-                          detail::until_stopped{std::move(stop)});
+                          detail::stopped_by(std::move(stop)));
     }
 #endif
 
@@ -133,7 +133,7 @@ public:
     template <detail::stop_token Stop>
     message request(message m, milliseconds timeout, Stop stop) const
     {
-        return async_request(std::move(m), timeout, detail::until_stopped{std::move(stop)});
+        return async_request(std::move(m), timeout, detail::stopped_by(std::move(stop)));
     }
     template <detail::stop_token Stop>
     message request(message m, Stop stop) const

@@ -70,9 +70,9 @@ public:
 
     /// Attaches both links; the peer has to have an anonymous relay (a target without an address)
     /// unless responder_options::replies is set. Blocking. @throws boost::system::system_error
-    static responder open(session const& on, std::string const& address, handler h,
+    [[nodiscard]] static responder open(session const& on, std::string const& address, handler h,
                           responder_options options = {});
-    static responder open(session const& on, std::string const& address, function f,
+    [[nodiscard]] static responder open(session const& on, std::string const& address, function f,
                           responder_options options = {});
 
     /// The asynchronous form; `serve` is a `handler` or a `function`. Cancelling detaches what was
@@ -98,7 +98,7 @@ public:
                           std::forward<Token>(token));
     }
     template <class Serve>
-    static responder open(session const& on, typed_address const& address, Serve serve,
+    [[nodiscard]] static responder open(session const& on, typed_address const& address, Serve serve,
                           responder_options options = {})
     {
         address.apply_to(options.receiver.source);
@@ -107,11 +107,11 @@ public:
 #ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_open().
     template <class Address, class Serve, detail::stop_token Stop>
-    static responder open(session const& on, Address&& address, Serve serve,
+    [[nodiscard]] static responder open(session const& on, Address&& address, Serve serve,
                           responder_options options, Stop stop)
     {
         return async_open(on, std::forward<Address>(address), std::move(serve), std::move(options),
-                          detail::until_stopped{std::move(stop)});
+                          detail::stopped_by(std::move(stop)));
     }
 #endif
 

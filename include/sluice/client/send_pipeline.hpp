@@ -3,15 +3,17 @@
 
 #include <sluice/client/sender.hpp>
 
+#include <optional>
 #include <vector>
 
 namespace sluice::client {
 
 struct pipeline_options {
-    /// In flight; at least 1, at most sender_options::outstanding_max. A limit that is left at its
-    /// default starts at 4,096 messages or 4 MiB, and grows while the round trip limits the rate.
-    std::size_t messages_max = 131'072;
-    std::size_t bytes_max = 64u << 20;  ///< in flight; one message may exceed it
+    /// In flight; at least 1, at most sender_options::outstanding_max. Unset: it starts at 4,096,
+    /// and grows up to 131,072 while the round trip limits the rate.
+    std::optional<std::size_t> messages_max{};
+    /// In flight; one message may exceed it. Unset: it grows likewise from 4 MiB to 64 MiB.
+    std::optional<std::size_t> bytes_max{};
     /// Once this many failures wait for a flush, push() fails with error::queue_full.
     std::size_t failures_max = 10'000;
     send_options send{};  ///< for every message; `tag` must be empty
@@ -59,11 +61,10 @@ public:
         if constexpr (std::is_same_v<std::decay_t<Token>, default_token>) {
             return push_in_coroutine(*this, std::move(prepared), token);
         } else {
-            return detail::initiate<>(
-                get_executor(), std::forward<Token>(token),
-                [self = *this, m = std::move(prepared)](detail::reply_ptr<> r) mutable {
-                    self.start_push(std::move(m), std::move(r));
-                });
+            return detail::initiate<>(get_executor(), std::forward<Token>(token),
+                                      [self = *this, m = std::move(prepared)](auto r) mutable {
+                                          self.start_push(std::move(m), std::move(r));
+                                      });
         }
     }
     /// Queues a message, and blocks while the window is full. Throws the errors of async_push().
@@ -72,7 +73,7 @@ public:
     {
         detail::require_blocking_allowed();
         if (!queue(prepare(std::forward<Message>(m))))
-            detail::wait_for<>([this](detail::reply_ptr<> r) { start_wait(std::move(r)); });
+            detail::wait_for<>([this](auto r) { start_wait(std::move(r)); });
     }
 
     /// Waits until no message is in flight. Cancelling ends only the wait and loses no result.
@@ -81,24 +82,24 @@ public:
     {
         return detail::initiate<flush_result>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<flush_result> r) { self.start_flush(std::move(r)); });
+            [self = *this](auto r) { self.start_flush(std::move(r)); });
     }
     /// Blocks until no message is in flight. Check the result: a failed message does not throw.
     [[nodiscard]] flush_result flush() const;
 
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#ifdef __cpp_lib_jthread
     /// Blocking. A stop request ends only the wait: the message stays queued, unless the stop was
     /// requested before the call. flush() counts the messages that were queued.
     template <class Message, detail::stop_token Stop>
     void push(Message&& m, Stop stop) const
     {
-        async_push(std::forward<Message>(m), detail::until_stopped{std::move(stop)});
+        async_push(std::forward<Message>(m), detail::stopped_by(std::move(stop)));
     }
     /// As flush(). A stop request ends only the wait and loses no result.
     template <detail::stop_token Stop>
     [[nodiscard]] flush_result flush(Stop stop) const
     {
-        return async_flush(detail::until_stopped{std::move(stop)});
+        return async_flush(detail::stopped_by(std::move(stop)));
     }
 #endif
 
@@ -132,7 +133,7 @@ private:
     auto async_wait(Token token) const
     {
         return detail::initiate<>(get_executor(), std::move(token),
-                                  [this](detail::reply_ptr<> r) { start_wait(std::move(r)); });
+                                  [this](auto r) { start_wait(std::move(r)); });
     }
     /// @returns false if the window is full now. @throws boost::system::system_error
     bool queue(detail::prepared_message m) const;

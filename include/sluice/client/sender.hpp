@@ -107,7 +107,7 @@ public:
     outcome send(Message&& m, send_options options, Stop stop) const
     {
         return async_send(std::forward<Message>(m), std::move(options),
-                          detail::until_stopped{std::move(stop)});
+                          detail::stopped_by(std::move(stop)));
     }
     template <class Message = message, detail::stop_token Stop>
     outcome send(Message&& m, Stop stop) const
@@ -147,7 +147,7 @@ public:
     auto async_wait_for_room(milliseconds timeout, Token&& token = {}) const
     {
         return detail::initiate<>(get_executor(), std::forward<Token>(token),
-                                  [self = *this, timeout](detail::reply_ptr<> r) {
+                                  [self = *this, timeout](auto r) {
                                       self.start_wait_for_room(timeout, std::move(r));
                                   });
     }
@@ -173,7 +173,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<> r) { self.start_close({}, std::move(r)); });
+            [self = *this](auto r) { self.start_close({}, std::move(r)); });
     }
     void close() const;
     /// The same, telling the peer why.
@@ -182,7 +182,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, why = std::move(why)](detail::reply_ptr<> r) mutable {
+            [self = *this, why = std::move(why)](auto r) mutable {
                 self.start_close(std::move(why), std::move(r));
             });
     }
@@ -235,7 +235,7 @@ private:
             return detail::initiate<outcome>(
                 get_executor(), std::forward<Token>(token),
                 [self = *this, m = std::move(m), options = std::move(options),
-                 only_with_credit](detail::reply_ptr<outcome> r) mutable {
+                 only_with_credit](auto r) mutable {
                     self.start_send(std::move(m), options, only_with_credit, std::move(r));
                 });
         }

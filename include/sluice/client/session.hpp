@@ -18,7 +18,7 @@ class requester_core;
 ///
 /// @pre of all members but valid(): valid(). One that is default-constructed is not.
 ///
-/// Opening a link: on the deadline (link_options::timeout) or when cancelled, the link is detached
+/// Opening a link: on the deadline (its option `timeout`) or when cancelled, the link is detached
 /// and the call completes with error::timed_out or error::operation_aborted at once; a late answer
 /// is dropped. On failure the handle that comes with the error tells the cause: error().
 class SLUICE_EXPORT session {
@@ -36,7 +36,7 @@ public:
         options.target.address = std::move(address);
         return detail::initiate<sender>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, o = std::move(options)](detail::reply_ptr<sender> r) mutable {
+            [self = *this, o = std::move(options)](auto r) mutable {
                 self.start_sender(std::move(o), std::move(r));
             });
     }
@@ -55,7 +55,7 @@ public:
         options.source.address = std::move(address);
         return detail::initiate<receiver>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, o = std::move(options)](detail::reply_ptr<receiver> r) mutable {
+            [self = *this, o = std::move(options)](auto r) mutable {
                 self.start_receiver(std::move(o), std::move(r));
             });
     }
@@ -103,7 +103,7 @@ public:
     sender open_sender(Address&& address, sender_options options, Stop stop) const
     {
         return async_open_sender(std::forward<Address>(address), std::move(options),
-                                 detail::until_stopped{std::move(stop)});
+                                 detail::stopped_by(std::move(stop)));
     }
     template <class Address, detail::stop_token Stop>
     sender open_sender(Address&& address, Stop stop) const
@@ -114,7 +114,7 @@ public:
     receiver open_receiver(Address&& address, receiver_options options, Stop stop) const
     {
         return async_open_receiver(std::forward<Address>(address), std::move(options),
-                                   detail::until_stopped{std::move(stop)});
+                                   detail::stopped_by(std::move(stop)));
     }
     template <class Address, detail::stop_token Stop>
     receiver open_receiver(Address&& address, Stop stop) const
@@ -132,17 +132,17 @@ public:
     auto async_begin_transaction(Token&& token = {}) const
     {
         return detail::initiate<transaction>(get_executor(), std::forward<Token>(token),
-                                             [self = *this](detail::reply_ptr<transaction> r) {
+                                             [self = *this](auto r) {
                                                  self.start_transaction(std::move(r));
                                              });
     }
-    transaction begin_transaction() const;
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+    [[nodiscard]] transaction begin_transaction() const;
+#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_begin_transaction().
     template <detail::stop_token Stop>
-    transaction begin_transaction(Stop stop) const
+    [[nodiscard]] transaction begin_transaction(Stop stop) const
     {
-        return async_begin_transaction(detail::until_stopped{std::move(stop)});
+        return async_begin_transaction(detail::stopped_by(std::move(stop)));
     }
 #endif
 
@@ -158,7 +158,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<> r) { self.start_end({}, std::move(r)); });
+            [self = *this](auto r) { self.start_end({}, std::move(r)); });
     }
     void end() const;
     template <detail::token Token = default_token>
@@ -166,7 +166,7 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this, why = std::move(why)](detail::reply_ptr<> r) mutable {
+            [self = *this, why = std::move(why)](auto r) mutable {
                 self.start_end(std::move(why), std::move(r));
             });
     }
@@ -174,8 +174,6 @@ public:
 
     /// What it and its links have counted so far; after the end, the last values.
     session_counters counters() const noexcept;
-    /// As connection::remote().
-    remote_open remote_connection() const;
     /// Writes to the container's log, for components built on the client. Lines with the same
     /// `topic` share a rate limit.
     void log(log_level level, std::string_view topic, std::string_view text) const noexcept;

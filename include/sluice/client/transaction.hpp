@@ -65,15 +65,15 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<> r) { self.start_discharge(false, std::move(r)); });
+            [self = *this](auto r) { self.start_discharge(false, std::move(r)); });
     }
     void commit() const;
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_commit().
     template <detail::stop_token Stop>
     void commit(Stop stop) const
     {
-        async_commit(detail::until_stopped{std::move(stop)});
+        async_commit(detail::stopped_by(std::move(stop)));
     }
 #endif
     /// Takes back sends that have not begun, and completes when the peer has undone it, or
@@ -84,15 +84,15 @@ public:
     {
         return detail::initiate<>(
             get_executor(), std::forward<Token>(token),
-            [self = *this](detail::reply_ptr<> r) { self.start_discharge(true, std::move(r)); });
+            [self = *this](auto r) { self.start_discharge(true, std::move(r)); });
     }
     void rollback() const;
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#ifdef __cpp_lib_jthread
     /// Blocking. A stop request has the effect of cancelling async_rollback().
     template <detail::stop_token Stop>
     void rollback(Stop stop) const
     {
-        async_rollback(detail::until_stopped{std::move(stop)});
+        async_rollback(detail::stopped_by(std::move(stop)));
     }
 #endif
 

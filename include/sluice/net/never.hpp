@@ -1,7 +1,6 @@
 // The longest time that is waited for: what users mean by "no time-out" cannot be added to a clock.
 #pragma once
 
-#include <algorithm>
 #include <chrono>
 
 namespace sluice::net {
@@ -12,7 +11,7 @@ inline constexpr std::chrono::milliseconds never = std::chrono::hours{24 * 36'50
 /// `time` as far as it can be added to now.
 constexpr std::chrono::milliseconds at_most_never(std::chrono::milliseconds time) noexcept
 {
-    return (std::min)(time, never);
+    return time < never ? time : never;
 }
 
 }  // namespace sluice::net

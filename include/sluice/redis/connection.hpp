@@ -65,7 +65,7 @@ auto async_connect(client::container& container, std::string url, options o, Tok
         });
 }
 
-#ifdef SLUICE_DETAIL_STOP_OVERLOADS_1_4
+#ifdef __cpp_lib_jthread
 /// Blocking. A stop request has the effect of cancelling async_connect().
 template <client::detail::stop_token Stop>
 connection connect(client::container& container, std::string url, options o, Stop stop)

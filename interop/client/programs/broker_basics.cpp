@@ -243,7 +243,7 @@ int run(unsigned port, unsigned anonymous_port)
     check("PLAIN: send and receive", [&] {
         auto connection =
             container.connect(fmt::format("amqp://guest:guest@127.0.0.1:{}?sasl=PLAIN", port));
-        require(!connection.remote_container_id().empty(), "the peer has no name");
+        require(!connection.remote().container_id.empty(), "the peer has no name");
         auto session = connection.begin();
         round_trip(session);
         check("accepted, released, modified, rejected", [&] { outcomes(session); });

@@ -11,7 +11,6 @@ namespace sluice::client {
 
 session connection::default_session() const { return session{core_->default_session(core_)}; }
 
-std::string connection::remote_container_id() const { return core_->remote().container_id; }
 remote_open connection::remote() const { return core_->remote(); }
 std::string connection::peer() const { return core_->peer(); }
 connection_counters connection::counters() const noexcept { return core_->reports().counters(); }

@@ -17,6 +17,8 @@
 namespace sluice::client {
 namespace detail {
 
+constexpr std::size_t adaptive_bytes_max = 64u << 20;
+
 /// Thread-safe. Calls are completed outside the lock.
 class pipeline_window : public std::enable_shared_from_this<pipeline_window> {
 public:
@@ -175,7 +177,7 @@ private:
     flush_result results_;
     std::vector<failure_ptr> unseen_;  // one for each of results_.failures
     std::list<waiter> waiters_;
-    spent_payloads spent_{options_.bytes_max};
+    spent_payloads spent_{options_.bytes_max.value_or(adaptive_bytes_max)};
 };
 
 namespace {
@@ -206,16 +208,13 @@ constinit thread_local std::chrono::steady_clock::time_point push_time_slice_end
 
 pipeline_limits limits_of(pipeline_options const& o, sender_options const& link)
 {
-    pipeline_options const defaults;
-    pipeline_limits::amount const most{
-        .messages = std::min<std::size_t>(o.messages_max, link.outstanding_max),
-        .bytes = std::min(o.bytes_max, link.outstanding_bytes_max)};
-    auto first = most;
-    if (o.messages_max == defaults.messages_max)
-        first.messages = std::min<std::size_t>(most.messages, 4'096);
-    if (o.bytes_max == defaults.bytes_max)
-        first.bytes = std::min<std::size_t>(most.bytes, 4u << 20);
-    return {first, most};
+    auto const with_unset = [&](std::size_t messages, std::size_t bytes) {
+        return pipeline_limits::amount{
+            .messages =
+                std::min<std::size_t>(o.messages_max.value_or(messages), link.outstanding_max),
+            .bytes = std::min(o.bytes_max.value_or(bytes), link.outstanding_bytes_max)};
+    };
+    return {with_unset(4'096, 4u << 20), with_unset(131'072, adaptive_bytes_max)};
 }
 
 }  // namespace
@@ -240,7 +239,7 @@ struct send_pipeline::shared {
 
 send_pipeline::send_pipeline(sender to, pipeline_options options)
 {
-    if (options.messages_max == 0 || options.bytes_max == 0 || options.failures_max == 0)
+    if (options.messages_max == 0U || options.bytes_max == 0U || options.failures_max == 0)
         detail::require_none(
             "pipeline_options: messages_max, bytes_max and failures_max must be at least 1");
     if (!options.send.tag.empty())

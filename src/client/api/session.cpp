@@ -12,7 +12,6 @@ namespace sluice::client {
 
 void session::request_flow(bool echo) const { core_->request_flow(echo); }
 session_counters session::counters() const noexcept { return core_->counters(); }
-remote_open session::remote_connection() const { return core_->connection()->remote(); }
 void session::log(log_level level, std::string_view topic, std::string_view text) const noexcept
 {
     core_->connection()->container().log()->write(level, topic, text);

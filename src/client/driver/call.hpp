@@ -6,6 +6,7 @@
 
 #include <sluice/client/detail/reply.hpp>
 
+#include <algorithm>
 #include <list>
 
 namespace sluice::client::detail {

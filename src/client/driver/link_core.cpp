@@ -53,9 +53,10 @@ std::string half_refusal_text(std::string const& link, role side)
 
 // ---- any thread
 
+template <class Options>
 link_core::link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
-                     std::shared_ptr<connection_core> connection_user, link_options const& options,
-                     terminus const& target, sluice::role side, bool may_come_back)
+                     std::shared_ptr<connection_core> connection_user, Options const& options,
+                     sluice::role side)
     : tally_{&session->counted()},
       session_{std::move(session)},
       session_user_{std::move(user)},
@@ -65,11 +66,18 @@ link_core::link_core(std::shared_ptr<session_core> session, std::shared_ptr<sess
                                  : options.name},
       timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout},
       side_{side},
-      may_come_back_{may_come_back},
+      may_come_back_{options.encoded_target.empty()},
       attach_first_{options.attach_first},
-      for_management_{target.address == management_address}
+      for_management_{options.target.address == management_address}
 {
 }
+
+template link_core::link_core(std::shared_ptr<session_core>, std::shared_ptr<session_core>,
+                              std::shared_ptr<connection_core>, sender_options const&,
+                              sluice::role);
+template link_core::link_core(std::shared_ptr<session_core>, std::shared_ptr<session_core>,
+                              std::shared_ptr<connection_core>, receiver_options const&,
+                              sluice::role);
 
 link_core::~link_core() = default;
 

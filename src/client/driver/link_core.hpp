@@ -221,9 +221,11 @@ public:
     peer_profile const& broker() const noexcept;
 
 protected:
+    /// @tparam Options sender_options or receiver_options
+    template <class Options>
     link_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
-              std::shared_ptr<connection_core> connection_user, link_options const& options,
-              terminus const& target, sluice::role side, bool may_come_back);
+              std::shared_ptr<connection_core> connection_user, Options const& options,
+              sluice::role side);
 
     /// @param c from connection_core::make_opening_call()
     void start_attach(call<> c);

@@ -27,8 +27,8 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
                              std::shared_ptr<session_core> user,
                              std::shared_ptr<connection_core> connection_user,
                              receiver_options options)
-    : link_core{std::move(session), std::move(user), std::move(connection_user),    options,
-                options.target,     role::receiver,  options.encoded_target.empty()},
+    : link_core{std::move(session), std::move(user), std::move(connection_user), options,
+                role::receiver},
       options_{std::move(options)}
 {
     if (options_.max_message_size == 0 && !options_.streamed)

@@ -32,8 +32,8 @@ void return_payload(send_call& call) noexcept { call.reply->spent.swap(call.payl
 
 sender_core::sender_core(std::shared_ptr<session_core> session, std::shared_ptr<session_core> user,
                          std::shared_ptr<connection_core> connection_user, sender_options options)
-    : link_core{std::move(session), std::move(user), std::move(connection_user),    options,
-                options.target,     role::sender,    options.encoded_target.empty()},
+    : link_core{std::move(session), std::move(user), std::move(connection_user), options,
+                role::sender},
       options_{std::move(options)}
 {
 }

@@ -20,10 +20,13 @@ engine::session_options session_core::to_engine() const
     engine::session_options out;
     out.next_outgoing_id = o.next_outgoing_id.value_or(transfer_id{unset_options.first_id});
     out.next_delivery_id = o.next_delivery_id.value_or(delivery_number{unset_options.first_id});
-    out.incoming_window = o.incoming_window;
-    set_session_switches(out, connection_->profile());
-    if (connection_->is_server() && o.incoming_window == session_options{}.incoming_window)
-        out.incoming_window = std::min(out.incoming_window, connection_->server().window_max());
+    if (o.incoming_window) {
+        out.incoming_window = *o.incoming_window;
+    } else {
+        set_session_switches(out, connection_->profile());
+        if (connection_->is_server())
+            out.incoming_window = std::min(out.incoming_window, connection_->server().window_max());
+    }
     out.handle_max = o.handle_max;
     out.buffered_bytes_max = o.buffered_bytes_max;
     out.policy = o.policy;

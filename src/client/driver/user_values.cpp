@@ -166,20 +166,15 @@ void find(finder& found, char const* of, terminus const& t)
     found.say("", here.take());
 }
 
-void find(finder& found, link_options const& o)
+/// Of a sender or a receiver.
+template <class Options>
+void find_of_link(finder& found, Options const& o)
 {
     found.text("name", o.name);
     found.time("timeout", o.timeout);
     found.names("offered_capabilities", o.offered_capabilities);
     found.names("desired_capabilities", o.desired_capabilities);
     found.octets("properties", o.properties, content::fields);
-}
-
-/// Of a sender or a receiver.
-template <class Options>
-void find_of_link(finder& found, Options const& o)
-{
-    find(found, o);
     find(found, "source.", o.source);
     find(found, "target.", o.target);
     found.octets("encoded_target", o.encoded_target, content::described);

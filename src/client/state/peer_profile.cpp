@@ -131,8 +131,6 @@ void set_session_switches(engine::session_options& o, peer_profile const& peer)
 {
     // In flight on a short line, where more only delays other messages and answers.
     constexpr std::size_t bytes_in_flight = 1U << 20U;
-    if (o.incoming_window != session_options{}.incoming_window)
-        return;
     o.stream_window_bytes = peer.sends_transfers_after_detach ? 0 : bytes_in_flight;
     o.line_window_bytes = peer.queues_ahead_of_answers ? bytes_in_flight : 0;
 }

@@ -131,6 +131,7 @@ SLUICE_EXPORT peer_profile profile_of(remote_open const& peer) noexcept;
 peer_profile profile_of_azure(remote_open const& peer) noexcept;
 
 /// Narrows the window as this peer allows and needs, unless the application has set it.
+/// For a session whose `incoming_window` is unset.
 void set_session_switches(engine::session_options& o, peer_profile const& peer);
 void set_receiver_switches(engine::link_options& o, receiver_options const& asked,
                            peer_profile const& peer);

@@ -2,6 +2,7 @@
 // and names its context.
 #include <sluice/client/detail/reply.hpp>
 
+#include <boost/asio/any_completion_executor.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/thread_pool.hpp>
 

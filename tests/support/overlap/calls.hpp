@@ -76,7 +76,7 @@ public:
                            : timeout_of(open);
         return link;
     }
-    void configure(client::link_options& options, link_use const& link) const
+    void configure(auto& options, link_use const& link) const
     {
         options.timeout = link.timeout;
         options.properties = on.properties_of(link);

@@ -8,7 +8,6 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
-#include <span>
 #include <string_view>
 
 namespace sluice::client::detail {
@@ -67,7 +66,7 @@ constexpr auto build_options = std::to_array<build_option>({
 SLUICE_EXPORT inline constinit std::array<std::atomic<std::uint32_t>, build_options.size()>
     build_options_seen{};
 
-inline bool note_build_options(std::span<build_option const> options) noexcept
+inline bool note_build_options(decltype(build_options) const& options) noexcept
 {
     for (std::size_t i = 0; i < options.size(); ++i) build_options_seen[i] |= options[i].bit();
     return true;

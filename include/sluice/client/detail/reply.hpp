@@ -9,7 +9,6 @@
 #include <sluice/client/options.hpp>
 #include <sluice/export.hpp>
 
-#include <boost/asio/any_completion_handler.hpp>
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/associated_allocator.hpp>
 #include <boost/asio/associated_cancellation_slot.hpp>
@@ -22,7 +21,6 @@
 #include <boost/asio/prefer.hpp>
 #include <boost/asio/strand.hpp>
 #include <boost/asio/system_executor.hpp>
-#include <boost/version.hpp>
 
 #include <atomic>
 #include <concepts>
@@ -34,17 +32,18 @@
 
 #ifdef __cpp_lib_jthread
 #include <stop_token>
-// SLUICE_API_VERSION=10300 hides the overloads that 1.4.0 added: docs/reference/stability.md.
-#if !defined(SLUICE_API_VERSION) || SLUICE_API_VERSION >= 10400
-#define SLUICE_DETAIL_STOP_OVERLOADS_1_4
-#endif
 #endif
 
-// Declarations of Asio's own classes would miss its optional version namespace.
-#if !defined(SLUICE_DETAIL_LEAN) || defined(BOOST_ASIO_VERSION_NAMESPACE)  // see lean.hpp
+// These are slow to compile, but declarations would miss Asio's optional version namespace,
+// and clash with the alias that it has for the Networking TS.
+#if defined(BOOST_ASIO_VERSION_NAMESPACE) || defined(BOOST_ASIO_USE_TS_EXECUTOR_AS_DEFAULT)
+#include <boost/asio/any_completion_handler.hpp>
 #include <boost/asio/use_future.hpp>
 #else
 namespace boost::asio {
+class any_completion_executor;
+template <class T, class... Signatures>
+class any_completion_handler_allocator;
 template <class Allocator>
 class use_future_t;
 }  // namespace boost::asio
@@ -214,7 +213,7 @@ concept made_from =
     std::same_as<Handler,
                  typename boost::asio::async_result<Token, Signature>::completion_handler_type>;
 
-/// is_promise, or the handler of use_future, whose type lean.hpp leaves incomplete.
+/// is_promise, or the handler of use_future, whose type may be incomplete.
 template <class Handler, class Signature>
 inline constexpr bool runs_anywhere = is_promise<Handler> || requires {
     sizeof(boost::asio::use_future_t<typename Handler::allocator_type>);
@@ -571,34 +570,16 @@ template <class Launch>
 struct initiation {
     executor fallback;
 
+    /// Adapters such as cancel_after make their timer on it.
+    using executor_type = executor;
+    executor const& get_executor() const noexcept { return fallback; }
+
     template <class Handler, class... Arguments>
     void operator()(Handler&& handler, Arguments&&... arguments) const
     {
         Launch{}(std::forward<Handler>(handler), fallback, std::forward<Arguments>(arguments)...);
     }
 };
-
-/// Shows the call's executor, on which adapters such as cancel_after make their timer.
-template <class Launch>
-struct initiation_on_executor : initiation<Launch> {
-    using executor_type = executor;
-    executor const& get_executor() const noexcept { return this->fallback; }
-};
-
-/// use_promise, in those versions of Asio in which it needs no executor.
-template <class Token>
-concept makes_system_promise = requires {
-    typename Token::allocator_type;
-    typename Token::template executor_with_default<executor>;
-    requires std::is_same_v<boost::asio::associated_executor_t<Token>,
-                            boost::asio::system_executor>;
-};
-
-/// The executor is part of a promise's type, which programs may name. No token needs it before
-/// Boost 1.86.
-template <class Launch, class Token>
-using initiation_for = std::conditional_t<(BOOST_VERSION < 108600) || makes_system_promise<Token>,
-                                          initiation<Launch>, initiation_on_executor<Launch>>;
 
 template <class Token>
 inline constexpr bool is_use_future = false;
@@ -640,7 +621,7 @@ auto launch(executor const& fallback, Token&& token, Arguments&&... arguments)
                                                  std::forward<Arguments>(arguments)...);
     else
         return boost::asio::async_initiate<Token, Signature>(
-            initiation_for<Launch, std::decay_t<Token>>{initiation<Launch>{fallback}}, token,
+            initiation<Launch>{fallback}, token,
             std::forward<Arguments>(arguments)...);
 }
 
@@ -659,7 +640,8 @@ struct launch_with_reply {
     }
 };
 
-/// The body of every `async_x`: `start` gets the reply.
+/// The body of every `async_x`: `start` gets the reply_ptr. Where it takes that as `auto`, it is
+/// compiled only in programs that make the call.
 template <class... Results, class Token, class Start>
 auto initiate(executor const& fallback, Token&& token, Start start)
 {
@@ -688,6 +670,14 @@ auto wait_for(Start start)
 /// A parameter of this type does not match `{}`, which keeps calls like `send(m, {})` unambiguous.
 template <class T>
 concept stop_token = std::same_as<T, std::stop_token>;
+
+/// The token for a blocking form that takes a stop token. A call that passes it depends on `Stop`,
+/// so the asynchronous form is compiled only in programs that use it.
+template <stop_token Stop>
+until_stopped stopped_by(Stop stop) noexcept
+{
+    return {std::move(stop)};
+}
 
 template <class... Results>
 class stoppable_reply final : public blocking_reply<Results...> {

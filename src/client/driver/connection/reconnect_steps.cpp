@@ -124,10 +124,9 @@ void reconnect_steps::on_step_done(std::optional<std::string> const& fault)
 
 void reconnect_steps::on_time()
 {
-    owner_.lose(
-        make_error_code(error::timed_out),
-        "a step after reconnecting to " + owner_.where()
-            + " did not finish in time; links that it uses need link_options::attach_first");
+    owner_.lose(make_error_code(error::timed_out),
+                "a step after reconnecting to " + owner_.where()
+                    + " did not finish in time; links that it uses need the option attach_first");
 }
 
 }  // namespace detail
