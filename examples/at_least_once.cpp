@@ -22,9 +22,9 @@ void produce(client::connection const& connection, std::string const& queue)
 
 void consume(client::connection const& connection, std::string const& queue)
 {
-    client::receiver_options options;
-    options.credit_window = 10;  // prefetch
-    auto const receiver = connection.open_receiver(client::queue_address(queue), options);
+    // The credit window is the prefetch.
+    auto const receiver =
+        connection.open_receiver(client::queue_address(queue), {.credit_window = 10});
     std::set<std::string> done;  // A real service stores this with the results of its work.
     while (done.size() < orders) {
         auto const delivery = receiver.receive(30s);

@@ -70,9 +70,9 @@ void shared(client::session const& session, std::string const& topic)
 /// What this connection sends does not come back to it.
 void of_others(client::session const& session, std::string const& url, std::string const& topic)
 {
-    client::receiver_options options;
-    options.source.filter = client::source_filters{.no_local = true}.encoded();
-    auto const receiver = session.open_receiver(topic, client::subscribe({}, options));
+    auto const filter = client::source_filters{.no_local = true}.encoded();
+    auto const receiver =
+        session.open_receiver(topic, client::subscribe({}, {.source = {.filter = filter}}));
     session.open_sender(topic).send("mine");
     client::container somebody_else{"somebody else"};  // Artemis goes by the container-id
     somebody_else.connect(url).open_sender(topic).send("theirs");
@@ -85,9 +85,9 @@ void of_others(client::session const& session, std::string const& url, std::stri
 /// An exchange of Broker-J gives a receiver what its pattern fits.
 void bound(client::session const& session, std::string const& exchange)
 {
-    client::receiver_options options;
-    options.source.filter = client::source_filters{.topic_binding = "news.#"}.encoded();
-    auto const receiver = session.open_receiver(exchange, client::subscribe({}, options));
+    auto const filter = client::source_filters{.topic_binding = "news.#"}.encoded();
+    auto const receiver =
+        session.open_receiver(exchange, client::subscribe({}, {.source = {.filter = filter}}));
     auto const sender = session.open_sender(exchange);
     for (auto const* const subject : {"weather.today", "news.today"}) {
         sluice::message m{subject};
@@ -109,9 +109,9 @@ void selected(client::session const& session, std::string const& queue)
         sender.send(m);
     }
     // [selector]
-    client::receiver_options options;
-    options.source.filter = client::source_filters{.selector = "colour = 'green'"}.encoded();
-    auto const receiver = session.open_receiver(client::queue_address(queue), options);
+    auto const filter = client::source_filters{.selector = "colour = 'green'"}.encoded();
+    auto const receiver =
+        session.open_receiver(client::queue_address(queue), {.source = {.filter = filter}});
     // [selector]
     auto const d = receiver.receive(10s);
     d.accept();

@@ -20,9 +20,8 @@ try {
     connection.open_sender(queue).send("one tea");
     auto const orders = connection.open_receiver(queue);
 
-    client::receiver_options options;
-    options.source.filter = client::source_filters{.topic_binding = "news.#"}.encoded();
-    auto const news = connection.open_receiver("amq.topic", options);
+    auto const filter = client::source_filters{.topic_binding = "news.#"}.encoded();
+    auto const news = connection.open_receiver("amq.topic", {.source = {.filter = filter}});
     sluice::message m{"tea is ready"};
     m.properties.subject = "news.kitchen";  // the routing key
     connection.open_sender("amq.topic").send(m);

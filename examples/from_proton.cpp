@@ -36,9 +36,7 @@ void outcomes(client::sender const& sender, int& accepted)
 // [credit]
 client::receiver by_hand(client::connection const& c)
 {
-    client::receiver_options options;
-    options.credit_window = 0;
-    auto r = c.open_receiver("q", options);
+    auto r = c.open_receiver("q", {.credit_window = 0});
     r.add_credit(10);
     return r;
 }

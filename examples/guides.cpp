@@ -68,9 +68,8 @@ void batches(client::session const& session)
     for (int i = 0; i < 1000; ++i) pipeline.push("order " + std::to_string(i));
     pipeline.flush().or_throw();  // throws unless all were accepted
     // [send pipeline]
-    client::receiver_options options;
-    options.credit_window = 500;
-    auto const receiver = session.open_receiver(client::queue_address("batches"), options);
+    auto const receiver =
+        session.open_receiver(client::queue_address("batches"), {.credit_window = 500});
     auto const batch = receiver.receive_batch(50, 10s);
     for (auto const& d : batch) std::cout << d.message().body_text().value_or("") << '\n';
     client::accept_all(batch);
@@ -139,9 +138,8 @@ void receive(client::session const& session)
 
 void credit_by_hand(client::session const& session)
 {
-    client::receiver_options options;
-    options.credit_window = 0;  // no prefetch
-    auto receiver = session.open_receiver(client::queue_address("orders"), options);
+    // A window of 0 turns the prefetch off.
+    auto receiver = session.open_receiver(client::queue_address("orders"), {.credit_window = 0});
     receiver.add_credit(10);
     auto const first = receiver.receive(10s);
     receiver.drain();  // Nothing more arrives after this.
@@ -381,13 +379,9 @@ void dynamic_source(client::container& container)
     };
     auto const listener = container.listen("127.0.0.1", 0, {}, handlers);
     auto const connection = container.connect("amqp://" + listener.address());
-    client::receiver_options options;
-    options.source.dynamic = true;
-    auto const receiver = connection.open_receiver("", options);
+    auto const receiver = connection.open_receiver("", {.source = {.dynamic = true}});
     expect(!receiver.remote().source.address.empty(), "the dynamic source has a name");
-    client::sender_options as_jms;
-    as_jms.target.dynamic = true;
-    auto const sender = connection.open_sender("", as_jms);
+    auto const sender = connection.open_sender("", {.target = {.dynamic = true}});
     expect(!sender.remote().target.address.empty(), "the dynamic target has a name");
     connection.close();
     listener.stop();

@@ -32,10 +32,9 @@ void route(std::string const& url)
     management.declare_queue({.name = "orders", .type = rabbitmq::queue_type::quorum});
     management.bind({.source = "shop", .to_queue = "orders", .key = "order.#"});
 
-    client::sender_options options;
-    options.text_as_data = true;  // for AMQP 0-9-1 consumers
-    auto const sender =
-        connection.open_sender(rabbitmq::exchange_address("shop", "order.eu"), options);
+    // AMQP 0-9-1 consumers need text in a data section.
+    auto const sender = connection.open_sender(rabbitmq::exchange_address("shop", "order.eu"),
+                                               {.text_as_data = true});
     sender.send("one tea");
 
     auto const receiver = connection.open_receiver(rabbitmq::queue_address("orders"));

@@ -29,9 +29,7 @@ try {
     // [policy]
 
     // [step]
-    client::sender_options early;
-    early.attach_first = true;
-    auto const registry = connection.open_sender("registry", early);
+    auto const registry = connection.open_sender("registry", {.attach_first = true});
     // The step stays registered while `registration` exists.
     auto const registration = connection.on_reconnect(
         [registry](client::reconnect_step const&) { registry.send("worker 7 is back"); });

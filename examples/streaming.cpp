@@ -62,9 +62,7 @@ try {
         throw std::invalid_argument{"a data section holds less than 4096 mebibytes"};
 
     auto sender = connection.open_sender(address);
-    client::receiver_options options;
-    options.streamed = true;
-    auto receiver = connection.open_receiver(address, options);
+    auto receiver = connection.open_receiver(address, {.streamed = true});
 
     auto sending = std::async(std::launch::async, [&] { send(sender, parts); });
     std::cout << receive(receiver) << " octets received, section headers included\n";

@@ -18,9 +18,7 @@ void take_orders(std::string const& url, client::connection_options const& optio
 {
     client::container container{{.log_threshold = client::log_level::off}};
     auto const connection = container.connect(url, options);
-    client::receiver_options prefetch;
-    prefetch.credit_window = 100;
-    auto const orders = connection.open_receiver("orders", prefetch);
+    auto const orders = connection.open_receiver("orders", {.credit_window = 100});
     while (true) {
         auto const order = orders.receive();
         if (std::stoi(order.message().body_text().value()) < 10)  // the bug
