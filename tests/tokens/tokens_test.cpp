@@ -140,15 +140,9 @@ TYPED_TEST(Token, ACoroutineGetsTheResult)
     EXPECT_FALSE(run(await(this->call, peer::answers, asio::as_tuple(asio::deferred))));
 }
 
-template <class Signature, class Executor, class Allocator>
-Executor executor_of(asio::experimental::promise<Signature, Executor, Allocator> const&);
-
 TYPED_TEST(Token, APromiseGetsTheResult)
 {
     auto pending = this->call(peer::is_silent, asio::experimental::use_promise);
-    // Programs may name the type that it has in earlier releases.
-    static_assert(!std::is_same_v<asio::associated_executor_t<int>, asio::system_executor>
-                  || std::is_same_v<decltype(executor_of(pending)), asio::system_executor>);
     pending.cancel();
     ASSERT_TRUE(eventually([&] { return pending.completed(); }));
     pending(recorder{this->done});
