@@ -33,8 +33,8 @@ void log_in(engine::connection& c, engine::event const& e, net::sasl_client& scr
         check(c.sasl_init(scram.mechanism(), scram.initial_response()));
     else if (e.kind == engine::event_kind::sasl_challenge)
         check(c.sasl_response(scram.respond(c.sasl_bytes()).value()));
-    else if (e.kind == engine::event_kind::sasl_outcome)  // The server must prove itself too.
-        check(e.code ? e.code : scram.finish(c.sasl_bytes()));
+    else if (e.kind == engine::event_kind::sasl_outcome && !e.code)
+        check(scram.finish(c.sasl_bytes()));  // The server must prove itself too.
 }
 // [scram]
 
