@@ -84,7 +84,8 @@ std::string advice(sasl_preference const& p, std::span<std::string const> offere
         return names.size() == 1 && names.front() == "EXTERNAL";
     };
     if (only_external(offered))
-        return "; the peer requires a client certificate (tls.cert_file)";
+        return std::string{"; the peer requires a client certificate (tls.cert_file)"}
+               + (encrypted ? "" : ", or takes a password only over TLS (amqps://)");
     if (only_external(p.wanted))
         return "; EXTERNAL is offered only over TLS, to a client that shows a certificate "
                "(tls.cert_file)";

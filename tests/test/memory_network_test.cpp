@@ -105,9 +105,19 @@ TEST(MemoryNetwork, CarriesAReadablePasswordOnlyByLeave)
     options.check_password = [](std::string_view user, std::string_view password) {
         return user == "ada" && password == "lovelace";
     };
+    auto const strict = server.listen("memory", 0, network.server(options));
+    options.allow_plain_unencrypted = true;
     auto const listener = server.listen("memory", 0, network.server(std::move(options)));
     auto const url = "amqp://ada:lovelace@memory:" + std::to_string(listener.port());
     client::container container;
+    try {
+        container.connect("amqp://ada:lovelace@memory:" + std::to_string(strict.port()),
+                          network.client({.allow_plain_unencrypted = true}));
+        ADD_FAILURE() << "the listener asked for the password";
+    } catch (boost::system::system_error const& e) {
+        EXPECT_NE(std::string_view{e.what()}.find("only over TLS"), std::string_view::npos)
+            << e.what();
+    }
     try {
         container.connect(url, network.client());
         ADD_FAILURE() << "the password went out";
