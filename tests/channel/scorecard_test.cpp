@@ -286,7 +286,7 @@ TEST_P(Scorecard, AtMostOnceRefusesWhatNeedsAcknowledgements)
 
 TEST_P(Scorecard, WhatIsReleasedComesAgainFirst)
 {
-    auto [a, b] = pair({.capacity = 4});
+    auto [a, b] = pair({.capacity = 4, .retry_delay = 0ms});
     a.send(1);
     a.send(2);
     {

@@ -34,7 +34,7 @@ TEST(NodeDeadLetter, ARejectedMessageStaysForOtherLinksIfTheDeadLetterQueueIsFul
     t.c->settle(0, 0, rejected{});
     EXPECT_EQ(t.take("r"), "");
     t.receiver("other");
-    EXPECT_EQ(t.take("other"), "'a' not-first");
+    EXPECT_EQ(t.take("other"), "'a' not-first count=0");
 }
 
 TEST(NodeDeadLetter, ACleanCloseMakesNoneOfUnsettledMessages)

@@ -252,7 +252,7 @@ TEST(NodeDetach, PutsWhatWasUnsettledBackInOrder)
     c->credit("r", 10);
     EXPECT_EQ(c->wire_without_flows(),
               "attach(r h1 sender source=q target=) "
-              "transfer(h1 id=2 '1' not-first count=1) transfer(h1 id=3 '2' not-first count=1) "
+              "transfer(h1 id=2 '1' not-first count=0) transfer(h1 id=3 '2' not-first count=0) "
               "transfer(h1 id=4 '3') transfer(h1 id=5 '4')");
 }
 
@@ -453,8 +453,8 @@ TEST(NodeResume, IsNoResumeWithoutAnUnsettledMap)
     l.c->receiver("r");
     l.c->credit("r", 10);
     EXPECT_EQ(l.c->wire_without_flows(),
-              "attach(r h1 sender source=q target=) transfer(h1 id=2 '1' not-first count=1) "
-              "transfer(h1 id=3 '2' not-first count=1)");
+              "attach(r h1 sender source=q target=) transfer(h1 id=2 '1' not-first count=0) "
+              "transfer(h1 id=3 '2' not-first count=0)");
 }
 
 // The connection may be another one: what counts is the container.
@@ -581,7 +581,7 @@ TEST(NodeExpiry, WaitsForTheTimeOutOfTheTerminus)
     c->receiver("other");
     c->credit("other", 1);
     EXPECT_EQ(c->until("transfer"),  // a second later
-              "attach(other h1 sender source=q target=) transfer(h1 id=1 'x' not-first count=1)");
+              "attach(other h1 sender source=q target=) transfer(h1 id=1 'x' not-first count=0)");
 }
 
 // ---- dynamic nodes [3.5.3, 3.5.10-13]

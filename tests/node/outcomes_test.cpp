@@ -164,7 +164,7 @@ TEST(NodeLateOutcome, CountsBehindAClosingDetach)
 {
     for (auto const& outcome :
          {bytes{}, encoded(delivery_state{modified{.delivery_failed = true}})}) {
-        conversation t;
+        conversation t{{.release_on_close = false}};
         t.sender("s");
         t.send("s", {"a", "b", "c"});
         t.receiver("r", "q", {.default_outcome = outcome});

@@ -424,8 +424,8 @@ TEST(NodeSession, GivesBackWhatItHadNotSettledInOrder)
     other->receiver("r2");
     other->credit("r2", 10);
     EXPECT_EQ(other->wire_without_flows(),
-              "attach(r2 h0 sender source=q target=) transfer(h0 id=0 '1' not-first count=1) "
-              "transfer(h0 id=1 '2' not-first count=1) transfer(h0 id=2 '3' not-first count=1)");
+              "attach(r2 h0 sender source=q target=) transfer(h0 id=0 '1' not-first count=0) "
+              "transfer(h0 id=1 '2' not-first count=0) transfer(h0 id=2 '3' not-first count=0)");
 }
 
 }  // namespace

@@ -91,7 +91,9 @@ TEST_P(NodeTransport, CarriesSmallAndLargeMessagesInTheirOrder)
     auto const c = r.connect();
     auto const sizes = {1u, 100u, 16'000u, 70'000u, 1'000'000u, 3u};
     auto receiver = c.open_receiver("q");
-    auto const sender = c.open_sender("q");
+    client::sender_options unchanged;
+    unchanged.durable = false;
+    auto const sender = c.open_sender("q", unchanged);
     std::vector<std::future<client::outcome>> outcomes;
     for (std::size_t n = 0; n < 200; ++n)
         for (auto const size : sizes)

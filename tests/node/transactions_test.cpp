@@ -103,14 +103,9 @@ TEST_F(Transactions, AreRolledBackIfAPostIsRefusedWhileTheCommitWaits)
         out.async_send(sluice::message{"m"}, tx.posting(),
                        [](client::error_code, client::outcome const&) {});
     auto const why = failure_of([&] { tx.commit(); });
-    if (why == "no failure") {  // the third was refused before the commit was asked for
-        EXPECT_EQ(peer.read("small")->length, 2u);
-    } else {
-        EXPECT_THAT(why, HasSubstr(" it failed: the peer rejected"));
-        EXPECT_THAT(why, HasSubstr("is full"));
-        EXPECT_EQ(tx.error()->code, error::transaction_rolled_back);
-        while (peer.read("small")->length > 0) std::this_thread::yield();
-    }
+    EXPECT_THAT(why, HasSubstr("is full"));
+    EXPECT_EQ(tx.error()->code, error::transaction_rolled_back);
+    while (peer.read("small")->length > 0) std::this_thread::yield();
     EXPECT_TRUE(session.begin_transaction().valid());
 }
 
@@ -265,12 +260,15 @@ TEST_F(Transactions, ReserveTheRoomTheyNeed)
     node::queue_options small;
     small.length_max = 2;
     ASSERT_FALSE(peer.declare("small", small));
-    auto const out = session.open_sender("small");
+    client::sender_options with_outcomes;
+    with_outcomes.require_accepted = false;
+    auto const out = session.open_sender("small", with_outcomes);
     auto const tx = session.begin_transaction();
     std::ignore = out.send("one", tx.posting());
     EXPECT_TRUE(out.send("two").accepted());
     EXPECT_TRUE(out.send("three").rejected());
-    auto const refused = out.send("four", tx.posting());
+    auto const other = session.begin_transaction();
+    auto const refused = out.send("four", other.posting());
     EXPECT_THAT(refused.to_string(), HasSubstr("is full"));
     tx.commit();
     EXPECT_EQ(peer.read("small")->length, 2u);
@@ -318,7 +316,8 @@ TEST_F(ShortTransactions, ThatAreOverTakeNoPosts)
     auto const tx = session.begin_transaction();
     std::ignore = out.send("one", tx.posting());
     while (peer.read("q")->length > 0) std::this_thread::yield();
-    EXPECT_THAT(out.send("two", tx.posting()).to_string(), HasSubstr("amqp:transaction:timeout"));
+    EXPECT_THAT(failure_of([&] { out.send("two", tx.posting()); }),
+                HasSubstr("amqp:transaction:timeout"));
 }
 
 }  // namespace

@@ -288,11 +288,14 @@ TEST(NodeUsers, MayNotPostElsewhereInATransaction)
     client::container container;
     auto const c = container.connect("amqp://bob:builder@127.0.0.1:" + std::to_string(n.port));
     auto const session = c.begin();
-    auto const sender = session.open_sender("");
+    client::sender_options with_outcomes;
+    with_outcomes.require_accepted = false;
+    auto const sender = session.open_sender("", with_outcomes);
     auto const transaction = session.begin_transaction();
     message m{"hello"};
     m.properties.to = "orders";
-    EXPECT_FALSE(sender.send(m, transaction.posting()).accepted());
+    auto const refused = session.begin_transaction();
+    EXPECT_FALSE(sender.send(m, refused.posting()).accepted());
     m.properties.to = "inbox";
     EXPECT_TRUE(sender.send(m, transaction.posting()).accepted());
     transaction.commit();
