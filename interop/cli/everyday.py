@@ -126,10 +126,10 @@ class Everyday(unittest.TestCase):
             self.assertEqual((len(got), summary['received']), (count, count), 'credit %d' % credit)
 
     def test_drain_ends_with_its_answer_and_not_at_the_next_look_around(self):
-        # The answer comes 20 ms late, so a command that polls every 100 ms is always silent for 80 ms more.
+        # The answer comes 5 ms late, so a command that polls every 100 ms is always silent for 95 ms more.
         # A busy machine only delays the first run that is quicker.
         deadline = time.monotonic() + 2 * PATIENCE
-        while self.silence_of_a_drain(0.02) >= 0.05:
+        while self.silence_of_a_drain(0.005) >= 0.05:
             self.assertLess(time.monotonic(), deadline)
 
     def silence_of_a_drain(self, delay):
