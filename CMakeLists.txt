@@ -6,12 +6,12 @@ if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR
     set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "Debug, Release, RelWithDebInfo or MinSizeRel")
 endif()
 project(sluice
-    VERSION 1.13.0
+    VERSION 2.0.0
     DESCRIPTION "An AMQP 1.0 library whose flow state on the wire is always exact"
     LANGUAGES CXX)
 
 # The number in the soname. Increment it when the ABI changes; the test compat.interface checks this.
-set(SLUICE_ABI_VERSION 13)
+set(SLUICE_ABI_VERSION 14)
 
 # version.hpp is not generated, so that include/ is complete without a build.
 math(EXPR version_number "${PROJECT_VERSION_MAJOR} * 10000 + ${PROJECT_VERSION_MINOR} * 100 + ${PROJECT_VERSION_PATCH}")
