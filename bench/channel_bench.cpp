@@ -83,7 +83,7 @@ struct rig {
 /// Seconds of one message to a queue of the node and back.
 double echo(rig& r, unsigned count)
 {
-    auto const out = r.connection.open_sender("echo");
+    auto const out = r.connection.open_sender("echo", {.durable = false});
     auto const in = r.connection.open_receiver("echo");
     sluice::message const m{text};
     auto const took = seconds_of([&] {
@@ -145,7 +145,7 @@ double plain(rig& r, unsigned count)
 {
     auto const sends = r.connect();
     auto const receives = r.connect();
-    auto const out = sends.open_sender("plain");
+    auto const out = sends.open_sender("plain", {.durable = false});
     client::receiver_options window;
     window.credit_window = 500;
     auto const in = receives.open_receiver("plain", window);

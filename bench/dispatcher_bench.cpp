@@ -59,7 +59,7 @@ public:
     }
     void fill(std::string const& queue, std::uint64_t count)
     {
-        auto const sender = connection_.open_sender(queue);
+        auto const sender = connection_.open_sender(queue, {.durable = false});
         sluice::message const m{std::string(64, 'x')};
         client::send_pipeline const pipeline{sender};
         for (std::uint64_t n = 0; n < count; ++n) pipeline.push(m);

@@ -68,7 +68,7 @@ public:
                 arrived_.release();
             });
         }
-        sender_ = session_.open_sender("q");
+        sender_ = session_.open_sender("q", {.durable = false});
         pass_message();
     }
     void dispatch()

@@ -45,7 +45,7 @@ public:
             rabbitmq::management::open(direct).declare_queue({.name = s_.queue});
             address_ = rabbitmq::queue_address(s_.queue);
         }
-        client::send_pipeline const to{direct.open_sender(address_)};
+        client::send_pipeline const to{direct.open_sender(address_, {.durable = false})};
         for (std::uint64_t i = 0; i < s_.add; ++i) to.push(message_);
         to.flush().or_throw();
         if (s_.round_trip_ms > 0)
@@ -99,8 +99,9 @@ public:
         std::deque<client::container> instances(shape.consumers);
         std::vector<client::connection> connections;
         for (auto& each : instances) connections.push_back(each.connect(url()));
-        changing_load load{shape, container_.connect(url_at(s_.port)).open_sender(address_),
-                           connections, s_.prefetch};
+        changing_load load{
+            shape, container_.connect(url_at(s_.port)).open_sender(address_, {.durable = false}),
+            connections, s_.prefetch};
         std::printf("{\"time\": %.3f}\n", load.run());
     }
 
@@ -110,7 +111,8 @@ public:
         client::pipeline_options options;
         if (s_.window > 0)
             options.messages_max = s_.window;
-        client::send_pipeline const to{container_.connect(url()).open_sender(address_), options};
+        client::send_pipeline const to{
+            container_.connect(url()).open_sender(address_, {.durable = false}), options};
         auto const began = clock::now();
         std::uint64_t sent = 0;
         for (; sent < s_.count && (sent % 256 != 0 || clock::now() < began + 1ms * s_.limit_ms);

@@ -34,12 +34,12 @@ void measure(std::string const& port, std::string const& queue, int count)
     client::container container;
     auto const connection = container.connect("amqp://guest:guest@127.0.0.1:" + port);
     sluice::message const body{std::string(100, 'x')};
-    client::send_pipeline const filling{connection.open_sender(queue)};
+    client::send_pipeline const filling{connection.open_sender(queue, {.durable = false})};
     for (int i = 0; i < 6 * count + 200; ++i) filling.push(body);
     filling.flush().or_throw();
 
     auto const session = connection.begin();
-    auto const to = session.open_sender(queue + ".out");
+    auto const to = session.open_sender(queue + ".out", {.durable = false});
     client::receiver_options manual;
     manual.credit_window = 0;
     sluice::dispatch::transacted_session work{session};

@@ -53,7 +53,7 @@ inline void node_select(socket_work const& w)
 
     client::container container;
     auto const connection = sluice_connect(container, w);
-    auto const sender = connection.open_sender("backlog");
+    auto const sender = connection.open_sender("backlog", {.durable = false});
     send_all(sender, w.count, [&](std::uint64_t i) -> message const& {
         return i % one_in == one_in - 1 ? green : red;
     });
@@ -93,6 +93,7 @@ inline void node_fan_out(socket_work const& w)
     for (auto& subscriber : subscribers) subscriber = connection.open_receiver("news", options);
 
     client::sender_options topic;
+    topic.durable = false;
     topic.target.capabilities = {"topic"};
     message const m{bytes(w.size, std::byte{'x'})};
     auto const sender = connection.open_sender("news", topic);

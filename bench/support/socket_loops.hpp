@@ -46,7 +46,8 @@ void with_sender(socket_work const& w)
 {
     client::container container{sluice_options(w)};
     auto const connection = sluice_connect(container, w);
-    auto const sender = connection.open_sender(socket_broker{w.through}.address);
+    auto const sender =
+        connection.open_sender(socket_broker{w.through}.address, {.durable = false});
     socket_meter meter{w};
     Loop(w, sender, build_plain(w), meter);
     meter.report();
@@ -152,7 +153,7 @@ inline void sluice_send_and_receive(socket_work const& w)
         if (meter.count())
             all.set_value();
     });
-    client::send_pipeline const pipeline{session.open_sender(address),
+    client::send_pipeline const pipeline{session.open_sender(address, {.durable = false}),
                                          {.messages_max = w.in_flight}};
     auto const m = build_plain(w);
     for (std::uint64_t i = 0; i < w.count; ++i) pipeline.push(m);

@@ -342,7 +342,7 @@ inline void wait_for_bodies(body_progress const& progress)
 inline std::jthread sluice_bodies(client::session const& on, body_progress& progress)
 {
     return std::jthread{
-        [link = on.open_sender(socket_work::body_address), &progress](std::stop_token over) {
+        [link = on.open_sender(socket_work::body_address, {.durable = false}), &progress](std::stop_token over) {
             bytes const part(socket_work::body_part, std::byte{'x'});
             try {
                 while (!over.stop_requested()) {
@@ -364,7 +364,7 @@ inline std::jthread sluice_bodies(client::session const& on, body_progress& prog
 class sluice_body_writer : public std::enable_shared_from_this<sluice_body_writer> {
 public:
     sluice_body_writer(client::session const& on, body_progress& progress)
-        : link_{on.open_sender(socket_work::body_address)}, progress_{progress}
+        : link_{on.open_sender(socket_work::body_address, {.durable = false})}, progress_{progress}
     {
     }
     void next()
@@ -405,7 +405,7 @@ inline void sluice_send(socket_work const& w)
         pace_connections(w);
         auto const session = connections.back().begin();
         for (unsigned i = 0; i < w.links; ++i)
-            lane.links.push_back(session.open_sender(broker.address));
+            lane.links.push_back(session.open_sender(broker.address, {.durable = false}));
         for (unsigned i = 0; i < w.idle_links; ++i) idle.push_back(session.open_sender("idle"));
         for (unsigned i = 0; i < w.idle_sessions; ++i)
             idle.push_back(connections.back().begin().open_sender("idle"));
