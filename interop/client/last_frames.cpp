@@ -19,7 +19,9 @@ TEST_F(RabbitMq4End, OthersGetThePrefetchOfAStoppedOrDroppedReceiverDuringItsLas
         for (auto const how : {ending::stop, ending::last_handle}) {
             auto const queue = broker_model::broker{type}.make_queue();
             send_numbers(connection.open_sender(queue), 0, 20);
-            auto from = connection.open_receiver(queue);
+            client::receiver_options prefetching;
+            prefetching.credit_window = 100;
+            auto from = connection.open_receiver(queue, prefetching);
             auto const job = from.receive(20s);
             ASSERT_TRUE(eventually([&] { return from.counters().messages == 20; }));
             if (how == ending::stop)

@@ -61,6 +61,13 @@ struct AnyBrokerSurplus : testing::Test {
         for (int i = 0; i < count; ++i) to.push(std::to_string(i));
         to.flush().or_throw();
     }
+    /// It prefetches 100 messages on every broker, although it takes none.
+    client::receiver open_competitor(std::string const& queue) const
+    {
+        client::receiver_options options;
+        options.credit_window = 100;
+        return connection.open_receiver(queue, options);
+    }
     /// Receives the first 40 of 60 messages, and releases them in one frame, as a surplus is.
     client::receiver after_releases(std::string const& queue)
     {
@@ -89,7 +96,7 @@ TEST_F(AnyBrokerSurplus, TheProfileSaysWhetherReleasedMessagesReachOthers)
 {
     for (auto const& queue : queues()) {
         auto const first = after_releases(queue);
-        auto const other = connection.open_receiver(queue);
+        auto const other = open_competitor(queue);
         EXPECT_TRUE(eventually(
             [&] { return other.counters().messages >= (peer.requeues_released ? 60u : 20u); }));
         std::this_thread::sleep_for(300ms);
@@ -177,7 +184,7 @@ TEST_F(AnyBrokerSurplus, AnIdleReceiverLeavesNewMessagesToOthers)
             << queue;
         distant.open_sender(queue).send("0").or_throw();  // It follows the flow.
         fill(queue, 100);
-        auto const other = connection.open_receiver(queue);
+        auto const other = open_competitor(queue);
         EXPECT_TRUE(eventually([&] { return other.counters().messages >= 95; }))
             << queue << ": " << other.counters().messages << " and " << idle.counters().messages;
         EXPECT_TRUE(idle.receive(30s));
