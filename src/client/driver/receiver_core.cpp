@@ -287,9 +287,6 @@ void receiver_core::on_event(engine::event const& e)
             fill_inbox(true);
             tell_watcher(link_news::flow);
         }
-        if (awaits_empty())
-            fill_inbox();
-        emptiness_.on_flow();
         return link_state_.set(engine()->flow_properties());
     case kind::drained:
         ending_.on(stop_event::echo);  // The engine reports no echo during a drain.

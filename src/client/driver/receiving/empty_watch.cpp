@@ -24,15 +24,19 @@ void empty_watch::on_call()
     if (check_)
         check_->on_traffic(now());
     link_.credit().supply_call();
-    if (!awaits_echo_)
-        link_.core().arm(
-            review_, silence + 3 * std::chrono::floor<milliseconds>(link_.counters().round_trip));
+    if (echo_)
+        return;
+    // Before the first message, there is no flow of messages that a drain could interrupt.
+    auto const seen = link_.counters();
+    auto const round_trips = seen.messages == 0 ? 0 : 3;
+    link_.core().arm(review_,
+                     silence + round_trips * std::chrono::floor<milliseconds>(seen.round_trip));
 }
 
 void empty_watch::review()
 {
-    if (std::exchange(awaits_echo_, false))
-        return on_answer(false, !link_.credit().is_held_up());
+    if (echo_)
+        return review_echo();
     if (!link_.awaits_empty())
         return;
     link_.credit().supply_call();
@@ -46,15 +50,25 @@ void empty_watch::review()
         return;
     if (!link_.core().profile().fails_on_drain)
         return link_.credit().begin_check();
-    awaits_echo_ = true;
+    echo_ = echo_request{.flows = flows_received(), .sent_at = now()};
     link_.engine()->request_flow(true);
-    link_.core().arm(review_, link_.timeout());
+    link_.core().arm(review_, pause);
 }
 
-void empty_watch::on_flow()
+/// The engine counts a flow that changes nothing, but has no event for it.
+void empty_watch::review_echo()
 {
-    if (std::exchange(awaits_echo_, false))
-        on_answer(true, !link_.credit().is_held_up());
+    auto const answered = flows_received() > echo_->flows;
+    if (!answered && std::chrono::floor<milliseconds>(now() - echo_->sent_at) < link_.timeout())
+        return link_.core().arm(review_, pause);
+    echo_.reset();
+    on_answer(answered, !link_.credit().is_held_up());
+}
+
+std::uint64_t empty_watch::flows_received() const noexcept
+{
+    auto const* const session = link_.session()->engine();
+    return session ? session->counters().flows_received : 0;
 }
 
 void empty_watch::on_answer(bool answered, bool is_quiet)
@@ -80,7 +94,7 @@ void empty_watch::on_answer(bool answered, bool is_quiet)
 void empty_watch::on_lost()
 {
     was_lost_ = true;
-    awaits_echo_ = false;
+    echo_.reset();
     check_.reset();
     if (link_.awaits_empty())
         link_.core().arm(review_, pause);

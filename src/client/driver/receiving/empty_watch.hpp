@@ -21,8 +21,6 @@ public:
     /// The drain that it started is over.
     /// @param is_quiet nothing arrived meanwhile, and nothing kept the peer from sending
     void on_answer(bool answered, bool is_quiet);
-    /// The peer has sent a flow for the link.
-    void on_flow();
     void on_lost();
     void on_link_gone() noexcept;
 
@@ -32,7 +30,14 @@ private:
     /// Between two drains, and between two looks at a link that cannot be drained.
     static constexpr milliseconds pause{50};
 
+    struct echo_request {
+        std::uint64_t flows = 0;  ///< that the session had received
+        empty_check::time_point sent_at{};
+    };
+
     void review();
+    void review_echo();
+    std::uint64_t flows_received() const noexcept;
     empty_check::rules rules() const;
     empty_check::time_point now() const;
 
@@ -41,8 +46,8 @@ private:
     std::optional<empty_check> check_;
     /// Set by a loss of the link, until the source has been found empty.
     bool was_lost_ = false;
-    /// Whether it has requested an echo, which replaces the drain for a peer that fails on one.
-    bool awaits_echo_ = false;
+    /// Set while it waits for an echo, which replaces the drain for a peer that fails on one.
+    std::optional<echo_request> echo_;
     timer review_{[this] { review(); }};
 };
 
