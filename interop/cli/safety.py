@@ -1299,6 +1299,7 @@ class ActiveMQ(Shell):
         self.sh("sluice send $Q -b x; sluice move $Q $H --to-address topic://nobody -c 1", 2, "no subscriber")
 
     def test_a_copy_that_ends_with_the_page_of_a_browser_fails(self) -> None:
+        self.environment["Q"] = self.environment["Q"].replace("/", "/kinds.plain.")
         self.sh("seq 450 | sluice send $Q -")
         for command in "move $Q $Q.to --copy", "recv $Q --browse --drain":
             self.sh(f"sluice {command}", 1, "maxBrowsePageSize")
@@ -1318,7 +1319,8 @@ class ActiveMQ(Shell):
         self.check_long_selector()
 
     def test_a_selector_fails_if_the_broker_may_not_have_searched_the_whole_queue(self):
-        self.sh("sluice send $Q -c 1000 -P k=2; sluice send $Q -P k=1; sluice send $Q.large -c 2 -s 1M")
+        self.environment["Q"] = self.environment["Q"].replace("/", "/kinds.plain.")
+        self.sh("sluice send $Q -c 500 -P k=2; sluice send $Q -c 1 -P k=1; sluice send $Q.large -c 2 -s 1M")
         for command in "recv $Q --drain", "recv $Q --drain --browse", "move $Q $Q.to --copy", "move $Q.large $Q.to":
             self.sh(f"sluice {command} --selector k=1", 1, "cannot be confirmed")
 

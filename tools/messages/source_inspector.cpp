@@ -42,8 +42,8 @@ bool is_refusal(boost::system::system_error const& e)
 }
 
 /// ActiveMQ Classic stamps a message when it arrives and whenever a browser gets it. Only a
-/// selector can read the stamps. Their difference is the message's age, whatever this machine's
-/// clock says.
+/// selector can read the stamps. Their difference is the message's age at the previous browse,
+/// whatever this machine's clock says.
 std::string older_than(std::chrono::steady_clock::duration age)
 {
     return "JMSActiveMQBrokerOutTime - JMSActiveMQBrokerInTime >= "
@@ -144,11 +144,15 @@ try {
         return source_.is_browsed && taken_ == browser_page;
     if (!source_.is_browsed && !source_.can_list)
         return false;
+    std::uint64_t length = 0;
     std::size_t size = 0;
-    auto const is_whole =
-        browse(view::unfiltered, {.messages = source_.is_browsed ? browser_page : selector_page},
-               [&](client::delivery const& d) { size += d.body().size(); });
-    return !is_whole || size >= page_bytes_min;
+    auto const is_whole = browse(
+        view::unfiltered, {.messages = source_.is_browsed ? browser_page + 1 : selector_page},
+        [&](client::delivery const& d) {
+            ++length;
+            size += d.body().size();
+        });
+    return source_.is_browsed ? length == browser_page : !is_whole || size >= page_bytes_min;
 } catch (boost::system::system_error const& e) {
     return !is_refusal(e);
 }
@@ -157,7 +161,7 @@ bool source_inspector::may_have_backlog()
 try {
     if (!first_listing_)
         return false;
-    old_selector_ = older_than(std::chrono::steady_clock::now() - *first_listing_);
+    old_selector_ = older_than(latest_listing_ - *first_listing_);
     auto is_found = false;
     browse(view::old, {.messages = 1}, [&](client::delivery const&) { is_found = true; });
     return is_found;
@@ -267,6 +271,7 @@ source_report source_inspector::list()
         seen.has_old = !previous_page_.empty() && previous_page_.size() == longest_
                        && has_old(seen, began - *first_listing_);
         previous_page_.clear();
+        latest_listing_ = began;
         if (!first_listing_)
             first_listing_ = began;
         else if (!seen.may_be_cut && !source_.wanted)

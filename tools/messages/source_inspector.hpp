@@ -92,6 +92,7 @@ private:
     rewind_check taken_rewinds_;
     rewind_check rewinds_;
     std::optional<std::chrono::steady_clock::time_point> first_listing_;
+    std::chrono::steady_clock::time_point latest_listing_;
     std::unordered_multiset<std::uint64_t>
         previous_page_;         // empty after the first or a cut listing
     std::size_t longest_ = 0;   // of the listings

@@ -180,7 +180,8 @@ void move_pipeline::confirm_end()
 {
     if (plan_.ran_dry() && inspector_.may_hide_messages())
         plan_.on_unsearched();
-    else if (plan_.ran_dry() && has_seen_more_ && inspector_.may_have_backlog())
+    else if (plan_.ran_dry() && plan_.verdict() == move_verdict::complete && has_seen_more_
+             && inspector_.may_have_backlog())
         fail("source: messages from before the move may be left, because this broker shows only "
              "the start of a queue (maxBrowsePageSize); run the command again, or give --timeout");
 }
