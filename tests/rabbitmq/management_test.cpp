@@ -339,6 +339,24 @@ TEST_F(RabbitMqManagement, AHandlerMayWaitForAFuture)
     EXPECT_EQ(asio::post(admin.get_executor(), asio::use_future(purge)).get(), 3u);
 }
 
+TEST(RabbitMqOnABlockedLoop, CallsRestorationAndTokenRenewalGoOn)
+{
+    fake_broker broker;
+    asio::io_context never_run;
+    client::container container{{.handler_executor = never_run.get_executor()}};
+    auto const connection = container.connect(
+        broker.url(), {.reconnect = client::reconnect_options{.initial_delay = 1ms}});
+    auto const admin = management::open(connection);
+    admin.declare_exchange({.name = "x"});
+    EXPECT_THAT(broker.requests(1), ElementsAre("PUT /exchanges/x"));
+    broker.disconnect();
+    EXPECT_THAT(broker.requests(1), ElementsAre("PUT /exchanges/x"));
+    EXPECT_EQ(admin.purge_queue("q"), 3u);
+    token_renewal const renewal{connection, [] { return access_token{"t", 1s}; }};
+    EXPECT_THAT(broker.requests(4), testing::Contains("PUT /auth/tokens t").Times(testing::Ge(2)));
+    connection.close();
+}
+
 TEST_F(RabbitMqManagement, ClosingWaitsForTheTokenProviderAndStartsNoOther)
 {
     std::promise<void> entered;
