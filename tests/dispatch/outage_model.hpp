@@ -79,7 +79,9 @@ public:
         case fault::register_again:
             if (!core_.remove(id_))
                 return false;
-            keeps_order_ = keeps_order_ && is_.local;
+            // Without a detach, what the peer has buffered overtakes the released prefetch.
+            keeps_order_ =
+                keeps_order_ && is_.local && (!is_.sends_after_drain || is_.deletes_released);
             return true;
         case fault::count_: break;
         }
