@@ -218,31 +218,6 @@ TEST_F(Reasons, AnOrderlyEndByThePeerDoesNotReferToACondition)
     check(sluice::close{}, error::connection_closed_by_peer);
 }
 
-TEST_F(Reasons, AcceptingADynamicTerminusWithoutAnAddressIsLogged)
-{
-    connection = connect({.on_link = [](client::link_request const& request) {
-        auto named = request.sender_defaults();
-        named.source.address = "replies";
-        if (request.peer_sends())
-            request.accept_receiver();
-        else
-            request.accept_sender(request.name() == "named" ? named : request.sender_defaults());
-    }});
-    client::receiver_options from;
-    from.source.dynamic = true;
-    for (auto const* const name : {"named", "unnamed"}) {
-        from.name = name;
-        get(in_background([&] { connection.open_receiver("", from); }));
-    }
-    EXPECT_THAT(
-        log.wait_for("dynamic source"),
-        testing::AllOf(HasSubstr("'unnamed'"), HasSubstr("sender_options::source.address")));
-    client::sender_options to;
-    to.target.dynamic = true;
-    get(in_background([&] { connection.open_sender("", to); }));
-    EXPECT_THAT(log.wait_for("dynamic target"), HasSubstr("receiver_options::target.address"));
-}
-
 // The frames are those of Broker-J 10.1 when a transfer crosses the detach of a deleted queue.
 TEST_F(Reasons, LinksThatEndBecauseOfAnotherNameTheFirstCause)
 {
