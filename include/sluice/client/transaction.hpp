@@ -17,7 +17,7 @@ class transaction_core;
 /// Thread-safe. When the last handle goes before commit() was called, it is rolled back.
 ///
 ///     auto tx = session.begin_transaction();
-///     orders.send(message, tx.posting()).or_throw();
+///     orders.send(message, tx.posting());
 ///     tx.accept(delivery);
 ///     tx.commit();
 ///

@@ -79,7 +79,7 @@ struct SLUICE_EXPORT message {
     }
 
     body_kind kind() const noexcept { return static_cast<body_kind>(body.index()); }
-    /// The body if it is one string, or the octets of its data sections if they are UTF-8 together.
+    /// The body if it is one string, or UTF-8 in data sections or a binary with a text content type.
     SLUICE_DETAIL_ABI_TAG std::optional<std::string> body_text() const;
     /// The octets of all data sections together, or the body if it is one binary.
     SLUICE_DETAIL_ABI_TAG std::optional<bytes> body_bytes() const;
