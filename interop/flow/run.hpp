@@ -127,10 +127,10 @@ private:
             if (plan_.grant_by_hand)
                 receivers_.back().add_credit(plan_.credit);
         }
-        sluice::client::sender_options so;
-        so.durable = false;  // A store would only slow the flows down.
+        // A store would only slow the flows down.
+        sluice::client::sender_options const transient{.durable = false};
         for (unsigned i = 0; i < plan_.senders; ++i)
-            senders_.push_back(sessions_.front().open_sender(plan_.address, so));
+            senders_.push_back(sessions_.front().open_sender(plan_.address, transient));
         began_ = clock::now();
     }
 
