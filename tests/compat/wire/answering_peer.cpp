@@ -148,6 +148,8 @@ bytes answering_peer::grant_terminus(raw_value asked, link_state& link)
 {
     auto terminus = take<Terminus>(asked.encoded);
     link.queue = as_text(terminus.address).value_or("");
+    if (std::string_view const prefix = "topic://"; link.queue.starts_with(prefix))
+        link.queue.erase(0, prefix.size());
     if (!terminus.dynamic) {
         if (link.queue == "/management")
             link.label = "management " + link.label;
