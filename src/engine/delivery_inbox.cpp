@@ -1,11 +1,11 @@
 // Counting, checking and putting together what a session receives.
 #include "detail/body_assembler.hpp"
-#include "detail/line_window.hpp"
-#include "detail/stream_window.hpp"
 #include "detail/transition.hpp"
 
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/delivery_inbox.hpp>
+#include <sluice/engine/detail/line_window.hpp>
+#include <sluice/engine/detail/stream_window.hpp>
 
 #include <algorithm>
 #include <cassert>

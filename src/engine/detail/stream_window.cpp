@@ -1,4 +1,4 @@
-#include "stream_window.hpp"
+#include <sluice/engine/detail/stream_window.hpp>
 
 #include <algorithm>
 #include <utility>
