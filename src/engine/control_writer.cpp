@@ -208,7 +208,7 @@ bytes control_writer::begin_frame()
     symbol_array const offered{o.offered_capabilities};
     symbol_array const desired{o.desired_capabilities};
     begin b{.next_outgoing_id = session_.next_outgoing_id(),
-            .incoming_window = session_.inbox_.window_to_write(),
+            .incoming_window = session_.window_.write(session_.inbox_.situation()),
             .outgoing_window = o.outgoing_window,
             .handle_max = handle{o.handle_max},
             .offered_capabilities = offered.view(),
@@ -329,8 +329,7 @@ write_result control_writer::write_flow(link* l, transfer_id next_outgoing_id, b
     // Reading the fields records the credit and the window as granted, so the flow has to fit.
     if (out.size() < flow_room_max)
         return {.status = write_status::no_room};
-    auto& inbox = session_.inbox_;
-    flow f{.next_incoming_id = inbox.next_incoming_id(),
+    flow f{.next_incoming_id = session_.window_.next_incoming_id(),
            .next_outgoing_id = next_outgoing_id,
            .outgoing_window = session_.options_.outgoing_window,
            .echo = echo};
@@ -344,12 +343,65 @@ write_result control_writer::write_flow(link* l, transfer_id next_outgoing_id, b
         else
             static_cast<receiver*>(l)->fill_flow(f);
     }
-    f.incoming_window =
-        inbox.window_for_flow(l, f.handle.has_value());  // It depends on the credit.
+    f.incoming_window = window_for_flow(l, f.handle.has_value());  // It depends on the credit.
     auto const written = put(f, out);
     assert(written.status == write_status::wrote);
     ++session_.counters_.flows_written;
     return written;
+}
+
+std::uint32_t control_writer::window_for_flow(link* l, bool names_link)
+{
+    auto& window = session_.window_;
+    auto* const r = names_link && l->role_ == role::receiver ? static_cast<receiver*>(l) : nullptr;
+    // Links that renew their credit could crowd a drain out for ever, so a round with the full
+    // window is the last.
+    if (r && r->options_.drain_needs_window && !r->credit_.is_draining() && r->credit() != 0
+        && window.is_drain_at_capacity())
+        for (auto const& other : session_.links_)
+            if (other->role_ == role::receiver)
+                if (auto& o = static_cast<receiver&>(*other); o.drain_was_crowded_out_)
+                    o.drain_edge_.reset();
+    if (r && (window.follows_credit() || r->drain_needs_window()))
+        return window_for_receiver(*r);
+    auto const now = session_.inbox_.situation();
+    if (!l)
+        return window.write_for_session(window.follows_credit() ? credit_beside(nullptr) : 0, now);
+    return session_.queue_.separates_session_flows() ? window.stated() : window.write(now);
+}
+
+std::uint32_t control_writer::window_for_receiver(receiver& link)
+{
+    auto& window = session_.window_;
+    auto const drains = link.drain_needs_window();
+    auto const written =
+        window.write_for_receiver({.credit = link.credit_.granted(),
+                                   .other_credit = credit_beside(&link),
+                                   .is_separate = session_.queue_.separates_session_flows(),
+                                   .drains = drains,
+                                   .begins_round = !link.drain_edge_,
+                                   .was_crowded_out = link.drain_was_crowded_out_},
+                                  session_.inbox_.situation());
+    if (written.flow)
+        session_.queue_.request_flow(nullptr, false);
+    if (written.exceeds_room)
+        session_.inbox_.excuse_overrun();
+    if (drains && !link.drain_edge_ && window.next_incoming_id())
+        link.drain_edge_ = window.edge();
+    return written.window;
+}
+
+/// It stops counting at the capacity, where more cannot change the window.
+std::uint64_t control_writer::credit_beside(receiver const* link) const noexcept
+{
+    std::uint64_t sum = 0;
+    for (auto const& l : session_.links_) {
+        if (l->role_ == role::receiver && l.get() != link && !l->reported_ && !l->detach_queued_)
+            sum += static_cast<receiver const&>(*l).credit_.granted();
+        if (sum >= session_.window_.capacity())
+            break;
+    }
+    return sum;
 }
 
 write_result control_writer::write_detach(link& l, std::span<std::byte> out)

@@ -1,278 +1,58 @@
-// Counting, checking and putting together what a session receives.
+// Checking and putting together what a session receives.
 #include "detail/body_assembler.hpp"
 #include "detail/transition.hpp"
 
 #include <sluice/engine/connection.hpp>
 #include <sluice/engine/delivery_inbox.hpp>
-#include <sluice/engine/detail/line_window.hpp>
-#include <sluice/engine/detail/stream_window.hpp>
 
 #include <algorithm>
 #include <cassert>
 
 namespace sluice::engine {
-namespace {
-
-constexpr std::uint32_t inbox_frames_max = 0x7fff'ffff;
-
-transfer_id later_of(transfer_id a, transfer_id b) noexcept { return precedes(a, b) ? b : a; }
-
-}  // namespace
 
 delivery_inbox::delivery_inbox(session& owner, session_options const& options) noexcept
-    : session_{owner}, capacity_{capacity_for(options)}, buffered_max_{options.buffered_bytes_max}
+    : session_{owner}, buffered_max_{options.buffered_bytes_max}
 {
-}
-
-delivery_inbox::~delivery_inbox() = default;
-
-std::uint32_t delivery_inbox::capacity_for(session_options const& options) noexcept
-{
-    return std::clamp(options.incoming_window, 1u, inbox_frames_max);
-}
-
-void delivery_inbox::restart(session_options const& options, transfer_id first)
-{
-    auto const early = distance(first, counted_);
-    capacity_ = capacity_for(options);
-    buffered_max_ = options.buffered_bytes_max;
-    use_line_window(options.line_window_bytes);
-    on_begin(first);
-    for (auto n = early; n > 0; --n) skip_one();
 }
 
 delivery_inbox::reservation delivery_inbox::reserve(reservation earlier, std::uint32_t messages,
                                                     std::size_t message_size) noexcept
 {
-    capacity_ -= earlier.frames;
     buffered_max_ -= earlier.bytes;
-    auto const size = std::min<std::uint64_t>(message_size, inbox_frames_max);
+    auto const size = std::min<std::uint64_t>(message_size, detail::incoming_window::capacity_max);
     // A peer may use smaller frames than we allow; twice as many also cover their headers.
     auto const frames_each = 1 + 2 * size / session_.connection_.options().max_frame_size;
-    auto const frames = std::min<std::uint64_t>(messages * frames_each, inbox_frames_max - capacity_);
     auto const octets = std::min<std::uint64_t>(messages * size, SIZE_MAX - buffered_max_);
-    reservation const added{.frames = static_cast<std::uint32_t>(frames),
+    auto const frames = session_.window_.reserve(earlier.frames, messages * frames_each);
+    reservation const added{.frames = frames,
                             .bytes = static_cast<std::size_t>(octets)};
-    capacity_ += added.frames;
     buffered_max_ += added.bytes;
     return added;
 }
 
-void delivery_inbox::use_line_window(std::size_t bytes_min)
+detail::incoming_window::situation delivery_inbox::situation() const noexcept
 {
-    if (bytes_min == 0)
-        return;
-    line_ = std::make_unique<detail::line_window>(bytes_min,
-                                                  session_.connection_.options().max_frame_size);
-    promised_edge_ = counted_;
+    return {.waiting = waiting_.size(), .now = session_.connection_.last_received_};
 }
 
-void delivery_inbox::on_begin(transfer_id first) noexcept
-{
-    full_edge_ = first + capacity_;
-    promised_edge_ = line_ ? first + promised_window() : full_edge_;  // as our begin says
-    next_incoming_id_ = first;
-    counted_ = first;
-    begun_ = true;
-}
-
-std::optional<transfer_id> delivery_inbox::next_incoming_id() const noexcept
-{
-    if (!begun_)
-        return std::nullopt;
-    return next_incoming_id_;
-}
-
-[[gnu::noinline]] std::uint32_t delivery_inbox::free_frames() const noexcept
-{
-    return capacity_
-           - static_cast<std::uint32_t>(std::min<std::size_t>(waiting_.size(), capacity_));
-}
-
-std::uint32_t delivery_inbox::widest_window() const noexcept
-{
-    return line_ ? line_->frames(capacity_) : capacity_;
-}
-
-/// The free room, counted from next-incoming-id; an edge that was promised is kept even if the room
-/// is gone, or if a tolerated flow of the peer moved next-incoming-id.
-std::uint32_t delivery_inbox::window_to_write() noexcept
-{
-    if (!begun_ && !line_)
-        return capacity_;
-    auto free = free_frames();
-    if (line_) {
-        full_edge_ = later_of(full_edge_, counted_ + free);
-        free = std::min(free, widest_window());
-    }
-    if (narrow_) [[unlikely]] {
-        auto const left = distance(counted_, promised_edge_);
-        free = std::min(free, narrow_->frames(left, widest_window()));
-        if (static_cast<std::int32_t>(free) > left)
-            narrow_->on_extended(promised_edge_, session_.connection_.last_received_);
-    }
-    auto const edge = counted_ + free;
-    if (precedes(promised_edge_, edge))
-        promised_edge_ = edge;
-    return promised_window();
-}
-
-std::uint32_t delivery_inbox::promised_window() const noexcept
-{
-    if (!begun_ && !line_)
-        return capacity_;
-    auto const start = peer_counts_far_ahead() ? counted_ : next_incoming_id_;
-    return static_cast<std::uint32_t>(std::max(0, distance(start, promised_edge_)));
-}
-
-std::uint32_t delivery_inbox::window_for_flow(link* l, bool names_link)
-{
-    auto* const r = names_link && l->role_ == role::receiver ? static_cast<receiver*>(l) : nullptr;
-    // Links that renew their credit could crowd a drain out for ever, so a round with the full
-    // window is the last.
-    if (r && r->options_.drain_needs_window && !r->credit_.is_draining() && r->credit() != 0
-        && line_ && line_->frames_for_drain(capacity_) == capacity_)
-        for (auto const& other : session_.links_)
-            if (other->role_ == role::receiver)
-                if (auto& o = static_cast<receiver&>(*other); o.drain_was_crowded_out_)
-                    o.drain_edge_.reset();
-    if (r && (line_ || r->drain_needs_window()))
-        return window_for_receiver(*r);
-    if (l && session_.queue_.separates_session_flows())
-        return promised_window();
-    if (line_ && !l)
-        line_->on_session_flow(credit_beside(nullptr));
-    return window_to_write();
-}
-
-std::uint32_t delivery_inbox::window_for_receiver(receiver& link)
-{
-    using extension = detail::line_window::extension;
-    auto const others = credit_beside(&link);
-    auto const has_neighbours = others != 0 && session_.queue_.separates_session_flows();
-    auto const how = line_ ? line_->on_link_flow(others + link.credit_.granted(), has_neighbours,
-                                                 distance(counted_, promised_edge_), capacity_)
-                           : extension::none;
-    if (link.drain_needs_window())
-        return window_for_drain(link, has_neighbours);
-    if (how == extension::this_flow)
-        return window_to_write();
-    if (how == extension::session_flow && free_frames() > promised_window())
-        session_.queue_.request_flow(nullptr, false);
-    request_window_if_due();
-    return promised_window();
-}
-
-/// If other links have filled the inbox, room for one delivery shows whether the source is empty.
-std::uint32_t delivery_inbox::window_for_drain(receiver& link, bool has_neighbours)
-{
-    auto const before = promised_edge_;
-    window_to_write();
-    if (!begun_)
-        return promised_window();
-    if (line_ && !link.drain_edge_)
-        line_->on_drain_round(link.drain_was_crowded_out_);
-    auto const wanted = line_ ? line_->frames_for_drain(capacity_) : capacity_;
-    promised_edge_ = later_of(promised_edge_, counted_ + std::min(wanted, free_frames()));
-    if (has_neighbours && promised_edge_ != before)
-        session_.queue_.request_flow(nullptr, false);
-    if (!precedes(counted_, promised_edge_)) {
-        promised_edge_ = counted_ + 1;
-        overrun_bytes_ = 0;
-    }
-    link.drain_edge_ = link.drain_edge_.value_or(promised_edge_);
-    return promised_window();
-}
-
-/// It stops counting at the capacity, where more cannot change the window.
-std::uint64_t delivery_inbox::credit_beside(receiver const* link) const noexcept
-{
-    std::uint64_t sum = 0;
-    for (auto const& l : session_.links_) {
-        if (l->role_ == role::receiver && l.get() != link && !l->reported_ && !l->detach_queued_)
-            sum += static_cast<receiver const&>(*l).credit_.granted();
-        if (sum >= capacity_)
-            break;
-    }
-    return sum;
-}
-
-/// Every transfer frame counts, whatever it is and whether its link lives. [2.5.6]
+/// `link` is null if the frame will be dropped. @returns false if the session has ended instead
 inline bool delivery_inbox::count_frame(receiver const* link, transfer const& t, std::size_t size)
 {
-    if (line_ && line_->on_frame(size, t.more, session_.connection_.last_received_))
+    auto const continues = link ? link->is_mid_delivery() : !t.delivery_id;
+    auto const verdict = session_.window_.on_transfer(
+        {.size = size, .more = t.more, .continues = continues}, situation());
+    if (verdict.flow)
         session_.queue_.request_flow(nullptr, false);
-    if (!precedes(counted_, promised_edge_)) [[unlikely]]
-        if (!tolerate_overstep(link, t))
-            return refuse_beyond_window(t), false;
-    ++counted_;
-    ++next_incoming_id_;
+    if (!verdict.accepted) [[unlikely]]
+        return refuse_beyond_window(t), false;
     ++session_.counters_.transfers_received;
     return true;
 }
 
-/// Half of the window is used: the peer hears of the other half before it runs dry. [2.5.6]
 void delivery_inbox::request_window_if_due()
 {
-    if (narrow_) [[unlikely]]
-        return request_narrow_window_if_due();
-    auto const left = distance(counted_, promised_edge_);
-    if (left > static_cast<std::int32_t>(widest_window() / 2)) [[likely]]
-        return;
-    auto const free = free_frames();
-    if (static_cast<std::int32_t>(free) > std::max(left, 0))
+    if (session_.window_.check_renewal(situation()))
         session_.queue_.request_flow(nullptr, false);
-}
-
-[[gnu::noinline]] void delivery_inbox::count_streamed(std::size_t size)
-{
-    auto const bytes_min = session_.options_.stream_window_bytes;
-    if (bytes_min == 0 || !may_narrow_)
-        return;
-    auto const now = session_.connection_.last_received_;
-    if (!narrow_ || narrow_->is_idle(now))
-        narrow_ = std::make_unique<detail::stream_window>(bytes_min, counted_, now);
-    narrow_->on_streamed(size, now);
-}
-
-[[gnu::noinline]] void delivery_inbox::request_narrow_window_if_due()
-{
-    auto const now = session_.connection_.last_received_;
-    narrow_->on_frame(counted_, now);
-    auto const left = distance(counted_, promised_edge_);
-    auto const idle = narrow_->is_idle(now);
-    auto const due = idle || left <= narrow_->renewed_at(widest_window());
-    if (idle)
-        narrow_.reset();
-    if (due && static_cast<std::int32_t>(free_frames()) > std::max(left, 0))
-        session_.queue_.request_flow(nullptr, false);
-}
-
-/// A narrow window would stall a peer that counts differently, and slow down one that oversteps it.
-void delivery_inbox::stop_narrowing()
-{
-    may_narrow_ = false;
-    if (std::exchange(narrow_, nullptr))
-        session_.queue_.request_flow(nullptr, false);
-}
-
-void delivery_inbox::on_miscount()
-{
-    stop_narrowing();
-    if (std::exchange(line_, nullptr))
-        session_.queue_.request_flow(nullptr, false);
-}
-
-/// A tolerant session, or one with a line window, also takes what the full window would allow.
-bool delivery_inbox::tolerate_overstep(receiver const* link, transfer const& t)
-{
-    auto const widens = narrow_ && session_.options_.policy == flow_policy::tolerant;
-    stop_narrowing();
-    if (is_within_tolerance(link, t) || (line_ && precedes(counted_, full_edge_)))
-        return true;
-    if (widens)
-        window_to_write();
-    return precedes(counted_, promised_edge_);
 }
 
 // Not inlined: each transfer that is none would pay for it.
@@ -315,7 +95,7 @@ void delivery_inbox::on_transfer(receiver& link, transfer& t, bytes_view payload
     if (first ? !check_first(link, t) : !check_continuation(link, t))
         return;
     if (t.more && link.options_.streamed) [[unlikely]]
-        count_streamed(payload.size());
+        session_.window_.on_streamed(payload.size(), situation().now);
     if (must_wait(link, first, payload.size())) [[unlikely]] {
         if (!first && link.waiting_frames_ == 0)
             link.half_id_ = link.partial_->id_;

@@ -4,26 +4,11 @@
 
 namespace sluice::engine {
 
-/// Whether a frame beyond the window is taken. `link` is null if the frame will be dropped.
-bool delivery_inbox::is_within_tolerance(receiver const* link, transfer const& t) const noexcept
-{
-    // Broker-J 10.1 looks at the window only before the first frame of a delivery.
-    auto const continues = link ? link->is_mid_delivery() : !t.delivery_id;
-    if (continues && session_.options_.policy == flow_policy::tolerant
-        && !session_.connection_.options().listener)
-        return true;
-    // If the peer's count is too low, the advertised window is based on that count.
-    return (precedes(next_incoming_id_, promised_edge_) || peer_counts_far_ahead())
-           && waiting_.size() < capacity_;
-}
-
 /// Counts a frame that is about to wait. @returns false if its link has ended instead.
 bool delivery_inbox::count_overrun(receiver& link, std::size_t size)
 {
     // The capacity falls when a reservation ends, but the peer may use the window that it had.
-    auto const was_admitted =
-        !precedes(promised_edge_, counted_) || (line_ && !precedes(full_edge_, counted_));
-    if (waiting_.size() < capacity_ || was_admitted) {
+    if (waiting_.size() < session_.window_.capacity() || session_.window_.covers_last_frame()) {
         overrun_bytes_ = 0;
         return true;
     }
@@ -37,13 +22,6 @@ bool delivery_inbox::count_overrun(receiver& link, std::size_t size)
                            + std::to_string(limit)
                            + " bytes beyond the session window [2.5.6]; raise max_message_size");
     return false;
-}
-
-/// A small lead may be a flow that overtook its transfers, so it is deducted from the window. A
-/// large one is not: the peer would run out of window before the next flow is due.
-bool delivery_inbox::peer_counts_far_ahead() const noexcept
-{
-    return distance(counted_, next_incoming_id_) > static_cast<std::int32_t>(capacity_ / 2);
 }
 
 /// Advances the sequence of delivery-ids. @returns false if the session has ended instead.
@@ -99,10 +77,11 @@ bool delivery_inbox::is_ambiguous(transfer const& t) noexcept
 
 void delivery_inbox::refuse_beyond_window(transfer const& t)
 {
+    auto const& window = session_.window_;
     session_.fail(error::window_violation, condition::window_violation,
-                  "transfer " + std::to_string(counted_.value()) + " on handle "
+                  "transfer " + std::to_string(window.counted().value()) + " on handle "
                       + std::to_string(t.handle.value) + " is beyond the window, which ends before "
-                      + std::to_string(promised_edge_.value()) + " [2.5.6]");
+                      + std::to_string(window.edge().value()) + " [2.5.6]");
 }
 
 /// What a continuation may leave out has to be what the first frame said. [2.7.5]

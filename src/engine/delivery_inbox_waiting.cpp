@@ -35,7 +35,8 @@ void delivery_inbox::wait(receiver& link, transfer const& t, bytes_view payload,
         ++links_waiting_;
     link.half_waits_ = t.more && !t.aborted;
     // An overrun goes on without the window, so only its last frame pays for the search.
-    if (waiting_.size() >= capacity_ && partial_ > 0 && (overrun_bytes_ == 0 || !link.half_waits_))
+    if (waiting_.size() >= session_.window_.capacity() && partial_ > 0
+        && (overrun_bytes_ == 0 || !link.half_waits_))
         admit_oldest();
     if (link.credit_.is_draining())
         link.check_drained();
@@ -111,7 +112,8 @@ void delivery_inbox::admit_drained(receiver& link)
 
 void delivery_inbox::admit_last(receiver& link)
 {
-    may_skip_ids_ = line_ != nullptr;  // RabbitMQ 4 numbers a delivery before it has the window.
+    // RabbitMQ 4 numbers a delivery before it has the window.
+    may_skip_ids_ = session_.window_.follows_credit();
     if (link.waiting_frames_ == 0)
         return;
     admit_all(link);

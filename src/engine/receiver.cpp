@@ -53,12 +53,12 @@ void receiver::reserve(std::uint32_t messages, std::size_t message_size) noexcep
 detail::link_credit::situation receiver::situation() const noexcept
 {
     // A window that cannot grow would be used up by the other links again. A round without an edge
-    // was to be the last; see delivery_inbox::window_for_flow().
+    // was to be the last; see control_writer::window_for_flow().
     auto const progressed = credit_.has_progressed();
     return {.answers_early = options_.repeats_drain,
             .mid_delivery = is_mid_delivery(),
-            .cut_short = (progressed || session_->inbox_.line_)
-                         && (drain_edge_ ? !precedes(session_->inbox_.counted(), *drain_edge_)
+            .cut_short = (progressed || session_->window_.follows_credit())
+                         && (drain_edge_ ? !precedes(session_->window_.counted(), *drain_edge_)
                                          : drain_was_crowded_out_ && progressed)};
 }
 

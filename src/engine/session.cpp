@@ -29,10 +29,10 @@ session::session(engine::connection& owner, session_options options)
     : connection_{owner},
       options_{std::move(options)},
       queue_{*this, options_},
+      window_{options_, owner.options()},
       inbox_{*this, options_}
 {
-    options_.incoming_window = delivery_inbox::capacity_for(options_);
-    inbox_.use_line_window(options_.line_window_bytes);
+    options_.incoming_window = window_.capacity();
 }
 
 session::~session() = default;
@@ -52,8 +52,9 @@ std::error_code session::begin(session_options options)
     // The peer cannot have sent a transfer before it knew our window: what it may send is set up
     // here. [2.5.1]
     options_ = std::move(options);
-    options_.incoming_window = delivery_inbox::capacity_for(options_);
-    inbox_.restart(options_, remote_.next_outgoing_id);
+    window_.restart(options_, remote_.next_outgoing_id);
+    options_.incoming_window = window_.capacity();
+    inbox_.buffered_max_ = options_.buffered_bytes_max;
     queue_.restart(options_);
     if (!connection_.bind_channel(*this))
         return make_error_code(error::channel_max_exceeded);

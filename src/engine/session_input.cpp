@@ -31,7 +31,7 @@ void session::on_begin(sluice::begin const& b, bytes_view encoded)
     remote_bytes_.assign(encoded.begin(), encoded.end());
     bytes_view in{remote_bytes_};
     std::ignore = decode(in, remote_);
-    inbox_.on_begin(b.next_outgoing_id);
+    window_.on_begin(b.next_outgoing_id);
     [[maybe_unused]] auto const in_state = step(session_event::receive_begin);
     assert(in_state);
     std::ignore = queue_.on_peer_window(std::nullopt, b.incoming_window);
@@ -147,9 +147,9 @@ void session::answer_attach(link& l, attach const& a, bytes_view encoded)
 bool session::check_flow(flow const& f)
 {
     ++counters_.flows_received;
-    if (f.next_outgoing_id != inbox_.counted_) {
+    if (f.next_outgoing_id != window_.counted()) {
         ++counters_.flow_mismatches;
-        auto const expected = inbox_.counted_.value();
+        auto const expected = window_.counted().value();
         auto const actual = f.next_outgoing_id.value();
         if (options_.policy == flow_policy::strict) {
             fail(error::window_violation, condition::window_violation,
@@ -163,12 +163,8 @@ bool session::check_flow(flow const& f)
               .expected = expected,
               .actual = actual});
     }
-    auto const jumped = f.next_outgoing_id != inbox_.next_incoming_id_;
-    inbox_.take_next_incoming_id(f.next_outgoing_id);
-    if (jumped)
-        inbox_.on_miscount();
-    if (jumped && inbox_.peer_counts_far_ahead())
-        queue_.request_flow(nullptr, false);  // by its own count the peer has used the window
+    if (window_.on_flow(f.next_outgoing_id))
+        queue_.request_flow(nullptr, false);
     if (queue_.on_peer_window(f.next_incoming_id, f.incoming_window)) {
         fail(error::unsent_transfer_acknowledged, condition::window_violation,
              "flow with next-incoming-id "

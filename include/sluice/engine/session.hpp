@@ -5,6 +5,7 @@
 #include <sluice/engine/delivery_inbox.hpp>
 #include <sluice/engine/detail/control_writer.hpp>
 #include <sluice/engine/detail/delivery_index.hpp>
+#include <sluice/engine/detail/incoming_window.hpp>
 #include <sluice/engine/write_queue.hpp>
 #include <sluice/export.hpp>
 
@@ -201,6 +202,7 @@ private:
     write_queue queue_;
     detail::control_writer control_{*this};
     outgoing_delivery const* pulling_ = nullptr;  // its body source is running
+    detail::incoming_window window_;
     delivery_inbox inbox_;
     std::vector<std::unique_ptr<link>> links_;
     std::multiset<link*, by_name> names_;  // of links_

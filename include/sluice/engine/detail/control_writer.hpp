@@ -59,6 +59,12 @@ private:
     link* finished_detach() const noexcept;
     link* leaving_namesake(link const& l) const noexcept;
 
+    /// @param l null for the session's flow
+    /// @param names_link false if the link is leaving, so that the flow has none of its fields
+    std::uint32_t window_for_flow(link* l, bool names_link);
+    std::uint32_t window_for_receiver(receiver& link);
+    std::uint64_t credit_beside(receiver const* link) const noexcept;
+
     write_result write_begin(std::span<std::byte> out);
     write_result write_front(std::span<std::byte> out);
     write_result write_attach(link& l, std::span<std::byte> out);

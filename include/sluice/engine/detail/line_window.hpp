@@ -79,6 +79,8 @@ public:
             std::min<std::uint64_t>(credit_ + drain_spares_ * spare(), capacity));
     }
 
+    bool operator==(line_window const&) const = default;
+
 private:
     static constexpr time_point period{1000};
     static constexpr std::uint64_t drain_spares_max = 1U << 31U;

@@ -33,10 +33,14 @@ public:
     /// A flow is due when no more than this remains.
     std::int32_t renewed_at(std::uint32_t capacity) const noexcept;
 
+    bool operator==(stream_window const&) const = default;
+
 private:
     struct extension {
         transfer_id edge;
         time_point at;
+
+        bool operator==(extension const&) const = default;
     };
 
     std::uint32_t frames_min() const noexcept;
