@@ -20,7 +20,7 @@ constexpr std::size_t frame_size = 512;
 
 struct bounds {
     engine::session_options options;
-    int transfers = 5;
+    int transfers = 8;
     bool reserves = false;
     bool miscounts = false;
 
@@ -365,13 +365,19 @@ TEST(IncomingWindowStates, AllKeepTheInvariants)
     for (auto const window : {1U, 2U, 3U, 4U})
         explore({.options{.incoming_window = window, .policy = strict}});
 }
+TEST(IncomingWindowStates, AlsoWithAReservation)
+{
+    for (auto const window : {1U, 2U})
+        explore({.options{.incoming_window = window, .policy = strict}, .reserves = true});
+}
 TEST(IncomingWindowStates, AlsoWithALineWindow)
 {
-    explore({.options{.incoming_window = 4, .line_window_bytes = 1}});
+    explore({.options{.incoming_window = 4, .line_window_bytes = 1}, .transfers = 5});
 }
 TEST(IncomingWindowStates, AlsoWithAStreamWindow)
 {
-    explore({.options{.incoming_window = 3, .policy = strict, .stream_window_bytes = 1}});
+    explore({.options{.incoming_window = 3, .policy = strict, .stream_window_bytes = 1},
+             .transfers = 5});
 }
 TEST(IncomingWindowStates, AlsoIfThePeerMiscounts)
 {

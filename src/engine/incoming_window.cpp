@@ -23,10 +23,9 @@ void incoming_window::use(session_options const& options) noexcept
     capacity_ = std::clamp(options.incoming_window, 1U, capacity_max);
     is_tolerant_ = options.policy == flow_policy::tolerant;
     stream_bytes_min_ = options.stream_window_bytes;
-    if (options.line_window_bytes == 0)
-        return;
-    line_.emplace(options.line_window_bytes, frame_size_max_);
     edge_ = counted_;
+    if (options.line_window_bytes != 0)
+        line_.emplace(options.line_window_bytes, frame_size_max_);
 }
 
 void incoming_window::restart(session_options const& options, transfer_id first) noexcept
@@ -49,8 +48,9 @@ std::uint32_t incoming_window::reserve(std::uint32_t earlier, std::uint64_t want
 
 void incoming_window::on_begin(transfer_id first) noexcept
 {
+    // What we have written counts from `first` on. A peer that begins may send before our answer.
     full_edge_ = first + capacity_;
-    edge_ = line_ ? first + stated() : full_edge_;  // as our begin says
+    edge_ = line_ || left() != 0 ? first + static_cast<std::uint32_t>(left()) : full_edge_;
     next_incoming_id_ = first;
     counted_ = first;
     begun_ = true;
@@ -108,8 +108,6 @@ incoming_window::needs_flow incoming_window::stop_stream_window() noexcept
 
 std::uint32_t incoming_window::write(situation now) noexcept
 {
-    if (!begun_ && !line_)
-        return capacity_;
     auto frames = room(now);
     if (line_) {
         full_edge_ = later_of(full_edge_, counted_ + frames);
@@ -172,8 +170,6 @@ incoming_window::statement incoming_window::write_for_drain(receiver_flow const&
 /// The edge is kept even if the room is gone, or if the peer's flow has moved next-incoming-id.
 std::uint32_t incoming_window::stated() const noexcept
 {
-    if (!begun_ && !line_)
-        return capacity_;
     auto const start = peer_counts_far_ahead() ? counted_ : next_incoming_id_;
     return static_cast<std::uint32_t>(std::max(0, distance(start, edge_)));
 }

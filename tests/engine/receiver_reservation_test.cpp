@@ -78,5 +78,25 @@ TEST_F(Reservation, EndsWithItsLink)
     EXPECT_EQ(messages_buffered(), 1u);
 }
 
+TEST(ReservationBeforeThePeersBegin, DoesNotKeepTheWindowFromBeingRenewed)
+{
+    engine_peer peer;
+    peer.open();
+    auto& session = **peer.engine.begin({.incoming_window = 2});
+    auto& link = **session.attach_receiver(link_named("R", 1000));
+    peer.forget_so_far();
+    link.reserve(100, 100);
+    peer.send(begin{.remote_channel = 0, .incoming_window = 10, .outgoing_window = 10});
+    peer.send(attach{.name = "R",
+                     .role = role::sender,
+                     .source = {link.options().source},
+                     .initial_delivery_count = sequence_number{0}});
+    for (std::uint32_t id = 0; id < 2; ++id) peer.send(engine_peer::first_frame(id), "x");
+
+    auto const written = peer.frames();
+    ASSERT_FALSE(written.empty()) << "the peer has used up the window that it knows";
+    EXPECT_GT(written.back().as<flow>().incoming_window, 0U);
+}
+
 }  // namespace
 }  // namespace sluice::test::receiver_reservation_test

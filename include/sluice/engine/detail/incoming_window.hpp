@@ -29,7 +29,7 @@ namespace sluice::engine::detail {
 ///  3. Each frame before the edge is accepted. A strict session without a line window accepts no
 ///     other.
 ///  4. The peer never has to ask for a window: at rest with an empty inbox, it may send.
-///  5. No flow is requested that brings the peer nothing, unless narrowing is involved.
+///  5. A renewal is due only if the room reaches beyond the edge.
 class incoming_window {
 public:
     using needs_flow = bool;
