@@ -386,7 +386,8 @@ void application::use_deleted_queue()
         client::receiver_options temporary;
         temporary.source.dynamic = true;
         auto const owner = session_.open_receiver("", temporary);
-        to = session_.open_sender(owner.address());
+        // Broker-J ends the session of a transfer that crosses its detach.
+        to = (peer_.is("broker-j") ? begin_session() : session_).open_sender(owner.address());
         owner.close();
     }
     code_of_call([&] { to.send("too late", {.total_timeout = patience()}); });

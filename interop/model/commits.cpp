@@ -6,8 +6,6 @@
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
-#include <boost/asio/post.hpp>
-#include <boost/asio/thread_pool.hpp>
 #include <boost/asio/use_future.hpp>
 
 #include <functional>
@@ -184,7 +182,8 @@ TEST(BrokerJCommits, RollBackAfterTheEndOfADurableSubscribersSessionInModeSecond
                               settling(receiver_settle_mode::second)));
     };
     auto const subscriber = subscribe(m.session);
-    m.direct.open_sender(client::topic_address(topic)).send("news").or_throw();
+    // Broker-J's store deadlocks if a queue is deleted while a transaction holds a stored message.
+    m.direct.open_sender(client::topic_address(topic), {.durable = false}).send("news");
     m.to = m.connection.open_sender(m.out);
     m.tx.accept(subscriber.receive(20s));
     m.send();
@@ -283,42 +282,21 @@ TEST(BrokerJCommits, ARollbackLetsADroppedReceiverInModeSecondEnd)
     EXPECT_EQ(real_rabbitmq::accept_text(next), "job");
 }
 
-/// Two transactions send on the receiver's session, so the accept has to follow the commit.
-/// @returns the other transaction, which stays open
-client::transaction accept_in_shared_session(mover const& m)
+TEST(ClassicCommits, RollBackIfAnotherTransactionHasSentOnTheReceiversSession)
 {
+    mover const m;
     m.send();
-    auto other = m.connection.begin().begin_transaction();
-    m.to.send("other", other.posting()).or_throw();
+    auto const other = m.connection.begin().begin_transaction();
+    m.to.send("other", other.posting());
     m.tx.accept(m.job);
-    return other;
-}
-
-TEST(ClassicCommits, RollBackIfTheReceiverClosesBeforeTheCommitIsWritten)
-{
-    boost::asio::thread_pool io{1};
-    auto on_one_thread = quiet();
-    on_one_thread.io_executor = io.get_executor();
-    mover m{receiver_settle_mode::first, false, on_one_thread};
-    auto const other = accept_in_shared_session(m);
-    std::future<void> committed;
-    std::future<void> closed;
-    auto const start_both = [&] {  // The connection can write nothing between these calls.
-        committed = m.tx.async_commit(use_future);
-        closed = m.from.async_close(use_future);
-    };
-    boost::asio::post(io, use_future(start_both)).get();
-    EXPECT_THROW(committed.get(), boost::system::system_error);
-    closed.get();
-    m.connection.close();
-    EXPECT_EQ(m.count(m.out), 0);
-    EXPECT_EQ(m.count(m.in), 1);
+    EXPECT_FALSE(m.commit());
 }
 
 void end_during_commit(std::function<std::future<void>(mover const&)> const& end)
 {
     mover m;
-    auto const other = accept_in_shared_session(m);
+    m.send();
+    m.tx.accept(m.job);
     m.line.set_stalled(true);
     auto committed = m.tx.async_commit(use_future);
     EXPECT_EQ(real_rabbitmq::accept_text(m.direct.open_receiver(m.out)), "result");

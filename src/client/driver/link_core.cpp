@@ -223,7 +223,8 @@ try {
     auto made = attach(*session_->engine());
     // If the session is not open, the event that says why comes next.
     if (!made
-        && (made.error() == error::session_not_open || session_->awaits_handle(made.error()))) {
+        && (made.error() == error::session_not_open
+            || session_->awaits_handle(*this, made.error()))) {
         on_step(link_step::unattached);
         advance(life_event::lost);
         return session_->add(shared_from_this());
@@ -793,7 +794,7 @@ void link_core::attach_if_waiting()
             std::ignore = on->end();
         if (made.error() == sluice::error::session_not_open)
             return;  // it has ended, and the event that says so comes next
-        if (session_->awaits_handle(made.error()))
+        if (session_->awaits_handle(*this, made.error()))
             return;
         auto const why = make_failure(made.error(), "no " + refers_to()
                                                         + core().why_too_large(made.error(), true));

@@ -239,7 +239,9 @@ engine::link_options sender_core::to_engine()
     auto const frame_max = std::min<std::size_t>(core().engine().outgoing_frame_max(),
                                                  core().options().max_frame_size);
     auto o = engine_options(options_, outcomes_.source_for_attach(options_.source, frame_max), node_for(broker(), options_.target));
-    set_sender_switches(o, core().profile(), may_come_back());
+    auto const& peer = core().profile();
+    auto const keeps_target = options_.target.dynamic && peer.discards_aborted;
+    set_sender_switches(o, peer, may_come_back() && !keeps_target);
     if (tells_unsettled())
         o.unsettled = resender_.unsettled_map(unsettled_room(), o.incomplete_unsettled);
     return o;

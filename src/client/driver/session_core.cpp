@@ -284,10 +284,16 @@ void session_core::on_handle_freed()
     resume_close();
 }
 
-bool session_core::awaits_handle(std::error_code why)
+bool session_core::awaits_handle(link_core const& link, std::error_code why)
 {
+    auto const frees_handle = [](link_core& l) { return l.is_receiver() && l.closing(); };
+    auto const frees_name = [&](link_core& l) {
+        return !l.is_receiver() && l.ended() && l.name() == link.name();
+    };
     auto const waits = why == error::handle_max_exceeded
-                       && (browsers_.any() || links_.any([](link_core& l) { return l.is_receiver() && l.closing(); }));
+                           ? browsers_.any() || links_.any(frees_handle)
+                           : why == error::link_name_in_use && !link.is_receiver()
+                                 && links_.any(frees_name);
     link_awaits_handle_ = link_awaits_handle_ || waits;
     return waits;
 }

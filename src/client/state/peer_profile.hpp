@@ -57,6 +57,7 @@ struct peer_profile {
 
     bool sends_transfers_after_detach = false;
     bool mishandles_aborted = false;
+    bool discards_aborted = false;
     bool refuses_empty_transfer = false;
     bool confirms_in_order_of_completion = false;
     bool completes_drains = false;

@@ -346,6 +346,15 @@ inline constexpr row table[] = {
         .test = "AnyBrokerFlow.NothingOfAnAbortedStreamArrivesAndTheSenderStaysUsable",
     },
     {
+        SLUICE_SWITCH(discards_aborted),
+        .peers = artemis,
+        .behaviour = "It discards an aborted message correctly, but deletes a dynamic target "
+                     "with its messages when the sender detaches.",
+        .remedy = "Sends the abort to a dynamic target, instead of detaching.",
+        .broker = "artemis",
+        .test = "ProtonJFlow.ADynamicTargetOutlastsAnAbortedStream",
+    },
+    {
         SLUICE_SWITCH(refuses_empty_transfer),
         .peers = rabbitmq3 | broker_j_before_9_2,
         .behaviour = "It ends the session or the connection for a transfer without a payload.",
