@@ -159,7 +159,7 @@ try {
 
 bool source_inspector::may_have_backlog()
 try {
-    if (!first_listing_)
+    if (!first_listing_ || is_all_new_)
         return false;
     old_selector_ = older_than(latest_listing_ - *first_listing_);
     auto is_found = false;
@@ -268,6 +268,7 @@ source_report source_inspector::list()
         seen.may_be_cut = seen.fingerprints.size() >= selector_page || size >= page_bytes_min;
         // A listing that is shorter than another one was no full page.
         longest_ = std::max(longest_, seen.fingerprints.size());
+        is_all_new_ = false;
         seen.has_old = !previous_page_.empty() && previous_page_.size() == longest_
                        && has_old(seen, began - *first_listing_);
         previous_page_.clear();
@@ -294,6 +295,7 @@ try {
     browse(view::old, {.messages = repeated + 1}, [&](client::delivery const& d) {
         is_found = is_found || !previous_page_.contains(listing_fingerprint(d.body()));
     });
+    is_all_new_ = !is_found && repeated == 0;
     return is_found;
 } catch (boost::system::system_error const& e) {
     if (!is_refusal(e))

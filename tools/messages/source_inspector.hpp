@@ -93,6 +93,7 @@ private:
     rewind_check rewinds_;
     std::optional<std::chrono::steady_clock::time_point> first_listing_;
     std::chrono::steady_clock::time_point latest_listing_;
+    bool is_all_new_ = false;  // No message of the latest listing is older than the first listing.
     std::unordered_multiset<std::uint64_t>
         previous_page_;         // empty after the first or a cut listing
     std::size_t longest_ = 0;   // of the listings
