@@ -46,7 +46,9 @@ private:
         while (!stop.stop_requested()) {
             try {
                 auto const connection = container_.connect(url_, stop);
-                send_values(connection.open_sender(address_, stop), stop);
+                sluice::client::sender_options const telemetry{.durable = false,
+                                                               .require_accepted = false};
+                send_values(connection.open_sender(address_, telemetry, stop), stop);
             } catch (std::exception const& e) {
                 if (!stop.stop_requested())
                     std::fprintf(stderr, "metrics: %s\n", e.what());

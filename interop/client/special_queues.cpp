@@ -749,14 +749,14 @@ TEST_F(BrokerJQueue, ARefusalRollsBackAlsoIfTheSenderListsRejectedItself)
     expect_content({});
 }
 
-TEST_F(BrokerJQueue, AHandlerThatModifiesReachesTheDeliveryLimit)
+TEST_F(BrokerJQueue, AStreamedHandlerThatThrowsReachesTheDeliveryLimit)
 {
     declare(name + "dead", "{}");
     declare(name, R"({"maximumDeliveryAttempts":3,"alternateBinding":{"destination":")" + name
                       + R"(dead"}})");
     fill(0, 1);
-    auto const from = connection.open_receiver(name);
-    from.on_message([](client::delivery const& d) { d.modify(); });
+    auto const from = connection.open_receiver(name, {.streamed = true});
+    from.on_message([](client::delivery const&) { throw std::runtime_error{"failed"}; });
     EXPECT_EQ(number_of(connection.open_receiver(name + "dead").receive(20s)), 0);
     EXPECT_EQ(from.counters().messages, 3u);
 }

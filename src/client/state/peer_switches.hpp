@@ -575,7 +575,7 @@ inline constexpr row table[] = {
         .behaviour = "It supports the outcome `modified` even if its source does not list it.",
         .remedy = "Returns a failed message with `modified`, so that the failure counts.",
         .broker = "broker-j",
-        .test = "BrokerJQueue.AHandlerThatThrowsReachesTheDeliveryLimit",
+        .test = "BrokerJQueue.AStreamedHandlerThatThrowsReachesTheDeliveryLimit",
     },
     {
         SLUICE_SWITCH(keeps_modified_annotations),
