@@ -59,6 +59,7 @@ public:
         } else {
             auto options = asked.sender_defaults();
             options.timeout = client::no_timeout;
+            options.require_accepted = false;
             if (options.source.dynamic)
                 options.source.address = "temporary";
             senders.push_back(asked.accept_sender(options));

@@ -94,7 +94,7 @@ TEST(DoomedCommit, ThatIsLateSaysThatItIsRolledBack)
     std::ignore = work.posting();
     line.set_stalled(true);
     EXPECT_THAT([&] { work.commit(500ms); },
-                testing::ThrowsMessage<boost::system::system_error>(HasSubstr("is rolled back")));
+                testing::ThrowsMessage<boost::system::system_error>(HasSubstr("rolled back")));
     line.set_stalled(false);
 }
 

@@ -60,7 +60,7 @@ struct send_call {
     std::unique_ptr<send_extras> extras{};
     /// Set while the engine refers to the payload.
     engine::outgoing_delivery* delivery = nullptr;
-    std::size_t counted_bytes = 0;  ///< against sender_options::outstanding_bytes_max
+    std::size_t counted_bytes = 0;  ///< of wire()
     bool settled = false;
     bool only_with_credit = false;
     bool generated_tag = false;
@@ -74,6 +74,13 @@ struct send_call {
         if (header.adds == leading_header::kind::none)
             return {payload};
         return {header.added(), bytes_view{payload}.subspan(header.skipped)};
+    }
+    /// What counts against sender_options::outstanding_bytes_max: the size that the caller gave.
+    std::size_t held_bytes() const noexcept
+    {
+        return header.adds == leading_header::kind::none
+                   ? counted_bytes
+                   : counted_bytes + header.skipped - header.added().size();
     }
     send_extras& make_extras()
     {
