@@ -200,6 +200,22 @@ TEST_F(ConsumerOnTheWire, DoesNotMakeServiceBusDeferAMessageThatExpiredWhilePref
     EXPECT_EQ(calls, 0);
 }
 
+TEST_F(Consumer, LogsAMessageThatItSkipsAsExpired)
+{
+    auto const consuming = connection.consume("q", [](delivery const&) { ADD_FAILURE(); },
+                                              {.adaptive_prefetch = false});
+    consuming.pause();
+    message brief{"b"};
+    brief.properties.message_id = "order-7";
+    brief.header.ttl = 1'000;
+    session.open_sender("q").send(brief).or_throw();
+    ASSERT_TRUE(eventually([&] { return consuming.status().messages == 1; }));
+    sleep_for(1'050ms);
+    consuming.resume();
+    EXPECT_THAT(log.wait_for("has expired"),
+                testing::AllOf(HasSubstr("order-7"), HasSubstr("skip_expired")));
+}
+
 TEST_F(Consumer, IsWaitedForByItsStopAndByTheCloseOfItsConnection)
 {
     for (int variant = 0; variant < 4; ++variant) {

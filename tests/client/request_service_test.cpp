@@ -132,7 +132,12 @@ TEST_F(RequestService, AStalledResponderWithAPrefetchOfOneLeavesRequestsToAnothe
     resume.set_value();
 }
 
-TEST_F(RequestService, SkipsAnExpiredRequestIfAsked) { EXPECT_EQ(handled_after_a_stall(true), 2); }
+TEST_F(RequestService, SkipsAnExpiredRequestIfAsked)
+{
+    EXPECT_EQ(handled_after_a_stall(true), 2);
+    EXPECT_THAT(log.wait_for("has expired"), HasSubstr("skip_expired"));
+}
+
 TEST_F(RequestService, ServesAnExpiredRequestByDefault)
 {
     EXPECT_EQ(handled_after_a_stall(false), 3);

@@ -99,6 +99,14 @@ std::optional<clock_time> consumer_log::deadline() const noexcept
     return summarised_ > 0 ? std::optional{summary_due_} : std::nullopt;
 }
 
+void consumer_log::on_expired(std::string const& label)
+{
+    to_->write(log_level::warning, "expired messages",
+               about(label)
+                   + "it has expired, so it is skipped and may stay in its queue; to process such "
+                     "messages, turn skip_expired off");
+}
+
 void consumer_log::on_dropped(std::string const& label)
 {
     to_->write(log_level::warning, "dropped messages",

@@ -603,6 +603,7 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
 void consumer_workers::skip_expired(guard& lock, slot message)
 {
     auto const d = messages_[message].handle;
+    log_.on_expired(message_label(d));
     lock.unlock();
     auto const refused = source_.try_refuse(d, false);
     lock.lock();

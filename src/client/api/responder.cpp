@@ -41,6 +41,11 @@ void log_failed_request(delivery const& request, std::string_view cause)
 
 void return_expired_request(delivery const& request)
 {
+    auto& from = *delivery_core::of(request).link;
+    from.core().container().log()->write(
+        log_level::warning, "expired requests",
+        "the responder on '" + from.address()
+            + "' skips a request that has expired; to serve such requests, turn skip_expired off");
     auto const facts = return_facts_of(request);
     map_reader const annotations{sections_of(request).message_annotations};
     auto const is_locked = !is_null(annotations.find("x-opt-locked-until"));
