@@ -281,8 +281,8 @@ void transaction(client::session const& session)
     auto const delivery = receiver.receive(10s);
 
     auto tx = session.begin_transaction();
-    tx.accept(delivery);
     done.send(for_next_hop(delivery.message()), tx.posting());
+    tx.accept(delivery);
     tx.commit();  // Without a commit, both are rolled back.
     // [transaction]
     receiver.close();

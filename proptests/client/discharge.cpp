@@ -23,7 +23,7 @@ using client::detail::transaction_result;
 /// The standard's coordinator, and those of Broker-J, Artemis and ActiveMQ Classic.
 constexpr std::array<peer_profile, 4> peers{{
     {},
-    {.rolls_back_only_accepted = true},
+    {.rolls_back_only_accepted = true, .counts_rollback_unlike_release = true},
     {.transacts_only_accepted = true, .rolls_back_only_accepted = true},
     {.transacts_only_accepted = true,
      .rolls_back_only_accepted = true,
@@ -93,7 +93,7 @@ public:
             RC_ASSERT(state_.holds(*pending_) == !is_released_);
         for (auto& m : messages_) {
             if (m.at == place::deferred)
-                write(m, state_.after_discharge());
+                write(m, state_.after_discharge(peer_, {.has_failed = has_failed_}));
             RC_ASSERT(m.at != place::applied || has_committed_);
         }
     }
@@ -140,7 +140,12 @@ private:
     void settle(bool is_accept)
     {
         messages_.push_back({.is_accept = is_accept, .is_in_time = !why_closed()});
-        write(messages_.back(), state_.at_settlement(peer_, is_accept, true));
+        auto const action = state_.at_settlement(
+            peer_, is_accept, true, {.has_failed = has_failed_, .awaits_sends = sends_ > 0});
+        if (peer_.counts_rollback_unlike_release && !has_begun_writing_
+            && (has_failed_ || sends_ > 0))
+            RC_ASSERT(action != outcome_action::in_transaction);
+        write(messages_.back(), action);
     }
 
     void write(settled_message& m, outcome_action action)
@@ -148,10 +153,12 @@ private:
         switch (action) {
         case outcome_action::defer: return;
         case outcome_action::outside_transaction: m.at = place::applied; return;
+        case outcome_action::release:
         case outcome_action::return_as_failed: m.at = place::returned; return;
         case outcome_action::in_transaction: m.peer_has_accept = m.is_accept; break;
         case outcome_action::accept_in_transaction:
             RC_ASSERT(pending_ == false);
+            RC_ASSERT(!has_failed_ || !peer_.counts_rollback_unlike_release);
             m.peer_has_accept = true;
         }
         RC_ASSERT(!is_lost_ && !is_released_);
@@ -200,7 +207,8 @@ private:
         for (auto& m : messages_) {
             if (m.at != place::deferred)
                 continue;
-            write(m, state_.before_discharge(peer_, m.is_accept, is_session_shared_));
+            write(m, state_.before_discharge(peer_, m.is_accept, is_session_shared_,
+                                             {.has_failed = has_failed_}));
             if (m.at == place::enlisted && !m.peer_has_accept)
                 state_.set_irrevocable();
         }

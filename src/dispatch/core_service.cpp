@@ -140,26 +140,50 @@ void core::begin_commit()
     serving_ = request_kind::commit;
     needs_discharge_ = false;
     advance(service_event::commit);
-    for (auto* it = first_; it; it = it->after) note_if_retired(*it);
-    if (!transaction_.is_open() || transaction_.is_doomed() || !retire_all())
+    auto has_work = false;
+    for (auto* it = first_; it; it = it->after) {
+        note_if_retired(*it);
+        has_work = has_work || is_work(*it);
+    }
+    auto const is_possible = transaction_.is_open() && !transaction_.is_doomed() && can_commit();
+    // The rollback after a refused send would count each accept as a failed delivery.
+    awaits_sends_ = is_possible && has_work && world_.await_sends();
+    if (!is_possible || (!awaits_sends_ && !retire_all()))
         world_.doom();
-    if (transaction_.begin_discharge(current_transaction::ending::commit))
+    if (!transaction_.begin_discharge(current_transaction::ending::commit))
+        return after_commit();
+    if (!awaits_sends_)
         world_.discharge(current_transaction::ending::commit);
-    else
-        after_commit();
 }
 
-/// It accepts nothing for a commit that is bound to fail, so that the messages can stay here.
-/// @returns whether the commit can succeed
-bool core::retire_all()
+void core::sends_ended()
 {
-    auto const is_work = [&](item const& it) {
-        return it.at != item::stage::waiting && !it.failed && !it.settled && !world_.answered(it);
-    };
+    if (!std::exchange(awaits_sends_, false) || closed())
+        return;
+    for (auto* it = first_; it; it = it->after) note_if_retired(*it);
+    if (!retire_all())
+        world_.doom();
+    world_.discharge(current_transaction::ending::commit);
+}
+
+bool core::is_work(item const& it) const
+{
+    return it.at != item::stage::waiting && !it.failed && !it.settled && !world_.answered(it);
+}
+
+/// Nothing is accepted for a commit that is bound to fail, so that the messages can stay here.
+bool core::can_commit()
+{
     for (auto const* it = first_; it; it = it->after)
         if (is_work(*it) && world_.validity_of(*it) != validity::valid)
             return false;
-    if (!world_.prepare_commit())
+    return world_.prepare_commit();
+}
+
+/// @returns whether the commit can succeed
+bool core::retire_all()
+{
+    if (!can_commit())  // A send may have failed just before it ended.
         return false;
     for (auto* it = first_; it; it = it->after) {
         if (!is_work(*it))
@@ -660,7 +684,7 @@ std::error_code core::result_at_end(request const& r) const
 {
     if (r.kind != request_kind::commit || closed_by_request_ || reason_ == error::out_of_resources)
         return reason_;
-    if (r.at != request::phase::running)
+    if (r.at != request::phase::running || (awaits_sends_ && reason_ != error::timed_out))
         return make_error_code(error::transaction_rolled_back);
     auto const is_unanswered = transaction_.at() == current_transaction::state::discharging;
     return is_unanswered && reason_ == error::timed_out ? reason_ : transaction_.result();

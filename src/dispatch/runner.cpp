@@ -383,6 +383,7 @@ void runner::look_around()
         }
     guarded([&] {
         observe_connection();
+        review_sends();
         if (auto const time = clock::now(); time >= next_tick_) {
             next_tick_ = time + shortest_look;
             core_.tick();

@@ -15,6 +15,7 @@
 #include <map>
 #include <mutex>
 #include <new>
+#include <optional>
 #include <string>
 #include <thread>
 #include <unordered_map>
@@ -113,6 +114,7 @@ private:
     void hand_back(consumer_id of) override;
     void forget(consumer_id of) override;
     bool prepare_commit() override;
+    bool await_sends() override;
     bool retire(item& it) override;
     void doom() override;
     void discharge(current_transaction::ending how) override;
@@ -163,6 +165,7 @@ private:
     void wait_for_listener(lock& l, clock::time_point until);
     void look_around();
     void observe_connection();
+    void review_sends();
     /// Where there is no dispatcher any more.
     static void give_back(client::delivery const& d);
     void on_ready(consumer_id id);
@@ -227,6 +230,7 @@ private:
     std::map<consumer_id, removed_consumer> removed_;
     std::map<consumer_id, client::receiver> stand_ins_;
     clock::time_point next_tick_{};
+    std::optional<clock::time_point> awaits_sends_since_;  // see await_sends()
     std::string text_;  // what a discharge or the session's end said
     std::thread thread_;
     std::thread::id thread_id_{};

@@ -218,6 +218,38 @@ bool runner::prepare_commit()
     return !posts.failed();
 }
 
+/// The commit would wait for the same outcomes, so this costs no round trip.
+bool runner::await_sends()
+{
+    auto look = event([](runner&) {});  // Each event ends with review_sends().
+    if (!transaction_core::of(transaction_).posts()->when_none(
+            [queue = lane_->queue, look] { queue->post(look); }))
+        return false;
+    awaits_sends_since_ = awaits_sends_since_.value_or(clock::now());
+    return true;
+}
+
+/// Ends that wait when the commit's own would end.
+void runner::review_sends()
+{
+    if (!awaits_sends_since_)
+        return;
+    auto const& of = transaction_core::of(transaction_);
+    auto& posts = *of.posts();
+    auto const waited = std::chrono::floor<milliseconds>(clock::now() - *awaits_sends_since_);
+    if (auto const lost = of.why_lost())
+        posts.doom(lost);
+    else if (auto const sends = posts.count(); sends > 0 && waited >= of.timeout())
+        posts.doom(client::detail::make_failure(
+            error::transaction_rolled_back, "the commit was given up while " + std::to_string(sends)
+                                                + " sends in it waited for their outcome"));
+    if (!posts.failed() && await_sends())
+        return;
+    posts.when_none(nullptr);
+    awaits_sends_since_.reset();
+    core_.sends_ended();
+}
+
 bool runner::retire(item& it)
 try {
     transaction_.accept(static_cast<message&>(it).what);
@@ -237,7 +269,9 @@ void runner::doom()
             "exception has rolled back a part of its work";
     auto& doomed = transaction_core::of(transaction_);
     doomed.posts()->doom(client::detail::make_failure(error::transaction_rolled_back, text_));
-    if (!core_.transaction().is_open())  // No discharge follows that would set its error().
+    // Unless a discharge follows, this sets its error().
+    if (auto const& current = core_.transaction();
+        !current.is_open() && current.at() != current_transaction::state::discharging)
         doomed.start_discharge(false, nullptr);
 }
 

@@ -474,6 +474,33 @@ TEST(DispatcherCommit, IsDoomedByAnythingThatItCannotInclude)
     }
 }
 
+TEST(DispatcherCommit, AcceptsNothingUntilItsSendsHaveSucceeded)
+{
+    for (auto const is_refused : {false, true}) {
+        recorded_core c;
+        prepare(c, receives, "ab", 2);
+        c.has_pending_send = true;
+        c.begin(commit);
+        EXPECT_EQ(c.said(), "");
+        c.has_failed_send = is_refused;
+        c->sends_ended();
+        EXPECT_EQ(c.said(), is_refused ? "doom; commit" : "retire a; retire b; commit");
+    }
+}
+
+TEST(DispatcherCommit, IsNotInDoubtIfItsSessionEndsWhileItWaitsForItsSends)
+{
+    recorded_core c;
+    prepare(c, receives, "a", 1);
+    c.has_pending_send = true;
+    auto const& r = c.begin(commit);
+    c->session_lost(make_error_code(error::session_ended_by_peer));
+    EXPECT_EQ(r.result, error::transaction_rolled_back);
+    c.said();
+    c->sends_ended();
+    EXPECT_EQ(c.said(), "");
+}
+
 TEST(DispatcherCommit, FailsAfterALossOnlyIfTheLostTransactionHadWork)
 {
     for (std::string_view const work : {"none", "prefetch", "send", "in hand", "delivered"}) {

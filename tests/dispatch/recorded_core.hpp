@@ -131,6 +131,7 @@ public:
     bool can_detach = false;
     bool is_log = false;
     bool has_failed_send = false;
+    bool has_pending_send = false;
     char cannot_retire = 0;
     mutable std::size_t looks_at_answers = 0;
 
@@ -169,6 +170,7 @@ private:
     void hand_back(consumer_id id) override { say("hand back", id); }
     void forget(consumer_id id) override { say("forget", id); }
     bool prepare_commit() override { return !has_failed_send; }
+    bool await_sends() override { return has_pending_send; }
     bool retire(item& it) override
     {
         if (of(it).content == cannot_retire)

@@ -21,6 +21,7 @@ public:
 
     bytes const& id() const noexcept { return id_; }
     client::sender const& link() const noexcept { return link_; }
+    milliseconds timeout() const noexcept { return link_.core_->timeout(); }
     std::shared_ptr<transaction_posts> const& posts() const noexcept { return posts_; }
     /// Nobody has asked for its commit or rollback.
     bool is_open() const noexcept { return !posts_->state().is_requested(); }

@@ -94,30 +94,40 @@ std::error_code discharge_state::closed_to_sends() const noexcept
     return !why && has_begun_commit() ? make_error_code(error::invalid_state) : why;
 }
 
-/// Defers an outcome that the peer would ignore, or apply with another transaction.
+/// Defers an outcome that the peer would ignore, or apply with another transaction. An accept also
+/// waits if a send may yet turn it into a failed delivery.
 outcome_action discharge_state::at_settlement(peer_profile const& peer, bool is_accept,
-                                              bool can_defer) const noexcept
+                                              bool can_defer, discharge_facts facts) const noexcept
 {
     if (closed())
         return outcome_action::return_as_failed;
     auto const is_early = peer.mixes_transactions || (peer.rolls_back_only_accepted && !is_accept);
-    return is_early && can_defer ? outcome_action::defer : outcome_action::in_transaction;
+    auto const is_at_risk = peer.counts_rollback_unlike_release && !has_begun_writing()
+                            && (facts.awaits_sends || facts.has_failed);
+    return (is_early || is_at_risk) && can_defer ? outcome_action::defer
+                                                 : outcome_action::in_transaction;
 }
 
 outcome_action discharge_state::before_discharge(peer_profile const& peer, bool is_accept,
-                                                 bool is_session_shared) const noexcept
+                                                 bool is_session_shared,
+                                                 discharge_facts facts) const noexcept
 {
     // The other transaction's discharge would decide it.
     if (is_session_shared && peer.ties_session_to_coordinator)
         return outcome_action::defer;
+    if (rolls_back() && facts.has_failed && peer.counts_rollback_unlike_release)
+        return outcome_action::release;
     if (rolls_back())
         return outcome_action::accept_in_transaction;
     return is_accept || !peer.transacts_only_accepted ? outcome_action::in_transaction
                                                       : outcome_action::defer;
 }
 
-outcome_action discharge_state::after_discharge() const noexcept
+outcome_action discharge_state::after_discharge(peer_profile const& peer,
+                                                discharge_facts facts) const noexcept
 {
+    if (call_ == call_stage::failed && facts.has_failed && peer.counts_rollback_unlike_release)
+        return outcome_action::release;
     if (call_ == call_stage::committed)
         return outcome_action::outside_transaction;
     return call_ == call_stage::failed ? outcome_action::return_as_failed : outcome_action::defer;

@@ -32,6 +32,7 @@ enum class outcome_action : std::uint8_t {
     accept_in_transaction,  ///< whatever its outcome, so that the rollback returns it
     outside_transaction,
     return_as_failed,
+    release,  ///< outside the transaction
 };
 
 /// One transaction's progress, as a value without I/O, a clock or a lock. Promises:
@@ -39,6 +40,7 @@ enum class outcome_action : std::uint8_t {
 ///  2. A commit is written only after all its sends have succeeded. No discharge is written for a
 ///     lost transaction, and none begins while `is_other_pending`.
 ///  3. An outcome takes effect if the transaction commits. Otherwise its message returns.
+///  4. Where a release avoids it, a failed send costs no later accept a delivery attempt.
 class alignas(4) discharge_state {
 public:
     // ---- the application's call
@@ -94,14 +96,15 @@ public:
     std::error_code closed() const noexcept;
     /// As closed(), and also if has_begun_commit().
     std::error_code closed_to_sends() const noexcept;
-    outcome_action at_settlement(peer_profile const& peer, bool is_accept,
-                                 bool can_defer) const noexcept;
+    outcome_action at_settlement(peer_profile const& peer, bool is_accept, bool can_defer,
+                                 discharge_facts facts = {}) const noexcept;
     /// These two are for deferred outcomes.
     /// @param is_session_shared a transaction of another control link has sent on the delivery's
     ///     session, and has no answer to its discharge yet
     outcome_action before_discharge(peer_profile const& peer, bool is_accept,
-                                    bool is_session_shared) const noexcept;
-    outcome_action after_discharge() const noexcept;
+                                    bool is_session_shared,
+                                    discharge_facts facts = {}) const noexcept;
+    outcome_action after_discharge(peer_profile const& peer, discharge_facts facts) const noexcept;
 
 private:
     enum class call_stage : std::uint8_t {
@@ -137,7 +140,8 @@ private:
 /// False if discharge_state::at_settlement() defers no outcome for this peer.
 constexpr bool defers_outcomes(peer_profile const& peer) noexcept
 {
-    return peer.mixes_transactions || peer.rolls_back_only_accepted;
+    return peer.mixes_transactions || peer.rolls_back_only_accepted
+           || peer.counts_rollback_unlike_release;
 }
 
 }  // namespace sluice::client::detail

@@ -106,6 +106,7 @@ struct peer_profile {
     bool withholds_rolled_back = false;
     bool transacts_only_accepted = false;
     bool rolls_back_only_accepted = false;
+    bool counts_rollback_unlike_release = false;
     bool keeps_transactions_after_end = false;
     bool commits_despite_partial_send = false;
     bool mixes_transactions = false;

@@ -789,6 +789,16 @@ inline constexpr row table[] = {
                   "stream that was aborted just before the commit.",
     },
     {
+        SLUICE_SWITCH(counts_rollback_unlike_release),
+        .peers = broker_j,
+        .behaviour = "A rollback counts as a failed delivery of each message that the transaction "
+                     "accepted. A release does not count.",
+        .remedy = "Holds an accept back while a send of its transaction has no outcome, or has "
+                  "failed. If that send prevents the commit, Sluice releases the message.",
+        .broker = "broker-j",
+        .test = "BrokerJFullTarget.CostsATransactionsInputNoDeliveryAttempt",
+    },
+    {
         SLUICE_SWITCH(mixes_transactions),
         .peers = classic,
         .behaviour = "It applies a commit or rollback to the outcomes of all open transactions.",

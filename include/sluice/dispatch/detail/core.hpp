@@ -84,6 +84,8 @@ public:
 
     /// @returns false if a failed send rules the commit out
     virtual bool prepare_commit() = 0;
+    /// @returns whether a send of the transaction has no outcome yet; then core::sends_ended()
+    virtual bool await_sends() { return false; }
     /// Accepts it in the transaction. @returns false if that is impossible
     virtual bool retire(item& it) = 0;
     /// Makes the commit that follows roll back.
@@ -271,6 +273,7 @@ public:
     /// Time has passed.
     void tick();
     void ready(consumer_id id);
+    void sends_ended();
     void discharged(std::error_code why);
     void declared(std::error_code why);
     void session_lost(std::error_code why);
@@ -307,6 +310,8 @@ private:
     void begin_rollback(request_kind kind);
     void begin_commit();
     void begin_draining();
+    bool is_work(item const& it) const;
+    bool can_commit();
     bool retire_all();
     void note_if_retired(item& it);
     void after_commit();
@@ -382,6 +387,7 @@ private:
     request* running_ = nullptr;  // null also while no caller waits for what is under way
     request_kind serving_ = request_kind::rollback;
     bool needs_discharge_ = false;
+    bool awaits_sends_ = false;  ///< a commit has begun, and nothing of it is written
     std::size_t holds_ = 0;
 };
 

@@ -127,8 +127,13 @@ void transacted_outcomes::on_over(transaction_posts const* which)
 
 void transacted_outcomes::write_or_defer(delivery_ref const& d)
 {
-    auto const action = d->transaction->state().at_settlement(
-        link_.core().profile(), is_transactional_accept(*d), !d->incoming->link().over());
+    auto const& in = *d->transaction;
+    // See write_held_accepts().
+    auto const is_open =
+        end_progress_of(*d) == end_progress::none && !link_.end().stop().has_stopped();
+    auto const action = in.state().at_settlement(
+        link_.core().profile(), is_transactional_accept(*d), !d->incoming->link().over(),
+        {.has_failed = is_open && in.failed(), .awaits_sends = is_open && in.count() > 0});
     if (action != outcome_action::defer)
         return write_as(d, action);
     deferred_.push_back(d);
@@ -157,6 +162,7 @@ void transacted_outcomes::write_as(delivery_ref const& d, outcome_action action)
     case outcome_action::outside_transaction:
         return link_.unsettled().write_outcome(d, transactional_state_of(*d).outcome);
     case outcome_action::return_as_failed: return write(modified{.delivery_failed = true});
+    case outcome_action::release: return write(released{});
     }
 }
 
@@ -200,7 +206,8 @@ void transacted_outcomes::before_discharge(transaction_posts& of, bool is_sessio
         }
         auto const is_accept = is_transactional_accept(*d);
         auto const action =
-            of.state().before_discharge(link_.core().profile(), is_accept, is_session_shared);
+            of.state().before_discharge(link_.core().profile(), is_accept, is_session_shared,
+                                        {.has_failed = of.failed() != nullptr});
         if (d->incoming && action == outcome_action::in_transaction && !is_accept)
             of.set_irrevocable();
         resume_deferred(d, action);
@@ -209,8 +216,11 @@ void transacted_outcomes::before_discharge(transaction_posts& of, bool is_sessio
 
 void transacted_outcomes::after_discharge()
 {
-    for (auto const& d : std::exchange(deferred_, {}))
-        resume_deferred(d, d->transaction->state().after_discharge());
+    for (auto const& d : std::exchange(deferred_, {})) {
+        auto const& in = *d->transaction;
+        resume_deferred(d, in.state().after_discharge(link_.core().profile(),
+                                                      {.has_failed = in.failed() != nullptr}));
+    }
 }
 
 // ---- the end of the link
@@ -226,9 +236,38 @@ void transacted_outcomes::give_up_deferred(delivery_ref const& d)
     link_.unsettled().leave(d);
 }
 
+/// An accept that only waits for the sends of its transaction cannot wait beyond its link.
+void transacted_outcomes::write_held_accepts()
+{
+    if (!link_.core().profile().counts_rollback_unlike_release)
+        return;
+    for (auto const& d : std::exchange(deferred_, {})) {
+        auto& in = *d->transaction;
+        if (!is_transactional_accept(*d))
+            deferred_.push_back(d);
+        else if (in.state().closed() || in.failed() || !admits(in, *d))
+            link_.unsettled().leave(d);
+        else
+            resume_deferred(d, outcome_action::in_transaction);
+    }
+}
+
+void transacted_outcomes::on_stopped()
+{
+    write_held_accepts();
+    doom_doubtful(false);
+}
+
+void transacted_outcomes::on_outcomes_overtaken()
+{
+    write_held_accepts();
+    doom_doubtful(true);
+}
+
 void transacted_outcomes::on_link_ending()
 {
     after_discharge();
+    write_held_accepts();
     for (auto const& d : std::exchange(deferred_, {})) give_up_deferred(d);
     for (auto const& t : std::exchange(transactions_, {}))
         if (link_.core().profile().drops_transactional_outcomes_on_detach)
@@ -241,6 +280,7 @@ void transacted_outcomes::on_link_ending()
 /// A detach without an error can be the answer to ours.
 void transacted_outcomes::on_detached(std::error_code code)
 {
+    write_held_accepts();
     review_accepts(code == error::link_detached_by_peer
                    && !(link_.closing() && link_.engine()->error().empty()));
 }

@@ -28,11 +28,11 @@ public:
     /// Gives up the deferred outcomes, and dooms the transactions that would commit only in part.
     void on_link_ending();
     /// Its detach is the next frame, also if that cuts its stop short.
-    void on_stopped() { doom_doubtful(false); }
+    void on_stopped();
     /// The peer's detach has been read. The link may end later, when its reason is known.
     void on_detached(std::error_code code);
     /// An error ends its session, and that end overtakes the outcomes that are not written yet.
-    void on_outcomes_overtaken() { doom_doubtful(true); }
+    void on_outcomes_overtaken();
     /// An outcome that was deferred after the link's end would keep the link for ever.
     void on_link_gone() noexcept { deferred_.clear(); }
 
@@ -57,6 +57,7 @@ private:
     void doom(transaction_posts& transaction, char const* why);
     void write_as(delivery_ref const& d, outcome_action action);
     void resume_deferred(delivery_ref const& d, outcome_action action);
+    void write_held_accepts();
     void give_up_deferred(delivery_ref const& d);
 
     receiver_core& link_;
