@@ -52,6 +52,38 @@ TEST_F(ArtemisAddress, ATopicStaysOneForPlainSendersAndReceivers)
                 HasSubstr("not configured for queue"));
 }
 
+TEST_F(ArtemisAddress, AQueueRefusesPublishersAndSubscribersWithTheRemedy)
+{
+    auto const from = connection.open_receiver(address);
+    for (int round = 0; round < 2; ++round) {  // The first refusal has not added a topic.
+        EXPECT_THAT(failure_of([&] { publisher(address); }), HasSubstr("delete the address"));
+        EXPECT_THAT(failure_of([&] { connection.open_receiver(client::topic_address(address)); }),
+                    HasSubstr("delete the address"));
+    }
+    send_numbers(connection.open_sender(address), 0, 1);
+    expect_numbers(from, 0, 1);
+}
+
+TEST_F(ArtemisAddress, APublisherCreatesATopicAlsoIfItMayNotSubscribe)
+{
+    manage("addSecuritySettings", "[\"" + address + R"(","amq","amq","amq","amq","nobody",
+                                   "amq","amq","amq","amq","amq"])");
+    auto const to = publisher(address);
+    auto const from = connect_as(name).open_receiver(
+        address, client::subscribe({.name = "audit", .durable = true}));
+    send_numbers(to, 0, 3);
+    expect_numbers(from, 0, 3);
+}
+
+TEST_F(ArtemisAddress, AnUnsubscribeWithoutTheRightToDeleteFails)
+{
+    manage("addSecuritySettings", "[\"" + address + R"(","amq","amq","amq","nobody","amq",
+                                   "amq","amq","amq","amq","amq"])");
+    auto const from = connect_as(name).open_receiver(
+        address, client::subscribe({.name = "audit", .durable = true}));
+    EXPECT_THAT(failure_of([&] { from.unsubscribe(); }), HasSubstr("may still collect"));
+}
+
 TEST_F(ArtemisAddress, ANewOneIsAQueueForAUserWhoMayNotBrowse)
 {
     // The roles to send, consume, create and delete queues of both kinds, manage, browse, and

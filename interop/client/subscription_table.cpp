@@ -16,7 +16,7 @@ struct AnyBrokerSubscriptionTable : topic_rig {
         auto const id = unique_name();
         auto const own = connect_as(id);
         try {
-            own.open_receiver(topic_named(id), options).unsubscribe();
+            end_subscription(own.open_receiver(topic_named(id), options), options);
             return true;
         } catch (boost::system::system_error const& e) {
             EXPECT_EQ(e.code(), make_error_code(error::precondition_failed)) << e.what();

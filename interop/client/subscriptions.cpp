@@ -321,6 +321,44 @@ TEST_F(AnyBrokerSubscription, ASharedOneOutlastsItsFirstMemberOrIsRefused)
     expect_numbers(staying, 3, 10);
 }
 
+TEST_F(AnyBrokerSubscription, AnUnsubscribeFailsWhileASharedOneHasAnotherReceiver)
+{
+    if (broker == "activemq" || broker.starts_with("rabbitmq"))
+        return;  // They have no shared subscriptions.
+    auto const own = connect_as(name);
+    auto const to = publisher(topic);
+    for (auto const global : {false, true}) {
+        auto const open = [&](unsigned number) {
+            client::subscription kind{.name = name, .durable = true, .shared = true};
+            kind.global = global;
+            kind.receiver_number = number;
+            return own.open_receiver(topic, client::subscribe(kind));
+        };
+        auto const other = open(1);
+        EXPECT_THAT(failure_of([&] { open(0).unsubscribe(); }), HasSubstr("its other receivers"));
+        send_numbers(to, 0, 1);
+        expect_numbers(other, 0, 1);
+        other.unsubscribe();
+        send_numbers(to, 1, 2);
+        auto const fresh = open(0);
+        send_numbers(to, 2, 3);
+        expect_numbers(fresh, 2, 3);
+        fresh.unsubscribe();
+    }
+}
+
+TEST_F(AnyBrokerSubscription, AnUnsubscribeFailsForAReceiverThatHasOnlyItsName)
+{
+    if (broker.starts_with("rabbitmq"))
+        return;  // It has no durable subscriptions.
+    auto const own = connect_as(name);
+    own.open_receiver(topic, audit()).close();
+    auto const from = own.open_receiver(topic, client::subscribe({.name = "audit"}));
+    EXPECT_THAT(failure_of([&] { from.unsubscribe(); }),  // Broker-J refuses it itself.
+                HasSubstr(broker == "broker-j" ? "may still collect" : ".durable = true"));
+    own.open_receiver(topic, audit()).unsubscribe();
+}
+
 TEST_F(AnyBrokerSubscription, ADurableOneIsRefusedWithAGeneratedContainerId)
 {
     EXPECT_THAT(failure_of([&] { connection.open_receiver(topic, audit()); }),

@@ -45,6 +45,12 @@ inline client::receiver_options without_prefetch(client::receiver_options option
     return options;
 }
 
+/// Ends the receiver and its subscription.
+inline void end_subscription(client::receiver const& from, client::receiver_options const& options)
+{
+    options.source.durable == terminus_durability::none ? from.close() : from.unsubscribe();
+}
+
 enum class ending { unsubscribe, close, stop, last_handle, connection_close, crash };
 
 struct topic_rig : testing::Test {
@@ -94,7 +100,7 @@ struct topic_rig : testing::Test {
         auto const to = publisher(topic_named(id));
         to.send("old").or_throw();
         if (how == ending::unsubscribe)
-            from.unsubscribe();
+            end_subscription(from, options);
         else if (how == ending::close)
             from.close();
         else if (how == ending::stop)
@@ -112,7 +118,7 @@ struct topic_rig : testing::Test {
         from = second.open_receiver(topic_named(id), options);
         to.send("new").or_throw();
         auto const is_kept = take(from) == "old";
-        from.unsubscribe();
+        end_subscription(from, options);
         second.close();
         return is_kept;
     }

@@ -110,6 +110,13 @@ std::error_code link::attach(link_options options)
 
 std::error_code link::refuse(amqp_error why)
 {
+    // The answer to the peer's close is queued, and can still say why it has no effect.
+    if (state_ == link_state::detach_received && closed_by_peer_ && detach_queued_
+        && !attach_queued_ && detach_error_.empty()) {
+        detail::fit(why, session_->connection_.outgoing_frame_max_);
+        detach_error_ = std::move(why);
+        return {};
+    }
     if (state_ != link_state::attach_received || attach_queued_)
         return make_error_code(error::invalid_state);
     error_ = {};  // what was wrong before does not matter any more

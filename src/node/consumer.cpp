@@ -427,9 +427,8 @@ void consumer::on_ended(ending how)
                   || (core.options().release_on_close && would_fail
                       && (orderly || ended_cleanly(sender_.session())));
     auto const* const subscribed = static_cast<subscription const*>(s->end.subscribed.get());
-    if (orderly && how == ending::closed && subscribed && subscribed->durable()
-        && !from_->has_readers())
-        core.addresses().erase(*from_);  // closing the last link unsubscribes
+    if (orderly && how == ending::closed && subscribed && subscribed->durable())
+        unsubscribe(subscribed->how().key.name);
     auto const survives =
         s->end.survives(how) && !from_->removed() && (!browses() || s->end.dynamic);
     if (survives)
@@ -445,6 +444,14 @@ void consumer::on_ended(ending how)
                                            : clock_time{0});
     else if (!resumable)
         s->return_unsettled();
+}
+
+void consumer::unsubscribe(std::string const& name)
+{
+    if (!from_->has_readers())
+        return owner().core().addresses().erase(*from_);
+    std::ignore = sender_.refuse(
+        {condition::resource_locked, "subscription '" + name + "' has active consumers", {}});
 }
 
 void consumer::warn_if_stranded(suspended const& s) const

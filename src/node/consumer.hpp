@@ -78,6 +78,7 @@ private:
     transaction* acquiring() const noexcept;
     void on_transactional(lent& l, raw_value state, bool final);
     void roll_back_late_outcome(lent& l, bool final);
+    void unsubscribe(std::string const& name);
     void warn_if_stranded(suspended const& s) const;
     void hand_over(lent& l, suspended& to);
     void keep(lent& l) noexcept;

@@ -212,6 +212,23 @@ TEST_F(PlainAddressOnArtemis, RefusesADurableSourceOnATopicBeforeItsAttach)
     EXPECT_THAT(get(subscribing).what, HasSubstr("subscription::name"));
 }
 
+TEST_F(PlainAddressOnArtemis, ThatIsAQueueRefusesAPublisherBeforeItsAttach)
+{
+    rig.emplace(from_zero(), recovering(), greeting);
+    auto const news = client::topic_address("news");
+    opening = in_background([&] { return rig->session.open_sender(news); });
+    refuse_browser("amqp:illegal-state");
+    EXPECT_THAT(get(opening).what, HasSubstr("the address is a queue"));
+    rig->peer.expect<detach>();
+
+    opening = in_background([&] { return rig->session.open_sender(news); });
+    EXPECT_EQ(rig->peer.attach_link()->role, role::receiver);
+    rig->peer.send(rig->peer.expect<detach>().value);
+    EXPECT_EQ(rig->peer.attach_link()->role, role::sender);
+    auto const sender = get(opening).value.value();
+    EXPECT_EQ(first_attach_after_reconnect(), role::receiver);
+}
+
 TEST_F(PlainAddressOnArtemis, OpensWithTheSessionsLastHandle)
 {
     begin(0);

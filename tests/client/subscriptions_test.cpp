@@ -1,4 +1,5 @@
 // Subscriptions that outlive their links: who ends them, and who does not.
+#include "support/node_rig.hpp"
 #include "support/recovery_rig.hpp"
 
 #include <sluice/client/source_filters.hpp>
@@ -92,6 +93,31 @@ TEST_F(DurableSubscription, AnUnsubscribeFailsInAnOutage)
     while (changes.next(milliseconds{20'000}).value().state != client::connection_state::recovering) {
     }
     EXPECT_EQ(get(unsubscribe()).code, make_error_code(error::link_not_attached));
+}
+
+TEST(Subscriptions, AnUnsubscribeFailsForAReceiverThatIsNotDurable)
+{
+    client_rig rig;
+    auto const from = rig.receiver(client::subscribe({.name = "audit"}));
+    auto ending = in_background([&] { from.unsubscribe(); });
+    rig.peer.send(rig.peer.skip_to<detach>().value);
+    auto const result = get(ending);
+    EXPECT_EQ(result.code, make_error_code(error::precondition_failed));
+    EXPECT_THAT(result.what, HasSubstr(".durable = true"));
+}
+
+TEST(Subscriptions, TheNodeRefusesAnUnsubscribeWhileAnotherReceiverShares)
+{
+    node_rig const rig{{.id = "app"}};
+    auto const open = [&](unsigned number) {
+        return rig.session.open_receiver(
+            "news", client::subscribe(
+                        {.name = "s", .durable = true, .shared = true, .receiver_number = number}));
+    };
+    auto const other = open(1);
+    EXPECT_THAT(get(in_background([&] { open(0).unsubscribe(); })).what,
+                HasSubstr("close its other receivers"));
+    EXPECT_EQ(get(in_background([&] { other.unsubscribe(); })).what, "");
 }
 
 TEST(Subscriptions, OtherReceiversCloseTheirLinkWithTheLastHandle)

@@ -70,6 +70,20 @@ TEST(LateCommands, AnswerThePeersAttachOnlyOnce)
     EXPECT_EQ(peer.wire(), "attach(L h0 receiver) detach(h0 closed)");
 }
 
+TEST(LateCommands, RefuseThePeersCloseUntilItsAnswerIsWritten)
+{
+    engine_peer peer{{.listener = true}};
+    peer.open_session();
+    peer.send(their_sender());
+    ASSERT_FALSE(peer.link->attach(link_named("L")));
+    peer.forget_so_far();
+    peer.send(detach{.closed = true});
+    EXPECT_FALSE(peer.link->refuse(because("busy")));
+    EXPECT_EQ(peer.link->refuse(because("late")), error::invalid_state);
+    EXPECT_NE(peer.wire().find("busy"), std::string::npos);
+    EXPECT_EQ(peer.link->refuse(because("late")), error::invalid_state);
+}
+
 TEST(LateCommands, CannotSettleASendThatHasEndedWithItsLink)
 {
     engine_peer peer;

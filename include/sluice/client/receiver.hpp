@@ -198,7 +198,9 @@ public:
     void close(amqp_error why) const;
 
     /// Closes the link as async_close() does, and deletes its durable subscription with the
-    /// messages in it. Succeeds only if the broker confirms that. Errors: the broker's refusal,
+    /// messages in it. Succeeds only if the broker confirms that. Errors: the broker's refusal;
+    /// error::precondition_failed if the receiver was not opened as a durable subscription, or the
+    /// broker keeps that, for example for another receiver;
     /// error::timed_out, error::operation_aborted, and the link's end, or error::link_not_attached
     /// if it is closed or disconnected. To try again, open another receiver of the subscription.
     template <detail::token Token = default_token>

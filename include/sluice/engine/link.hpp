@@ -50,8 +50,8 @@ public:
     std::error_code attach(link_options options);
 
     /// Refuses the peer's attach as [2.6.3] asks: attach with a null terminus, then detach with
-    /// `why`.
-    /// @returns error::invalid_state unless the peer's attach waits for its answer;
+    /// `why`. If the peer has closed the link instead, `why` goes into the unwritten answer.
+    /// @returns error::invalid_state unless the peer's attach or close waits for its answer;
     /// error::handle_max_exceeded; error::too_large, if not even that fits a frame of the peer's.
     std::error_code refuse(amqp_error why);
 

@@ -131,9 +131,17 @@ failure_ptr link_core::why_still_subscribed() const
 {
     if (has_unsubscribed_)
         return nullptr;
-    auto const text = "the peer has not confirmed the unsubscribe of the " + refers_to() + ", so '"
-                      + name() + "' may still collect messages; open it again and unsubscribe";
+    if (auto const* const obstacle = unsubscribe_obstacle_.load())
+        return make_failure(error::precondition_failed,
+                            "the " + refers_to()
+                                + " is closed, but its source may still collect messages: "
+                                + obstacle);
     auto const why = visible_end();
+    auto const is_in_use = why && why->error.condition == condition::resource_locked;
+    auto const text = "the peer has not confirmed the unsubscribe of the " + refers_to() + ", so '"
+                      + name() + "' may still collect messages; "
+                      + (is_in_use ? "close its other receivers, " : "")
+                      + "open it again and unsubscribe";
     if (is_unasked(why))
         return make_failure(why->code, text + ". Cause: " + why->text, why->error);
     return make_failure(error::link_not_attached,
@@ -252,8 +260,43 @@ bool link_core::refuses_attach(std::string const& lacks)
 /// A reattach asks again, because the address may be gone. A topic that is gone stays a topic.
 void link_core::ask_for_queue(terminus const& node)
 {
-    if (!has_asked_for_queue_ && !has_found_topic_ && may_become_topic(node, broker()))
-        has_asked_for_queue_ = session_->browsers().attach(*session_->engine(), node.address, *this);
+    if (!has_browsed_ && !has_found_topic_ && may_become_topic(node, broker()))
+        has_browsed_ =
+            session_->browsers().attach(*session_->engine(), browser_kind::queue, node, *this);
+}
+
+bool link_core::asks_for_topic(terminus const& target)
+{
+    if (!may_bypass_queue(target, broker()))
+        return false;
+    auto& browsers = session_->browsers();
+    if (!has_browsed_)
+        has_browsed_ = browsers.attach(*session_->engine(), browser_kind::topic, target, *this);
+    return browsers.any_for(*this);
+}
+
+void link_core::on_browser_end(browser_kind kind, amqp_error const& refusal)
+{
+    auto const is_other_kind = refusal.condition == condition::illegal_state;
+    switch (kind) {
+    case browser_kind::queue: has_found_topic_ = has_found_topic_ || is_other_kind; return;
+    case browser_kind::topic: has_found_queue_ = is_other_kind; return;
+    case browser_kind::subscription:
+        if (!engine_link_ || session_->engine()->state() != engine::session_state::mapped)
+            return;  // The session's end says why.
+        return conclude_unsubscribe(
+            refusal.condition == condition::not_found
+                ? nullptr
+                : "the broker has kept it; close its other receivers and check your right to "
+                  "delete it, then open it again and unsubscribe");
+    }
+}
+
+void link_core::conclude_unsubscribe(char const* obstacle)
+{
+    unsubscribe_obstacle_ = obstacle;
+    has_unsubscribed_ = !obstacle;
+    on_ended(closed_locally());
 }
 
 peer_profile const& link_core::broker() const noexcept
@@ -267,7 +310,7 @@ milliseconds link_core::use(engine::link& l, link_recovery::attach_facts facts)
 {
     engine_link_ = &l;
     l.context = this;
-    has_asked_for_queue_ = false;
+    has_browsed_ = false;
     attach_number_ = session_->count_attach();
     return recovery_.on_attach(facts);
 }
@@ -383,8 +426,9 @@ void link_core::on_detach(std::error_code code)
         return;
     // Without a code, the error is that of a session which has ended since.
     auto const is_confirmed = phase() == detail::phase::closing && (error.empty() || !code);
-    has_unsubscribed_ = is_confirmed && unsubscribes_ && !has_kept_source_ && !code
-                        && (engine_link_->closed_by_peer() || broker().lacks_subscriptions);
+    if (is_confirmed && unsubscribes_ && !has_kept_source_ && !code
+        && (engine_link_->closed_by_peer() || broker().lacks_subscriptions))
+        return check_unsubscribe();
     // A detach for a reattach is also answered without a code.
     if (is_confirmed || (!code && closes()))
         return on_ended(closed_locally());
@@ -710,7 +754,7 @@ void link_core::lose(loss what)
     if (what != loss::session || recovery_.state() != recovery_state::backing_off)
         core().disarm(again_);
     held_back_ = nullptr;
-    has_asked_for_queue_ = false;
+    has_browsed_ = false;
     if (ended())
         return on_ended(failure());
     if (closing() || is_stopping())

@@ -169,8 +169,9 @@ public:
     bool is_stopping() const noexcept { return is_stopping_; }
     /// Whether the application has asked to delete the link's subscription.
     bool unsubscribes() const noexcept { return unsubscribes_; }
-    /// The peer has refused to treat the link's plain address as a queue; see queue_browsers.
-    void on_topic_found() noexcept { has_found_topic_ = true; }
+    /// @param refusal empty if the peer has attached the browser
+    void on_browser_end(browser_kind kind, amqp_error const& refusal);
+    /// Whether the peer has refused to treat the link's plain address as a queue.
     bool has_found_topic() const noexcept { return has_found_topic_; }
     /// See end_plan::detach_awaits_attach.
     bool has_late_detach() const noexcept { return late_detach_ != end_plan::frame::none; }
@@ -237,6 +238,10 @@ protected:
     bool refuses_attach(std::string const& lacks);
     /// Call just before the attach, so that the peer creates a new `node` as a queue.
     void ask_for_queue(terminus const& node);
+    /// The same for a sender that the peer must not attach to a queue.
+    /// @returns whether the attach has to wait for the answer
+    bool asks_for_topic(terminus const& target);
+    bool has_found_queue() const noexcept { return has_found_queue_; }
     /// Ends the link as the loss of its last handle does, and completes `c` when that is done.
     void begin_stop(call<> c, milliseconds timeout);
     void abandon(std::shared_ptr<link_core> self);
@@ -272,6 +277,10 @@ protected:
     virtual engine::link_options to_engine() = 0;
     virtual attach_answer read_answer(engine::link const& l) const = 0;
     virtual void on_step(link_step step) = 0;
+    /// The peer has answered the closing detach of an unsubscribe. Calls conclude_unsubscribe().
+    virtual void check_unsubscribe() {}
+    /// Ends the link. @param obstacle why the subscription may remain, or null
+    void conclude_unsubscribe(char const* obstacle);
     /// Completes `facts`, and carries out what plan_end() says. See end_for().
     virtual void on_end(end_cause cause, end_facts facts, failure_ptr const& why,
                         amqp_error error) = 0;
@@ -340,9 +349,12 @@ private:
     bool has_kept_source_ = false;
     /// Set if the peer has confirmed an unsubscribe.
     std::atomic<bool> has_unsubscribed_{false};
+    /// Set instead if that confirmation has proved to be worthless.
+    std::atomic<char const*> unsubscribe_obstacle_{nullptr};
     /// Set from the attach of a browser until the link's own, which may wait for a handle.
-    bool has_asked_for_queue_ = false;
+    bool has_browsed_ = false;
     bool has_found_topic_ = false;
+    bool has_found_queue_ = false;
     bool is_stopping_ = false;
     end_plan::frame late_detach_ = end_plan::frame::none;
     std::uint64_t attach_number_ = 0;

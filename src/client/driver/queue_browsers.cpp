@@ -2,38 +2,71 @@
 #include "client/driver/queue_browsers.hpp"
 
 #include "client/driver/link_core.hpp"
+#include "client/state/subscription_rules.hpp"
 
+#include <algorithm>
 #include <tuple>
 
 namespace sluice::client::detail {
+namespace {
 
-bool queue_browsers::attach(engine::session& on, std::string const& address, link_core& follower)
+engine::link_options options_of_browser(browser_kind kind, terminus const& node,
+                                        link_core const& follower)
 {
     engine::link_options o;
     o.name = follower.core().container().unique_name("browser");
-    o.source =
-        encode_source({.address = address, .capabilities = {"queue"}, .distribution_mode = "copy"});
     o.target = encode_target({});
-    auto const made = on.attach_receiver(std::move(o));
+    switch (kind) {
+    case browser_kind::queue:
+        o.source = encode_source(
+            {.address = node.address, .capabilities = {"queue"}, .distribution_mode = "copy"});
+        break;
+    case browser_kind::topic:
+        o.source = encode_source({.address = node.address, .capabilities = {"topic"}});
+        break;
+    case browser_kind::subscription:
+        o.name = follower.name() + '|' + o.name;  // The peer ignores what follows the first bar.
+        if (has_capability(node, "global"))
+            o.desired_capabilities = {"shared", "global"};
+        break;
+    }
+    return o;
+}
+
+}  // namespace
+
+bool queue_browsers::attach(engine::session& on, browser_kind kind, terminus const& node,
+                            link_core& follower)
+{
+    auto const made = on.attach_receiver(options_of_browser(kind, node, follower));
     if (made)
-        followers_.emplace(*made, follower.weak_from_this());
+        browsers_.emplace(*made, browser{kind, follower.weak_from_this()});
     return made.has_value();
+}
+
+bool queue_browsers::any_for(link_core const& follower) const noexcept
+{
+    return std::ranges::any_of(browsers_, [&](auto const& each) {
+        return each.second.follower.lock().get() == &follower;
+    });
 }
 
 bool queue_browsers::on_event(engine::event const& e)
 {
-    auto const found = followers_.find(e.link);
-    if (found == followers_.end())
+    auto const found = browsers_.find(e.link);
+    if (found == browsers_.end())
         return false;
-    if (e.kind == engine::event_kind::link_attached)
-        std::ignore = e.link->detach();
+    auto const kind = found->second.kind;
+    if (e.kind == engine::event_kind::link_attached)  // A closing detach is an unsubscribe.
+        std::ignore = e.link->detach(kind != browser_kind::subscription);
     if (e.kind != engine::event_kind::link_detached)
         return false;
-    auto const follower = found->second.lock();
-    followers_.erase(found);
-    if (follower && e.link->error().condition == condition::illegal_state)
-        follower->on_topic_found();
+    auto const follower = found->second.follower.lock();
+    auto const refusal = e.link->error();
+    browsers_.erase(found);
     e.session->forget(*e.link);
+    if (follower)
+        follower->on_browser_end(kind, refusal);
     return true;
 }
 

@@ -148,6 +148,23 @@ attach_answer receiver_core::read_answer(engine::link const& l) const
     return {.address = source_of(l.remote_attach()).address, .lacks = source_.left_out(l)};
 }
 
+void receiver_core::check_unsubscribe()
+{
+    switch (proof_of_unsubscribe(options_, remote().source, broker())) {
+    case unsubscribe_proof::none:
+        return conclude_unsubscribe(
+            "it was not opened as a durable subscription; open it with the options with which it "
+            "was created, such as subscribe({.name = NAME, .durable = true}), and unsubscribe");
+    case unsubscribe_proof::detach: return conclude_unsubscribe(nullptr);
+    case unsubscribe_proof::lookup:
+        auto* const on = session()->engine();
+        if (!on
+            || !session()->browsers().attach(*on, browser_kind::subscription, options_.source,
+                                             *this))
+            on_ended(closed_locally());
+    }
+}
+
 void receiver_core::on_step(link_step step)
 {
     switch (step) {

@@ -228,7 +228,8 @@ std::shared_ptr<notice_channel<send_result>> sender_core::results()
 
 attach_place sender_core::prepare_attach()
 {
-    if (refuses_attach(why_no_topic(options_.target, broker())))
+    if (refuses_attach(has_found_queue() ? remedy_for_queue
+                                         : why_no_topic(options_.target, broker())))
         return attach_place::none;
     return resender_.recovery().endangers_session(core().profile()) ? attach_place::private_session
                                                                     : attach_place::shared_session;
@@ -250,6 +251,8 @@ engine::link_options sender_core::to_engine()
 result<engine::link*> sender_core::attach(engine::session& on)
 {
     ask_for_queue(options_.target);
+    if (asks_for_topic(options_.target))  // It waits as it would for the browser's handle.
+        return unexpected{sluice::error::handle_max_exceeded};
     auto made = on.attach_sender(to_engine());
     if (!made)
         return unexpected{made.error()};

@@ -175,6 +175,11 @@ std::string remedy_for(amqp_error const& why)
                "set sender_options::durable = false and send messages that are not durable";
     if (why.description.find("inequivalent arg 'durable' for queue") != std::string::npos)
         return "on RabbitMQ 3, open a queue that exists with the address /amq/queue/NAME";
+    if (why.description.ends_with("is not configured for topic support"))  // Artemis
+        return remedy_for_queue;
+    if (why.description.ends_with("is not configured for queue support"))
+        return "the address is a topic; open it with topic_address() or subscribe(), or choose "
+               "another name for the queue";
     if (why.description.starts_with("Requested idle timeout of "))  // Broker-J
         return "set idle_timeout to at least 2 s, because the client advertises half of it";
     if (why.description.find("too_many_message_sections") != std::string::npos)  // RabbitMQ 4

@@ -34,6 +34,7 @@ struct peer_profile {
     bool infers_topics = false;
     bool expires_subscription_queues = false;
     bool unsubscribes_stolen_links = false;
+    bool confirms_any_unsubscribe = false;
     bool keeps_dynamic_nodes = false;
     bool ignores_filters = false;
     bool needs_symbolic_direct_binding = false;
@@ -46,6 +47,7 @@ struct peer_profile {
     // ---- targets
 
     bool creates_topics_by_default = false;
+    bool adds_topic_to_queue = false;
     bool needs_topic_prefix = false;
     bool declares_transient_queues = false;
     bool drops_duplicates_silently = false;
@@ -145,6 +147,10 @@ bool is_exchange(terminus const& t) noexcept;
 
 /// Whether an attach was refused only because this host of a cluster cannot serve the node now.
 bool is_unavailable_on_host(amqp_error const& why) noexcept;
+
+inline constexpr char remedy_for_queue[] =
+    "the address is a queue, which is what a plain address creates; for a topic, delete the "
+    "address and open all its links with topic_address() or subscribe()";
 
 /// What to do about a broker's error that does not say so itself; empty if nothing is known.
 std::string remedy_for(amqp_error const& why);

@@ -168,6 +168,16 @@ inline constexpr row table[] = {
         .test = "BrokerJSubscription.ASecondInstanceIsRefusedAndTheBacklogStays",
     },
     {
+        SLUICE_SWITCH(confirms_any_unsubscribe),
+        .peers = artemis,
+        .behaviour = "It confirms an unsubscribe although it keeps the subscription, for example "
+                     "because that has another receiver.",
+        .remedy = "Looks the subscription up by its name afterwards. The unsubscribe fails unless "
+                  "the broker reports that it is gone.",
+        .broker = "artemis",
+        .test = "AnyBrokerSubscription.AnUnsubscribeFailsWhileASharedOneHasAnotherReceiver",
+    },
+    {
         SLUICE_SWITCH(keeps_dynamic_nodes),
         .peers = broker_j,
         .behaviour = "It keeps a dynamic node until the connection ends. The policy "
@@ -255,6 +265,16 @@ inline constexpr row table[] = {
                   "That creates a new address as a queue, and leaves a topic as it is.",
         .broker = "artemis",
         .test = "ArtemisAddress.ANewOneKeepsItsMessagesForALaterReceiver",
+    },
+    {
+        SLUICE_SWITCH(adds_topic_to_queue),
+        .peers = artemis,
+        .behaviour = "For a sender with the capability `topic`, it adds a topic to an address that "
+                     "is a queue. The queue's receivers get none of those messages.",
+        .remedy = "Subscribes briefly before such a sender attaches, and refuses the sender if the "
+                  "broker reports that the address is no topic.",
+        .broker = "artemis",
+        .test = "ArtemisAddress.AQueueRefusesPublishersAndSubscribersWithTheRemedy",
     },
     {
         SLUICE_SWITCH(needs_topic_prefix),
@@ -769,6 +789,16 @@ inline constexpr row table[] = {
         .test = "Transacted.EveryOutcomeTakesEffectWithTheCommitAndNoneWithARollback",
     },
     {
+        SLUICE_SWITCH(counts_rollback_unlike_release),
+        .peers = broker_j,
+        .behaviour = "A rollback counts as a failed delivery of each message that the transaction "
+                     "accepted. A release does not count.",
+        .remedy = "Holds an accept back while a send of its transaction has no outcome, or has "
+                  "failed. If that send prevents the commit, Sluice releases the message.",
+        .broker = "broker-j",
+        .test = "BrokerJFullTarget.CostsATransactionsInputNoDeliveryAttempt",
+    },
+    {
         SLUICE_SWITCH(keeps_transactions_after_end),
         .peers = artemis | classic,
         .behaviour = "A transaction stays open after its session ends, until the connection "
@@ -787,16 +817,6 @@ inline constexpr row table[] = {
         .test = "Transactions.ACommitDoesNotWaitForAnAbortOnArtemis",
         .source = "The test has to keep the session window closed. Seen on all three, with a "
                   "stream that was aborted just before the commit.",
-    },
-    {
-        SLUICE_SWITCH(counts_rollback_unlike_release),
-        .peers = broker_j,
-        .behaviour = "A rollback counts as a failed delivery of each message that the transaction "
-                     "accepted. A release does not count.",
-        .remedy = "Holds an accept back while a send of its transaction has no outcome, or has "
-                  "failed. If that send prevents the commit, Sluice releases the message.",
-        .broker = "broker-j",
-        .test = "BrokerJFullTarget.CostsATransactionsInputNoDeliveryAttempt",
     },
     {
         SLUICE_SWITCH(mixes_transactions),

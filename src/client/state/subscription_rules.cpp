@@ -14,6 +14,14 @@ namespace {
 
 constexpr std::string_view topic_prefix = "topic://";
 
+/// Whether Artemis could create a queue of this name for a plain link.
+bool may_name_queue(std::string_view address)
+{
+    return !address.empty() && address.find_first_of("#*") == address.npos
+           && address.find("::") == address.npos && !address.starts_with(topic_prefix)
+           && address != "activemq.management";
+}
+
 std::string why_filter_is_ignored(terminus const& asked)
 {
     for (map_reader filters{raw_value{asked.filter}}; auto const entry = filters.next();)
@@ -195,11 +203,25 @@ bool can_stall_session(terminus const& source, peer_profile const& peer) noexcep
 bool may_become_topic(terminus const& node, peer_profile const& peer)
 {
     constexpr std::array kinds{"queue", "topic", "temporary-queue", "temporary-topic", "shared"};
-    auto const& address = node.address;
-    return peer.creates_topics_by_default && !address.empty()
-           && std::ranges::none_of(kinds, [&](auto kind) { return has_capability(node, kind); })
-           && address.find_first_of("#*") == address.npos && address.find("::") == address.npos
-           && !address.starts_with(topic_prefix) && address != "activemq.management";
+    return peer.creates_topics_by_default && may_name_queue(node.address)
+           && std::ranges::none_of(kinds, [&](auto kind) { return has_capability(node, kind); });
+}
+
+bool may_bypass_queue(terminus const& target, peer_profile const& peer)
+{
+    return peer.adds_topic_to_queue && has_capability(target, "topic")
+           && may_name_queue(target.address);
+}
+
+unsubscribe_proof proof_of_unsubscribe(receiver_options const& asked, terminus const& granted,
+                                       peer_profile const& peer)
+{
+    if (!is_durable_subscription(asked, granted, peer))
+        return unsubscribe_proof::none;
+    if (!peer.confirms_any_unsubscribe)
+        return unsubscribe_proof::detach;
+    auto const names_queue = asked.source.address.find("::") != std::string::npos;
+    return names_queue ? unsubscribe_proof::none : unsubscribe_proof::lookup;
 }
 
 terminus node_for(peer_profile const& peer, terminus asked)

@@ -67,6 +67,18 @@ bool can_stall_session(terminus const& source, peer_profile const& peer) noexcep
 /// queue of an address, and the broker's management address are never new queues.
 bool may_become_topic(terminus const& node, peer_profile const& peer);
 
+/// Whether the peer would accept and drop this sender's messages if its address is a queue.
+bool may_bypass_queue(terminus const& target, peer_profile const& peer);
+
+/// What shows that the closing detach of a receiver has deleted its durable subscription.
+enum class unsubscribe_proof : std::uint8_t {
+    none,    ///< the link is not that of a durable subscription, so its detach deletes none
+    detach,  ///< the peer's answer
+    lookup,  ///< the peer's refusal of a link that asks for the subscription by name
+};
+unsubscribe_proof proof_of_unsubscribe(receiver_options const& asked, terminus const& granted,
+                                       peer_profile const& peer);
+
 /// A sender's target or a receiver's source in the form in which this peer creates the right node.
 terminus node_for(peer_profile const& peer, terminus asked);
 
