@@ -8,6 +8,7 @@
 #include <boost/asio/use_future.hpp>
 
 #include <functional>
+#include <latch>
 #include <stdexcept>
 #include <thread>
 #include <vector>
@@ -53,6 +54,19 @@ public:
             stop();
     }
 
+    /// With `closes`, a program that has been stopped keeps its messages until the close is over.
+    void outlast_close()
+    {
+        if (has("closes") && stopped())
+            closed_.wait();
+    }
+    void wait_for_end()
+    {
+        wait_for_stop();
+        outlast_close();
+    }
+    void on_closed() { closed_.count_down(); }
+
     /// A send counts as successful if `call` returns.
     void confirm(int n, std::function<void()> const& call) const
     {
@@ -76,6 +90,7 @@ public:
 private:
     std::atomic<int> failed_{0};
     std::atomic<int> taken_{0};
+    std::latch closed_{1};
 };
 
 // ---- sending
@@ -148,6 +163,7 @@ void receive_with(job& j, client::connection const& c,
     while (!j.stopped()) {
         try {
             for (auto const& d : take(from)) {
+                std::shared_ptr<void> const holds{nullptr, [&](void*) { j.outlast_close(); }};
                 j.process(d.message());
                 accept ? accept(d) : d.accept();
             }
@@ -187,6 +203,15 @@ void unless_empty(job& j, client::connection const& c)
     });
 }
 
+void drain(job& j, client::connection const& c)
+{
+    receive_with(j, c, [](auto const& from) {
+        from.drain();
+        auto const d = from.try_receive();
+        return std::vector(d ? 1 : 0, d);
+    });
+}
+
 void transaction(job& j, client::connection const& c)
 {
     receive_with(j, c, take_one, [&](client::delivery const& d) {
@@ -203,21 +228,21 @@ void on_message(job& j, client::connection const& c)
         j.process(d.message());
         d.accept();
     });
-    j.wait_for_stop();
+    j.wait_for_end();
 }
 
 void consume(job& j, client::connection const& c)
 {
     auto const consumer =
         c.consume(j.text("address"), [&j](client::delivery const& d) { j.process(d.message()); });
-    j.wait_for_stop();
+    j.wait_for_end();
 }
 
 void listen(job& j, dispatch::dispatcher& on, dispatch::listener listener)
 {
     on.register_consumer(on.session().open_receiver(j.text("address")), {}, std::move(listener));
     on.start();
-    j.wait_for_stop();
+    j.wait_for_end();
     on.close();
 }
 
@@ -241,15 +266,11 @@ void run(std::shared_ptr<job> const& j, std::string const& way)
     std::map<std::string, decltype(&send)> const senders{
         {"send", send},     {"relay", relay},           {"stream", stream},
         {"commit", commit}, {"async_send", async_send}, {"pipeline", pipeline}};
-    std::map<std::string, decltype(&receive)> const receivers{{"receive", receive},
-                                                              {"batch", batch},
-                                                              {"async_receive", async_receive},
-                                                              {"unless_empty", unless_empty},
-                                                              {"transaction", transaction},
-                                                              {"on_message", on_message},
-                                                              {"consume", consume},
-                                                              {"dispatcher", dispatcher},
-                                                              {"transacted", transacted}};
+    std::map<std::string, decltype(&receive)> const receivers{
+        {"receive", receive},           {"batch", batch},     {"async_receive", async_receive},
+        {"unless_empty", unless_empty}, {"drain", drain},     {"transaction", transaction},
+        {"on_message", on_message},     {"consume", consume}, {"dispatcher", dispatcher},
+        {"transacted", transacted}};
     client::container container{{.log = [j](client::log_level, std::string_view text) {
         j->report("log " + std::string{text});
     }}};
@@ -263,10 +284,13 @@ void run(std::shared_ptr<job> const& j, std::string const& way)
         to ? senders.at(way)(*j, session, to) : receivers.at(way)(*j, connection);
     });
     j->wait_for_stop();
-    if (to)
-        to.close();
-    else if (j->has("closes"))
-        connection.close();
+    {
+        std::shared_ptr<void> const tell_program{nullptr, [&](void*) { j->on_closed(); }};
+        if (to)
+            to.close();
+        else if (j->has("closes"))
+            connection.close();
+    }
     program.get();
 }
 

@@ -11,8 +11,9 @@ SITUATIONS = {
     'full queue': SENDING,
     'new address': SENDING + RECEIVING,
     'close in flight': SENDING + RECEIVING,
-    'failing handler': RECEIVING,
+    'failing handler': (*RECEIVING, 'drain'),
     'short runs': SENDING + RECEIVING,
+    'repeated closes': RECEIVING,
 }
 COUNT = 50  # messages in a cell
 
@@ -33,7 +34,7 @@ class Cell:
     @property
     def runs(self) -> int:
         """One more than the queue's delivery limit allows. That of a stock quorum queue is 20."""
-        if self.situation != 'short runs':
+        if self.situation not in ('short runs', 'repeated closes'):
             return 1
         return 21 if self.broker == 'rabbitmq4' and not self.sends else 5
 
@@ -44,7 +45,8 @@ class Cell:
 
     def exists(self) -> bool:
         return not any((
-            self.broker.startswith('rabbitmq') and self.way in ('commit', 'transaction', 'transacted'),
+            self.broker.startswith('rabbitmq') and self.way in ('commit', 'transaction', 'transacted', 'drain'),
+            self.broker.startswith('rabbitmq') and self.situation == 'repeated closes',  # A quorum queue counts them.
             self.broker == 'rabbitmq' and self.way == 'relay',
             self.way == 'relay' and self.situation == 'new address',  # An exception of the promise.
             self.broker == 'sluice' and self.situation == 'restart',  # It has no store.
@@ -58,8 +60,8 @@ def cells_of(broker: str) -> list[Cell]:
 
 def sample(cells: list[Cell]) -> list[Cell]:
     """A third of the cells, in which each way and each situation occurs."""
-    return [cell for cell in cells
-            if (list(SITUATIONS).index(cell.situation) + (SENDING + RECEIVING).index(cell.way)) % 3 == 0]
+    return [cell for cell in cells if cell.way == 'drain'
+            or (list(SITUATIONS).index(cell.situation) + (SENDING + RECEIVING).index(cell.way)) % 3 == 0]
 
 
 def findings(cell: Cell, result: Result) -> list[str]:
@@ -81,6 +83,8 @@ def findings(cell: Cell, result: Result) -> list[str]:
         has_worked = len(done) == COUNT and result.tries(1) > 1
     elif cell.situation == 'short runs':
         has_worked = len(result.sent if cell.sends else result.done) == cell.runs
+    elif cell.situation == 'repeated closes':
+        has_worked = len(sent) == COUNT and len(result.seen) >= cell.runs
     elif cell.sends or cell.situation == 'new address':
         has_worked = len(sent) == COUNT
     else:

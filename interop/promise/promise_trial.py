@@ -69,11 +69,20 @@ class Trial:
         elif situation == 'short runs':
             for _ in range(self.cell.runs):
                 self.run_to_end(way, takes=1)
+        elif situation == 'repeated closes':
+            for _ in range(self.cell.runs):
+                self.close_while_holding()
         elif situation != 'new address':
             self.running = self.start(way, holds=3, closes=situation == 'close in flight')
             self.running.wait(PATIENCE, lambda: self.result.tries(3))
             if situation == 'close in flight':
                 self.running.finish()
+
+    def close_while_holding(self) -> None:
+        seen = len(self.result.seen)
+        job = self.start(self.cell.way, holds=0, closes=True)
+        job.wait(PATIENCE, lambda: len(self.result.seen) > seen)
+        job.finish()
 
     def after_restart(self) -> str:
         """Returns the findings, with what the programs have reported."""

@@ -24,7 +24,6 @@ struct session_state {
 
 struct returned_message {
     stopwatch since;
-    bool has_failed = false;
     bool was_first = false;  // Later ones share its backoff.
 };
 
@@ -37,7 +36,6 @@ struct link_state {
     unsigned results = 0;
     unsigned handler = 0;  // counts the calls of on_message()
     bool has_handler = false;
-    bool is_adaptive = false;
     std::optional<stopwatch> closed{};
     unsigned starts_after_close = 0;
     std::set<unsigned> accepted{};
@@ -98,7 +96,6 @@ private:
             o.adaptive_prefetch = chance(name + " adaptive_prefetch", 20);
             o.failure_backoff_max = backoff_max;
             links_.push_back({name, sessions_.back()});
-            links_.back().is_adaptive = o.adaptive_prefetch;
             links_.back().handle = sessions_.back().handle.open_receiver(name, o);
         }
         out_ = sessions_.front().handle.open_sender("out");
@@ -183,7 +180,7 @@ private:
         if (!floods_)
             std::this_thread::yield();
         if (action == "throws" || action == "drops") {
-            link.returned[id] = {{}, action == "throws", link.returned.empty()};
+            link.returned[id] = {{}, link.returned.empty()};
         } else {
             act(link, own, action, id);
             auto const code = d.try_accept();
@@ -238,9 +235,8 @@ private:
             require(!back.empty(), "A message is handled once", id);
             require(!back.mapped().was_first || back.mapped().since.elapsed() >= 9ms,
                     "A message returns after a backoff");
-            auto const counts = back.mapped().has_failed && link.is_adaptive;
-            require(d.message().header.prior_deliveries() == (counts ? 1U : 0U),
-                    "Only an exception under an adaptive prefetch counts as a failed delivery");
+            require(d.message().header.prior_deliveries() == 0,
+                    "Neither an exception nor a drop counts as a failed delivery");
         }
     }
 

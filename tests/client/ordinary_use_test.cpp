@@ -109,15 +109,16 @@ TEST_F(OrdinaryUse, AnExceptionThatEndsTheReceiverCostsNoDeliveryAttempt)
     EXPECT_EQ(session.open_receiver("q").receive(10s).message().header.prior_deliveries(), 0u);
 }
 
-TEST_F(OrdinaryUse, WithManualCreditAnExceptionReturnsTheMessageAsFailed)
+TEST_F(OrdinaryUse, AnExceptionReturnsAStreamedMessageAsFailed)
 {
     to.send("x");
-    client::receiver_options manual;
-    manual.credit_window = 0;
-    auto const from = session.open_receiver("q", manual);
-    from.add_credit(2);
+    client::receiver_options streamed;
+    streamed.streamed = true;
+    auto const from = session.open_receiver("q", streamed);
     EXPECT_THROW(fail_to_process(from.receive(10s)), std::runtime_error);
-    EXPECT_EQ(from.receive(10s).message().header.delivery_count, 1u);
+    ASSERT_TRUE(eventually([&] { return from.counters().messages == 2; }));
+    from.close();
+    EXPECT_EQ(session.open_receiver("q").receive(10s).message().header.delivery_count, 1u);
 }
 
 TEST_F(OrdinaryUse, EverySendRefusesAForbiddenMessage)

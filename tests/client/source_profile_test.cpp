@@ -189,16 +189,16 @@ TEST(SourceProfile, AReturnKeepsItsPromisesForAllFacts)
 
 TEST(SourceProfile, AnExceptionCountsOnlyIfTheReceiverCannotRetry)
 {
-    for (unsigned bits = 0; bits < 1u << 8; ++bits) {
+    for (unsigned bits = 0; bits < 1u << 7; ++bits) {
         auto const bit = [&](unsigned n) { return (bits >> n & 1) != 0; };
         source_profile const source{
             .counts_release = bit(0), .returns_by_detach = bit(1), .takes_modified = bit(2)};
         EXPECT_EQ(plan_retry({}, source), way_back::keep);
-        failing_receiver const link{bit(3), bit(4), bit(5), bit(6), bit(7)};
+        failing_receiver const link{bit(3), bit(4), bit(5), bit(6)};
         auto const way = plan_retry(link, source);
         if (link.is_ending) {
             EXPECT_TRUE(way == way_back::release || way == way_back::leave) << bits;
-        } else if (!link.has_window || link.is_streamed) {
+        } else if (link.is_streamed) {
             EXPECT_TRUE(way == way_back::release || way == way_back::fail) << bits;
         }
     }

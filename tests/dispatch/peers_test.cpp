@@ -418,7 +418,7 @@ TEST(Redelivery, SkipsABrowsersCopiesWithoutAnOutcome)
     s.expect("settle 0", [&] { d.recover(patience); });
 }
 
-TEST(ClosingAReceiver, ReleasesWhatCameBeforeTheRegistrationButNotWhatAListenerHasSeen)
+TEST(ClosingAReceiver, ReleasesWhatCameBeforeTheRegistrationAndWhatAListenerHasLeftUnsettled)
 {
     scene s;
     dispatch::dispatcher d{s.session, {.mode = acknowledge::by_user, .timeout = short_close}};
@@ -430,7 +430,7 @@ TEST(ClosingAReceiver, ReleasesWhatCameBeforeTheRegistrationButNotWhatAListenerH
     d.register_consumer(link, {}, [&](client::delivery const&) { d.stop(); });
     d.start();
     ASSERT_TRUE(eventually([&] { return !d.running(); }));
-    s.expect("release 1; detach 0", [&] { link.close(); });
+    s.expect("release 0; release 1; detach 0", [&] { link.close(); });
 }
 
 TEST(ClosingAReceiver, StillCountsTheFailureOfItsRunningListener)

@@ -57,6 +57,13 @@ void delivery_core::undo_drop() noexcept
     answered.store(false, std::memory_order_release);
 }
 
+void delivery_core::exclude_from_window()
+{
+    excluded = true;
+    if (incoming)
+        incoming->link().exclude_from_window(*incoming);
+}
+
 std::error_code delivery_core::claim() noexcept
 {
     if (link->ended() || stale.load(std::memory_order_acquire))

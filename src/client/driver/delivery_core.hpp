@@ -61,6 +61,9 @@ public:
     /// While it is set, the link's end returns the delivery like one that is still in the inbox.
     void set_unseen(bool is) noexcept { unseen.store(is, std::memory_order_relaxed); }
 
+    /// From now on it does not count against a fixed prefetch. On the strand.
+    void exclude_from_window();
+
     /// Reserves the right to give the outcome.
     /// @returns error::already_settled, error::stale_delivery
     std::error_code claim() noexcept;
@@ -118,6 +121,7 @@ public:
     std::unique_ptr<stream_remainder> remainder;
     bool counted = false;   ///< its outcome
     bool excluded = false;  ///< from the credit window
+    bool kept = false;      ///< after an exception; see kept_messages
     bool awaited = false;   ///< by a settle() call
 
 private:

@@ -204,9 +204,7 @@ void receiver_core::exclude_from_window(client::delivery const& d)
     if (adaptive())
         return;
     core().post([held = delivery_ref{&delivery_core::of(d)}](connection_core&) {
-        held->excluded = true;
-        if (held->incoming)
-            held->incoming->link().exclude_from_window(*held->incoming);
+        held->exclude_from_window();
     });
 }
 
@@ -494,6 +492,7 @@ void receiver_core::hand_out_again(delivery_ref const& d)
 {
     d->undo_drop();
     inbox_.put_back(d);
+    on_traffic();
     serve();
 }
 
@@ -685,7 +684,8 @@ std::string receiver_core::why_nothing_comes() const
     if (away())
         return "the link is lost and is attaching again, so the queue may still have messages";
     auto const held_max = credit_.unsettled_max();
-    if (auto const held = unsettled_.count(); held_max > 0 && held >= held_max)
+    if (auto const held = unsettled_.count();
+        held_max > 0 && held >= held_max + unsettled_.kept().excluded())
         return "the prefetch (credit_window) is full with " + std::to_string(held)
                + " unsettled deliveries, so waiting cannot help; settle some, or raise it";
     if (credit_.is_held_up() || held_max > 0 || engine()->credit() > 0)

@@ -205,7 +205,7 @@ private:
     [[maybe_unused]] cache_gap after_inbox_;
     arrivals backlog_;  // what the inbox has no room for
     source_tracker source_{*this, options_};
-    unsettled_deliveries unsettled_{*this, options_.failure_backoff_max};
+    unsettled_deliveries unsettled_{*this, options_};
     streamed_reads reads_{*this};
     link_state_watch link_state_;
     empty_watch emptiness_{*this};

@@ -93,7 +93,7 @@ void receiver_end::wind_down(end_plan const& plan, failure_ptr const& why)
         link_.hand_out_presettled_batch();
     switch (plan.unseen) {
     case end_plan::messages::keep: break;
-    case end_plan::messages::release: release_unseen(); break;
+    case end_plan::messages::release: release_unseen(plan.awaits_stop); break;
     case end_plan::messages::release_and_drop: release_and_drop_unseen(); break;
     case end_plan::messages::skip_handler: link_.drop_stale_for_handler(); break;
     case end_plan::messages::drop:
@@ -227,7 +227,7 @@ way_back receiver_end::way_at_end() const
 
 /// Most brokers count an unsettled message as a failed delivery, although the application never saw
 /// it. The messages stay in the inbox, stale, as after any other end.
-void receiver_end::release_unseen()
+void receiver_end::release_unseen(bool awaits_stop)
 {
     link_.fill_inbox(true);
     auto unseen = unsettled_.claim_unseen();
@@ -239,6 +239,8 @@ void receiver_end::release_unseen()
         return false;
     });
     unsettled_.flush_for_end();
+    if (!awaits_stop)
+        release_in_use();
     if (unseen.empty())
         return;
     credit_.stop();
@@ -246,6 +248,19 @@ void receiver_end::release_unseen()
     if (how == way_back::release)
         credit_.withdraw();
     for (auto const& d : unseen) unsettled_.give_back(d, how);
+}
+
+/// The application has not failed these messages, but Broker-J would count an attempt for each.
+/// This is the last step of an orderly end, so that the application can settle them until then.
+void receiver_end::release_in_use()
+{
+    if (link_.ended() || !link_.engine() || !link_.engine()->attached()
+        || plan_return(return_cause::link_end, link_.source().profile(), {}) != way_back::release)
+        return;
+    auto const in_use = unsettled_.in_use();
+    if (!in_use.empty() && !stop_.has_stopped())
+        credit_.withdraw();
+    for (auto const& d : in_use) unsettled_.take_back(d);
 }
 
 /// Other receivers should not have to wait for the prefetch while the application finishes a job.
@@ -360,6 +375,8 @@ void receiver_end::reattach_beside(client::receiver stand_in)
                                          "messages that are on their way as failed");
     if (action.finishes || event == stop_event::detach)
         unsettled_.transacted().on_stopped();
+    if (action.finishes)
+        release_in_use();
     if (action.finishes && link_.closing())
         link_.end_for(end_cause::close);
     if (action.finishes)

@@ -76,7 +76,8 @@ private:
     void fail_calls(failure_ptr const& why);
     void free_deliveries();
     way_back way_at_end() const;
-    void release_unseen();
+    void release_unseen(bool awaits_stop);
+    void release_in_use();
     void prepare_late_end();
     void release_and_drop_unseen();
     handover_list<delivery_ref> drop_inbox();

@@ -29,6 +29,12 @@ bool credit_plan::is_draining() const noexcept
     return state_ == credit_state::draining || state_ == credit_state::detached_draining;
 }
 
+std::uint32_t credit_plan::prefetch() const noexcept
+{
+    return after_drain_.what == credit_order::kind::window ? after_drain_.value
+                                                           : std::max(window_, paused_window_);
+}
+
 void credit_plan::start_small() noexcept
 {
     if (std::exchange(may_ramp_, false))

@@ -65,6 +65,8 @@ public:
 
     credit_state state() const noexcept { return state_; }
     std::uint32_t window() const noexcept { return window_; }
+    /// As window(), but also while a drain has turned the prefetch off.
+    std::uint32_t prefetch() const noexcept;
     /// Whether the credit of a delivery that the application never saw has to be given again.
     bool refunds() const noexcept { return state_ == credit_state::flowing && window_ == 0; }
 

@@ -47,7 +47,7 @@ struct end_plan {
     /// chooses how they are released.
     enum class messages : std::uint8_t {
         keep,
-        release,           ///< they stay in the inbox, stale
+        release,           ///< they stay in the inbox, stale; those in use follow before the detach
         release_and_drop,  ///< nobody can receive them any more
         skip_handler,      ///< the peer redelivers them, so a handler would work twice
         drop,
@@ -84,7 +84,7 @@ struct end_plan {
 /// Promises:
 ///  1. Only an unsubscribe deletes a durable subscription.
 ///  2. A detach or a release is planned only for an engine's link that exists.
-///  3. A client's orderly close releases unseen messages, so they count as no failed delivery.
+///  3. A client's orderly close releases unsettled messages, so they count as no failed delivery.
 ///  4. Unseen messages are dropped only if no handle can receive them.
 ///  5. If a peer can drop its end, an orderly end of the session detaches every open link.
 ///  6. Every other detach closes its link, so the peer keeps nothing that the program cannot find.

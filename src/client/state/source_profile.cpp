@@ -102,7 +102,7 @@ way_back plan_retry(failing_receiver const& link, source_profile const& source) 
 {
     if (link.is_ending)
         return plan_return(return_cause::link_end, source, {});
-    if (link.has_window && !link.is_streamed && !link.is_server && !link.has_locks)
+    if (!link.is_streamed && !link.is_server && !link.has_locks)
         return way_back::keep;
     return plan_return(return_cause::failure, source, {});
 }

@@ -103,8 +103,6 @@ way_back plan_return(return_cause cause, source_profile const& source,
 /// The receiver of a delivery that an exception has destroyed before it had an outcome.
 struct failing_receiver {
     bool is_ending = false;
-    /// A fixed prefetch counts the delivery, and so limits how many can be kept.
-    bool has_window = true;
     bool is_streamed = false;  ///< the body has been read
     bool is_server = false;    ///< a client waits for the outcome
     bool has_locks = false;    ///< the source takes the message back after some time
@@ -112,7 +110,7 @@ struct failing_receiver {
 
 /// `keep` means that the receiver hands the delivery out again.
 ///
-/// Promises: with the default options and a broker's queue, the exception costs the message no
+/// Promises: with any kind of credit and a broker's queue, the exception costs the message no
 /// delivery attempt. A receiver that is ending keeps nothing, and counts no failure.
 way_back plan_retry(failing_receiver const& link, source_profile const& source) noexcept;
 

@@ -150,7 +150,7 @@ bool receiver_credit::adapt(adaptive_credit::supply ready, bool has_reader)
 {
     auto const flowing = plan_.state() == credit_state::flowing
                          && link_.phase() == detail::phase::open && engine() && !engine()->over()
-                         && has_reader;
+                         && has_reader && !link_.unsettled().kept().is_at_limit();
     auto const due = adaptive_->update(flowing ? engine() : nullptr, ready);
     if (due.drain && draining_.add({}, link_.timeout(), core().now())
         && plan_.on_drain(drain_purpose::withdraw))
@@ -164,11 +164,6 @@ bool receiver_credit::adapt(adaptive_credit::supply ready, bool has_reader)
 std::uint32_t receiver_credit::unsettled_max() const noexcept
 {
     return adaptive_ && adaptive_->is_on() ? adaptive_->unsettled_max() : plan_.window();
-}
-
-bool receiver_credit::has_window() const noexcept
-{
-    return !(adaptive_ && adaptive_->is_on()) && plan_.window() > 0;
 }
 
 // ---- drains
@@ -204,7 +199,8 @@ void receiver_credit::begin_drain(drain_call c)
         apply(window | adaptive_->unsettled_max());
     if (c.purpose == drain_purpose::fetch && !link_.source().profile().refuses_drain) {
         grant(plan_.before_fetch());
-        if (adaptive_ && plan_.state() == credit_state::flowing && !link_.away())
+        if (adaptive_ && plan_.state() == credit_state::flowing && !link_.away()
+            && !link_.unsettled().kept().is_at_limit())
             adaptive_->before_fetch(*engine(), link_.queued());
     }
     if (adaptive_)
@@ -309,7 +305,8 @@ void receiver_credit::supply_call()
         || (adaptive_ && adaptive_->is_on()))
         return;
     grant(plan_.resume());
-    if (plan_.window() != 0 || engine()->credit() != 0 || is_held_up())
+    if (plan_.window() != 0 || engine()->credit() != 0 || is_held_up()
+        || link_.unsettled().kept().is_at_limit())
         return;
     supplied_at_ = engine()->delivery_count();
     grant({credit_order::kind::add, 1});

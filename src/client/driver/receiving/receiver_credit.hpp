@@ -71,8 +71,8 @@ public:
     bool adapt(adaptive_credit::supply ready, bool has_reader);
     /// How many unsettled deliveries use up the prefetch; 0: no limit.
     std::uint32_t unsettled_max() const noexcept;
-    /// Whether the credit is renewed as deliveries are settled: it is neither manual nor adaptive.
-    bool has_window() const noexcept;
+    /// 0 with manual or adaptive credit. A drain does not change it.
+    std::uint32_t fixed_prefetch() const noexcept { return plan_.prefetch(); }
     /// The peer has answered a drain, and all that it sent before is in the inbox.
     void on_drained();
     void publish() noexcept;

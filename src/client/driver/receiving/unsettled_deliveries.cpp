@@ -4,6 +4,7 @@
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/state/transacted_end.hpp"
+#include "io/memory_limit.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/writer.hpp>
@@ -74,7 +75,7 @@ failure_ptr overruled(raw_value our_state, raw_value their_state)
 
 }  // namespace
 
-unsettled_deliveries::unsettled_deliveries(receiver_core& link, milliseconds failure_backoff_max)
+unsettled_deliveries::unsettled_deliveries(receiver_core& link, receiver_options const& options)
     : link_{link},
       settling_{link.core().deadlines(), retraction::impossible,
                 [this](settle_call c, std::error_code why) {
@@ -84,7 +85,8 @@ unsettled_deliveries::unsettled_deliveries(receiver_core& link, milliseconds fai
                                                      "outcome remains in effect"
                                                          + link_.core().why_late(why)));
                 }},
-      failure_delays_{.first = milliseconds{10}, .max = failure_backoff_max}
+      failure_delays_{.first = milliseconds{10}, .max = options.failure_backoff_max},
+      kept_{std::min(options.prefetch_bytes_max, process_memory_limit() / 8)}
 {
 }
 
@@ -121,6 +123,8 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
     }
     if (is_away(status))
         return;
+    if (std::exchange(d->kept, false))
+        kept_.on_gone(d->key);
     if (status == delivery_status::stale && d->awaited)
         complete_settle(d, stale_failure());
     count_.store(ledger_.size(), std::memory_order_relaxed);
@@ -147,7 +151,7 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
     auto* const incoming = d.incoming;
     auto const presettled = d.settled.load(std::memory_order_relaxed);
     if (!incoming || (d.outcome != outcome_kind::accepted && !presettled) || d.counted || d.awaited
-        || d.transaction || d.position || link_.streamed() || link_.abandoned())
+        || d.kept || d.transaction || d.position || link_.streamed() || link_.abandoned())
         return false;
     auto& link = incoming->link();
     if (link.over() || engine::receiver::outlasts_settle(*incoming))
@@ -185,17 +189,20 @@ bool unsettled_deliveries::is_ending() const
 
 [[gnu::noinline]] way_back unsettled_deliveries::way_for_dropped(delivery_core const& d) const
 {
-    auto const source = link_.source().profile();
-    if (!d.failed)
-        return plan_return(is_ending() ? return_cause::link_end : return_cause::unwanted, source,
-                           {});
+    if (d.failed)
+        return way_for_failed(d.stale);
+    return plan_return(is_ending() ? return_cause::link_end : return_cause::unwanted,
+                       link_.source().profile(), {});
+}
+
+way_back unsettled_deliveries::way_for_failed(bool is_stale) const
+{
     auto const stops = link_.closes() || link_.end().stop().state() != stop_state::running;
-    return plan_retry({.is_ending = is_ending() || stops || d.stale,
-                       .has_window = link_.credit().has_window(),
+    return plan_retry({.is_ending = is_ending() || stops || is_stale,
                        .is_streamed = link_.streamed(),
                        .is_server = link_.core().is_server(),
                        .has_locks = link_.core().profile().keeps_locks_of_ended_links},
-                      source);
+                      link_.source().profile());
 }
 
 [[gnu::noinline]] void unsettled_deliveries::give_back(delivery_ref const& d, way_back how)
@@ -231,10 +238,10 @@ bool unsettled_deliveries::is_ending() const
     failed_.push_back(d);
     if (is_ending())
         return flush_failed();
-    if (d->paced && d->incoming && failed_.size() <= beyond_prefetch_max) {
-        d->excluded = true;  // A prefetch full of bad requests would hold up the good ones.
-        d->incoming->link().exclude_from_window(*d->incoming);
-    }
+    if (d->failed && way_for_dropped(*d) == way_back::keep)
+        keep(*d);
+    if (d->paced && d->incoming && failed_.size() <= beyond_prefetch_max)
+        d->exclude_from_window();  // A prefetch full of bad requests would hold up the good ones.
     auto const* const who =
         d->on_drop == delivery_core::backoff::always ? "the handler of the " : "a caller of the ";
     if (d->dropped && !d->failed)
@@ -256,8 +263,48 @@ void unsettled_deliveries::flush_failed()
         return;
     link_.core().disarm(failure_backoff_);
     flushed_at_ = link_.core().now();
-    for (auto const& d : std::exchange(failed_, {}))
-        d->dropped ? give_back(d, way_for_dropped(*d)) : settle(d);
+    for (auto const& d : std::exchange(failed_, {})) end_backoff(d);
+}
+
+/// After a loss, only the next attach tells whether a kept delivery can still be settled. If it
+/// cannot, the peer sends the message again, which takes credit.
+void unsettled_deliveries::end_backoff(delivery_ref const& d)
+{
+    if (!d->dropped)
+        return settle(d);
+    if (d->failed && way_for_failed(false) == way_back::keep) {
+        if (d->away || link_.away() || !link_.engine() || link_.engine()->over())
+            return hold_failed(d);
+        if (d->stale)
+            link_.credit().refund();
+    }
+    give_back(d, way_for_dropped(*d));
+}
+
+void unsettled_deliveries::keep(delivery_core& d)
+{
+    if (!d.kept && ledger_.find(d.key)) {
+        kept_.on_kept(d.key, d.body.size());
+        d.kept = true;
+    }
+    if (!kept_review_.armed())
+        link_.core().arm(kept_review_, kept_messages::review_delay);
+}
+
+void unsettled_deliveries::review_kept()
+{
+    if (is_ending())
+        return;
+    link_.mark_active();
+    auto const due = kept_.review({.prefetch = link_.credit().fixed_prefetch(),
+                                   .finished = ledger_.end_key() - ledger_.size()});
+    for (auto const key : due.exclude) ledger_.find(key)->exclude_from_window();
+    if (due.reports_stall)
+        link_.warn("stalled receivers",
+                   " is stalled: it keeps " + std::to_string(kept_.count()) + " failed messages of "
+                       + std::to_string(kept_.bytes())
+                       + " bytes, and requests no more until one is settled; call reject() for a "
+                         "message that can never succeed");
 }
 
 void unsettled_deliveries::flush_for_end()
@@ -321,6 +368,24 @@ std::vector<delivery_ref> unsettled_deliveries::claim_unseen()
         }
     });
     return unseen;
+}
+
+std::vector<delivery_ref> unsettled_deliveries::in_use()
+{
+    std::vector<delivery_ref> found;
+    ledger_.for_each([&](delivery_ref const& d) {
+        if (d->incoming && !d->incoming->settled() && !d->answered)
+            found.push_back(d);
+    });
+    return found;
+}
+
+/// It is not claimed, because a commit would take that for an outcome of the application.
+void unsettled_deliveries::take_back(delivery_ref const& d)
+{
+    auto& incoming = *d->incoming;
+    forget(d);
+    tell(incoming, {encoded_released});
 }
 
 /// Discards the rest of the body. A commit waits for the outcome as it does for a send.
@@ -460,11 +525,9 @@ void unsettled_deliveries::on_aborted(delivery_ref const& d)
 
 void unsettled_deliveries::on_withdrawn(delivery_ref const& d)
 {
-    auto& incoming = *d->incoming;
-    if (incoming.settled())
-        d->taken_back_as = engine::kind_of(incoming.remote_state());
-    forget(d);
-    tell(incoming, {encoded_released});
+    if (d->incoming->settled())
+        d->taken_back_as = engine::kind_of(d->incoming->remote_state());
+    take_back(d);
 }
 
 void unsettled_deliveries::end_reads()
@@ -484,6 +547,7 @@ void unsettled_deliveries::forget_all()
 {
     ledger_.for_each([&](delivery_ref const& d) { forget(d); });
     transacted_.on_link_gone();
+    link_.core().disarm(kept_review_);
     flush_failed();
 }
 

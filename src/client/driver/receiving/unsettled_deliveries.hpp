@@ -5,6 +5,7 @@
 #include "client/driver/delivery_core.hpp"
 #include "client/driver/receiving/transacted_outcomes.hpp"
 #include "client/state/delivery_ledger.hpp"
+#include "client/state/kept_messages.hpp"
 #include "client/state/returned_messages.hpp"
 #include "client/state/unsettled_reader.hpp"
 #include "io/backoff.hpp"
@@ -14,7 +15,7 @@ namespace sluice::client::detail {
 /// Passes events between the delivery ledger and the engine. Strand only, unless stated otherwise.
 class unsettled_deliveries {
 public:
-    unsettled_deliveries(receiver_core& link, milliseconds failure_backoff_max);
+    unsettled_deliveries(receiver_core& link, receiver_options const& options);
 
     /// Any thread.
     void start_settle(delivery_ref d, bytes state, reply_ptr<> r);
@@ -46,8 +47,13 @@ public:
     bool all_have_outcomes() { return ledger_.all_have_outcomes(); }
     /// Whether a delivery waits for the end of its backoff, and may come again.
     bool has_failed() const noexcept { return !failed_.empty(); }
+    kept_messages const& kept() const noexcept { return kept_; }
     /// Makes the deliveries stale that are marked as unseen. The caller returns them.
     std::vector<delivery_ref> claim_unseen();
+    /// The deliveries that wait for the application's outcome, oldest first.
+    std::vector<delivery_ref> in_use();
+    /// Makes such a delivery stale, and releases it.
+    void take_back(delivery_ref const& d);
     /// The link is about to end. Writes the outcomes that are held back, and holds back no more.
     void flush_for_end();
     /// No more parts come for the streamed deliveries.
@@ -81,8 +87,12 @@ private:
     bool backs_off(delivery_core const& d);
     void hold_failed(delivery_ref const& d);
     void flush_failed();
+    void keep(delivery_core& d);
+    void review_kept();
+    void end_backoff(delivery_ref const& d);
     bool is_ending() const;
     way_back way_for_dropped(delivery_core const& d) const;
+    way_back way_for_failed(bool is_stale) const;
     void write_or_defer(delivery_ref const& d);
     void await_last_frame(delivery_ref const& d);
     void write_awaiting_outcome();
@@ -109,6 +119,8 @@ private:
     timer failure_backoff_{[this] { flush_failed(); }};
     io::backoff failure_delays_;
     clock_time flushed_at_{0};
+    kept_messages kept_;
+    timer kept_review_{[this] { review_kept(); }};
 };
 
 }  // namespace sluice::client::detail
