@@ -169,6 +169,12 @@ private:
 
     void check_outcome(wire_delivery const& d, call const& c)
     {
+        if (d.answered < c.started && d.answer.kind == outcome_kind::released
+            && is_ending_before(&link_, d.answered)) {  // The end has returned it.
+            t_.require(c.how == form::dropped || c.how == form::thrown, "truth", c,
+                       "succeeds for a delivery that has been released");
+            return;
+        }
         t_.require(d.answered > c.started, "truth", c,
                    "follows an outcome that the program has not given");
         // A partial delivery is settled at once. Its last frame can arrive before that is written.
