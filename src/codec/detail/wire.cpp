@@ -290,6 +290,57 @@ std::size_t ascii_run(std::byte const* p, std::size_t size) noexcept
     return all < 0x80 ? size : 0;
 }
 
+#ifdef __GNUC__
+// The compiler maps these to the CPU's vector registers: SSE2 on x86-64, NEON on ARM64.
+using utf8_bytes = std::uint8_t __attribute__((vector_size(16)));
+using utf8_numbers = std::int8_t __attribute__((vector_size(16)));
+constexpr std::size_t utf8_block = sizeof(utf8_bytes);
+/// The bytes before a byte that decide whether it is valid.
+constexpr std::size_t utf8_lookbehind = 3;
+
+/// Whether each byte of a block is valid after the bytes before it. [RFC 3629, 4]
+[[gnu::always_inline]] inline bool is_utf8_block(std::byte const* block) noexcept
+{
+    auto const before = [block](std::size_t distance) {
+        utf8_bytes loaded;
+        std::memcpy(&loaded, block - distance, sizeof loaded);
+        return loaded;
+    };
+    auto const current = before(0);
+    auto const previous = before(1);
+    auto const must_continue = (previous >= 0xc0) | (before(2) >= 0xe0) | (before(3) >= 0xf0);
+    // As signed numbers, the continuation bytes 80 to BF are the lowest.
+    auto const number = reinterpret_cast<utf8_numbers>(current);
+    auto const continues = number < -0x40;
+    auto const below_a0 = number < -0x60;
+    auto const below_90 = number < -0x70;
+    auto const overlong = ((current & 0xfe) == 0xc0) | ((previous == 0xe0) & below_a0)
+                          | ((previous == 0xf0) & below_90);
+    auto const surrogate = (previous == 0xed) & ~below_a0;
+    auto const too_high = (current >= 0xf5) | ((previous == 0xf4) & ~below_90);
+    auto const faults = (must_continue ^ continues) | overlong | surrogate | too_high;
+    std::array<std::uint64_t, 2> halves{};
+    std::memcpy(halves.data(), &faults, sizeof faults);
+    return (halves[0] | halves[1]) == 0;
+}
+
+/// Checks from `i` to the end. @pre the bytes before `i` are valid, and at least utf8_lookbehind;
+/// `size` is at least utf8_lookbehind + utf8_block
+bool is_utf8_in_blocks(std::byte const* p, std::size_t i, std::size_t size) noexcept
+{
+    while (size - i >= utf8_block) {
+        if (!is_utf8_block(p + i))
+            return false;
+        i += utf8_block;
+        if ((load<std::uint64_t>(p + i - 8) & 0x8080'8080'8080'8080) == 0)
+            i += ascii_run(p + i, size - i);
+    }
+    auto const is_cut_off =
+        octet(p + size - 1) >= 0xc0 || octet(p + size - 2) >= 0xe0 || octet(p + size - 3) >= 0xf0;
+    return !is_cut_off && (i == size || is_utf8_block(p + size - utf8_block));
+}
+#endif
+
 }  // namespace
 
 std::size_t utf8_sequence_length(std::byte const* p, std::size_t left) noexcept
@@ -322,6 +373,10 @@ bool is_ascii_at_length(std::byte const* p, std::size_t size) noexcept
 bool is_utf8_at_length(std::byte const* p, std::size_t size) noexcept
 {
     for (auto i = ascii_run(p, size); i != size;) {
+#ifdef __GNUC__
+        if (i >= utf8_lookbehind && size >= utf8_lookbehind + utf8_block)
+            return is_utf8_in_blocks(p, i, size);
+#endif
         auto const length = utf8_sequence_length(p + i, size - i);
         if (length == 0)
             return false;
