@@ -163,7 +163,7 @@ result<tls_context_ptr> make_tls_client(tls_client_options const& o, std::string
             return adopt_context(o);
         auto raw = make_raw(TLS_client_method());
         if (!o.ca_file.empty())
-            trust_file(raw.get(), read_tls_file(o.ca_file, tls_file_role::ca, o.key_password));
+            trust_ca_file(raw.get(), o.ca_file, o.key_password);
         else if (o.verify)
             trust_system(raw.get());
         if (!o.cert_file.empty())

@@ -4,6 +4,7 @@
 #include "net/pem_blocks.hpp"
 #include "net/small_file.hpp"
 
+#include <openssl/evp.h>
 #include <openssl/pkcs12.h>
 
 #include <algorithm>
@@ -18,12 +19,6 @@ using pkcs7_ptr = std::unique_ptr<PKCS7, openssl_free<PKCS7_free>>;
 using pkcs12_ptr = std::unique_ptr<PKCS12, openssl_free<PKCS12_free>>;
 
 void free_certificates(STACK_OF(X509) * all) { sk_X509_pop_free(all, X509_free); }
-
-/// Bytes that may be a private key.
-struct wiped_text {
-    std::string value;
-    ~wiped_text() { OPENSSL_cleanse(value.data(), value.size()); }
-};
 
 bio_ptr memory_bio(std::string_view data)
 {
@@ -234,31 +229,6 @@ bool is_hashed_name(std::string_view name) noexcept
     return !name.empty() && name.find_first_not_of("0123456789") == name.npos;
 }
 
-/// As OpenSSL does, this ignores other names and dangling links.
-tls_file read_ca_directory(std::string const& directory, std::string const& password)
-{
-    tls_file out;
-    auto const name = "the CA directory '" + detail::file_label(directory) + "'";
-    std::error_code failed;
-    for (std::filesystem::directory_iterator at{directory, failed}, end; !failed && at != end;
-         at.increment(failed)) {
-        std::error_code dangling;
-        if (!is_hashed_name(at->path().filename().string()) || !at->is_regular_file(dangling))
-            continue;
-        auto const file = at->path().string();
-        out.name = "the CA file '" + detail::file_label(file) + "'";
-        tls_file_decoder{out, false, password}.decode(read_tls_content(file, out.name));
-    }
-    ERR_clear_error();
-    if (failed)
-        throw setup_fault{name + " cannot be read: " + failed.message()};
-    if (out.certificates.empty())
-        throw setup_fault{"no certificate with a hashed name in " + name
-                          + "; run `openssl rehash` on it, or name a file"};
-    out.name = name;
-    return out;
-}
-
 }  // namespace
 
 bool is_tls_content(std::string_view source) noexcept
@@ -274,24 +244,80 @@ std::string last_reason()
 
 tls_file read_tls_file(std::string const& source, tls_file_role role, std::string const& password)
 {
+    return tls_file_content{source, role}.decode(password);
+}
+
+tls_file_content::tls_file_content(std::string const& source, tls_file_role role) : role_{role}
+{
     bool const is_inline = is_tls_content(source);
     if (std::error_code missing; role == tls_file_role::ca && !is_inline
                                  && !detail::names_pipe(source)
-                                 && std::filesystem::is_directory(source, missing))
-        return read_ca_directory(source, password);
-    bool const wants_key = role == tls_file_role::key || role == tls_file_role::certificate_and_key;
+                                 && std::filesystem::is_directory(source, missing)) {
+        read_directory(source);
+        return;
+    }
+    name_ = role == tls_file_role::ca    ? "the CA file "
+            : role == tls_file_role::key ? "the key file "
+                                         : "the certificate file ";
+    name_ += is_inline ? "given as text" : "'" + detail::file_label(source) + "'";
+    parts_.push_back({name_, wiped_text{is_inline ? source : read_tls_content(source, name_)}});
+}
+
+/// As OpenSSL does, this ignores other names and dangling links.
+void tls_file_content::read_directory(std::string const& directory)
+{
+    is_directory_ = true;
+    name_ = "the CA directory '" + detail::file_label(directory) + "'";
+    std::error_code failed;
+    for (std::filesystem::directory_iterator at{directory, failed}, end; !failed && at != end;
+         at.increment(failed)) {
+        std::error_code dangling;
+        if (!is_hashed_name(at->path().filename().string()) || !at->is_regular_file(dangling))
+            continue;
+        auto const file = at->path().string();
+        auto const name = "the CA file '" + detail::file_label(file) + "'";
+        parts_.push_back({name, wiped_text{read_tls_content(file, name)}});
+    }
+    if (failed)
+        throw setup_fault{name_ + " cannot be read: " + failed.message()};
+}
+
+std::string tls_file_content::digest(std::string const& password) const
+{
+    std::unique_ptr<EVP_MD_CTX, openssl_free<EVP_MD_CTX_free>> const context{EVP_MD_CTX_new()};
+    auto const add = [&](std::string const& bytes) {
+        auto const size = bytes.size();
+        return EVP_DigestUpdate(context.get(), &size, sizeof size) == 1
+               && EVP_DigestUpdate(context.get(), bytes.data(), size) == 1;
+    };
+    std::string out(32, '\0');
+    if (!context || EVP_DigestInit_ex(context.get(), EVP_sha256(), nullptr) != 1 || !add(password)
+        || !std::ranges::all_of(parts_, [&](part const& p) { return add(p.bytes.value); })
+        || EVP_DigestFinal_ex(context.get(), reinterpret_cast<unsigned char*>(out.data()), nullptr)
+               != 1)
+        throw setup_fault{"OpenSSL cannot be used: " + last_reason()};
+    return out;
+}
+
+tls_file tls_file_content::decode(std::string const& password) const
+{
+    bool const wants_key =
+        role_ == tls_file_role::key || role_ == tls_file_role::certificate_and_key;
     tls_file out;
-    out.name = role == tls_file_role::ca    ? "the CA file "
-               : role == tls_file_role::key ? "the key file "
-                                            : "the certificate file ";
-    out.name += is_inline ? "given as text" : "'" + detail::file_label(source) + "'";
-    wiped_text const content{is_inline ? source : read_tls_content(source, out.name)};
-    tls_file_decoder{out, wants_key, password}.decode(content.value);
+    for (auto const& [name, bytes] : parts_) {
+        out.name = name;
+        tls_file_decoder{out, wants_key, password}.decode(bytes.value);
+    }
     ERR_clear_error();
+    out.name = name_;
+    if (is_directory_ && out.certificates.empty())
+        throw setup_fault{"no certificate with a hashed name in " + name_
+                          + "; run `openssl rehash` on it, or name a file"};
     std::string const formats =
-        content.value.empty() ? "; the file is empty"
-                              : "; expected PEM (with its BEGIN and END lines), DER or PKCS#12";
-    if (role != tls_file_role::key && out.certificates.empty())
+        parts_.front().bytes.value.empty()
+            ? "; the file is empty"
+            : "; expected PEM (with its BEGIN and END lines), DER or PKCS#12";
+    if (role_ != tls_file_role::key && out.certificates.empty())
         throw setup_fault{
             "no certificate in " + out.name
             + (out.crls.empty()

@@ -37,4 +37,41 @@ bool is_tls_content(std::string_view source) noexcept;
 /// Throws `setup_fault` if any part is damaged or the file lacks what `role` requires.
 tls_file read_tls_file(std::string const& source, tls_file_role role, std::string const& password);
 
+/// Bytes that may be a private key.
+struct wiped_text {
+    explicit wiped_text(std::string text) noexcept : value{std::move(text)} {}
+    wiped_text(wiped_text const&) = delete;
+    wiped_text(wiped_text&&) noexcept = default;
+    wiped_text& operator=(wiped_text const&) = delete;
+    wiped_text& operator=(wiped_text&&) = delete;
+    ~wiped_text() { OPENSSL_cleanse(value.data(), value.size()); }
+
+    std::string value;
+};
+
+/// The two halves of read_tls_file(). Decoding takes far longer than reading.
+class tls_file_content {
+public:
+    /// Reads the file, or those of a directory. Throws `setup_fault`.
+    tls_file_content(std::string const& source, tls_file_role role);
+
+    /// Throws `setup_fault`.
+    tls_file decode(std::string const& password) const;
+    /// A SHA-256 digest. If two are equal, decode() gives the same certificates and lists.
+    std::string digest(std::string const& password) const;
+
+private:
+    struct part {
+        std::string name;
+        wiped_text bytes;
+    };
+
+    void read_directory(std::string const& directory);
+
+    tls_file_role role_;
+    bool is_directory_ = false;
+    std::string name_;
+    std::vector<part> parts_;
+};
+
 }  // namespace sluice::net

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <list>
 #include <mutex>
 #include <new>
 #include <sstream>
@@ -20,6 +21,13 @@ struct store_cache {
     std::mutex mutex;
     std::string stamp;
     store_ptr store;
+};
+
+/// The stores of the CA files that were used last, the most recent first, by their digests.
+struct recent_stores {
+    static constexpr std::size_t count_max = 16;
+    std::mutex mutex;
+    std::list<std::pair<std::string, store_ptr>> stores;
 };
 
 constexpr unsigned long check_revocation = X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL;
@@ -138,6 +146,29 @@ void trust_file(SSL_CTX* context, tls_file const& file)
     // A partial chain stops at a trusted intermediate, and the root's list cannot be verified then.
     if (file.crls.empty() || !contains_every_issuer(file.certificates))
         X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+}
+
+void trust_ca_file(SSL_CTX* context, std::string const& source, std::string const& password)
+{
+    tls_file_content const content{source, tls_file_role::ca};
+    auto digest = content.digest(password);
+
+    static never_destroyed<recent_stores> const recent;
+    auto& [mutex, stores] = *recent;
+    std::lock_guard const lock{mutex};
+    auto const known =
+        std::ranges::find_if(stores, [&](auto const& entry) { return entry.first == digest; });
+    if (known != stores.end()) {
+        stores.splice(stores.begin(), stores, known);
+        return SSL_CTX_set1_cert_store(context, known->second.get());
+    }
+    trust_file(context, content.decode(password));
+    auto* const store = SSL_CTX_get_cert_store(context);
+    store_ptr shared{X509_STORE_up_ref(store) == 1 ? store : nullptr};
+    if (shared)
+        stores.emplace_front(std::move(digest), std::move(shared));
+    if (stores.size() > recent_stores::count_max)
+        stores.pop_back();
 }
 
 void trust_system(SSL_CTX* context)

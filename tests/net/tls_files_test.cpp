@@ -1,4 +1,5 @@
 // Certificate files as the openssl command writes them, revocation, and the system's settings.
+#include "net/tls_detail.hpp"
 #include "support/tls_rig.hpp"
 
 #include <gmock/gmock.h>
@@ -260,6 +261,43 @@ TEST_F(TlsFiles, RevocationListsLeaveOtherCertificatesValid)
     EXPECT_EQ(mutual(read("root.pem") + list), "ok");
     EXPECT_EQ(mutual(read("middle.pem") + list), "ok");
     EXPECT_EQ(mutual(read("root.pem") + read("middle.pem") + crl("root", "")), "ok");
+}
+
+TEST_F(TlsFiles, ACaFileIsDecodedOnceForEachContent)
+{
+    auto const client = [](std::string const& ca) {
+        return make_tls_client({.ca_file = ca}, nullptr).value();
+    };
+    auto const store = [](auto const& context) { return SSL_CTX_get_cert_store(context->raw()); };
+    auto const first = client("root.pem");
+    EXPECT_EQ(store(client("root.pem")), store(first));
+    EXPECT_NE(store(client("middle.pem")), store(first));
+    EXPECT_EQ(store(client(read("root.pem"))), store(first));
+    for (std::size_t n = 1; n <= 16; ++n) client(read("root.pem") + std::string(n, '\n'));
+    EXPECT_NE(store(client("root.pem")), store(first)) << "only 16 are kept";
+}
+
+TEST_F(TlsFiles, ARewrittenCaFileCountsEvenWithTheSameSizeAndTime)
+{
+    auto const time = std::filesystem::last_write_time("root.pem");
+    auto const with_ca = [&](std::string content) {
+        content.resize(8192, '\n');
+        std::filesystem::last_write_time(write("ca.pem", content), time);
+        return handshake({.ca_file = "ca.pem"}, {.cert_file = "chain.pem", .key_file = "leaf.key"});
+    };
+    EXPECT_EQ(with_ca(read("root.pem")), "ok");
+    EXPECT_THAT(with_ca(authority{}.pem()), HasSubstr("not trusted"));
+    EXPECT_THAT(with_ca(read("root.pem") + crl("root", "middle")), HasSubstr("was revoked"));
+    EXPECT_EQ(with_ca(read("root.pem")), "ok");
+    std::filesystem::remove("ca.pem");
+    EXPECT_FALSE(make_tls_client({.ca_file = "ca.pem"}, nullptr));
+}
+
+TEST_F(TlsFiles, AnEncryptedCaFileNeedsItsPasswordEachTime)
+{
+    openssl("pkcs12 -export -nokeys -in root.pem -passout pass:hush -out ca.p12");
+    EXPECT_TRUE(make_tls_client({.ca_file = "ca.p12", .key_password = "hush"}, nullptr));
+    EXPECT_FALSE(make_tls_client({.ca_file = "ca.p12", .key_password = "loud"}, nullptr));
 }
 
 TEST_F(TlsFiles, ChangesToTheSystemBundleApplyWithoutARestart)
