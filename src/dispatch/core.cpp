@@ -7,6 +7,36 @@
 #include <utility>
 
 namespace sluice::dispatch::detail {
+namespace {
+
+/// Merges two sorted chains of `after`. Of equal arrivals, those of `earlier` come first.
+item* merge_by_arrival(item* earlier, item* later) noexcept
+{
+    item* first = nullptr;
+    auto** end = &first;
+    while (earlier && later) {
+        auto*& from = later->arrival < earlier->arrival ? later : earlier;
+        *end = from;
+        end = &from->after;
+        from = from->after;
+    }
+    *end = earlier ? earlier : later;
+    return first;
+}
+
+/// Takes up to 2^levels ascending runs from the front of a chain. @returns them as one sorted chain
+item* take_sorted(item*& chain, unsigned levels) noexcept
+{
+    auto* sorted = chain;
+    auto* last = chain;
+    while (last->after && last->after->arrival >= last->arrival) last = last->after;
+    chain = std::exchange(last->after, nullptr);
+    for (unsigned level = 0; chain && level != levels; ++level)
+        sorted = merge_by_arrival(sorted, take_sorted(chain, level));
+    return sorted;
+}
+
+}  // namespace
 
 core::~core()
 {
@@ -101,7 +131,7 @@ void core::adopt(consumer_id id, consumer_id removed)
         || (goes_back() && serving_ == request_kind::close))
         return;
     auto& s = seats_.at(id);
-    for (auto* it = first_; it; it = it->after)
+    for (auto* it = oldest(); it; it = it->after)
         if (it->to == removed && (detaches || it->at != item::stage::waiting)) {
             it->to = id;
             s.last_arrival = std::max(s.last_arrival, it->arrival);
@@ -411,7 +441,7 @@ void core::acknowledge()
 {
     if (goes_back() && !running_)  // A rollback that its caller has left covers these messages.
         return;
-    for (auto* it = first_; it;) {
+    for (auto* it = oldest(); it;) {
         auto* const after = it->after;
         if (it->at != item::stage::waiting) {
             world_.tell(*it, answer::accept);
@@ -456,16 +486,30 @@ void core::awaited_no_more(item& it)
     });
 }
 
-/// Nearly always at the end: links take turns within a session, and so do their inboxes.
+/// With many busy links, messages come far out of order, and most leave before the order matters.
 void core::insert(item& it) noexcept
 {
     it.insertion = ++insertions_;
-    auto* before = last_;
-    while (before && before->arrival > it.arrival) before = before->before;
-    it.before = before;
-    it.after = before ? before->after : first_;
-    (it.before ? it.before->after : first_) = &it;
-    (it.after ? it.after->before : last_) = &it;
+    is_sorted_ = !last_ || (is_sorted_ && last_->arrival <= it.arrival);
+    it.before = last_;
+    it.after = nullptr;
+    (last_ ? last_->after : first_) = &it;
+    last_ = &it;
+}
+
+/// Sorts the held messages by arrival, and equal ones by insertion. Allocates nothing.
+item* core::oldest() noexcept
+{
+    if (std::exchange(is_sorted_, true) || !first_)
+        return first_;
+    // The first run is what the last call has sorted. It takes part in one merge only.
+    auto* rest = first_;
+    first_ = take_sorted(rest, 0);
+    if (rest)
+        first_ = merge_by_arrival(first_, take_sorted(rest, 64));
+    last_ = nullptr;
+    for (auto* it = first_; it; it = it->after) it->before = std::exchange(last_, it);
+    return first_;
 }
 
 void core::unlink(item& it) noexcept

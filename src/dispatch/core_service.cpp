@@ -141,7 +141,7 @@ void core::begin_commit()
     needs_discharge_ = false;
     advance(service_event::commit);
     auto has_work = false;
-    for (auto* it = first_; it; it = it->after) {
+    for (auto* it = oldest(); it; it = it->after) {
         note_if_retired(*it);
         has_work = has_work || is_work(*it);
     }
@@ -160,7 +160,7 @@ void core::sends_ended()
 {
     if (!std::exchange(awaits_sends_, false) || closed())
         return;
-    for (auto* it = first_; it; it = it->after) note_if_retired(*it);
+    for (auto* it = oldest(); it; it = it->after) note_if_retired(*it);
     if (!retire_all())
         world_.doom();
     world_.discharge(current_transaction::ending::commit);
@@ -174,7 +174,7 @@ bool core::is_work(item const& it) const
 /// Nothing is accepted for a commit that is bound to fail, so that the messages can stay here.
 bool core::can_commit()
 {
-    for (auto const* it = first_; it; it = it->after)
+    for (auto const* it = oldest(); it; it = it->after)
         if (is_work(*it) && world_.validity_of(*it) != validity::valid)
             return false;
     return world_.prepare_commit();
@@ -185,7 +185,7 @@ bool core::retire_all()
 {
     if (!can_commit())  // A send may have failed just before it ended.
         return false;
-    for (auto* it = first_; it; it = it->after) {
+    for (auto* it = oldest(); it; it = it->after) {
         if (!is_work(*it))
             continue;
         if (!world_.retire(*it))
@@ -208,14 +208,14 @@ void core::note_if_retired(item& it)
 void core::after_commit()
 {
     if (transaction_.result()) {
-        for (auto const* it = first_; it; it = it->after)
+        for (auto const* it = oldest(); it; it = it->after)
             if (auto* const s = it->retired ? seat_of(it->to) : nullptr)
                 s->has_retired = true;
         advance(service_event::refused);
         return begin_draining();
     }
     advance(service_event::committed);
-    for (auto* it = first_; it;) {
+    for (auto* it = oldest(); it;) {
         auto* const after = it->after;
         if (it->failed)
             return_failed(*it);
@@ -237,7 +237,7 @@ void core::begin_rollback(request_kind kind)
     serving_ = kind;
     needs_discharge_ = how_.transacted;
     advance(service_event::rollback);
-    for (auto* it = first_; it; it = it->after) note_if_retired(*it);
+    for (auto* it = oldest(); it; it = it->after) note_if_retired(*it);
     begin_draining();
 }
 
@@ -339,7 +339,7 @@ void core::release_all()
         s.listed = false;
     }
     ready_.clear();
-    for (auto* it = first_; it;) {
+    for (auto* it = oldest(); it;) {
         auto* const after = it->after;
         if (!it->lined_up)
             release(*it, seat_of(it->to));
@@ -452,7 +452,7 @@ void core::stand_in_opened(consumer_id id, bool opened)
 /// arrive behind it. Otherwise the peer delivers everything again, in its own order.
 void core::review_order(seat& s)
 {
-    auto const* held = first_;
+    auto const* held = oldest();
     while (held && (held->to != s.id || held->settled || world_.answered(*held)))
         held = held->after;
     if (!held)
@@ -460,7 +460,7 @@ void core::review_order(seat& s)
     auto const is_resumed = world_.validity_of(*held) != validity::stale;
     if (!is_resumed)
         s.order.forget_notes();
-    for (auto* it = first_; it; it = it->after) {
+    for (auto* it = oldest(); it; it = it->after) {
         if (it->to != s.id)
             continue;
         if (is_resumed)
@@ -710,7 +710,7 @@ void core::end(std::error_code why)
 /// The session is gone, and with it every answer that could be given.
 void core::forget_all()
 {
-    while (first_) finish(*first_);
+    while (auto* const it = oldest()) finish(*it);
 }
 
 }  // namespace sluice::dispatch::detail

@@ -42,6 +42,31 @@ std::string call_listeners(recorded_core& c, std::size_t count)
     return out;
 }
 
+// ---- order
+
+TEST(DispatcherOrder, IsThatOfArrivalHoweverTheLinksWereRead)
+{
+    constexpr std::string_view letters = "abcdefghijklmnopqrstuvwxyz";
+    // Each stride visits the letters in another order.
+    for (auto const stride : {1U, 3U, 7U, 11U, 25U}) {
+        recorded_core c{by_user};
+        for (consumer_id id = 1; id <= letters.size(); ++id) c.add(id, receives);
+        for (std::size_t n = 1; n <= letters.size(); ++n) {
+            auto const place = n * stride % letters.size();
+            c.arrivals = place;
+            c.arrive(letters.substr(place, 1), place + 1);
+            if (n == 10)  // It walks over the held messages, and more arrive afterwards.
+                c->acknowledge();
+        }
+        c.begin(rollback);
+        c.said();
+        c.complete_drains();
+        std::string expected;
+        for (auto const content : letters) expected += "release "s + content + "; ";
+        EXPECT_EQ(c.said().substr(0, expected.size()), expected) << stride;
+    }
+}
+
 // ---- credit
 
 // ActiveMQ Classic miscounts credit unless two consecutive renewals add up to the prefetch.

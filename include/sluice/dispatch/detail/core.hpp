@@ -355,6 +355,7 @@ private:
     bool stays_after_rollback(item const& it, seat const& s) const;
     bool skip_obsolete(seat& s);
     void insert(item& it) noexcept;
+    item* oldest() noexcept;
     void unlink(item& it) noexcept;
     void list(seat& s);
 
@@ -371,8 +372,9 @@ private:
 
     std::map<consumer_id, seat> seats_;
     std::deque<consumer_id> ready_;  // who has messages for a listener, in turn
-    item* first_ = nullptr;          // all that is held, in order of arrival
+    item* first_ = nullptr;          // all that is held; oldest() sorts it by arrival
     item* last_ = nullptr;
+    bool is_sorted_ = true;
     std::size_t held_ = 0;
     std::size_t delivered_ = 0;
     std::size_t sweep_at_ = 64;
