@@ -1,12 +1,13 @@
 // The standard's rules for values and message sections. [1.6, 3.2]
+#include "detail/map_index.hpp"
 #include "detail/quick_message.hpp"
+#include "detail/value_access.hpp"
 #include "send_check.hpp"
 
 #include <sluice/codec/printable.hpp>
 #include <sluice/codec/validation.hpp>
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 namespace sluice {
@@ -25,23 +26,30 @@ namespace {
 /// Whether `v` has a type of which every value is valid.
 bool needs_no_check(value const& v) noexcept { return v.type() < value_type::char_; }
 
-/// Annotations are written with symbols as keys, so there a string equals a symbol.
-enum class key_identity : std::uint8_t { type_and_content, text };
+using detail::key_identity;
 
-/// Up to this size, comparing the keys of a map in pairs is cheaper than building a set.
-constexpr std::size_t pairwise_max = 24;
+/// Larger maps have an index, which knows whether a key repeats.
+constexpr std::size_t pairwise_max = value_access::walk_max;
+
+[[gnu::noinline]] value const* find_repeated_key_by_index(value_map const& map,
+                                                          key_identity identity)
+{
+    detail::map_index complete;
+    auto const* index = value_access::index_of(map);
+    if (!index || index->covered() != map.size()) {
+        complete.extend({map.begin(), map.size()});
+        index = &complete;
+    }
+    auto const at = index->first_repeat(identity);
+    return at == detail::map_index::none ? nullptr : &map.begin()[at].first;
+}
 
 /// @pre the keys are valid values; with key_identity::text they are strings or symbols
 value const* find_repeated_key(value_map const& map, key_identity identity)
 {
+    if (map.size() > pairwise_max)
+        return find_repeated_key_by_index(map, identity);
     auto const by_text = identity == key_identity::text;
-    if (map.size() > pairwise_max) {
-        std::set<std::string> seen;
-        for (auto const& [key, content] : map)
-            if (!seen.emplace(by_text ? *key.text() : detail::as_chars(encoded(key))).second)
-                return &key;
-        return nullptr;
-    }
     for (auto const& entry : map)
         for (auto const* earlier = map.begin(); earlier != &entry; ++earlier)
             if (by_text ? earlier->first.text() == entry.first.text()

@@ -1,14 +1,12 @@
-// The dynamic value: comparing, looking up, decoding.
+// The dynamic value: comparing and decoding.
 #include "codec/flatten.hpp"
 #include "codec/text_encoding.hpp"
 #include "detail/scalar_value.hpp"
 
 #include <sluice/codec/encoded_map.hpp>
-#include <sluice/codec/printable.hpp>
 
 #include <algorithm>
 #include <bit>
-#include <stdexcept>
 #include <utility>
 
 namespace sluice {
@@ -66,50 +64,6 @@ SLUICE_FLATTEN void value::assign_text(std::string_view text)
     value_access::visit([](auto const& held) { std::destroy_at(&held); }, *this);
 }
 
-SLUICE_FLATTEN value& value_map::operator[](std::string_view key)
-{
-    if (auto const* const found = find(key))
-        return const_cast<value&>(*found);
-    if (entries_.capacity() == 0)
-        entries_.reserve(12);  // Growing from six entries costs as much as adding five.
-    auto& made = add_null();
-    value_access::emplace<std::string>(made.first, detail::text_source{key});
-    return made.second;
-}
-
-value& value_map::operator[](symbol key)
-{
-    if (auto const* const found = find(key.text))
-        return const_cast<value&>(*found);
-    auto& made = add_null();
-    made.first = key;
-    return made.second;
-}
-
-value const* value_map::find(std::string_view key) const noexcept
-{
-    for (auto const& [name, content] : entries_) {
-        auto const* text = name.get_if<std::string>();
-        if (!text) [[unlikely]] {
-            auto const* const symbolic = name.get_if<symbol_string>();
-            if (!symbolic)
-                continue;
-            text = &symbolic->text;
-        }
-        // The first character spares most calls of memcmp.
-        if (text->size() == key.size() && (key.empty() || ((*text)[0] == key[0] && *text == key)))
-            return &content;
-    }
-    return nullptr;
-}
-
-value const& value_map::at(std::string_view key) const
-{
-    if (auto const* const found = find(key))
-        return *found;
-    throw std::out_of_range{"the map has no key '" + printable(key, 64) + "'"};
-}
-
 bytes encoded_map::encode(value_map const& map)
 {
     if (map.empty())
@@ -117,26 +71,6 @@ bytes encoded_map::encode(value_map const& map)
     bytes out(encoded_size_bound(map));
     out.resize(static_cast<std::size_t>(encode_annotations(map, out.data()) - out.data()));
     return out;
-}
-
-value const* value_map::find_key(value const& key) const noexcept
-{
-    for (auto const& [name, content] : entries_)
-        if (name == key)
-            return &content;
-    return nullptr;
-}
-
-std::size_t value_map::erase(std::string_view key)
-{
-    // A copy, because `key` may refer to an entry that is about to move.
-    return std::erase_if(
-        entries_, [name = std::string{key}](entry const& e) { return e.first.text() == name; });
-}
-
-bool operator==(value_map const& a, value_map const& b) noexcept
-{
-    return a.entries_ == b.entries_;
 }
 
 std::optional<std::int64_t> value::integer() const noexcept
@@ -277,14 +211,13 @@ error value_decoder::read_entries(std::uint8_t c, value_map& out)
     if (auto const e = read_compound(in_, c, header); e != error::none)
         return e;
     out.clear();
-    out.reserve(header.count / 2);
-    for (std::uint32_t i = 0; i != header.count; i += 2) {
-        auto& [key, content] = out.add_null();
+    for (auto& [key, content] : value_access::make_entries(out, header.count / 2)) {
         if (auto const e = read(key); e != error::none)
             return e;
         if (auto const e = read(content); e != error::none)
             return e;
     }
+    value_access::index(out);
     return error::none;
 }
 

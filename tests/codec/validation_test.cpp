@@ -232,5 +232,21 @@ TEST(MessageBuilding, ErasesAKeyAndKeepsTheOrderOfTheOthers)
     EXPECT_EQ(to_string(map), R"({"a": 2, 7: 4})");
 }
 
+TEST(Validation, FindsTheFirstDuplicateAmongManyPropertiesAfterDecoding)
+{
+    message m;
+    for (auto n = 0; n != 500; ++n) m.application_properties["p" + std::to_string(n)] = n;
+    message back;
+    ASSERT_FALSE(decode(encoded(m), back));
+    EXPECT_EQ(verdict(back), "valid");
+    EXPECT_EQ(back.application_properties.at("p499"), value{499});
+
+    m.application_properties.add("p7", 0);
+    m.application_properties.add("p3", 0);
+    ASSERT_FALSE(decode(encoded(m), back));
+    EXPECT_EQ(verdict(back), R"(application_properties["p7"] is a duplicate key)");
+    EXPECT_EQ(back.application_properties.at("p7"), value{7});
+}
+
 }  // namespace
 }  // namespace sluice::validation_test

@@ -284,6 +284,40 @@ TEST(ValueMap, KeepsOrderAndFindsStringsAndSymbols)
                                            "a301795403");
 }
 
+TEST(ValueMap, MayTakeANewKeyFromOneOfItsValues)
+{
+    value_map m{{"0", "1"}};
+    for (auto n = 1; n != 100; ++n) {
+        auto& made = m[*m.at(std::to_string(n - 1)).text()];
+        made = std::to_string(n + 1);
+    }
+    EXPECT_EQ(m.size(), 100U);
+    EXPECT_EQ(m.at("99"), value{"100"});
+}
+
+TEST(ValueMap, TellsApartKeysThatDifferOnlyInTypeOrDeepInside)
+{
+    auto const keys = [](std::uint8_t n) {
+        return value_list{n,
+                          static_cast<std::int8_t>(n),
+                          bytes{std::byte{n}},
+                          static_cast<double>(n),
+                          value_list{1, n},
+                          value_map{{1, n}},
+                          value_map{{n, 1}},
+                          value_array{value_type::ubyte, {}, {n}},
+                          value_array{value_type::ubyte, {n}, {}},
+                          described_value{1, n},
+                          described_value{n, 1}};
+    };
+    value_map m;
+    for (std::uint8_t n = 0; n != 20; ++n)
+        for (auto const& key : keys(n)) m.add(key, m.size());
+    for (auto const& [key, content] : m) EXPECT_EQ(m.find_key(key), &content) << key;
+    for (auto const& key : keys(20)) EXPECT_EQ(m.find_key(key), nullptr) << key;
+    EXPECT_EQ(m.find_key(-0.0), nullptr);
+}
+
 TEST(ValueText, IsReadableAndOneLine)
 {
     value_map m{{"s", "quote \" and \n"}, {symbol{"sym"}, symbol{"x"}}};

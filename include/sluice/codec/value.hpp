@@ -17,6 +17,9 @@
 namespace sluice {
 
 class value;
+namespace detail {
+class map_index;
+}
 
 /// A symbol that owns its text; `symbol` is the view of it.
 struct symbol_string {
@@ -43,13 +46,19 @@ using value_list = std::vector<value>;
 
 /// A map that keeps the order of its entries, as the standard wants. [1.6.23]
 ///
-/// Lookups walk over the entries: maps on the wire are short.
+/// A lookup or an addition takes constant time on average, and logarithmic time whatever the keys
+/// are. Const calls on one map are safe to make concurrently.
 class SLUICE_EXPORT value_map {
 public:
     using entry = std::pair<value, value>;
 
     value_map() noexcept = default;
     value_map(std::initializer_list<entry> entries);
+    value_map(value_map const& other);
+    value_map(value_map&& other) noexcept;
+    value_map& operator=(value_map const& other);
+    value_map& operator=(value_map&& other) noexcept;
+    ~value_map();
 
     std::size_t size() const noexcept;
     bool empty() const noexcept { return size() == 0; }
@@ -82,18 +91,35 @@ public:
     /// Appends an entry, whether or not its key is there already.
     void add(value key, value content);
 
-    /// Removes the entries whose key is this string or symbol. @returns how many there were.
+    /// Removes the entries whose key is this string or symbol, and moves the later ones up.
+    /// @returns how many there were.
     SLUICE_DETAIL_ABI_TAG std::size_t erase(std::string_view key);
 
-    /// Appends an entry of two nulls, to be filled in.
-    entry& add_null();
+    /// Appends an entry of two nulls, to be filled in. Its key can change at any time, so lookups
+    /// walk over the entries from there on. Build a large map with add().
+    SLUICE_DETAIL_ABI_TAG entry& add_null();
 
     /// Same entries in the same order.
     friend SLUICE_DETAIL_ABI_TAG SLUICE_EXPORT bool operator==(value_map const& a,
                                                                value_map const& b) noexcept;
 
 private:
+    struct index_deleter {
+        SLUICE_EXPORT void operator()(detail::map_index* index) const noexcept;
+    };
+    /// Up to this size, walking over the entries costs less than keeping an index.
+    static constexpr std::size_t walk_max = 32;
+
+    bool needs_index() const noexcept { return size() > walk_max || index_; }
+    void copy(value_map const& other);
+    void update_index();
+    /// Removes the last entry again if it throws.
+    void index_last();
+
     std::vector<entry> entries_;
+    std::unique_ptr<detail::map_index, index_deleter> index_;
+
+    friend struct value_access;
 };
 
 struct value_array;
@@ -331,17 +357,46 @@ inline std::optional<std::string_view> value::text() const noexcept
     return std::nullopt;
 }
 
-inline value_map::value_map(std::initializer_list<entry> entries) : entries_{entries} {}
+inline value_map::value_map(std::initializer_list<entry> entries) : entries_{entries}
+{
+    if (needs_index())
+        update_index();
+}
+inline value_map::value_map(value_map const& other)
+{
+    if (!other.empty())
+        copy(other);
+}
+inline value_map::value_map(value_map&& other) noexcept = default;
+inline value_map& value_map::operator=(value_map const& other)
+{
+    if (other.empty())
+        clear();
+    else if (this != &other)
+        copy(other);
+    return *this;
+}
+inline value_map& value_map::operator=(value_map&& other) noexcept
+{
+    auto index = std::move(other.index_);  // `other` may be an element of this
+    entries_ = std::move(other.entries_);
+    index_ = empty() ? nullptr : std::move(index);
+    return *this;
+}
+inline value_map::~value_map() = default;
 inline std::size_t value_map::size() const noexcept { return entries_.size(); }
 inline value_map::entry const* value_map::begin() const noexcept { return entries_.data(); }
 inline value_map::entry const* value_map::end() const noexcept { return begin() + size(); }
-inline void value_map::clear() noexcept { entries_.clear(); }
-inline void value_map::reserve(std::size_t entries) { entries_.reserve(entries); }
-inline value_map::entry& value_map::add_null()
+inline void value_map::clear() noexcept
 {
-    if (entries_.capacity() == 0)
-        entries_.reserve(6);  // maps on the wire are short, but not of one
-    return entries_.emplace_back();
+    entries_.clear();
+    index_.reset();
+}
+inline void value_map::reserve(std::size_t entries)
+{
+    entries_.reserve(entries);
+    if (index_)
+        update_index();
 }
 inline value& value_map::operator[](char const* key) SLUICE_DETAIL_LIFETIMEBOUND
 {
@@ -350,6 +405,8 @@ inline value& value_map::operator[](char const* key) SLUICE_DETAIL_LIFETIMEBOUND
 inline void value_map::add(value key, value content)
 {
     entries_.emplace_back(std::move(key), std::move(content));
+    if (needs_index())
+        index_last();
 }
 
 /// Decodes the value at the start of `in` and moves `in` past it. Sizes, counts and depth are

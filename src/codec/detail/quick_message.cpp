@@ -148,12 +148,10 @@ template <class T>
     std::uint32_t count = 0;
     if (!enter_section(in, code::map8, count) || count % 2 != 0)
         return nullptr;
-    out.reserve(count / 2);
-    for (; count != 0; count -= 2) {
-        auto& [key, content] = out.add_null();
+    for (auto& [key, content] : value_access::make_entries(out, count / 2))
         if (!take_field(in, key) || !take_field(in, content))
             return take_nested({section.at + 3, section.end}, out);
-    }
+    value_access::index(out);
     return in.at == in.end ? in.at : nullptr;
 }
 

@@ -27,6 +27,25 @@ struct value_access {
         }
     }
 
+    /// Gives an empty map entries of two nulls, for a decoder to fill in. Lookups walk over them
+    /// until index().
+    static std::vector<value_map::entry>& make_entries(value_map& map, std::size_t count)
+    {
+        map.entries_.resize(count);
+        return map.entries_;
+    }
+    static void index(value_map& map)
+    {
+        if (map.needs_index())
+            map.update_index();
+    }
+    /// @returns null if it has none
+    static detail::map_index const* index_of(value_map const& map) noexcept
+    {
+        return map.index_.get();
+    }
+    static constexpr std::size_t walk_max = value_map::walk_max;
+
 private:
     template <class T, class Function>
     static auto visit_as(Function f, value const& v)
