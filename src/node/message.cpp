@@ -10,8 +10,6 @@
 namespace sluice::node::detail {
 namespace {
 
-constexpr std::size_t comparisons_max = 1'000'000;  // of keys, when annotations are combined
-
 /// Moves `at` past the section if it is this one. @pre the message is well-formed
 void pass(bytes_view octets, std::uint32_t& at, std::uint64_t code)
 {
@@ -106,8 +104,6 @@ void message::annotate(delivery_history& history, raw_value annotations) const
     if (!from)
         return;
     auto merged = have.get_if<value_map>() ? *have.get_if<value_map>() : value_map{};
-    if (from->size() * (merged.size() + from->size()) > comparisons_max)
-        return;
     for (auto const& [key, content] : *from) {
         auto const* const there = merged.find_key(key);
         if (there)

@@ -220,6 +220,23 @@ TEST(NodeQueue, AddsTheAnnotationsOfWhoModifies)
               "transfer(h0 id=1 '1' not-first count=0 x-a=sender x-b=receiver x-c=receiver)");
 }
 
+TEST(NodeQueue, AddsMoreThanAThousandAnnotations)
+{
+    pair p;
+    p.put({"1"});
+    std::ignore = p.get(1);
+    bytes annotations;
+    map_writer map{annotations};
+    for (auto n = 0; n != 1100; ++n)
+        map.add(symbol{"x-" + std::to_string(n)}, std::string_view{"a"});
+    map.finish();
+    p.to->settle(0, 0,
+                 modified{.delivery_failed = {},
+                          .undeliverable_here = {},
+                          .message_annotations = {annotations}});
+    EXPECT_NE(p.get(1).find(" x-1099=a"), std::string::npos);
+}
+
 // [3.5.3] default-outcome
 TEST(NodeQueue, TakesTheDefaultOutcomeWhereASettlementNamesNone)
 {
