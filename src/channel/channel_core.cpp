@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <exception>
 #include <random>
+#include <thread>
 
 namespace sluice::channels::detail {
 
@@ -245,10 +246,12 @@ void channel_core::receive(std::uint32_t max, bool now, bool by_hand, millisecon
     std::vector<part> parts(1);
     parts.front().handle = key_;
     parts.front().max = max;
+    auto const blocks = r->blocks();
     auto const id = prepare(port_, r);
     auto to = std::make_unique<call_sink>(*port_, std::move(r), shared_from_this());
     port_->with([&](port_core& core, time_point at) {
         core.select(id, std::move(parts), now, by_hand, std::move(to), due_after(at, timeout));
+        core.note_caller(id, std::this_thread::get_id(), blocks, at);
     });
 }
 
@@ -334,11 +337,13 @@ void channel_core::select(std::vector<case_request> cases, std::optional<std::si
                          .octets = std::move(c.octets)});
         owners.push_back(std::move(c.channel));
     }
+    auto const blocks = r->blocks();
     auto const id = prepare(p, r);
     auto to = std::make_unique<call_sink>(*p, std::move(r), std::move(owners));
     p->with([&](port_core& core, time_point now) {
         core.select(id, std::move(parts), otherwise.has_value(), by_hand, std::move(to),
                     due_after(now, timeout));
+        core.note_caller(id, std::this_thread::get_id(), blocks, now);
     });
 }
 
@@ -363,9 +368,11 @@ void channel_core::acknowledge(std::uint64_t generation, std::vector<arrival> co
     port_->with([&](port_core& core, time_point now) { core.ack(key_, generation, values, now); });
 }
 
-void channel_core::renew(std::uint64_t generation, std::vector<arrival> const& values)
+bool channel_core::begin_body(std::uint64_t generation, arrival const& value)
 {
-    port_->with([&](port_core& core, time_point) { core.renew(key_, generation, values); });
+    return port_->with([&](port_core& core, time_point) {
+        return core.begin_body(key_, generation, value, std::this_thread::get_id());
+    });
 }
 
 void channel_core::dead(std::uint64_t generation, arrival const& value, std::string why)
@@ -445,10 +452,9 @@ void lease::reject(std::size_t i, std::string const& why)
     values_[i].token = 0;
 }
 
-void lease::renew() const
+bool lease::begin_body() const
 {
-    if (of_ && !values_.empty())
-        of_->renew(generation_, values_);
+    return !of_ || values_.empty() || of_->begin_body(generation_, values_.front());
 }
 
 void lease::forget() noexcept { values_.clear(); }

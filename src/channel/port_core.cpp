@@ -107,6 +107,8 @@ void port_core::finish(operation& o, answer a)
     arm(o, never);
     if (o.to)
         finished_.push_back({std::move(o.to), std::move(a)});
+    else if (o.asks_for != 0)
+        on_state_for(o.asks_for, o.asks_for_case, a);
     else
         give_back(a.generation, a.values);
     operations_.erase(o.id);
@@ -116,6 +118,10 @@ void port_core::finish(operation& o, answer a)
 void port_core::fail(operation& o, std::error_code code, std::uint32_t index,
                      std::string const& text)
 {
+    if (o.drained_case && code == o.given_up)
+        return finish(o, {.what = came::drained, .index = *o.drained_case});
+    if (o.stopped_case && code == o.given_up)
+        index = *o.stopped_case;
     // With a channel or a handle goes the server's memory of what it took.
     auto const* doubt = "";
     if (o.was_sent && o.sends() && code == errc::channel_destroyed)
@@ -139,7 +145,8 @@ std::string port_core::text_of(operation const& o, std::uint32_t index, std::err
         return text;  // the node says which itself
     auto out = name.empty() ? name : "channel " + name;
     // Time and cancelling end a select as a whole, and no case of it more than another.
-    if (o.parts.size() > 1 && code && (code == sluice::error::timed_out || code == o.given_up)) {
+    if (o.parts.size() > 1 && code && !o.stopped_case
+        && (code == sluice::error::timed_out || code == o.given_up)) {
         out = "select";
         for (std::size_t i = 0; i < o.parts.size(); ++i)
             out += (i == 0 ? " of channels " : ", ") + name_of(i);
@@ -233,6 +240,7 @@ void port_core::settle(operation_id id, handle_key k, std::uint64_t generation,
         what.delay_ms = h.retry_delay_ms;
     renewals_.remove(what.token, what.token);
     send(what);
+    end_body(what.token);
     if (!to)
         return;
     auto& o = add(id, operation_kind::settle, std::move(to), due);
@@ -307,6 +315,9 @@ void port_core::on_time(time_point now)
         else
             cancel(*o, make_error_code(sluice::error::timed_out), now);
     }
+    while (auto const id = looks_.take_due(now))
+        if (auto* const o = find(*id); o && ask_for_states(*o))
+            looks_.add(now + look_interval, *id);
     if (ack_due_ <= now)
         ack_now_ = true;
     for (auto const token : renewals_.take_due(now))
@@ -321,7 +332,8 @@ void port_core::on_time(time_point now)
 
 time_point port_core::next_time() const noexcept
 {
-    return std::min({due_.next(), ack_due_, budget_.next_probe(), renewals_.next_time()});
+    return std::min(
+        {due_.next(), looks_.next(), ack_due_, budget_.next_probe(), renewals_.next_time()});
 }
 
 }  // namespace sluice::channels::detail

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "channel/lease_renewals.hpp"
+#include "channel/running_bodies.hpp"
 #include "channel/send_budget.hpp"
 #include "io/deadline_set.hpp"
 
@@ -31,6 +32,8 @@ public:
     static constexpr unsigned kept_for_tries = 4;
     /// After which the node is not waited for any longer when a call was cancelled.
     static constexpr std::chrono::milliseconds answer_grace{5'000};
+    /// How often a receive that waits inside a body asks for the state of its channel.
+    static constexpr std::chrono::milliseconds look_interval{100};
     static constexpr std::size_t acks_together = 64;
     /// Octets of small requests that go in one message.
     static constexpr std::size_t together_max = 4'096;
@@ -97,6 +100,13 @@ public:
     /// Sends the acknowledgements that were held back.
     void flush_acks();
 
+    /// A loop or select handler works on `value` until it is settled, and renews it.
+    /// @returns false if a stop of the handle has already returned the value
+    bool begin_body(handle_key k, std::uint64_t generation, arrival const& value,
+                    std::thread::id thread);
+    /// Follows a select() that receives, which may have been started inside a body.
+    void note_caller(operation_id id, std::thread::id thread, bool blocks, time_point now);
+
 private:
     using ranges = std::vector<std::pair<protocol::token, protocol::token>>;
 
@@ -133,6 +143,12 @@ private:
     void send(protocol::request const& r);
     void flush(ranges& all, bool pickup);
 
+    void end_body(protocol::token token);
+    void defer_stop(operation const& stop, handle_record& h);
+    std::optional<running_bodies::body> body_around(operation const& o, part const& p) const;
+    bool ask_for_states(operation& o);
+    void on_state_for(operation_id id, std::uint32_t index, answer const& a);
+
     void on_reply(bytes_view message);
     void on(protocol::opened const& r);
     void on(protocol::done const& r);
@@ -146,6 +162,8 @@ private:
     port_settings settings_;
     send_budget budget_;
     lease_renewals renewals_;
+    running_bodies bodies_;
+    io::deadline_set<time_point, operation_id> looks_;  // see ask_for_states()
     bool open_ = false;
     bool ended_ = false;
     std::error_code end_code_;

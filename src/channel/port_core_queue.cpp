@@ -207,6 +207,8 @@ void port_core::go(operation& o)
     if (o.how == protocol::ending::close)
         flush_sends(h, o.id);
     flush_acks();  // first: what is not acknowledged goes back with the end
+    if (o.how == protocol::ending::stop && bodies_.uses(h.key))
+        return defer_stop(o, h);
     auto const keep_ms = o.how == protocol::ending::close ? h.keep_closed_ms : 0;
     send(protocol::end{
         .id = o.id, .how = o.how, .channel = h.channel, .handle = h.id, .keep_ms = keep_ms});
@@ -301,6 +303,7 @@ void port_core::ack(handle_key k, std::uint64_t generation, std::span<arrival co
             acks_.back().second = v.token;
         else
             acks_.emplace_back(v.token, v.token);
+        end_body(v.token);
     }
     if (acks_waiting_ == 0)
         return;
@@ -362,6 +365,7 @@ void port_core::give_back(std::uint64_t generation, std::span<arrival const> val
             continue;
         renewals_.remove(v.token, v.token);
         send(protocol::settle{.token = v.token, .verdict = protocol::verdict::released});
+        end_body(v.token);
     }
 }
 

@@ -51,6 +51,7 @@ void port_core::on_lost()
     ++generation_;
     requests_.clear();
     renewals_ = {};
+    bodies_ = {};
     acks_.clear();
     pickups_.clear();
     acks_waiting_ = 0;
@@ -63,6 +64,7 @@ void port_core::on_lost()
     std::erase_if(handles_, [](auto const& one) { return one.second.forgotten; });
     for (auto& [k, h] : handles_) {
         h.channel = 0;
+        h.stop_is_deferred = false;
         h.at_node = 0;
         h.bytes_at_node = 0;
         h.queue.clear();
@@ -126,6 +128,7 @@ void port_core::on_ended(std::error_code code, std::string text)
     end_text_ = std::move(text);
     requests_.clear();
     renewals_ = {};
+    bodies_ = {};
     changed_.clear();
     ack_due_ = never;
     for (auto const id : in_order(operations_)) {

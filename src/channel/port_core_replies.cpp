@@ -151,6 +151,8 @@ void port_core::on(protocol::done const& r)
                     "the reply names a case that does not exist");
     if (r.status == status::ok)
         return finish(*o, {.what = came::done, .index = index});
+    if (r.status == status::otherwise && o->otherwise && ask_for_states(*o))
+        return;
     if (r.status == status::otherwise)
         return finish(*o, {.what = came::otherwise, .index = index});
     if (r.status == status::closed && !o->parts[index].send)
@@ -216,7 +218,7 @@ void port_core::on(protocol::delivered const& r)
 void port_core::on(protocol::state const& r)
 {
     auto* const o = find(r.id);
-    if (!o || o->kind != operation_kind::stat)
+    if (!o || (o->kind != operation_kind::stat && o->kind != operation_kind::end))
         return;
     finish(*o, {.what = came::done,
                 .state = {.size = r.size,

@@ -187,7 +187,8 @@ public:
     auto next(milliseconds timeout = no_timeout) const { return next_value{*this, timeout}; }
 
     /// For plain threads: `for (auto& v : jobs)` until it is closed and drained. A value is
-    /// acknowledged when the loop advances or is left, unless an exception leaves it.
+    /// acknowledged when the loop advances or is left, unless an exception leaves it. A receive
+    /// from the same channel inside the body does not wait for values that are only held.
     class iterator;
     iterator begin() const { return iterator{*this}; }
     std::default_sentinel_t end() const noexcept { return {}; }
@@ -204,7 +205,8 @@ public:
                             nothing);
     }
     /// This handle and its copies only: what waits ends with errc::channel_stopped, what was
-    /// delivered and not acknowledged goes back.
+    /// delivered and not acknowledged goes back. A running loop body or select handler keeps its
+    /// value; the others then go back when it ends. The call does not wait for it.
     void stop() const { detail::wait(ending(how::stop), nothing); }
     template <class Token>
     auto async_stop(Token&& token) const
@@ -453,9 +455,8 @@ private:
         was_read_ = false;
         value_ = detail::wait(from_.receiving(1, false, acknowledges_, no_timeout),
                               [this](client::error_code& code, detail::raw_answer& raw) {
-                                  return detail::hold_value<T, Codec>(code, raw, held_);
+                                  return detail::hold_for_body<T, Codec>(code, raw, held_);
                               });
-        held_.renew();
     }
 
     basic_channel from_;

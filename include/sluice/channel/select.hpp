@@ -30,10 +30,9 @@ struct receive_case {
     {
         if constexpr (has_handler) {
             lease held;
-            auto value = hold_value<T, Codec>(code, raw, held);
+            auto value = hold_for_body<T, Codec>(code, raw, held);
             if (code)
                 return;
-            held.renew();
             handler(std::move(value));
             held.acknowledge();
         } else {

@@ -77,8 +77,10 @@ auto result_of(raw_answer raw, Convert convert)
         convert(code, raw);
     } else {
         auto out = convert(code, raw);
-        if (code)
+        if (code == errc::undecodable)
             throw undecodable_value{std::move(raw.undecodable), raw.text};
+        if (code)
+            net::throw_error(code, raw.text);
         return out;
     }
 }
@@ -147,6 +149,19 @@ std::optional<T> hold_value(error_code& code, raw_answer& raw, lease& held)
     if (!out)
         code = make_error_code(errc::undecodable);
     return out;
+}
+
+/// The same for a loop's body or a select handler, which must not run if a stop has come first.
+template <class T, class Codec>
+std::optional<T> hold_for_body(error_code& code, raw_answer& raw, lease& held)
+{
+    auto out = hold_value<T, Codec>(code, raw, held);
+    if (!out || held.begin_body())
+        return out;
+    held.forget();
+    code = make_error_code(errc::channel_stopped);
+    raw.text = "channel '" + held.owner()->name() + "'";
+    return std::nullopt;
 }
 
 /// A value that is acknowledged as it is handed over.

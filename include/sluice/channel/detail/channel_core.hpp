@@ -71,7 +71,7 @@ private:
     bool refuses_undecodable(raw_reply& r);
     void give_back(std::uint64_t generation, std::vector<arrival> const& values);
     void acknowledge(std::uint64_t generation, std::vector<arrival> const& values);
-    void renew(std::uint64_t generation, std::vector<arrival> const& values);
+    bool begin_body(std::uint64_t generation, arrival const& value);
     void dead(std::uint64_t generation, arrival const& value, std::string why);
 
     std::shared_ptr<backend> const port_;

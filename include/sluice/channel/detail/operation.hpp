@@ -8,6 +8,8 @@
 #include <chrono>
 #include <deque>
 #include <memory>
+#include <optional>
+#include <thread>
 
 namespace sluice::channels::detail {
 
@@ -76,6 +78,15 @@ struct operation {
     protocol::ending how = protocol::ending::close;
     protocol::stat query{};
 
+    // See running_bodies.
+    std::thread::id caller{};
+    bool blocks = false;                          // the caller waits for it
+    std::uint32_t states_awaited = 0;             // of the channels that it receives from
+    operation_id asks_for = 0;                    // of a stat: the call that awaits it
+    std::uint32_t asks_for_case = 0;              // and that call's case
+    std::optional<std::uint32_t> drained_case{};  // its result if it is withdrawn
+    std::optional<std::uint32_t> stopped_case{};  // the case whose handle has been stopped
+
     std::size_t size_bytes() const noexcept
     {
         std::size_t total = 0;
@@ -119,6 +130,7 @@ struct handle_record {
     bool forgotten = false;  // goes once its open is answered
     std::error_code gone{};  // nothing can be done on it any more
     std::string why_gone{};
+    bool stop_is_deferred = false;  // the server learns of it when the running bodies have ended
 
     std::uint64_t last_sequence = 0;
     unsigned at_node = 0;              // sends without an answer

@@ -51,8 +51,9 @@ public:
     void acknowledge();
     /// The codec does not take the one at `i`: a dead letter. @returns its octets
     void reject(std::size_t i, std::string const& why);
-    /// They outlast the visibility timeout, until they are settled.
-    void renew() const;
+    /// A loop or select handler on this thread works on the only value. Until it is settled, it
+    /// outlasts the visibility timeout and a stop. @returns false if a stop has returned it already
+    [[nodiscard]] bool begin_body() const;
     /// Somebody else answers for them.
     void forget() noexcept;
 
