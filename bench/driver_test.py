@@ -13,12 +13,12 @@ from pathlib import Path
 from unittest import mock
 from xml.etree import ElementTree
 
-from driver import broker_j, cases, chart, costs, headlines, links, micro, prefetch, tcp
+from driver import broker_j, cases, chart, costs, features, headlines, links, micro, prefetch, tcp
 from driver.comparisons import CONTROL, earlier_name
 from driver.main import main
 from driver.parts import PARTS, Part, markdown
 from driver.peers import CLIENT, ENGINE, PROTON_37, PROTON_40, PROTON_CPP, SIDES, Timed, combine, transfer
-from driver.process import BenchError, output_of
+from driver.process import BenchError, Process, output_of
 from driver.publish import HEADLINES_CHART, Record, publish
 from driver.rounds import ROOT, Context, Release, interleave, number, ratio_cell
 from driver.tuning import programs, setting, tune
@@ -136,6 +136,22 @@ class Measuring(unittest.TestCase):
         self.assertEqual(settings.failures, [])
         self.assertIn("| Node | 100 B, 1 ms |", prefetch.render(results))
         self.assertIn("Backlog of 64 KiB, 2 ms round trip", texts(chart.prefetch_svg(results)))
+
+    def test_every_feature_and_its_baseline_have_a_cost(self):
+        settings = context(rounds=1, smoke=True)
+        with mock.patch.object(features, "LARGE_BODIES", list(map(with_system_proton, features.LARGE_BODIES))):
+            results = features.measure(settings)
+        self.assertEqual(settings.failures, [])
+        self.assertEqual(len(results), len(features.ROWS) + 2)
+        for name, rounds in results.items():
+            self.assertTrue(all(value > 0 for [sample] in rounds.values() for value in sample.values()), name)
+
+    def test_the_usage_of_a_program_is_its_own_and_needs_its_success(self):
+        with Process([sys.executable, "-c", "b'x' * 300_000_000"], 60) as large, Process(["true"], 60) as small:
+            self.assertGreater(large.usage()["peak_bytes"], 3e8)
+            self.assertLess(small.usage()["peak_bytes"], 3e8)
+        with self.assertRaisesRegex(BenchError, "exit status 1"), Process(["false"], 60) as failing:
+            failing.usage()
 
 
 class Tuning(unittest.TestCase):
@@ -365,6 +381,16 @@ class Publishing(unittest.TestCase):
         self.assertIn("| case | 200/s | failed (no opponent) | failed |", self.published(self.MANUAL))
         self.save("rates", "case", [], [200], **{CONTROL: []})
         self.assertIn(f"| case | failed | 200/s ({PROTON_40.name}) | failed |", self.published(self.MANUAL))
+
+    def test_a_feature_is_published_also_if_it_loses_or_fails(self):
+        results = {
+            "a loss": {"Sluice": [{"cpu_ns": 6000}], "Another": [{"cpu_ns": 2000}]},
+            "a failure": {"Sluice": [], "Another": [{"cpu_ns": 2000}]},
+        }
+        self.record(results).save(self.root / "features.json")
+        page = self.published(self.MANUAL)
+        self.assertIn("| a loss | CPU time | 6.00 µs | 2.00 µs (Another) | 3.00 |", page)
+        self.assertIn("| a failure |  |  | Another | failed |", page)
 
     def test_publishing_again_changes_nothing(self):
         self.assertEqual(self.published(self.MANUAL), self.published(self.MANUAL))

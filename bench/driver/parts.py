@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from . import broker_j, brokers, cases, costs, links, micro, prefetch, tcp, transactions
+from . import broker_j, brokers, cases, costs, features, links, micro, prefetch, tcp, transactions
 from .rounds import Context, Results
 
 
@@ -25,7 +25,7 @@ class Part:
 PEERS = ("socket_bench", "proton_peer", "proton-0.40/proton_peer")
 ENGINES = ("engine_bench", "proton_peer", "proton-0.40/engine_bench")
 CODECS = ("codec_bench", "proton_peer", "proton-0.40/codec_bench")
-WITH_CASES = ("rates", "api", "latency", "variants", "costs", "broker-j")
+WITH_CASES = ("rates", "api", "latency", "variants", "costs", "broker-j", "features")
 MANUAL, COMPONENTS = "docs/reference/performance.md", "bench/README.md"
 
 PARTS = {
@@ -41,6 +41,13 @@ PARTS = {
     "latency": Part("round trips", PEERS, partial(tcp.measure, cases.LATENCY), tcp.render, page="bench/latency.md"),
     "broker-j": Part(
         "the client beside Proton, through Broker-J", (*PEERS, "slow_sync.so"), broker_j.measure, broker_j.render, page=MANUAL
+    ),
+    "features": Part(
+        "single features, each beside a baseline",
+        (*PEERS, "feature_bench", "sluice"),
+        features.measure,
+        features.render,
+        page=MANUAL,
     ),
     "node": Part("selectors, fan-out, idle connections", ("socket_bench", "sluice"), brokers.measure_node, page=COMPONENTS),
     "audit": Part(

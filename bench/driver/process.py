@@ -81,6 +81,15 @@ class Process:
             raise self.failure()
         return text
 
+    def usage(self) -> Sample:
+        """Waits for a successful end. The peak memory is at least that of this process, which it was forked from."""
+        self._output.read()
+        _, status, used = os.wait4(self.pid, 0)
+        self._child.returncode = os.waitstatus_to_exitcode(status)
+        if self._child.returncode != 0:
+            raise self.failure()
+        return {"cpu_ns": (used.ru_utime + used.ru_stime) * 1e9, "peak_bytes": used.ru_maxrss * 1024}
+
     def failure(self) -> BenchError:
         status = self._child.wait()
         why = f"timed out after {self._deadline.interval:g} s" if self._expired else f"exit status {status}"
