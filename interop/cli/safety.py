@@ -367,6 +367,10 @@ class Embedded(Shell):
         self.sh("sluice send $Q -b $'caf\\xe9'", 2, "--as-data")
         self.assertEqual(self.sh("sluice send $Q - --as-data; sluice recv $Q --format raw -c 1", stdin=b"caf\xe9\r\n"), b"caf\xe9")
 
+    def test_lines_that_are_sent_as_data_need_not_be_text(self) -> None:
+        self.sh("sluice send $Q - --as-data", stdin=b"a\nb\rx\nc\0\xe9\n")
+        self.assertEqual([base64.b64decode(m["data"]) for m in self.drain()], [b"a", b"b\rx", b"c\0\xe9"])
+
     def test_a_users_file_opens_in_every_marked_encoding(self) -> None:
         users = self.folder / "users"
         self.sh("echo secret | sluice passwd users me --stdin")
@@ -630,6 +634,42 @@ class Embedded(Shell):
         self.sh("sluice recv $Q --drain | (sleep 1; dd bs=1 count=5 status=none)", 1, ": 2 accepted")
         self.assertEqual(self.values(), [str(n) for n in range(3, 1001)])
 
+    def test_a_failing_output_is_given_one_message_more_than_it_has_confirmed(self) -> None:
+        self.sh("seq 1000 | sluice send $Q -")
+        for options in "--drain", "-c 900", "--prefetch 100", "--drain --format raw", "--ack reject":
+            for output in "| sleep 0.5", "> /dev/full":
+                self.sh(f"sluice recv $Q {options} --trace {output}", 1, "return to the broker")
+                self.assertEqual(self.errors.count("transfer"), 1, (options, output))
+        self.sh("sluice recv $Q --drain --trace | (dd bs=1 count=18 status=none; sleep 0.5)", 1, ": 9 accepted")
+        self.assertLessEqual(self.errors.count("transfer"), 19)
+        self.assertEqual(self.values(), [str(n) for n in range(10, 1001)])
+
+    def test_the_first_signal_ends_a_run_whose_reader_has_stalled(self) -> None:
+        for size, options in ("10", ""), ("1M", ""), ("1M", "--format raw"), ("1M", "--json 2>&1"):
+            with self.subTest(size=size, options=options):
+                self.sh(f"sluice send $Q -s {size} -c 3")
+                receiver = self.start(f"exec sluice recv $Q {options}")
+                receiver.stdout.read(1)
+                receiver.terminate()
+                self.assertEqual(receiver.wait(PATIENCE), 1)
+                self.assertEqual(len(self.drain()), 3)
+
+    def test_another_writer_to_the_pipe_does_not_hold_up_a_run(self) -> None:
+        for block in 1000, 4096:
+            self.sh("seq 5 | sluice send $Q -")
+            ours, theirs = os.pipe()
+            with open(ours, "rb", buffering=0) as pipe:
+                other = self.start("exec yes", stdout=theirs)
+                pipe.read(1)
+                receiver = self.start("exec sluice recv $Q -c 5", stdout=theirs)
+                os.close(theirs)
+                shown, deadline = b"", time.monotonic() + PATIENCE
+                while receiver.poll() is None and time.monotonic() < deadline:
+                    shown += pipe.read(block).translate(None, b"y\n")
+                    time.sleep(0.001)
+                self.assertEqual((receiver.poll(), other.poll(), shown), (0, None, b"12345"))
+            self.assertEqual(self.values(), [])
+
     def test_a_slow_reader_gets_each_message_once(self) -> None:
         for options in "--drain", "-c 1000", "--timeout 0.3":
             self.assertEqual(self.sh(f"seq 1000 | sluice send $Q -; sluice recv $Q {options} | (sleep 1; wc -l)"), b"1000\n")
@@ -761,7 +801,7 @@ class Embedded(Shell):
             self.sh("seq 2000 | sluice send $Q -")
             relay = self.relay("R")
             relay.allow(0)
-            reader = self.start(f"exec sluice recv $R --drain --reconnect {options}")
+            reader = self.start(f"sluice recv $R --drain --reconnect {options} | cat")
             self.assertTrue(relay.pass_only(20_000))
             relay.cut()
             relay.allow(float("inf"))
@@ -1032,6 +1072,13 @@ class RabbitMQ4(Shell):
             control_broker("ctl", "--", step)
         self.assertEqual(self.values(), ["kept"])
 
+    def test_a_reader_that_keeps_failing_does_not_empty_a_quorum_queue(self) -> None:
+        self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
+        self.sh("sluice rabbitmq declare $Q --type quorum; seq 1000 | sluice send $Q -")
+        for _ in range(23):
+            self.sh("sluice recv $Q --drain | sleep 0.2", 1, "counts towards this quorum queue's delivery limit")
+        self.assertGreaterEqual(len(self.values()), 999)
+
     def test_releasing_counts_once_against_the_delivery_limit(self):
         self.fill("quorum")
         self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")
@@ -1106,6 +1153,11 @@ class RabbitMQ3(Shell):
         self.sh("sluice move $Q?vhost=/ $Q", 1, "if they are different queues, use --timeout")
         self.assertEqual(self.sh("sluice recv $Q -c 1"), b"x\n")
 
+    def test_move_refuses_another_spelling_of_its_source(self) -> None:
+        self.sh("sluice send $H/$NAME -b x")
+        for target in "/amq/queue/$NAME", "/queue/$NAME":
+            self.sh(f"sluice move $H/$NAME $H --to-address {target}", 2, "are the same queue")
+
     def test_move_refuses_a_target_that_drops_unroutable_messages(self):
         for address in ("/exchange/amq.direct/$NAME", "/topic/$NAME"):
             self.sh(f"sluice move $Q $H --to-address {address} -c 1", 2, "cannot route")
@@ -1161,6 +1213,14 @@ class StockArtemis(Shell):
         self.sh("seq 20 | sluice send $Q.from - --capability queue; sluice move $Q.from $Q", says="moved 20")
         self.sh("sluice move $Q ${Q/127.0.0.1/localhost}", 2, "same queue")
         self.assertEqual(len(self.drain("--capability queue")), 20)
+
+    def test_move_refuses_the_qualified_name_of_its_source(self) -> None:
+        self.environment["N"] = self.environment["Q"].split("/")[1]
+        self.sh("seq 20 | sluice send $Q -")
+        for ends in "$Q $Q::$N", "$Q::$N $Q", "$Q::$N $H/queue://$N":
+            for options in "", "--timeout 1":
+                self.sh(f"sluice move {ends} --capability queue {options}", 2, "are the same queue")
+        self.sh("sluice move $Q::$N $Q.to::$N.to --capability queue", says="moved 20")
 
     def send_with_ids(self, url, ids):
         lines = (json.dumps({"value": n, "application_properties": {"_AMQ_DUPL_ID": f"id{n}"} if n else {}}) for n in ids)
@@ -1441,17 +1501,20 @@ class BrokerJ(Shell):
         self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
         self.sh("seq 5 | sluice send $Q - --durable=false; sluice move $Q?hostname=default $Q?hostname=default", 2, "same queue")
         self.sh("sluice move $Q $Q?hostname=127.0.0.1", 2, "same queue")
-        for target in "localhost", "memory":  # The first is another name of the source.
-            self.sh(f"sluice move $Q?hostname=default $Q?hostname={target}", says="moved 5 to")
+        self.relay("R")
+        for alias in "$Q", "$Q?hostname=localhost", "$R":
+            self.sh(f"sluice move {alias} $Q?hostname=default", 2, "are the same queue")
+            self.sh(f"sluice move $Q?hostname=default {alias} --copy", 2, "are the same queue")
+        self.sh("sluice move $Q $Q?hostname=memory", says="moved 5 to")
         self.assertEqual(len(self.sh("sluice recv $Q?hostname=memory --drain").split()), 5)
         self.assertNotIn("warning", self.errors)
 
-    def test_an_unlimited_move_needs_the_names_of_both_virtual_hosts(self):
+    def test_an_unlimited_move_needs_two_virtual_hosts(self):
         self.environment["Q"] = self.environment["Q"].replace("/", "/test.")
         self.sh("seq 5 | sluice send $Q - --durable=false")
         for alias in "$Q", "$Q?hostname=", "$Q?hostname=localhost", "$Q?hostname=127.0.0.1":
-            self.sh(f"sluice move {alias} $Q?hostname=default --follow", 2, "may be the same queue")
-            self.sh(f"sluice move $Q?hostname=default {alias} --timeout 1", 2, "may be the same queue")
+            self.sh(f"sluice move {alias} $Q?hostname=default --follow", 2, "the same queue")
+            self.sh(f"sluice move $Q?hostname=default {alias} --timeout 1", 2, "the same queue")
         self.sh("sluice move $Q $Q?hostname=memory --follow -c 2", says="moved 2 to")
         self.sh("sluice move $Q?hostname=default $Q?hostname=memory --timeout 2", says="moved 3 to")
 
@@ -1459,7 +1522,7 @@ class BrokerJ(Shell):
         self.declare()
         self.relay("R")
         for options in "--follow", "--copy --timeout 1":
-            self.sh(f"sluice move $Q $R {options}", 2, "may be the same queue")
+            self.sh(f"sluice move $Q $R {options}", 2, "are the same queue")
 
     def test_move_overtaken_by_a_producer_takes_its_backlog_and_ends(self):
         self.declare(type="priority")

@@ -1,5 +1,7 @@
-// The promises of unconfirmed_output, against a generated reader.
+// The promises of unconfirmed_output, pipe_progress and output_window, against a generated reader.
 #include "support/seed_range.hpp"
+#include "tools/messages/output_window.hpp"
+#include "tools/messages/pipe_progress.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
 
 #include <gtest/gtest.h>
@@ -53,6 +55,85 @@ TEST(UnconfirmedOutput, ABatchEndsByCountTimeOrSize)
     output.add(3, 30, std::size_t{1} << 30, start);
     EXPECT_TRUE(output.is_due(2, start));
     EXPECT_TRUE(output.is_full());
+}
+
+/// A pipe in which 'o' is a byte of the writer under test, and 'x' one of another writer.
+struct shared_pipe {
+    std::string content;
+    std::uint64_t written = 0;
+    pipe_progress progress;
+
+    std::uint64_t sample() { return progress.on_sample(written, content.size()); }
+    std::uint64_t really_read() const
+    {
+        return written - static_cast<std::uint64_t>(std::ranges::count(content, 'o'));
+    }
+};
+
+TEST(PipeProgress, CountsNoUnreadByteAndCatchesUpBesideAnotherWriter)
+{
+    auto const seeds = test::seeds_from_environment(200);
+    for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
+        SCOPED_TRACE("SLUICE_SEED=" + std::to_string(seed));
+        std::mt19937_64 random{seed};
+        auto const is_alone = seed % 4 == 0;
+        shared_pipe pipe;
+        for (int step = 0; step < 200; ++step) {
+            auto const size = random() % 9;
+            auto const action = random() % 4;
+            if (action == 0) {
+                pipe.content.append(size, 'o');
+                pipe.written += size;
+            } else if (action == 1) {
+                pipe.content.append(is_alone ? 0 : size, 'x');
+            } else if (action == 2) {
+                pipe.content.erase(0, size);
+            } else if (is_alone) {
+                EXPECT_EQ(pipe.sample(), pipe.really_read());
+            } else {
+                EXPECT_LE(pipe.sample(), pipe.really_read());
+            }
+        }
+        pipe.content.append(2000, 'x');
+        for (auto rest = 3 * pipe.content.size(); rest >= 50; rest -= 50) {
+            EXPECT_LE(pipe.sample(), pipe.really_read());
+            pipe.content.erase(0, 50);
+            EXPECT_LE(pipe.sample(), pipe.really_read());
+            pipe.content.append(50, 'x');
+        }
+        EXPECT_EQ(pipe.sample(), pipe.written);
+    }
+}
+
+TEST(OutputWindow, NeverExceedsTheConfirmedMessagesByMoreThanOne)
+{
+    auto const seeds = test::seeds_from_environment(200);
+    for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
+        SCOPED_TRACE("SLUICE_SEED=" + std::to_string(seed));
+        std::mt19937_64 random{seed};
+        output_window window;
+        output_window::time_point now{};
+        for (std::uint64_t step = 0, confirmed = 0; step < 100; ++step) {
+            ASSERT_GE(window.size(), 1U);
+            ASSERT_LE(window.size(), confirmed + 1);
+            auto const count = 1 + random() % window.size();
+            now += std::chrono::milliseconds{random() % 1500};
+            window.on_confirmed(count, now);
+            confirmed += count;
+        }
+    }
+}
+
+TEST(OutputWindow, GrowsWithAFastOutputAndShrinksWithASlowOne)
+{
+    output_window window;
+    output_window::time_point now{};
+    for (int round = 0; round < 20; ++round) {
+        EXPECT_EQ(window.size(), std::min(std::uint64_t{1} << round, output_window::size_max));
+        window.on_confirmed(window.size(), now += 10ms);
+    }
+    for (int message = 0; message < 30; ++message) window.on_confirmed(1, now += 100ms);
+    EXPECT_LE(window.size(), 21U);
 }
 
 }  // namespace

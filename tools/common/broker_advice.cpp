@@ -31,6 +31,11 @@ bool may_forward_to_consumers(client::remote_open const& broker)
     return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis;
 }
 
+bool miscounts_credit_in_flight(client::remote_open const& broker)
+{
+    return client::detail::profile_of(broker).ignores_delivery_count;
+}
+
 bool is_rabbitmq(client::remote_open const& broker)
 {
     auto const kind = engine::identify_peer(broker.product, broker.version);

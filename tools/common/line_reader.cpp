@@ -33,7 +33,7 @@ bool line_reader::take(std::string& line)
         if (auto const why = options_.must_be_text ? net::detail::text_fault(text) : "";
             !why.empty())
             refuse(number_, why);
-        if (text.find('\r') != text.npos)
+        if (options_.must_be_text && text.find('\r') != text.npos)
             refuse(number_, "has a carriage return inside, as if lines ended in CR alone; end "
                             "them with LF or CRLF");
     }

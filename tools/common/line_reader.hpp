@@ -15,7 +15,7 @@ struct line_options {
     /// line loses a leading byte order mark and a trailing carriage return.
     bool raw = false;
     std::size_t line_max = std::size_t{64} << 20;  ///< bytes
-    bool must_be_text = true;  ///< unless it is raw
+    bool must_be_text = true;  ///< UTF-8 without NUL or an inner carriage return; unless it is raw
     /// Ends an error about a line that is not text, such as ", or give --raw-lines".
     std::string_view remedy{};
 };
@@ -33,7 +33,7 @@ public:
     /// Waits for the next line, at most 200 ms. It comes without its end; a last line without one
     /// counts.
     /// @throws std::runtime_error if reading fails, or with the number of a line that is not
-    ///     text, has a carriage return inside, or is longer than line_max
+    ///     text or is longer than line_max
     result next(std::string& line);
     /// Whether it has read input that next() has not returned, such as the start of a line.
     bool has_buffered() const noexcept { return at_ < buffer_.size(); }

@@ -7,7 +7,9 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <condition_variable>
 #include <filesystem>
+#include <mutex>
 #include <system_error>
 #include <utility>
 
@@ -48,6 +50,42 @@ void output_stream::fail(int error) const
     throw std::system_error{error, std::generic_category(), "cannot write " + name_};
 }
 
+void output_stream::give_up_after(std::stop_token stop)
+{
+    using namespace std::chrono_literals;
+    if (needs_sync())  // A file has no reader to wait for.
+        return;
+    patience_ =
+        std::jthread{[this, stop = std::move(stop),
+                      interrupt = platform::write_interrupter()](std::stop_token const& end) {
+            std::mutex mutex;
+            std::condition_variable_any changed;
+            std::stop_callback const on_stop{stop, [&] {
+                                                 std::lock_guard const guard{mutex};
+                                                 changed.notify_all();
+                                             }};
+            std::unique_lock lock{mutex};
+            changed.wait(lock, end, [&] { return stop.stop_requested(); });
+            // It is repeated, because an interruption just before a write has no effect.
+            for (auto pause = 1000ms;
+                 !changed.wait_for(lock, end, pause, [&] { return end.stop_requested(); });
+                 pause = 20ms) {
+                is_out_of_patience_ = true;
+                if (is_writing_)
+                    interrupt();
+            }
+        }};
+}
+
+void output_stream::check_patience()
+{
+    if (!is_out_of_patience_)
+        return;
+    has_given_up_ = true;
+    throw std::system_error{std::make_error_code(std::errc::interrupted),
+                            "the last output has not been read"};
+}
+
 void output_stream::append(std::string_view text)
 {
     if (text.size() >= buffered_max && !is_terminal_) {
@@ -73,25 +111,32 @@ void output_stream::write(std::string_view text)
 {
     if (is_terminal_) {
         auto const shown = terminal_text(text);
-        write_all(descriptor_, std::as_bytes(std::span{shown}), name_);
+        for (std::string_view rest = shown; !rest.empty();) rest.remove_prefix(write_some(rest));
         written_ += text.size();
         return;
     }
     while (!text.empty()) {
-        auto const n = platform::write_file(descriptor_, text.data(), text.size());
-        if (n < 0 && errno != EINTR)
-            fail(errno);
-        auto const size = static_cast<std::size_t>(std::max<std::ptrdiff_t>(n, 0));
+        auto const size = write_some(text);
         written_ += size;
         text.remove_prefix(size);
     }
 }
 
+std::size_t output_stream::write_some(std::string_view text)
+{
+    check_patience();
+    is_writing_ = true;
+    auto const n = platform::write_file(descriptor_, text.data(), text.size());
+    is_writing_ = false;
+    if (n < 0 && errno != EINTR && !is_out_of_patience_)
+        fail(errno);
+    return static_cast<std::size_t>(std::max<std::ptrdiff_t>(n, 0));
+}
+
 std::uint64_t output_stream::arrived()
 {
-    auto unread = std::uint64_t{0};
     if (type_ == platform::file_type::pipe)
-        unread = std::min(written_, platform::unread_in_pipe(descriptor_));
+        return pipe_.on_sample(written_, platform::unread_in_pipe(descriptor_));
     // Linux reports a failed sync only once, so a second one would prove nothing.
     if (needs_sync() && arrived_ != written_ && sync_error_ == 0
         && (!platform::sync_file(descriptor_)
@@ -99,14 +144,19 @@ std::uint64_t output_stream::arrived()
         sync_error_ = errno;
     if (sync_error_ != 0)
         fail(sync_error_);
-    return arrived_ = std::max(arrived_, written_ - unread);
+    return arrived_ = written_;
 }
 
 void output_stream::await_reader(std::chrono::milliseconds pause)
 {
-    if (type_ == platform::file_type::pipe && platform::wait_for_broken_pipe(descriptor_, pause)
-        && arrived() != written_)
+    if (type_ != platform::file_type::pipe)
+        return;
+    auto const is_broken = platform::wait_for_broken_pipe(descriptor_, pause);
+    if (arrived() == written_)
+        return;
+    if (is_broken)
         fail(EPIPE);
+    check_patience();
 }
 
 void output_stream::truncate(std::uint64_t position) noexcept

@@ -2,13 +2,17 @@
 #pragma once
 
 #include "net/platform/platform.hpp"
+#include "tools/messages/pipe_progress.hpp"
 
 #include <sluice/codec/types.hpp>
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <stop_token>
 #include <string>
 #include <string_view>
+#include <thread>
 
 namespace sluice::tools {
 
@@ -21,6 +25,12 @@ public:
     /// @param file empty: standard output
     /// @throws std::system_error if it cannot be created
     output_stream(std::string const& file, bool overwrite);
+
+    /// A second after a request of `stop`, every wait for the reader fails, also one in a write.
+    /// Call it on the thread that writes.
+    void give_up_after(std::stop_token stop);
+    /// Whether a call has failed for that reason.
+    bool has_given_up() const noexcept { return has_given_up_; }
 
     /// These write when the buffer is full. @throws std::system_error
     void append(std::string_view text);
@@ -39,6 +49,8 @@ public:
 
 private:
     void write(std::string_view text);
+    std::size_t write_some(std::string_view text);
+    void check_patience();
     [[noreturn]] void fail(int error) const;
 
     std::string name_;
@@ -51,7 +63,12 @@ private:
     std::uint64_t initial_size_ = 0;
     std::uint64_t written_ = 0;
     std::uint64_t arrived_ = 0;
+    pipe_progress pipe_;
     std::string buffer_;
+    bool has_given_up_ = false;
+    std::atomic<bool> is_out_of_patience_{false};
+    std::atomic<bool> is_writing_{false};
+    std::jthread patience_;
 };
 
 /// Writes all of it. @throws std::system_error that names `name`

@@ -13,6 +13,7 @@
 #include "tools/common/terminal.hpp"
 #include "tools/json/text.hpp"
 #include "tools/messages/output_stream.hpp"
+#include "tools/messages/output_window.hpp"
 #include "tools/messages/received_file.hpp"
 #include "tools/messages/source_inspector.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
@@ -24,8 +25,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <condition_variable>
+#include <cstdlib>
 #include <filesystem>
 #include <memory>
+#include <mutex>
 #include <stdexcept>
 #include <thread>
 #include <utility>
@@ -40,6 +44,16 @@ using clock = std::chrono::steady_clock;
 constexpr auto batch_pause = 2ms;
 /// How long a queue may have messages without delivering one, before they count as withheld.
 constexpr auto withheld_for_max = 3s;
+
+/// The summary may go to a reader that has stalled, and nothing else is left to do by then.
+void exit_if_stalled(std::stop_token const& printed, int status)
+{
+    std::mutex mutex;
+    std::unique_lock lock{mutex};
+    if (!std::condition_variable_any{}.wait_for(lock, printed, 1s,
+                                                [&] { return printed.stop_requested(); }))
+        std::_Exit(status);
+}
 
 struct recv_totals {
     std::uint64_t received = 0;
@@ -60,6 +74,7 @@ public:
         peer.await_broker(s_.timeout);
         connection_ = peer.connect(*container_);
         broker_ = connection_.remote();
+        tops_up_ = !miscounts_credit_in_flight(broker_);
         address_ = s_.peer.address_on(connection_, address);
         subscribe_to_exchange();
         receiver_ = connection_.open_receiver(address_, link());
@@ -72,6 +87,7 @@ public:
         if (!lines_file.empty())
             out_.note("writing to the file " + lines_file);
         stop_.emplace();
+        output_->give_up_after(stop_->token());
         began_ = last_ = clock::now();
         inspector_.emplace(inspected_source());
         if (streamed())
@@ -79,15 +95,17 @@ public:
         receive_all();
         copier_.reset();
         complete_output();
+        explain_returned_messages();
         explain_empty_stream();
         warn_of_skipped_messages();
         finish();
         summary();
         warn_of_unconfirmed_settlements();
-        return problem_.empty() && totals_.malformed == 0
-                       && (!s_.count || totals_.received == *s_.count)
-                   ? 0
-                   : 1;
+        auto const is_complete = !s_.count || totals_.received == *s_.count;
+        auto const status = problem_.empty() && totals_.malformed == 0 && is_complete ? 0 : 1;
+        if (stop_->requested())
+            exit_watch_ = std::jthread{exit_if_stalled, status};
+        return status;
     }
 
 private:
@@ -274,7 +292,9 @@ private:
         auto& d = in_hand_;
         try {
             while (!over()) {
-                grant();
+                while (!grant()) confirm_down_to(unconfirmed_.size() - 1);
+                if (stop_->requested())
+                    break;
                 d = next();
                 if (!d) {
                     if (watched)
@@ -308,7 +328,7 @@ private:
         auto const is_ending = seems_empty || is_late();
         if (!unconfirmed_.empty()) {
             if (is_ending)
-                confirm_all();
+                confirm_down_to(0);
             else if (clock::now() - last_ >= batch_pause)
                 confirm(0ms);
             return false;
@@ -320,20 +340,31 @@ private:
 
     // ---- credit
 
-    /// Manual credit is topped up when half of it is used.
-    void grant()
+    /// How many messages may be requested and not yet taken.
+    std::uint64_t credit_max() const
     {
-        if (adaptive_)
-            return;
+        if (!removes())
+            return credit_;
+        auto const room = window_.size() - std::min<std::uint64_t>(window_.size(), unconfirmed_.size());
+        return std::min<std::uint64_t>(room, s_.credit.value_or(UINT32_MAX));
+    }
+
+    /// Manual credit is topped up when half of it is used.
+    /// @returns false if no message can come until the output has confirmed some
+    bool grant()
+    {
+        if (adaptive_ || stop_->requested())
+            return true;
         granted_ = std::max(granted_, totals_.received);
         auto const under_way = granted_ - totals_.received;
-        auto want = credit_ - std::min<std::uint64_t>(under_way, credit_);
-        if (s_.count)
-            want = std::min(want, *s_.count - granted_);
-        if (want == 0 || under_way > credit_ / 2)
-            return;
-        receiver_.add_credit(static_cast<std::uint32_t>(want));
+        auto const limit = credit_max();
+        if (under_way > (tops_up_ ? limit / 2 : 0))
+            return true;
+        auto const want = std::min(limit - under_way, s_.count.value_or(UINT64_MAX) - granted_);
+        if (want != 0)
+            receiver_.add_credit(static_cast<std::uint32_t>(want));
         granted_ += want;
+        return limit != 0;
     }
 
     /// Messages that were in flight when the connection was lost have used up their credit.
@@ -475,6 +506,7 @@ private:
     {
         auto const now = clock::now();
         auto const position = removes() || has_failed_ ? output_->arrived() : output_->position();
+        auto const before = unconfirmed_.size();
         auto has_settled = false;
         unconfirmed_.on_arrived(position, now, [&](client::delivery d) {
             last_written_ = d;
@@ -483,6 +515,8 @@ private:
         });
         if (has_settled)
             settled_at_ = clock::now();
+        if (unconfirmed_.size() != before)
+            window_.on_confirmed(before - unconfirmed_.size(), now);
     }
 
     /// @param pause how long to wait for the reader of a pipe, if it is behind
@@ -493,13 +527,15 @@ private:
             output_->await_reader(pause);
     }
 
-    /// Like a write to a full pipe, it waits for the reader without a limit.
-    void confirm_all()
+    /// Waits until at most `left` messages are unconfirmed. Only a signal limits the wait.
+    void confirm_down_to(std::size_t left)
     {
         output_->flush();
         auto const began = clock::now();
-        for (auto pause = 1ms; !unconfirmed_.empty(); pause = std::min(2 * pause, glance / 4)) {
-            confirm(pause);
+        settle_arrived();
+        for (auto pause = 1ms; unconfirmed_.size() > left; pause = std::min(2 * pause, glance / 4)) {
+            output_->await_reader(pause);
+            settle_arrived();
             if (clock::now() - std::max(began, settled_at_) > 5s
                 && !std::exchange(told_of_reader_, true))
                 note("waiting for the reader of the output; unread messages are not accepted");
@@ -511,7 +547,7 @@ private:
     {
         try {
             if (!has_failed_)
-                confirm_all();
+                confirm_down_to(0);
         } catch (std::exception const& e) {
             fail_output(e);
         }
@@ -528,6 +564,21 @@ private:
     {
         has_failed_ = true;
         fail(plain_text(e));
+    }
+
+    /// The broker may drop a message that returns too often, as it does if a script repeats a run.
+    void explain_returned_messages()
+    {
+        if (unconfirmed_.empty() && !(has_failed_ && in_hand_))
+            return;
+        if (problem_.empty() && output_->has_given_up())
+            problem_ = "the reader had not taken all of the output a second after the signal";
+        if (problem_.empty() || !has_failed_ || !removes())
+            return;
+        problem_ += "; the messages that are not accepted return to the broker";
+        if (!stop_->requested() && !delivery_limit_warning(connection_, address_).empty())
+            problem_ += ", and each return counts towards this quorum queue's delivery limit "
+                        "(default: 20), after which a message is dropped or dead-lettered";
     }
 
     // ---- the end
@@ -618,7 +669,11 @@ private:
     recv_settings const& s_;
     std::uint32_t const credit_ = s_.credit.value_or(500);  // of manual credit
     /// A drain can bring messages on credit that was lowered, which could exceed a count.
-    bool adaptive_ = !s_.credit && !streamed() && (!s_.count || (*s_.count > credit_ && !s_.drain));
+    bool adaptive_ = !removes() && !s_.credit && !streamed()
+                     && (!s_.count || (*s_.count > credit_ && !s_.drain));
+    bool tops_up_ = true;
+    output_window window_;     // limits the credit of a run that removes messages
+    std::jthread exit_watch_;  // outlives out_, whose destructor waits for the reader
     terminal out_{stdout, stderr, terminal::when_full::wait};
     std::optional<output_stream> output_;
     text_sink const to_output_ = [this](std::string_view part) { output_->append(part); };

@@ -49,6 +49,7 @@ public:
     /// No message may be added until some have arrived.
     bool is_full() const noexcept { return bytes_ >= bytes_max; }
     bool empty() const noexcept { return entries_.empty(); }
+    std::size_t size() const noexcept { return entries_.size(); }
     std::uint64_t confirmed_end() const noexcept { return confirmed_end_; }
 
 private:

@@ -13,6 +13,7 @@
 #include "tools/common/write_watch.hpp"
 #include "tools/json/text.hpp"
 
+#include <sluice/engine/workarounds.hpp>
 #include <sluice/net/url.hpp>
 #include <sluice/rabbitmq/address.hpp>
 
@@ -69,13 +70,41 @@ struct move_end {
 
     bool is_topic() const { return tools::is_topic(address, capabilities); }
 
+    bool is(engine::known_peer kind) const
+    {
+        return engine::identify_peer(broker.product, broker.version) == kind;
+    }
+
     /// Equal for the spellings of one address.
     std::string_view plain_address() const
     {
+        std::string_view name = address;
         for (std::string_view const prefix : {"queue://", "/queues/"})
-            if (address.starts_with(prefix))
-                return std::string_view{address}.substr(prefix.size());
-        return address;
+            if (name.starts_with(prefix))
+                name.remove_prefix(prefix.size());
+        for (std::string_view const prefix : {"/amq/queue/", "/queue/"})
+            if (is_rabbitmq(broker) && name.starts_with(prefix))
+                name.remove_prefix(prefix.size());
+        return name;
+    }
+
+    /// The two parts of Artemis's "ADDRESS::QUEUE". Any other name is both.
+    std::pair<std::string_view, std::string_view> address_and_queue() const
+    {
+        auto const name = plain_address();
+        auto const at = is(engine::known_peer::artemis) ? name.find("::") : name.npos;
+        if (at == name.npos)
+            return {name, name};
+        return {name.substr(0, at), name.substr(at + 2)};
+    }
+
+    /// Whether what is sent here reaches `source`, if both are on one broker. Artemis's queue names
+    /// are unique across addresses.
+    bool leads_to(move_end const& source) const
+    {
+        auto const [source_address, source_queue] = source.address_and_queue();
+        return is_topic() == source.is_topic()
+               && (address_and_queue().second == source_queue || plain_address() == source_address);
     }
 
     /// Artemis does not say so in its attach, but refuses to browse a topic as a queue.
@@ -112,9 +141,8 @@ std::string temporary_prefix(client::connection const& on)
     return name.substr(0, name.rfind('-'));
 }
 
-/// Whether two ends with one identity are on one broker. Artemis and ActiveMQ Classic refuse a
-/// second connection with the source's id, whatever its user.
-/// @pre the brokers have no virtual hosts
+/// Whether two ends with one identity have the same queues. Artemis, ActiveMQ Classic and each
+/// virtual host of Broker-J refuse a second connection with the source's id, whatever its user.
 /// @returns nothing if the test failed for another reason, such as a limit of the broker
 std::optional<bool> is_one_broker(peer_options const& to, move_end const& source,
                                   move_end const& target)
@@ -136,7 +164,7 @@ try {
     return std::nullopt;
 }
 
-/// @pre both ends have the same address
+/// @pre the target's address leads to the source's
 /// @returns a warning, or an empty string
 std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
                                  move_end const& target)
@@ -153,7 +181,8 @@ std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
         is_same = true;
     else if (selected && source.identity() != target.identity())
         is_same = false;
-    else if (virtual_host_for(source.broker, "any") == "")  // It has no virtual hosts.
+    else if (virtual_host_for(source.broker, "any") == ""  // It has no virtual hosts.
+             || source.is(engine::known_peer::broker_j))
         is_same = is_one_broker(s.target, source, target);
     else if (selected && has_one_url)
         is_same = selected == virtual_host_for(target.broker, to);
@@ -266,8 +295,7 @@ private:
         reading.frame_size = frame_size_;
         source_.open(reading);
         target_.open(s_.target);
-        if (source_.plain_address() == target_.plain_address()
-            && source_.is_topic() == target_.is_topic())
+        if (target_.leads_to(source_))
             note(refuse_same_endpoint(s_, source_, target_));
         if (s_.selection.browse && s_.source.reconnect && !rabbitmq::is_supported(source_.broker))
             throw std::invalid_argument{"move: --copy would start again after a reconnect; omit "

@@ -7,6 +7,7 @@
 #include <array>
 #include <chrono>
 #include <cstdio>
+#include <functional>
 
 namespace sluice::platform {
 
@@ -43,8 +44,11 @@ bool truncate_file(int descriptor, std::uint64_t size) noexcept;
 
 /// The bytes that wait in a pipe, asked at its write end. Only Linux tells; elsewhere it is 0.
 std::uint64_t unread_in_pipe(int descriptor) noexcept;
-/// Waits at most `timeout` for the last reader to close a pipe. @returns whether it has
+/// Waits at most `timeout` for the last reader to close a pipe, or to make room in a full one.
+/// @returns whether it has closed it
 bool wait_for_broken_pipe(int descriptor, std::chrono::milliseconds timeout) noexcept;
+/// @returns a function with which another thread ends the write that this thread is blocked in
+std::function<void()> write_interrupter();
 
 /// Creates a file that only this user can read, and appends its unique suffix to `name`.
 /// @returns a descriptor, or -1

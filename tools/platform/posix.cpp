@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <pthread.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
@@ -88,8 +89,21 @@ std::uint64_t unread_in_pipe([[maybe_unused]] int descriptor) noexcept
 
 bool wait_for_broken_pipe(int descriptor, std::chrono::milliseconds timeout) noexcept
 {
-    pollfd wait{descriptor, 0, 0};
-    return ::poll(&wait, 1, static_cast<int>(timeout.count())) > 0;
+    pollfd wait{descriptor, POLLOUT, 0};
+    if (timeout.count() != 0 && ::poll(&wait, 1, 0) > 0)
+        wait.events = 0;  // It has room already.
+    return ::poll(&wait, 1, static_cast<int>(timeout.count())) > 0
+           && (wait.revents & ~POLLOUT) != 0;
+}
+
+std::function<void()> write_interrupter()
+{
+    return [thread = ::pthread_self()] {
+        struct sigaction without_restart {};
+        without_restart.sa_handler = [](int) {};
+        ::sigaction(SIGURG, &without_restart, nullptr);
+        ::pthread_kill(thread, SIGURG);
+    };
 }
 
 int create_private_file(std::string& name)

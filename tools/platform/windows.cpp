@@ -138,6 +138,16 @@ std::uint64_t unread_in_pipe(int) noexcept { return 0; }
 
 bool wait_for_broken_pipe(int, std::chrono::milliseconds) noexcept { return false; }
 
+std::function<void()> write_interrupter()
+{
+    return [id = ::GetCurrentThreadId()] {
+        if (auto* const thread = ::OpenThread(THREAD_TERMINATE, FALSE, id)) {
+            ::CancelSynchronousIo(thread);
+            ::CloseHandle(thread);
+        }
+    };
+}
+
 int create_private_file(std::string& name)
 {
     return create_unique_file(name, FILE_ATTRIBUTE_NORMAL);
