@@ -451,7 +451,11 @@ TEST_F(Listener, RefusesLinksThatAUsersGrantsDoNotAllow)
     EXPECT_THAT(reading(ann, "payroll"), AllOf(refused, HasSubstr("may not read from 'payroll'")));
     EXPECT_THAT(reading(ann, "inbox"), refused);
     EXPECT_THAT(writing("public.news"), refused);
-    EXPECT_EQ(reading(connect("bob:secret@"), "payroll"), "no failure");
+    for (auto const* const without_grants : {"bob:secret@", "unlisted:secret@"}) {
+        auto const c = connect(without_grants);
+        EXPECT_THAT(reading(c, "payroll"), AllOf(refused, HasSubstr("has no grants")));
+        EXPECT_THAT(failure_of([&] { std::ignore = c.open_sender("inbox"); }), refused);
+    }
 
     client::sender_options relay;
     relay.encoded_target = encoded(target{});

@@ -140,13 +140,14 @@ std::shared_ptr<peer_asked> accepted_connection::ask(engine::link& l, withdrawn_
         std::ignore = l.refuse({condition::not_found, "this server has no links to offer"});
         return nullptr;
     }
-    auto const& users = listener_->options().users;
-    if (auto const* const user = users ? users->find(user_) : nullptr;
-        user && !user->grants.empty())
-        if (auto why = check_grants(*user, owner_.engine(), l); !why.empty()) {
+    if (auto const& users = listener_->options().users) {
+        net::sasl_user const unlisted{.name = user_};  // whom check_password has let in
+        auto const* const user = users->find(user_);
+        if (auto why = check_grants(user ? *user : unlisted, owner_.engine(), l); !why.empty()) {
             std::ignore = l.refuse(std::move(why));
             return nullptr;
         }
+    }
     auto const asked = std::make_shared<link_asked>(*this, l);
     asked->user = user_;
     asked->withdrawn = std::move(withdrawn);

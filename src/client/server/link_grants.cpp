@@ -36,6 +36,8 @@ bool has_dynamic_node(engine::connection& on, std::string const& address)
 amqp_error check_grants(net::sasl_user const& user, engine::connection& on,
                         engine::link const& asked)
 {
+    if (user.grants.empty())
+        return {condition::unauthorized_access, "user '" + user.name + "' has no grants"};
     auto const& a = asked.remote_attach();
     auto const writes = asked.role() == role::receiver;
     if (writes && is_to_coordinator(a))
