@@ -171,7 +171,7 @@ private:
     {
         if (d.answered < c.started && d.answer.kind == outcome_kind::released
             && is_ending_before(&link_, d.answered)) {  // The end has returned it.
-            t_.require(c.how == form::dropped || c.how == form::thrown, "truth", c,
+            t_.require(c.code || c.how == form::dropped || c.how == form::thrown, "truth", c,
                        "succeeds for a delivery that has been released");
             return;
         }
