@@ -33,7 +33,8 @@ bool may_forward_to_consumers(client::remote_open const& broker)
 
 bool miscounts_credit_in_flight(client::remote_open const& broker)
 {
-    return client::detail::profile_of(broker).ignores_delivery_count;
+    auto const profile = client::detail::profile_of(broker);
+    return profile.ignores_delivery_count || profile.overruns_credit;
 }
 
 bool is_rabbitmq(client::remote_open const& broker)

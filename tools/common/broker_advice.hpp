@@ -26,7 +26,7 @@ bool has_core_consumers(client::remote_open const& broker);
 /// Whether it can be a node of a cluster that forwards messages to the nodes with consumers.
 bool may_forward_to_consumers(client::remote_open const& broker);
 
-/// Whether it adds new credit to the messages in flight, and so sends more than was requested.
+/// Whether it may send more than was requested if it gets credit while messages are in flight.
 bool miscounts_credit_in_flight(client::remote_open const& broker);
 
 bool is_rabbitmq(client::remote_open const& broker);

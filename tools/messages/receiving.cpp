@@ -345,7 +345,8 @@ private:
     {
         if (!removes())
             return credit_;
-        auto const room = window_.size() - std::min<std::uint64_t>(window_.size(), unconfirmed_.size());
+        auto const size = window_.size();
+        auto const room = size - std::min<std::uint64_t>(size, unconfirmed_.size());
         return std::min<std::uint64_t>(room, s_.credit.value_or(UINT32_MAX));
     }
 
@@ -533,7 +534,8 @@ private:
         output_->flush();
         auto const began = clock::now();
         settle_arrived();
-        for (auto pause = 1ms; unconfirmed_.size() > left; pause = std::min(2 * pause, glance / 4)) {
+        for (auto pause = 1ms; unconfirmed_.size() > left;
+             pause = std::min(2 * pause, glance / 4)) {
             output_->await_reader(pause);
             settle_arrived();
             if (clock::now() - std::max(began, settled_at_) > 5s
