@@ -61,6 +61,7 @@ struct send_call {
     /// Set while the engine refers to the payload.
     engine::outgoing_delivery* delivery = nullptr;
     std::size_t counted_bytes = 0;  ///< of wire()
+    std::size_t held_bytes = 0;     ///< as the caller gave them, for outstanding_bytes_max
     bool settled = false;
     bool only_with_credit = false;
     bool generated_tag = false;
@@ -75,12 +76,12 @@ struct send_call {
             return {payload};
         return {header.added(), bytes_view{payload}.subspan(header.skipped)};
     }
-    /// What counts against sender_options::outstanding_bytes_max: the size that the caller gave.
-    std::size_t held_bytes() const noexcept
+    /// Runs once, at the start, because `payload` and `header` can change later.
+    void count_bytes() noexcept
     {
-        return header.adds == leading_header::kind::none
-                   ? counted_bytes
-                   : counted_bytes + header.skipped - header.added().size();
+        counted_bytes = held_bytes = wire().size();
+        if (header.adds != leading_header::kind::none)
+            held_bytes = counted_bytes + header.skipped - header.added().size();
     }
     send_extras& make_extras()
     {

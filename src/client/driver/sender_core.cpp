@@ -61,8 +61,8 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
     auto const* const reply = call.reply.get();
     if (call.extras || core().observed() || (reply && reply->cancellable()))
         connect_extras(call);
-    call.counted_bytes = call.wire().size();
-    auto const excess = limits_.add(call.held_bytes());
+    call.count_bytes();
+    auto const excess = limits_.add(call.held_bytes);
     auto const blocks = reply && !reply->batched() && reply->blocks();
     // A blocked caller cannot add more, and a stream has its own bounded buffer.
     if (excess == send_limits::excess::messages
@@ -158,7 +158,7 @@ void sender_core::refuse_as_full(send_call& call, send_limits::excess what)
 {
     tally_.add(kind);
     tally_.add(tally::sent_octets, size);
-    limits_.on_outcome(call.held_bytes());
+    limits_.on_outcome(call.held_bytes);
 }
 
 [[gnu::noinline]] void sender_core::report(send_call& call, std::error_code code, failure_ptr why,
@@ -166,7 +166,7 @@ void sender_core::refuse_as_full(send_call& call, send_limits::excess what)
 {
     if (code) {
         tally_.add_anywhere(tally::sent_failed);
-        limits_.on_failure(call.held_bytes());
+        limits_.on_failure(call.held_bytes);
     } else {
         count_outcome(call, tally::sent_as(o.kind()),
                       call.stream() ? call.stream()->pulled() : call.counted_bytes);
