@@ -53,7 +53,7 @@ struct listener_options {
 
     /// Who may log in. With it SASL is required. Offered are SCRAM-SHA-512 and -256, EXTERNAL for a
     /// verified certificate whose common name is a user's, and PLAIN where nobody can read along.
-    /// If a user has any grants, a link that they do not allow is refused before on_link.
+    /// A link that the user's grants do not allow is refused before on_link.
     std::shared_ptr<net::sasl_users const> users{};
     /// Offers PLAIN, for `users` and check_password, also to other machines without TLS.
     bool allow_plain_unencrypted = false;
