@@ -38,13 +38,19 @@ detail::incoming_window::situation delivery_inbox::situation() const noexcept
 /// `link` is null if the frame will be dropped. @returns false if the session has ended instead
 inline bool delivery_inbox::count_frame(receiver const* link, transfer const& t, std::size_t size)
 {
-    auto const continues = link ? link->is_mid_delivery() : !t.delivery_id;
-    auto const verdict = session_.window_.on_transfer(
-        {.size = size, .more = t.more, .continues = continues}, situation());
-    if (verdict.flow)
-        session_.queue_.request_flow(nullptr, false);
-    if (!verdict.accepted) [[unlikely]]
-        return refuse_beyond_window(t), false;
+    auto& window = session_.window_;
+    // The usual frame needs none of the facts, which cost 2 % of a small message to gather.
+    if (!window.follows_credit() && precedes(window.counted(), window.edge())) [[likely]] {
+        window.on_transfer({}, {});
+    } else {
+        auto const continues = link ? link->is_mid_delivery() : !t.delivery_id;
+        auto const verdict =
+            window.on_transfer({.size = size, .more = t.more, .continues = continues}, situation());
+        if (verdict.flow)
+            session_.queue_.request_flow(nullptr, false);
+        if (!verdict.accepted)
+            return refuse_beyond_window(t), false;
+    }
     ++session_.counters_.transfers_received;
     return true;
 }
