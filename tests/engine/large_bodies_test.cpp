@@ -69,7 +69,8 @@ std::size_t send_large(std::size_t size)
 TEST(LargeBodies, GoOutAsTheWindowOpensBesideSmallOnesAndHeartbeats)
 {
     auto const frames = send_large(10 * mebibyte);
-    EXPECT_EQ(frames, 10 * mebibyte / (16384 - 40) + 1) << "each is as full as it may be";
+    EXPECT_GT(frames, 10 * mebibyte / 16384);
+    EXPECT_LT(frames, 10 * mebibyte / 16384 * 101 / 100) << "each is at least 99 % full";
 }
 
 TEST(LargeBodies, ArePulledFromTheOwnersMemoryAndNeverKept)

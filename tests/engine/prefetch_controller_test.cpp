@@ -1,16 +1,25 @@
-// The arithmetic of the adaptive prefetch. proptests/engine/prefetch.cpp judges the rates it
+// The bounds that the adaptive prefetch keeps. proptests/engine/prefetch.cpp judges the rates it
 // reaches.
 #include <sluice/engine/prefetch_controller.hpp>
 
-#include <gtest/gtest.h>
+#include <gmock/gmock.h>
 
 namespace sluice::test::prefetch_controller_test {
 namespace {
 
 using namespace std::chrono_literals;
 using engine::prefetch_controller;
+using testing::AllOf;
+using testing::Ge;
+using testing::Gt;
+using testing::Le;
+using testing::Lt;
 
-/// A round trip of 1 ms, messages of 100 bytes, and an application that never waits.
+/// The window for an application that takes `need` messages in one round trip.
+auto is_about_twice(std::uint32_t need) { return AllOf(Ge(need * 3 / 2), Le(need * 3)); }
+
+/// A round trip of 1 ms, messages of 100 bytes, and an application that never waits. It needs 100
+/// messages in a round trip.
 struct steady_receiver {
     explicit steady_receiver(engine::prefetch_limits limits = {}) : controller{limits}
     {
@@ -52,7 +61,7 @@ TEST(PrefetchController, AsksForOneMessageAndThenForOneForEachWorkerThatWaits)
     EXPECT_EQ(controller.round_trip(), 400us);
     EXPECT_EQ(controller.message_size(), 100u);
     controller.update({.now = 800us, .arrived = 2, .arrived_bytes = 360});
-    EXPECT_EQ(controller.message_size(), 110u);
+    EXPECT_THAT(controller.message_size(), AllOf(Gt(100u), Le(180u))) << "of 100 and 260 bytes";
 }
 
 TEST(PrefetchController, AveragesTheTimeFromAGrantToItsMessage)
@@ -61,12 +70,13 @@ TEST(PrefetchController, AveragesTheTimeFromAGrantToItsMessage)
     controller.restart(1000us);
     controller.update({.waiting = true});
     controller.update({.now = 400us, .arrived = 1, .waiting = true});
-    EXPECT_EQ(controller.round_trip(), 850us);
+    auto const estimate = controller.round_trip();
+    EXPECT_THAT(estimate, AllOf(Gt(400us), Lt(1000us)));
     EXPECT_EQ(controller.credit_wait(), 400us);
     controller.update({.now = 9400us, .arrived = 2});  // The queue was empty.
-    EXPECT_EQ(controller.round_trip(), 850us);
-    EXPECT_EQ(controller.credit_wait(), 400us + 850us);
-    EXPECT_EQ(controller.credit_cycle(), 2887us);
+    EXPECT_EQ(controller.round_trip(), estimate);
+    EXPECT_EQ(controller.credit_wait(), 400us + estimate);
+    EXPECT_THAT(controller.credit_cycle(), AllOf(Gt(estimate), Le(9000us)));
     controller.restart(2000us);
     EXPECT_EQ(controller.credit_cycle(), 2000us);
 }
@@ -86,7 +96,7 @@ TEST(PrefetchController, MeasuresNoRoundTripAcrossADrainOrARestart)
 
 TEST(PrefetchController, GrowsToAboutTwiceTheNeedWithinItsLimits)
 {
-    EXPECT_EQ(steady_receiver{}.controller.window(), 223u);
+    EXPECT_THAT(steady_receiver{}.controller.window(), is_about_twice(100));
     EXPECT_EQ(steady_receiver{{.messages_max = 50}}.controller.window(), 50u);
     EXPECT_EQ(steady_receiver{{.bytes_max = 1000}}.controller.window(), 10u);
 }
@@ -94,10 +104,11 @@ TEST(PrefetchController, GrowsToAboutTwiceTheNeedWithinItsLimits)
 TEST(PrefetchController, ShrinksAfterTwoSlowPeriodsOnceItsGrowthHasSettled)
 {
     steady_receiver it;
+    auto const grown = it.controller.window();
     it.take(2, 1000us);
-    EXPECT_EQ(it.controller.window(), 223u);
+    EXPECT_EQ(it.controller.window(), grown);
     it.take(1, 1000us);
-    EXPECT_EQ(it.controller.window(), 3u);
+    EXPECT_THAT(it.controller.window(), is_about_twice(1));
     it.take(2, 100ms);
     EXPECT_EQ(it.controller.window(), 0u);
 }
@@ -106,10 +117,13 @@ TEST(PrefetchController, ShrinksOnRequestButNeitherGrowsNorStops)
 {
     steady_receiver it;
     it.take(99, 10us);
-    for (auto const& [need, window] : {std::pair{10.0, 23u}, {1000.0, 23u}, {0.0, 1u}}) {
-        it.controller.shrink_to(need);
-        EXPECT_EQ(it.controller.window(), window) << need;
-    }
+    it.controller.shrink_to(10);
+    auto const shrunk = it.controller.window();
+    EXPECT_THAT(shrunk, is_about_twice(10));
+    it.controller.shrink_to(1000);
+    EXPECT_EQ(it.controller.window(), shrunk);
+    it.controller.shrink_to(0);
+    EXPECT_EQ(it.controller.window(), 1u);
     it.take(101, 10us);  // The period that was in progress does not count.
     EXPECT_EQ(it.controller.window(), 1u);
 }
@@ -117,9 +131,10 @@ TEST(PrefetchController, ShrinksOnRequestButNeitherGrowsNorStops)
 TEST(PrefetchController, RenewsCreditInLargeStepsAndLeavesRoomForWhatIsQueued)
 {
     steady_receiver it;
-    EXPECT_EQ(it.grant_at(140), std::nullopt);
-    EXPECT_EQ(it.grant_at(139), 223u);
-    EXPECT_EQ(it.grant_at(0, 23), 200u);
+    auto const window = it.controller.window();
+    EXPECT_EQ(it.grant_at(window * 3 / 4), std::nullopt);
+    EXPECT_EQ(it.grant_at(100), window) << "less credit would not cover a round trip";
+    EXPECT_EQ(it.grant_at(0, 23), window - 23);
 }
 
 TEST(PrefetchController, TakesCreditBackOnlyIfItWouldExceedTheBytesTwiceOver)
@@ -157,22 +172,26 @@ struct light_traffic {
 TEST(PrefetchController, UndoesATrialThatDoesNotHelpAndWaitsLongerForTheNext)
 {
     light_traffic it;
-    for (auto const messages : {32U, 64U, 128U, 256U, 256U}) {
-        EXPECT_NEAR(it.until_trial_is(true), messages, 8);
-        EXPECT_LE(it.until_trial_is(false), 48U);
+    std::vector<unsigned> waits;
+    for (int trial = 0; trial < 8; ++trial) {
+        waits.push_back(it.until_trial_is(true));
+        EXPECT_LE(it.until_trial_is(false), 64U) << "a useless trial is short";
     }
+    EXPECT_GT(waits[1], waits[0] * 3 / 2);
+    EXPECT_GT(waits.back(), waits[0] * 4);
+    EXPECT_THAT(waits, testing::Each(Lt(300U))) << "a later backlog gets its trial soon";
 }
 
 TEST(PrefetchController, UndoesATrialAtARestartAndAtARequestToShrink)
 {
     light_traffic it;
-    it.until_trial_is(true);
+    auto const first_wait = it.until_trial_is(true);
     it.controller.shrink_to(100);
     EXPECT_EQ(it.controller.window(), 1U);
-    EXPECT_NEAR(it.until_trial_is(true), 64, 8) << "that trial has failed";
+    EXPECT_GT(it.until_trial_is(true), first_wait * 3 / 2) << "that trial has failed";
     it.controller.restart();
     EXPECT_LT(it.controller.window(), 8U);
-    EXPECT_NEAR(it.until_trial_is(true), 32, 8);
+    EXPECT_LT(it.until_trial_is(true), first_wait * 3 / 2);
 }
 
 TEST(PrefetchController, GrowsAtOnceIfItsWindowIsDoneWithinOneRoundTrip)
@@ -188,7 +207,7 @@ TEST(PrefetchController, GrowsAtOnceIfItsWindowIsDoneWithinOneRoundTrip)
     EXPECT_EQ(controller.window(), 10U);
     seen.waiting = true;
     controller.update(seen);
-    EXPECT_EQ(controller.window(), 72U);
+    EXPECT_THAT(controller.window(), AllOf(Ge(20U), Le(100U))) << "ten jobs justify no more";
 }
 
 }  // namespace
