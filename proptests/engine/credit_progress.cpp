@@ -1,6 +1,6 @@
 // However a consumer holds and settles deliveries, its peer has credit while the window has room.
 #include "support/engine_peer.hpp"
-#include "support/property.hpp"
+#include "support/steps.hpp"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
@@ -17,8 +17,13 @@ public:
     explicit credit_model(std::uint32_t window) : window_{window}, limit_{window}
     {
         transcript::given("a receiver (->) with a credit window of ", window);
-        peer_.open_session();
-        peer_.open_receiver(test::link_named("R", window));
+        tuning tuned{some_tuning()};
+        auto session = tuned(e::session_options{});
+        session.incoming_window = 2048;  // This sender pays no attention to the session's window.
+        auto const properties = tuned.properties();
+        peer_.open({.container_id = "peer", .properties = {properties}});
+        peer_.open_session(session);
+        peer_.open_receiver(tuned(test::link_named("R", window), role::receiver));
     }
 
     void send(bool settled, bool aborted)

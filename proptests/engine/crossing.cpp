@@ -8,27 +8,19 @@ namespace {
 TEST(Crossing, OfDetachesEndsAndClosesLeavesNothingBehind)
 {
     shares met;
-    weights const w{{6, act::send},      {3, act::stream},       {2, act::body_ready},
-                    {1, act::cancel},    {3, act::credit},       {2, act::settle},
-                    {2, act::flow_link}, {6, act::attach},       {9, act::detach},
-                    {3, act::begin},     {4, act::end},          {4, act::write_some},
-                    {6, act::write_all}, {4, act::deliver_some}, {6, act::deliver_all},
-                    {2, act::exchange},  {3, act::hurry}};
+    auto const w =
+        usual_weights() + weights{{14, act::attach}, {22, act::detach},    {8, act::begin},
+                                  {10, act::end},    {10, act::write_all}, {8, act::deliver_all},
+                                  {7, act::hurry}};
     for_all(met, [&] {
-        world it{{.first_id = some_first_id(),
-                  .seed = *rc::gen::arbitrary<unsigned>(),
-                  .cut = static_cast<cutting>(*rc::gen::inRange(0, 3)),
-                  .sessions = *rc::gen::inRange(1u, 3u),
-                  .refusals = *rc::gen::arbitrary<bool>(),
-                  .forgets_early = *rc::gen::arbitrary<bool>()}};
+        world it{some_options()};
         it.open();
         it.run(*steps_of(w));
         // Half of the runs end in closes of both sides at once, and a quarter in that of one side.
         if (*rc::gen::arbitrary<bool>()) {
-            it.apply({act::close, 0u + 2u * *rc::gen::inRange(0u, 30u)});
-            it.apply({act::close, 1u + 2u * *rc::gen::inRange(0u, 30u)});
+            for (std::size_t side : {0u, 1u}) it.apply({act::close, side, any_below(1u << 20)});
         } else if (*rc::gen::arbitrary<bool>()) {
-            it.apply({act::close, *rc::gen::inRange(0u, 1000u)});
+            it.apply({act::close, any_below(2), any_below(1u << 20)});
         }
         it.run(*steps_of({{1, act::hurry}, {1, act::write_some}, {1, act::deliver_some}}, 0.1));
         it.conclude();

@@ -55,17 +55,16 @@ void expect_same_output(std::size_t side, bytes const& pieces, bytes const& whol
 TEST(Cutting, ChangesNeitherEventsNorOutput)
 {
     shares met;
-    auto const w = usual_weights() + weights{{1, act::attach}, {1, act::detach}, {1, act::end}};
+    auto const w = usual_weights();
     for_all(met, [&] {
         auto const steps = *steps_of(w, 3.0);
-        world_options const options{.first_id = some_first_id(),
-                                    .seed = *rc::gen::arbitrary<unsigned>(),
-                                    .sessions = *rc::gen::inRange(1u, 3u)};
+        auto options = some_options();
+        options.cut = cutting::as_they_come;
         auto const whole = run(options, steps);
         for (auto const cut : {cutting::one_by_one, cutting::at_random}) {
             auto other = options;
             other.cut = cut;
-            other.write_room = cut == cutting::one_by_one ? 512u : 1700u;
+            other.write_room = options.max_frame_size + (cut == cutting::one_by_one ? 0u : 1200u);
             auto const pieces = run(other, steps);
             for (std::size_t side : {0u, 1u})
                 expect_same_output(side, pieces.octets[side], whole.octets[side]);

@@ -1,5 +1,6 @@
 // A flow that was asked for goes out after one transfer frame at most, whatever else waits: the
-// rest of a delivery, other links, other sessions.
+// rest of a delivery, other links, other sessions. Every run of two engines checks that; these ask
+// for many flows.
 #include "support/steps.hpp"
 
 namespace sluice::prop::deferral_test {
@@ -13,10 +14,7 @@ TEST(Deferral, AFlowBetweenTwoEnginesWaitsForOneTransferFrameAtMost)
                                              {10, act::stream},       {6, act::body_ready},
                                              {4, act::credit_window}, {4, act::exchange}};
     for_all(met, [&] {
-        world it{{.first_id = some_first_id(),
-                  .seed = *rc::gen::arbitrary<unsigned>(),
-                  .sessions = *rc::gen::inRange(1u, 3u),
-                  .streams_fail = false}};
+        world it{some_options()};
         it.open();
         it.run(*steps_of(w));
         it.conclude();
@@ -26,8 +24,6 @@ TEST(Deferral, AFlowBetweenTwoEnginesWaitsForOneTransferFrameAtMost)
         met.met("gets a flow in the middle of a frame", it.books.met.flow_in_mid_frame);
         if (!it.objection.empty())
             RC_FAIL(it.objection);
-        if (!it.books.late.empty())
-            RC_FAIL(it.books.late);
     });
     met.expect_each(10);
     wire.expect_each();

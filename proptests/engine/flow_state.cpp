@@ -13,12 +13,7 @@ TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
     auto const w = usual_weights() + weights{{3, act::attach}, {4, act::detach}, {1, act::begin},
                                              {1, act::end},    {6, act::send},   {1, act::hurry}};
     for_all(met, [&] {
-        world it{{.first_id = some_first_id(),
-                  .seed = *rc::gen::arbitrary<unsigned>(),
-                  .cut = static_cast<cutting>(*rc::gen::inRange(0, 3)),
-                  .max_frame_size = *rc::gen::inRange(512u, 1200u),
-                  .sessions = *rc::gen::inRange(1u, 3u),
-                  .links_each_way = *rc::gen::inRange(1u, 3u)}};
+        world it{some_options()};
         it.open();
         it.run(*steps_of(w));
         it.conclude();
@@ -35,22 +30,20 @@ TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
     wire.expect_each();
 }
 
-TEST(FlowState, IsExactWithAnyOptionsAndWorkarounds)
+TEST(FlowState, IsExactWhileOptionsChangeAndTimePasses)
 {
     shares met;
     wire_coverage wire;
-    auto const w = usual_weights() + weights{{10, act::tune}, {2, act::attach}, {1, act::detach}};
+    auto const w = usual_weights() + weights{{10, act::tune}, {4, act::pass_time}, {4, act::grant}};
     for_all(met, [&] {
-        world it{{.first_id = some_first_id(),
-                  .seed = *rc::gen::arbitrary<unsigned>(),
-                  .cut = cutting::at_random,
-                  .tuning_seed = some_tuning()}};
+        world it{some_options()};
         it.open();
         it.run(*steps_of(w));
         it.conclude();
         wire.count(it.books);
         met.met("wraps", it.books.met.transfer_id_wrapped);
         met.met("meets a shut window", it.books.met.window_shut);
+        met.met("has a name in both directions", it.books.met.name_in_both_directions);
         if (!it.objection.empty())
             RC_FAIL(it.objection);
     });

@@ -9,12 +9,14 @@ namespace {
 /// An end whose user accepts, sends, reads, settles and forgets whatever comes.
 class answering_end {
 public:
-    answering_end(bool listener, bool authenticates)
-        : engine{{.container_id = "sluice",
-                  .listener = listener,
-                  .sasl = authenticates ? e::sasl_mode::required : e::sasl_mode::none,
-                  .max_frame_size = 11'000,
-                  .channel_max = 9}}
+    answering_end(bool listener, bool authenticates, unsigned tuning_seed)
+        : tuned{tuning_seed},
+          engine{tuned(e::connection_options{.container_id = "sluice",
+                                             .listener = listener,
+                                             .sasl = authenticates ? e::sasl_mode::required
+                                                                   : e::sasl_mode::none,
+                                             .max_frame_size = 25'000,
+                                             .channel_max = 9})}
     {
         if (listener) {
             engine.sasl_offer({"PLAIN"});
@@ -22,10 +24,11 @@ public:
         }
         std::ignore = engine.open();
         for (int i = 0; i < 2; ++i)
-            if (auto const s = engine.begin())
+            if (auto const s = engine.begin(tuned(e::session_options{})))
                 for (int k = 0; k < 2; ++k) attach(**s, i * 2 + k + 1);
     }
 
+    tuning tuned;
     e::connection engine;
     std::string objection;
     bool failed = false;  // an error was reported, of whatever
@@ -64,9 +67,9 @@ private:
                           .source = test::encoded_source("s"),
                           .target = test::encoded_target("t")};
         if (n % 2 == 0)
-            std::ignore = s.attach_sender(o);
+            std::ignore = s.attach_sender(tuned(o, role::sender));
         else
-            std::ignore = s.attach_receiver(o);
+            std::ignore = s.attach_receiver(tuned(o, role::receiver));
     }
 
     void write()
@@ -111,16 +114,19 @@ private:
         case e::event_kind::sasl_response: std::ignore = engine.sasl_outcome(sasl_code::ok); return;
         case e::event_kind::connection_requested: std::ignore = engine.open(); return;
         case e::event_kind::connection_closed: closed_ = true; return;
-        case e::event_kind::session_requested: std::ignore = ev.session->begin({}); return;
+        case e::event_kind::session_requested:
+            std::ignore = ev.session->begin(tuned(e::session_options{}));
+            return;
         case e::event_kind::session_ended: return engine.forget(*ev.session);
         case e::event_kind::link_requested:
-            std::ignore =
-                ev.link->attach({.source = test::encoded_source("s"),
-                                 .target = test::encoded_target("t"),
-                                 .rcv_settle_mode = ev.link->remote_attach().rcv_settle_mode,
-                                 .max_message_size = 1u << 16,
-                                 .credit_window = 1000,
-                                 .streamed = ev.link->name().size() % 2 == 1});
+            std::ignore = ev.link->attach(
+                tuned({.source = test::encoded_source("s"),
+                       .target = test::encoded_target("t"),
+                       .rcv_settle_mode = ev.link->remote_attach().rcv_settle_mode,
+                       .max_message_size = 1u << 16,
+                       .credit_window = 1000,
+                       .streamed = !ev.link->name().empty() && ev.link->name().back() % 2 == 1},
+                      ev.link->role()));
             return;
         case e::event_kind::link_attached:
             if (ev.link->role() == role::sender)
@@ -154,12 +160,12 @@ private:
 /// What two engines have said to each other, each side whole.
 std::array<bytes, 2> conversation()
 {
-    world it{{.first_id = some_first_id(),
-              .seed = *rc::gen::arbitrary<unsigned>(),
-              .sessions = *rc::gen::inRange(1u, 3u),
-              .keep_octets = true}};
+    auto options = some_options();
+    options.keep_octets = true;
+    options.cut = cutting::as_they_come;  // Only the output is used, which does not depend on it.
+    world it{options};
     it.open();
-    it.run(*steps_of(usual_weights() + weights{{1, act::attach}, {1, act::detach}}, 1.0));
+    it.run(*steps_of(usual_weights(), 1.0));
     it.conclude();
     transcript::restart();
     return it.octets;
@@ -206,10 +212,11 @@ met_by feed(std::array<bytes, 2> const& said, std::size_t to, std::size_t piece)
     transcript::step("an engine reads the frames marked ", to == 1 ? "->" : "<-", " in pieces of ",
                      piece, " bytes");
     met_by out;
+    auto const tuning_seed = some_tuning();
     test::heap_watch const heap;
     std::size_t most = 0;
     {
-        answering_end end{to == 1, said[to].size() > 4 && said[to][4] == std::byte{3}};
+        answering_end end{to == 1, said[to].size() > 4 && said[to][4] == std::byte{3}, tuning_seed};
         audit::checker auditor;
         std::array<std::size_t, 2> at{};
         while (at[0] < said[0].size() || at[1] < said[1].size())

@@ -375,20 +375,26 @@ private:
     bool has_reserved_ = false;
 };
 
-/// What a step works on. Its variant selects the link and an amount.
+/// What a step works on.
 struct target {
     rig& it;
     std::uint32_t link;  ///< 0 or 1, of either direction
-    std::uint32_t n;
+    choices& c;
 
     sending_oracle& sender() const { return it.senders[link]; }
     receiving_oracle& receiver() const { return it.receivers[link]; }
     std::uint32_t incoming() const { return 2 + link; }
     /// From 0 to `most`, and now and then the largest number.
-    std::uint32_t up_to(std::uint32_t most) const
+    std::uint32_t up_to(char const* name, std::uint32_t most) const
     {
-        return n % 23 == 22 ? UINT32_MAX : n % (most + 1);
+        return choices::shown(name, c.one_in(23) ? UINT32_MAX : c.below(most + 1));
     }
+    void repeat(auto one) const
+    {
+        for (auto i = c.number("times", 1, 4); i > 0; --i) one();
+    }
+    /// Selects among the deliveries that a link has.
+    std::uint32_t which() const { return c.number("which", 0, 11); }
 };
 
 enum class part : std::uint8_t { line, sending, receiving };
@@ -401,36 +407,39 @@ struct action {
 
 void offer_messages(target t)
 {
-    for (auto i = t.n % 4; i < 4; ++i)
-        t.it.peer.offer(t.incoming(), {.frames = (t.n / 4 + i) % 3 == 0 ? 2 + t.n / 12 % 11 : 1,
-                                       .payload = 1 + t.n * 37 % payload_max,
-                                       .settled = t.n % 5 == 0,
-                                       .aborted = (t.n + i) % 11 == 10});
+    auto const payload = t.c.number("payload", 1, payload_max);
+    auto const settled = t.c.flag("presettled", 5);
+    t.repeat([&] {
+        t.it.peer.offer(t.incoming(), {.frames = t.c.number("frames", 1, t.c.one_in(3) ? 12 : 1),
+                                       .payload = payload,
+                                       .settled = settled,
+                                       .aborted = t.c.flag("aborted", 11)});
+    });
 }
 
 void set_credit(target t)
 {
     t.it.peer.answer_every_drain(t.incoming());
-    t.receiver().set_credit(t.n % 7);
+    t.receiver().set_credit(t.c.number("credit", 0, 6));
 }
 
 void set_credit_window(target t)
 {
     t.it.peer.answer_every_drain(t.incoming());
-    t.receiver().set_window(t.n % 13);
+    t.receiver().set_window(t.c.number("window", 0, 12));
 }
 
 void set_peer_window(target t)
 {
     if (!t.it.renews_on_echo())
-        t.it.peer.set_window(t.up_to(6));
+        t.it.peer.set_window(t.up_to("window", 6));
 }
 
 void detach_second_receiver(target t)
 {
-    if (t.link != 1 || t.n % 4 == 0)
+    if (t.link != 1 || t.c.flag("(not done)", 4))
         return;
-    if (t.n % 4 > 1) {  // The peer's transfers cross the detach.
+    if (!t.c.flag("at rest", 3)) {  // The peer's transfers cross the detach.
         t.receiver().add_credit(4);
         t.it.come_to_rest();
         offer_messages(t);
@@ -442,59 +451,64 @@ void detach_second_receiver(target t)
 using enum part;
 constexpr auto actions = std::to_array<action>({
     {line, 8, "exchange frames until nothing moves", [](target t) { t.it.come_to_rest(); }},
-    {line, 12, "the engine writes", [](target t) { t.it.write(512 + t.n % 200); }},
+    {line, 12, "the engine writes", [](target t) { t.it.write(t.c.number("room", 512, 711)); }},
     {line, 12, "the engine reads",
      [](target t) {
-         for (auto i = t.n % 4; i < 4; ++i) t.it.read_one();
+         t.repeat([&] { t.it.read_one(); });
      }},
     {line, 12, "the peer reads",
      [](target t) {
-         for (auto i = t.n % 4; i < 4; ++i) t.it.peer.read_one();
+         t.repeat([&] { t.it.peer.read_one(); });
      }},
-    {line, 1, "request a session flow", [](target t) { t.it.request_flow(t.n % 2 == 1); }},
+    {line, 1, "request a session flow", [](target t) { t.it.request_flow(t.c.flag("echo")); }},
     {line, 1, "the peer asks for an echo", [](target t) { t.it.peer.ask_for_session_state(); }},
     {line, 2, "the peer asks for a link's echo",
-     [](target t) { t.it.peer.ask_for_link_state(t.n % link_count); }},
+     [](target t) { t.it.peer.ask_for_link_state(t.c.number("handle", 0, link_count - 1)); }},
 
     {sending, 10, "send",
-     [](target t) { t.sender().send(t.n % 3 == 2 ? t.n * 37 % 2'000 : 1, t.n % 4 == 3); }},
-    {sending, 2, "send a streamed body", [](target t) { t.sender().stream(1 + t.n * 37 % 1'500); }},
-    {sending, 4, "feed the streamed bodies", [](target t) { t.sender().feed(1 + t.n * 37 % 900); }},
-    {sending, 3, "cancel a send", [](target t) { t.sender().cancel(t.n % 2 * t.n); }},
-    {sending, 1, "set available", [](target t) { t.sender().set_available(t.n % 3); }},
+     [](target t) { auto const size = choices::shown("bytes", t.c.one_in(3) ? t.c.below(2'000) : 1U);
+ t.sender().send(size, t.c.flag("presettled", 4)); }},
+    {sending, 2, "send a streamed body", [](target t) { t.sender().stream(t.c.number("bytes", 1, 1'500)); }},
+    {sending, 4, "feed the streamed bodies", [](target t) { t.sender().feed(t.c.number("bytes", 1, 900)); }},
+    {sending, 3, "cancel a send", [](target t) { t.sender().cancel(t.c.one_in(2) ? t.which() : 0); }},
+    {sending, 1, "set available", [](target t) { t.sender().set_available(t.c.number("available", 0, 2)); }},
     {sending, 3, "confirm a drain", [](target t) { t.sender().confirm_drain(); }},
     {sending, 6, "the peer sets credit",
-     [](target t) { t.it.peer.grant(t.link, t.up_to(6), false); }},
-    {sending, 4, "the peer drains", [](target t) { t.it.peer.grant(t.link, t.n % 7, true); }},
+     [](target t) { t.it.peer.grant(t.link, t.up_to("credit", 6), false); }},
+    {sending, 4, "the peer drains", [](target t) { t.it.peer.grant(t.link, t.c.number("credit", 0, 6), true); }},
     {sending, 4, "the peer sets its window", set_peer_window},
 
     {receiving, 8, "the peer gets messages", offer_messages},
     {receiving, 10, "the peer sends or ends a drain",
      [](target t) {
-         for (auto i = t.n % 4; i < 4; ++i) t.it.peer.act_on(t.incoming());
+         t.repeat([&] { t.it.peer.act_on(t.incoming()); });
      }},
     {receiving, 2, "set credit", set_credit},
-    {receiving, 3, "add credit", [](target t) { t.receiver().add_credit(1 + t.n % 6); }},
+    {receiving, 3, "add credit", [](target t) { t.receiver().add_credit(t.c.number("credit", 1, 6)); }},
     {receiving, 3, "set a credit window", set_credit_window},
     {receiving, 3, "drain", [](target t) { t.receiver().drain(); }},
     {receiving, 1, "stop a drain", [](target t) { t.receiver().stop_drain(); }},
-    {receiving, 8, "settle", [](target t) { t.receiver().settle(t.n); }},
-    {receiving, 2, "exclude from the window", [](target t) { t.receiver().exclude(t.n); }},
-    {receiving, 6, "read a body", [](target t) { t.receiver().read(t.n, 1 + t.n / 3 * 37 % 400); }},
+    {receiving, 8, "settle", [](target t) { t.receiver().settle(t.which()); }},
+    {receiving, 2, "exclude from the window", [](target t) { t.receiver().exclude(t.which()); }},
+    {receiving, 6, "read a body", [](target t) { auto const which = t.which();
+ t.receiver().read(which, t.c.number("bytes", 1, 400)); }},
     {receiving, 1, "request a link flow",
-     [](target t) { t.receiver().request_flow(t.n % 2 == 1); }},
-    {receiving, 1, "reserve room", [](target t) { t.receiver().reserve(t.n % 2 * (t.n % 5)); }},
+     [](target t) { t.receiver().request_flow(t.c.flag("echo")); }},
+    {receiving, 1, "reserve room", [](target t) { t.receiver().reserve(t.c.one_of("messages", {0U, 0U, 0U, 0U, 1U, 2U, 3U, 4U})); }},
     {receiving, 2, "detach the second receiver", detach_second_receiver},
     {receiving, 2, "time passes",
-     [](target t) { t.it.now += engine::time_point{t.n % 4 == 3 ? 1'100 : t.n % 20}; }},
+     [](target t) { t.it.now += engine::time_point{choices::shown("ms", t.c.one_in(4) ? 1'100 : t.c.below(20))}; }},
 });
 
-void take_step(rig& it, action const& what, std::uint32_t variant)
+void take_step(rig& it, action const& what, std::uint64_t digits)
 {
-    target const on{it, variant % 2, variant / 2};
+    choices c{digits};
+    target const on{it, c.below(2), c};
     if (what.of == receiving && !on.receiver().is_open())
         return;
-    transcript::step(what.name, " (link ", on.link, ", variant ", on.n, ')');
+    transcript::step(what.name);
+    if (what.of != line)
+        transcript::detail("on ", link_names[what.of == sending ? on.link : on.incoming()]);
     what.apply(on);
     it.poll();
 }
@@ -545,28 +559,24 @@ T one_of(std::initializer_list<T> values)
 }
 bool maybe() { return one_of({false, true}); }
 
-engine::link_options some_link(std::uint32_t h, std::uint32_t first_id)
+engine::link_options some_link(std::uint32_t h, std::uint32_t first_id, tuning& tuned)
 {
     engine::link_options o{.name = link_names[h],
                            .source = test::encoded_source("s"),
                            .target = test::encoded_target("t"),
                            .initial_delivery_count = sequence_number{first_id}};
-    if (engine_sends_on(h)) {
-        o.manual_drain = maybe();
-        o.separates_presettled = maybe();
-        o.keeps_turn = maybe();
-        transcript::given(o.name, ": manual_drain ", o.manual_drain, ", separates_presettled ",
-                          o.separates_presettled, ", keeps_turn ", o.keeps_turn);
+    transcript::given(o.name, ':');
+    o = tuned(std::move(o), engine_sends_on(h) ? role::sender : role::receiver);
+    // The oracles count each abort frame and each credit, and this peer sends any size.
+    o.aborts_by_detach = o.repeats_drain = false;
+    o.max_message_size = 0;
+    if (engine_sends_on(h))
         return o;
-    }
     o.credit_window = one_of({0U, 1U, 2U, 5U, 12U});
     o.streamed = maybe();
     o.stream_buffer_max = one_of({1'000'000U, 1U, 400U});
-    o.streams_in_parts = o.streamed && maybe();
-    o.drain_needs_window = one_of({false, false, false, true});
-    transcript::given(o.name, ": credit_window ", o.credit_window, ", streamed ", o.streamed,
-                      ", stream_buffer_max ", o.stream_buffer_max, ", streams_in_parts ",
-                      o.streams_in_parts, ", drain_needs_window ", o.drain_needs_window);
+    transcript::detail("credit_window=", o.credit_window, " streamed=", o.streamed,
+                       " stream_buffer_max=", o.stream_buffer_max);
     return o;
 }
 
@@ -596,7 +606,8 @@ setup some_setup()
         ", separate_session_flows ", s.separates_session_flows);
     transcript::given("a peer (<-): window ", s.peer.window, ", renews_on_echo ",
                       s.peer.renews_on_echo, ", quiet_drains ", s.peer.quiet_drains);
-    for (std::uint32_t h = 0; h < link_count; ++h) s.links[h] = some_link(h, first_id);
+    tuning tuned{some_tuning()};
+    for (std::uint32_t h = 0; h < link_count; ++h) s.links[h] = some_link(h, first_id, tuned);
     return s;
 }
 
@@ -607,14 +618,14 @@ void check_with(std::initializer_list<part> parts, void (*count)(shares&, rig co
     for (std::size_t i = 0; i < actions.size(); ++i)
         if (actions[i].of == line || std::ranges::count(parts, actions[i].of) > 0)
             urn.insert(urn.end(), actions[i].weight, i);
-    auto const one_step =
-        rc::gen::resize(100, rc::gen::pair(rc::gen::elementOf(urn), rc::gen::inRange(0U, 4'096U)));
+    auto const one_step = rc::gen::resize(
+        100, rc::gen::pair(rc::gen::elementOf(urn), rc::gen::arbitrary<std::uint64_t>()));
     auto const steps = rc::gen::resize(
-        200, rc::gen::container<std::vector<std::pair<std::size_t, unsigned>>>(one_step));
+        200, rc::gen::container<std::vector<std::pair<std::size_t, std::uint64_t>>>(one_step));
     shares met;
     for_all(met, [&] {
         rig it{some_setup()};
-        for (auto const& [what, variant] : *steps) take_step(it, actions[what], variant);
+        for (auto const& [what, digits] : *steps) take_step(it, actions[what], digits);
         finish(it);
         count(met, it);
     });

@@ -8,7 +8,7 @@
 #include "support/books.hpp"
 #include "support/engine_pair.hpp"
 #include "support/parcels.hpp"
-#include "support/property.hpp"
+#include "support/steps.hpp"
 #include "support/wire.hpp"
 
 #include <gtest/gtest.h>
@@ -44,7 +44,7 @@ enum class act {
 
 struct step {
     act what = act::write_one;
-    unsigned n = 0;
+    unsigned digits = 0;  // for its choices
 };
 
 std::ostream& operator<<(std::ostream& out, step const& s)
@@ -67,8 +67,7 @@ std::ostream& operator<<(std::ostream& out, step const& s)
                                             "the peer sends, if it has credit",
                                             "the peer settles"};
     static_assert(std::size(names) == static_cast<std::size_t>(act::count_));
-    out << names[static_cast<std::size_t>(s.what)];
-    return s.n == 0 ? out : out << " (variant " << s.n << ')';
+    return out << names[static_cast<std::size_t>(s.what)];
 }
 
 /// The peer's books, kept from the bytes: [2.5.6] and rule W3 of the write queue.
@@ -168,17 +167,23 @@ public:
     {
         transcript::given("an engine (->) with two senders and a receiver; next-outgoing-id ",
                           first_id);
+        tuning tuned{some_tuning()};
         a_.context = this;
         peer.next_incoming_id = transfer_id{first_id};
         peer.window_edge = transfer_id{first_id} + 4u;
         reader_.on_frame = [this](auto, auto descriptor, auto body) { on_frame(descriptor, body); };
         std::ignore = a_.open();
-        session_ = *a_.begin({.next_outgoing_id = transfer_id{first_id},
-                              .next_delivery_id = delivery_number{first_id}});
+        session_ =
+            *a_.begin(tuned(e::session_options{.next_outgoing_id = transfer_id{first_id},
+                                               .next_delivery_id = delivery_number{first_id}}));
+        auto const properties = tuned.properties();
         bytes in;
         auto const header = protocol_header(protocol_id::amqp);
         in.assign(header.begin(), header.end());
-        put_frame(in, 0, open{.container_id = "peer", .max_frame_size = 512 * scale});
+        put_frame(in, 0,
+                  open{.container_id = "peer",
+                       .max_frame_size = 512 * scale,
+                       .properties = {properties}});
         give(in);
         write(true);
         in.clear();
@@ -189,14 +194,15 @@ public:
                         .outgoing_window = 100});
         give(in);
         for (auto h : {0u, 1u})
-            links_[h] =
-                *session_->attach_sender({.name = h == 0 ? "a" : "b",
-                                          .source = test::encoded_source("x"),
-                                          .target = test::encoded_target("q"),
-                                          .initial_delivery_count = sequence_number{first_id}});
-        receiver_ = *session_->attach_receiver({.name = "r",
-                                                .source = test::encoded_source("q"),
-                                                .target = test::encoded_target("x")});
+            links_[h] = *session_->attach_sender(
+                tuned({.name = h == 0 ? "a" : "b",
+                       .source = test::encoded_source("x"),
+                       .target = test::encoded_target("q"),
+                       .initial_delivery_count = sequence_number{first_id}},
+                      role::sender));
+        receiver_ = *session_->attach_receiver(tuned(
+            {.name = "r", .source = test::encoded_source("q"), .target = test::encoded_target("x")},
+            role::receiver));
         write(true);
         in.clear();
         for (auto h : {0u, 1u}) {
@@ -332,31 +338,33 @@ private:
         return static_cast<std::size_t>(session_->counters().transfers_written);
     }
 
-    void send(unsigned n, bool settled)
+    void send(choices& c, bool settled)
     {
         static bytes const body(2500 * large_scale, std::byte{0x11});
-        auto const size = n % 3 == 0 ? n % 40 : n * 31 % 2500 * scale_;
-        std::ignore =
-            links_[n % 2]->send({.head = bytes_view{body}.first(size)}, {.settled = settled});
+        auto* const link = links_[c.number("handle", 0, 1)];
+        auto const size = c.number("bytes", 0, c.one_in(3) ? 39 : 2500 * scale_);
+        std::ignore = link->send({.head = bytes_view{body}.first(size)}, {.settled = settled});
     }
 
-    void start_stream(unsigned n)
+    void start_stream(choices& c)
     {
+        auto* const link = links_[c.number("handle", 0, 1)];
+        auto const settled = c.flag("presettled", 4);
         sources_.push_back(std::make_unique<stream>());
         auto& s = *sources_.back();
         s.source.scale = scale_;
-        for (unsigned i = 0; i < n % 6; ++i) s.source.script.push_back(1 + next_random() % 97);
-        s.source.meanwhile = [this, n] {
+        for (auto i = c.number("pulls", 0, 5); i > 0; --i)
+            s.source.script.push_back(1 + next_random() % 97);
+        s.source.meanwhile = [this, asks_for_link = c.one_in(2)] {
             if (next_random() % 3 != 0)
                 return;
             transcript::step("request a flow while a transfer frame is being written");
-            if (n % 2 == 0)
+            if (!asks_for_link)
                 ask(nullptr, strict_peer::session, true);
             else
                 ask(receiver_, 2, true);
         };
-        auto const sent =
-            links_[n % 2]->send(s.source, {.settled = n % 4 == 0, .notify_sent = true});
+        auto const sent = link->send(s.source, {.settled = settled, .notify_sent = true});
         if (sent)
             s.delivery = *sent;
     }
@@ -436,26 +444,33 @@ private:
 
     void apply(step const& s)
     {
+        choices c{s.digits};
         switch (s.what) {
-        case act::send: return send(s.n, false);
-        case act::send_settled: return send(s.n, true);
-        case act::stream: return start_stream(s.n);
+        case act::send: return send(c, false);
+        case act::send_settled: return send(c, true);
+        case act::stream: return start_stream(c);
         case act::ready:
             for (auto& x : sources_) wake(*x);
             return;
         case act::cancel:
             if (!sources_.empty())
-                cancel(*sources_[s.n % sources_.size()]);
+                cancel(
+                    *sources_[c.number("stream", 0, static_cast<unsigned>(sources_.size()) - 1)]);
             return;
         case act::flow_session: return ask(nullptr, strict_peer::session, false);
         case act::flow_link: return ask(receiver_, 2, false);
-        case act::credit: peer.ask(2, written()); return receiver_->add_credit(1 + s.n % 3);
+        case act::credit:
+            peer.ask(2, written());
+            return receiver_->add_credit(c.number("credit", 1, 3));
         case act::drain_in: return drain_in();
         case act::write_one: return write(false);
         case act::write_all: return write(true);
-        case act::peer_window: return grant_window(s.n % 7);
-        case act::peer_credit: return grant_credit(s.n % 2, s.n % 5, false);
-        case act::peer_drain: return grant_credit(s.n % 2, s.n % 5, true);
+        case act::peer_window: return grant_window(c.number("window", 0, 6));
+        case act::peer_credit:
+        case act::peer_drain: {
+            auto const h = c.number("handle", 0, 1);
+            return grant_credit(h, c.number("credit", 0, 4), s.what == act::peer_drain);
+        }
         case act::peer_echo: return peer_echo();
         case act::peer_transfer: return peer_transfer();
         case act::peer_settles: return settle_all();
@@ -525,9 +540,7 @@ void for_any_interleaving(Judge judge)
 {
     shares met;
     for_all(met, [&] {
-        auto const first = *rc::gen::weightedOneOf<std::uint32_t>(
-            {{2, rc::gen::inRange(0xffff'fff0u, 0xffff'ffffu)},
-             {1, rc::gen::arbitrary<std::uint32_t>()}});
+        auto const first = some_first_id();
         auto const steps = *rc::gen::container<std::vector<step>>(rc::gen::apply(
             [](int what, unsigned n) {
                 return step{static_cast<act>(what), n};
@@ -539,7 +552,7 @@ void for_any_interleaving(Judge judge)
                  {1, rc::gen::element(static_cast<int>(act::peer_transfer),
                                       static_cast<int>(act::peer_credit))},
                  {2, rc::gen::inRange(0, static_cast<int>(act::count_))}}),
-            rc::gen::inRange(0u, 1000u)));
+            rc::gen::resize(100, rc::gen::arbitrary<unsigned>())));
         rig r{first, *rc::gen::arbitrary<unsigned>(), *rc::gen::element<unsigned>(1, large_scale)};
         r.run(steps);
         met.met("wraps", r.peer.wrapped);

@@ -8,20 +8,14 @@ namespace {
 TEST(NoStall, EverythingSentArrivesInBoundedRounds)
 {
     shares met;
-    wire_coverage wire{{"transfer.aborted true"}};  // Every message has to arrive.
-    weights const w{{10, act::send},        {4, act::send_settled}, {8, act::stream},
-                    {4, act::body_ready},   {4, act::credit},       {4, act::credit_window},
-                    {3, act::drain},        {3, act::flow_link},    {3, act::flow_session},
-                    {4, act::settle},       {3, act::read_body},    {6, act::write_some},
-                    {6, act::deliver_some}, {3, act::deliver_all},  {2, act::exchange},
-                    {4, act::tune},         {4, act::sender_settle}};
+    // Every message has to arrive, so nothing is cancelled, fails, is refused or ends.
+    wire_coverage wire{{"transfer.aborted true"}};
+    auto const w = without(usual_weights(), {act::cancel, act::detach, act::end, act::close})
+                   + weights{{6, act::send}, {3, act::stream}};
     for_all(met, [&] {
-        world it{{.first_id = some_first_id(),
-                  .seed = *rc::gen::arbitrary<unsigned>(),
-                  .sessions = *rc::gen::inRange(1u, 3u),
-                  .links_each_way = *rc::gen::inRange(1u, 4u),
-                  .streams_fail = false,
-                  .tuning_seed = some_tuning()}};
+        auto options = some_options();
+        options.refusals = options.streams_fail = false;
+        world it{options};
         it.open();
         it.run(*steps_of(w));
         it.conclude();

@@ -1,7 +1,7 @@
 // Settlement against a model of ten lines: who settles when, for each settle mode of the sender and
 // of the receiver. [2.6.12, 2.8.2, 2.8.3]
 #include "support/engine_pair.hpp"
-#include "support/property.hpp"
+#include "support/steps.hpp"
 #include "support/wire.hpp"
 
 #include <rapidcheck/gtest.h>
@@ -10,8 +10,6 @@
 
 namespace sluice::prop::settle_modes_test {
 namespace {
-
-namespace e = sluice::engine;
 
 enum class act { send, send_settled, receive_update, receiver_settle, sender_settle, count_ };
 
@@ -33,7 +31,14 @@ struct rig {
                           automatic ? " with" : " without", " auto_settle, and a receiver in mode ",
                           second ? "second" : "first");
         from_receiver.side = 1;
-        net.open_session({.policy = e::flow_policy::strict}, {.policy = e::flow_policy::strict});
+        tuning tuned{some_tuning()};
+        auto const some_session = [&] {
+            return tuned(e::session_options{.next_outgoing_id = transfer_id{some_first_id()},
+                                            .next_delivery_id = delivery_number{some_first_id()},
+                                            .policy = e::flow_policy::strict});
+        };
+        net.open_session({}, some_session());
+        net.listener_link = tuned(net.listener_link, role::receiver);
         net.on_initiator = [this](e::event const& v) { return heard(v); };
         net.on_listener = [this](e::event const& v) { return arrived(v); };
         net.a_to_b = [this](bytes_view b) { from_sender.feed(b); };
@@ -43,14 +48,15 @@ struct rig {
         };
         from_sender.on_frame = count(sender_dispositions);
         from_receiver.on_frame = count(receiver_dispositions);
-        s = *net.a.begin();
+        s = *net.a.begin(some_session());
         net.run();
-        link = *s->attach_sender({.name = "L",
-                                  .source = test::encoded_source("s"),
-                                  .target = test::encoded_target("t"),
-                                  .snd_settle_mode = snd,
-                                  .rcv_settle_mode = rcv,
-                                  .auto_settle = automatic});
+        link = *s->attach_sender(tuned({.name = "L",
+                                        .source = test::encoded_source("s"),
+                                        .target = test::encoded_target("t"),
+                                        .snd_settle_mode = snd,
+                                        .rcv_settle_mode = rcv,
+                                        .auto_settle = automatic},
+                                       role::sender));
         net.run();
         r = static_cast<e::receiver*>(net.b_link);
         r->set_credit(1000);

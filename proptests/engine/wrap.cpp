@@ -1,5 +1,5 @@
-// Every serial number passes 2^32: transfer-ids, delivery-ids and delivery-counts start at 2^32 - 3
-// at both ends, and nothing changes. [2.8.10, RFC 1982]
+// Every serial number passes 2^32: transfer-ids, delivery-ids and delivery-counts start just below
+// it at both ends, and nothing changes. [2.8.10, RFC 1982]
 #include "support/steps.hpp"
 
 namespace sluice::prop::wrap_test {
@@ -10,12 +10,12 @@ TEST(Wrap, OfEverySerialNumberChangesNothing)
     shares met;
     wire_coverage wire;
     for_all(met, [&] {
-        world it{{.first_id = 0xffff'fffdu,
-                  .seed = *rc::gen::arbitrary<unsigned>(),
-                  .cut = static_cast<cutting>(*rc::gen::inRange(0, 3)),
-                  .sessions = *rc::gen::inRange(1u, 3u)}};
+        auto options = some_options();
+        options.first_id = 0xffff'fffdu;
+        world it{options};
         it.open();
-        it.run(*steps_of(usual_weights() + weights{{8, act::send}, {4, act::exchange}}));
+        it.run(*steps_of(usual_weights()
+                         + weights{{8, act::send}, {4, act::exchange}, {4, act::grant}}));
         it.conclude();
         wire.count(it.books);
         met.met("wraps transfer-ids", it.books.met.transfer_id_wrapped);
@@ -36,16 +36,14 @@ TEST(Wrap, AnyFirstNumberGivesTheSameEvents)
     shares met;
     for_all(met, [&] {
         // Numbers differ in length: nothing may depend on how many octets a frame has.
-        auto w = usual_weights();
-        std::erase_if(w, [](auto const& x) {
-            return x.second == act::write_some || x.second == act::deliver_some;
-        });
-        auto const steps = *steps_of(w);
-        auto const seed = *rc::gen::arbitrary<unsigned>();
+        auto const steps =
+            *steps_of(without(usual_weights(), {act::write_some, act::deliver_some}));
+        auto options = some_options();
         std::array<std::string, 2> told;
         auto wrapped = false;
         for (std::size_t i : {0u, 1u}) {
-            world it{{.first_id = i == 0 ? 1000u : 0xffff'fffdu, .seed = seed}};
+            options.first_id = i == 0 ? 1000u : 0xffff'fffdu;
+            world it{options};
             it.open();
             it.run(steps);
             it.conclude();

@@ -3,6 +3,7 @@
 // a flow was asked for, and which hard cases a run has met.
 #pragma once
 
+#include "turns.hpp"
 #include "wire.hpp"
 #include "wire_fields.hpp"
 
@@ -31,6 +32,7 @@ struct hard_cases {
     bool large_transfer = false;
     bool staged_transfer = false;
     bool name_reused = false;
+    bool name_in_both_directions = false;
     bool crossing_attach = false;
     bool crossing_detach = false;
     bool crossing_end = false;
@@ -46,20 +48,26 @@ public:
             readers_[side].side = side;
             readers_[side].on_frame = [this, side](auto channel, auto descriptor, auto body) {
                 on_frame(side, channel, descriptor, body);
+                if (objection.empty())
+                    objection = turns_of[side].objection;
                 transcript::blame_last_frame(objection);
-                transcript::blame_last_frame(late);
             };
         }
     }
 
-    std::string objection;  // to a number
-    std::string late;       // a flow that waited for more than one transfer frame
+    /// A link's name with an arrow, because the two directions may share a name.
+    /// @param as its role at `side`
+    static std::string label(std::string_view name, std::size_t side, role as)
+    {
+        return std::string{name} + ((side == 0) == (as == role::sender) ? "->" : "<-");
+    }
+
+    std::string objection;  // to a number, a late flow or a turn
+    std::array<turns, 2> turns_of;
     hard_cases met;
     wire_fields fields;
     std::size_t transfers = 0;
     std::size_t flows = 0;
-    std::function<void(std::size_t, std::string const&)> on_transfer = [](std::size_t,
-                                                                          std::string const&) {};
 
     /// What the flows of one end of a link have stated.
     struct link_flows {
@@ -84,6 +92,8 @@ public:
     void arrived(std::size_t side, std::size_t octets)
     {
         arrived_[side] += octets;
+        if (arrived_[side] == written_[side])
+            turns_of[1 - side].on_all_arrived();
         auto& flying = flying_[side];
         while (!flying.empty() && flying.front().at <= arrived_[side]) flying.pop_front();
         auto& large = large_payloads_[side];
@@ -146,6 +156,8 @@ private:
             met.crossing_close = crosses(side, "close") || met.crossing_close;
             return;
         }
+        if (descriptor >= 0x11 && descriptor <= 0x17)
+            turns_of[side].on_session_frame(channel);
         if (descriptor == 0x11)
             return on_begin(side, channel, body);
         auto const at = sessions_[side].find(channel);
@@ -155,12 +167,15 @@ private:
         switch (descriptor) {
         case 0x12: {
             auto const a = decoded<attach>(body);
-            s.names[a.handle.value] = std::string{a.name};
+            auto const& name = s.names[a.handle.value] = label(a.name, side, a.role);
             met.name_reused =
-                !link_flows_[side].insert_or_assign(std::string{a.name}, link_flows{}).second
-                || met.name_reused;
-            met.crossing_attach =
-                crosses(side, "attach " + std::string{a.name}) || met.crossing_attach;
+                !link_flows_[side].insert_or_assign(name, link_flows{}).second || met.name_reused;
+            met.name_in_both_directions =
+                met.name_in_both_directions
+                || link_flows_[side].contains(label(a.name, 1 - side, a.role));
+            met.crossing_attach = crosses(side, "attach " + name) || met.crossing_attach;
+            if (a.role == role::sender)
+                turns_of[side].on_attach(name);
             return;
         }
         case 0x13: return on_flow(side, s, decoded<flow>(body));
@@ -169,7 +184,7 @@ private:
                 met.large_transfer = true;
                 large_payloads_[side].emplace_back(end - body.size(), end);
             }
-            return on_a_transfer(side, s, decoded<transfer>(body));
+            return on_a_transfer(side, channel, s, decoded<transfer>(body));
         case 0x15: {
             auto const d = decoded<disposition>(body);
             auto const last = d.last.value_or(d.first);
@@ -226,6 +241,12 @@ private:
         if (f.handle) {
             auto const& name = s.names[f.handle->value];
             s.asked.erase(name);
+            if (name.ends_with(side == 0 ? "->" : "<-"))
+                turns_of[side].on_flow(name);
+            else if (f.link_credit && f.delivery_count)
+                turns_of[1 - side].on_limit(name, *f.delivery_count + *f.link_credit);
+            else
+                turns_of[1 - side].on_uncounted_limit(name);
             auto& stated = link_flows_[side][name];
             stated.latest_properties.assign(f.properties.encoded.begin(),
                                             f.properties.encoded.end());
@@ -240,7 +261,7 @@ private:
             counts_high_ || (f.delivery_count && f.delivery_count->value() > 0xf000'0000u);
     }
 
-    void on_a_transfer(std::size_t side, session& s, transfer const& t)
+    void on_a_transfer(std::size_t side, std::uint16_t channel, session& s, transfer const& t)
     {
         ++transfers;
         ++s.transfers;
@@ -253,10 +274,12 @@ private:
             met.delivery_id_wrapped =
                 met.delivery_id_wrapped || t.delivery_id->value() < *s.first_delivery;
         }
+        if (turns_of[side].goes_first(s.names[t.handle.value], t))
+            for (auto& [link, count] : s.asked) ++count;
         for (auto const& [link, count] : s.asked)
-            if (s.transfers > count + 1 && late.empty())
-                late = "a flow for '" + link + "' waited for more than one transfer frame";
-        on_transfer(side, s.names[t.handle.value]);
+            if (s.transfers > count + 1 && objection.empty())
+                objection = "a flow for '" + link + "' waited for more than one transfer frame";
+        turns_of[side].on_transfer(s.names[t.handle.value], channel, t);
     }
 
     std::array<frame_reader, 2> readers_;

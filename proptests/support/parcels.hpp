@@ -77,13 +77,13 @@ struct parcel {
     bool refused_half = false;       // the receiver settled it before its end
 };
 
-/// Follows a script of numbers: chunks, "not ready", a failure; the end when there is no more of
+/// Follows a script: chunks, "not ready", a failure; the end when there is no more of
 /// it. `meanwhile` runs while the frame is being written.
 class parcel_source final : public e::body_source {
 public:
-    parcel_source(std::uint32_t number, std::size_t scale) : number_{number}, scale_{scale} {}
+    explicit parcel_source(std::uint32_t number) : number_{number} {}
 
-    std::deque<unsigned> script;
+    std::deque<e::pull_result> script;
     std::function<void()> meanwhile = [] {};
     bool finished = false;
     bool failed = false;
@@ -101,15 +101,12 @@ public:
         }
         auto const next = script.front();
         script.pop_front();
-        if (next % 17 == 16) {
-            failed = true;
-            return {e::pull_status::failed, 0};
-        }
-        if (next % 5 == 4)
-            return {e::pull_status::not_ready, 0};
+        failed = next.status == e::pull_status::failed;
+        if (next.status != e::pull_status::bytes)
+            return next;
         // The number stays in one frame, for a receiver with streams_in_parts.
         return {e::pull_status::bytes,
-                put(into, (at_ == 0 ? parcel_size_min : 1) + next * 7 % (900 * scale_))};
+                put(into, std::max(next.size, at_ == 0 ? parcel_size_min : 1))};
     }
 
 private:
@@ -122,7 +119,6 @@ private:
     }
 
     std::uint32_t number_;
-    std::size_t scale_;
     std::size_t at_ = 0;
 };
 

@@ -1,6 +1,8 @@
 // Generates sequences in which every step is possible in the state that it meets.
 #pragma once
 
+#include "any_below.hpp"
+
 #include <rapidcheck.h>
 
 #include <cstdint>
@@ -16,12 +18,6 @@ struct weighted_step {
     /// @returns false, and changes nothing, if the step is impossible now
     bool (*take)(World&, unsigned variant);
 };
-
-/// Uniform in every case. RapidCheck's own ranges stay near their start in its small cases.
-inline unsigned any_below(unsigned end)
-{
-    return *rc::gen::resize(rc::kNominalSize, rc::gen::inRange(0U, end));
-}
 
 /// Takes between `count / 2` and `count` steps and logs them, or stops once `is_over()`.
 /// A failing case shrinks to its shortest failing prefix.

@@ -1,6 +1,8 @@
-// Sequences of steps with weights of a family's own.
+// The one generator of options and commands for two engines. A family adds weight to what it is
+// about, and leaves something out only with a comment that says why.
 #pragma once
 
+#include "any_below.hpp"
 #include "property.hpp"
 #include "world.hpp"
 
@@ -9,9 +11,9 @@
 
 namespace sluice::prop {
 
-using weights = std::vector<std::pair<std::size_t, act>>;
+using weights = std::vector<std::pair<double, act>>;
 
-/// What comes in every family: messages, credit, settlement, octets that move.
+/// Every command. Those that end something are rare, because little can follow them.
 inline weights usual_weights()
 {
     return {{8, act::send},       {3, act::send_settled},  {6, act::stream},
@@ -20,35 +22,59 @@ inline weights usual_weights()
             {4, act::flow_link},  {4, act::flow_session},  {6, act::settle},
             {3, act::update},     {4, act::read_body},     {12, act::write_some},
             {4, act::write_all},  {12, act::deliver_some}, {6, act::deliver_all},
-            {3, act::exchange}};
+            {3, act::exchange},   {2, act::grant},         {5, act::tune},
+            {2, act::pass_time},  {1, act::attach},        {0.6, act::detach},
+            {0.4, act::begin},    {0.2, act::end},         {0.1, act::close},
+            {0.5, act::hurry}};
 }
 inline weights operator+(weights a, weights const& b)
 {
     a.insert(a.end(), b.begin(), b.end());
     return a;
 }
+inline weights without(weights w, std::initializer_list<act> excluded)
+{
+    std::erase_if(w, [&](auto const& one) { return std::ranges::count(excluded, one.second) > 0; });
+    return w;
+}
 
 inline rc::Gen<std::vector<step>> steps_of(weights const& w, double scale = 4.0)
 {
-    std::vector<act> urn;
-    for (auto const& [weight, what] : w) urn.insert(urn.end(), weight, what);
+    std::vector<step> urn;
+    for (auto const& [weight, what] : w)
+        for (std::size_t side : {0u, 1u})
+            urn.insert(urn.end(), static_cast<std::size_t>(std::lround(10 * weight)), {what, side});
     auto one = rc::gen::apply(
-        [](act what, unsigned n) {
-            return step{what, n};
+        [](step drawn, std::uint64_t digits) {
+            drawn.digits = digits;
+            return drawn;
         },
-        rc::gen::elementOf(urn), rc::gen::inRange(0u, 1u << 20));
+        rc::gen::elementOf(std::move(urn)), rc::gen::arbitrary<std::uint64_t>());
     return rc::gen::scale(scale, rc::gen::container<std::vector<step>>(rc::gen::resize(100, one)));
 }
 
 /// The ids that everything starts at: two times in three just before the wrap.
 inline std::uint32_t some_first_id()
 {
-    return *rc::gen::weightedOneOf<std::uint32_t>(
-        {{2, rc::gen::inRange(0xffff'fff0u, 0xffff'ffffu)},
-         {1, rc::gen::arbitrary<std::uint32_t>()}});
+    return any_below(3) < 2 ? 0xffff'fff0u + any_below(15) : any_below(0xffff'ffffu);
 }
 
-inline unsigned some_tuning() { return *rc::gen::resize(100, rc::gen::inRange(0u, 1u << 20)); }
+/// A quarter of the cases leave the tuning at the engine's defaults.
+inline unsigned some_tuning() { return any_below(4) == 0 ? 0 : 1 + any_below(1u << 20); }
+
+/// Every option, except the faults and timeouts that need a network with time.
+inline world_options some_options()
+{
+    return {.first_id = some_first_id(),
+            .seed = any_below(1u << 31),
+            .cut = static_cast<cutting>(any_below(3)),
+            .max_frame_size = any_below(2) == 0 ? 512 : 512 + any_below(700),
+            .sessions = 1 + any_below(2),
+            .links_each_way = 1 + any_below(2),
+            .refusals = any_below(4) == 3,
+            .tuning_seed = some_tuning(),
+            .forgets_early = any_below(4) == 3};
+}
 
 /// Requires of a family that each form of each field of attach, flow, transfer, disposition and
 /// detach crosses the wire, and that large and staged transfers do.

@@ -11,6 +11,14 @@ void transcript::add(kind what, std::string const& text)
     record_.lines.push_back({.what = what, .text = text + '\n'});
 }
 
+void transcript::extend(std::string const& word)
+{
+    auto const latest = std::find_if(record_.lines.rbegin(), record_.lines.rend(),
+                                     [](line const& one) { return one.what != kind::frame; });
+    if (latest != record_.lines.rend())
+        latest->text.insert(latest->text.size() - 1, ' ' + word);
+}
+
 void transcript::add_frames(std::size_t side, bytes_view written)
 {
     for (auto const& octet : written) {

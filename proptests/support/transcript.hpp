@@ -41,6 +41,12 @@ public:
         if (current)
             current->add(kind::step, joined(words...));
     }
+    /// Adds a word to the latest given or step.
+    static void detail(auto const&... parts)
+    {
+        if (current)
+            current->extend(joined(parts...));
+    }
     /// The bytes may be cut anywhere.
     static void frames(std::size_t side, bytes_view written)
     {
@@ -94,6 +100,7 @@ private:
         return out.str();
     }
     void add(kind what, std::string const& text);
+    void extend(std::string const& word);
     void add_frames(std::size_t side, bytes_view written);
     void locate(std::string_view reason, std::size_t lines, bool is_frame);
     std::size_t frames_to_omit(std::size_t lines) const;

@@ -4,6 +4,12 @@
 #include <ostream>
 
 namespace sluice::prop {
+namespace {
+
+/// An auditor suspects an answer that takes 30 s, which a slow line or an idle user can cause.
+e::time_point auditors_time(e::time_point now) { return std::min(now, e::time_point{25'000}); }
+
+}  // namespace
 
 std::ostream& operator<<(std::ostream& out, step const& s)
 {
@@ -31,22 +37,30 @@ std::ostream& operator<<(std::ostream& out, step const& s)
                                             "attach",
                                             "detach",
                                             "close",
-                                            "change an option",
-                                            "detach, end or close again, at once"};
+                                            "tune",
+                                            "detach, end or close again, at once",
+                                            "grant credit, read, settle and tell the peer",
+                                            "time passes"};
     static_assert(std::size(names) == static_cast<std::size_t>(act::count_));
-    auto const* const who = s.what == act::exchange ? "both" : s.n % 2 == 0 ? "client" : "server";
-    out << who << ": " << names[static_cast<std::size_t>(s.what)];
-    return s.n < 2 ? out : out << " (variant " << s.n / 2 << ')';
+    auto const is_of_both = s.what == act::exchange || s.what == act::pass_time;
+    return out << (is_of_both ? "both" : side_name(s.side)) << ": "
+               << names[static_cast<std::size_t>(s.what)];
 }
 
 variety::variety(world_options const& options)
 {
-    auto const bits = std::uint64_t{options.seed} * 0x9e37'79b9'7f4a'7c15u >> 40;
-    if (options.may_be_large && bits % 7 == 1)
+    choices c{std::uint64_t{options.seed} * 0x9e37'79b9'7f4a'7c15u >> 32};
+    if (c.one_in(7))
         scale = 20;  // A part of a payload then exceeds payload_gaps::size_min.
-    respells = bits % 3 == 1;
-    pipelines = bits % 4 == 1;
-    authenticates = bits % 5 == 1;
+    respells = c.one_in(3);
+    pipelines = c.one_in(4);
+    authenticates = c.one_in(5);
+    crosses_begins = c.one_in(2) && options.sessions == 2 && !pipelines;
+    for (std::size_t writer : {0u, 1u}) {
+        auto const larger = c.below(3);  // The smaller of the two limits is in use.
+        accepts_more[1 - writer] = respells ? respelling::growth_max : larger == 1 ? 700u : 0u;
+        would_write_more[writer] = !respells && larger == 2 ? 700u : 0u;
+    }
 }
 
 world::world(world_options o)
@@ -61,9 +75,10 @@ world::world(world_options o)
     tuned.ample_message_size *= drawn.scale;
     tuned.tight_message_size = o.streams_fail ? 1500u * drawn.scale : tuned.ample_message_size;
     transcript::restart();
-    transcript::given("a client (->) and a server (<-); first id ", o.first_id, ", sessions ",
-                      o.sessions, ", links each way ", o.links_each_way, ", frame size ",
-                      options.max_frame_size, drawn.respells ? "; frames are respelled" : "");
+    transcript::given("a client (->) and a server (<-) with frames of ", options.max_frame_size,
+                      " bytes", drawn.respells ? "; frames are respelled" : "",
+                      o.cut == cutting::as_they_come ? "" : "; input comes in small pieces",
+                      o.forgets_early ? "; ended links are forgotten at once" : "");
     for (std::size_t side : {0u, 1u}) ends[side] = std::make_unique<world_end>(*this, side);
 }
 
@@ -81,23 +96,53 @@ void world::object(std::string what)
 void world::open()
 {
     std::ignore = ends[0]->engine.open();
-    for (unsigned s = 0; s < options.sessions; ++s) ends[0]->begin_one(0);
+    if (drawn.crosses_begins)
+        come_to_rest(50);
+    for (unsigned s = 0; s < options.sessions; ++s) {
+        auto const side = drawn.crosses_begins ? s : 0;
+        auto c = some_choices();
+        say(side, "begin a session");
+        ends[side]->begin_one(c);
+    }
+    auto const attach = [this](std::size_t side, std::size_t session, role as) {
+        auto const& sessions = ends[side]->sessions;
+        auto c = some_choices();
+        say(side, "attach");
+        ends[side]->attach_new(*sessions[session % sessions.size()], as, c);
+    };
     if (drawn.pipelines)
-        ends[0]->attach_one(512u + 4096u * random());  // a receiver
+        attach(0, 0, role::receiver);
     come_to_rest(50);
-    for (auto& end : ends)
-        for (unsigned s = 0; s < options.sessions * options.links_each_way; ++s) {
-            auto const r = random();  // a sender, in any settle mode
-            end->attach_one(2u * (s % options.sessions) + 4096u * r + 16u * (r >> 20 & 3u)
-                            + 256u * (r >> 22 & 1u));
-        }
+    for (std::size_t side : {0u, 1u})
+        for (unsigned s = 0; s < options.sessions * options.links_each_way; ++s)
+            if (!ends[side]->sessions.empty())
+                attach(side, s, role::sender);
     come_to_rest(50);
+    is_open_ = true;
+}
+
+/// A third of the links share their name with one of the other direction. [2.6.1]
+std::string world::some_name(std::size_t sending_side, choices& c)
+{
+    if (auto& free = free_names_[sending_side]; c.one_in(3) && !free.empty()) {
+        auto name = std::move(free.back());
+        free.pop_back();
+        return name;
+    }
+    return free_names_[1 - sending_side].emplace_back("L" + std::to_string(next_name_++));
+}
+
+/// Transfer-ids, delivery-ids and delivery-counts start apart, so that none can pass for another.
+std::uint32_t world::some_start(char const* name, choices& c) const
+{
+    constexpr std::array offsets{0u, 0u, 1u, 2u, 0u - 1u, 0u - 3u, 0x8000'0000u};
+    return choices::shown(name, options.first_id + offsets[c.below(offsets.size())]);
 }
 
 void world::audit(std::size_t at, std::size_t from, bytes_view in)
 {
     auto const d = from == 0 ? audit::direction::from_client : audit::direction::from_server;
-    auditors_[at].feed(d, in, now);
+    auditors_[at].feed(d, in, auditors_time(now));
 }
 
 /// One call of write(), and what the wire makes of its output.
@@ -108,6 +153,8 @@ bytes_view world::pull_output(std::size_t side, std::size_t room)
     auto const into = std::span{buffer}.first(std::min(room, buffer.size()));
     auto const wanted = engine.wants_write();
     auto const before = engine.counters().bytes_written;
+    if (wanted)
+        ends[side]->note_who_can_send();
     e::payload_gaps gaps;
     auto const gathers = side == 0 && drawn.scale > 1;
     bytes_view const out =
@@ -123,20 +170,23 @@ bytes_view world::pull_output(std::size_t side, std::size_t room)
 
 bool world::write(std::size_t side, std::size_t room, bool all)
 {
-    auto any = false;
-    do {
+    auto const write_once = [&] {
         auto const out = pull_output(side, room);
-        auto const n = out.size();
         audit(side, side, out);
         books.written(side, out);
         pipes_[1 - side].insert(pipes_[1 - side].end(), out.begin(), out.end());
         if (options.keep_octets)
             octets[side].insert(octets[side].end(), out.begin(), out.end());
+        return !out.empty();
+    };
+    // The user reacts only when nothing more comes, so that `room` changes nothing.
+    auto any = false;
+    for (auto wrote = true; wrote; wrote = all && wrote) {
+        wrote = write_once();
+        any = any || wrote;
+        while (all && wrote && write_once()) {}
         ends[side]->poll();
-        any = any || n > 0;
-        if (n == 0)
-            break;
-    } while (all);
+    }
     return any;
 }
 
@@ -184,20 +234,41 @@ bool world::deliver(std::size_t to, std::size_t count)
 void world::apply(step const& s)
 {
     transcript::step(s);
-    auto const side = std::size_t{s.n & 1u};
-    auto const n = s.n >> 1;
+    choices c{s.digits};
+    auto const frame = options.max_frame_size;
     switch (s.what) {
     case act::write_some:
-        std::ignore = write(side, options.max_frame_size + n % (600 * drawn.scale), false);
-        return;
-    case act::write_all: std::ignore = write(side, options.write_room, true); return;
-    case act::deliver_some: std::ignore = deliver(side, 1 + n % (700 * drawn.scale)); return;
-    case act::deliver_all: std::ignore = deliver(side, pipes_[side].size()); return;
-    case act::exchange: std::ignore = exchange_once(); return;
-    default: ends[side]->act_on(s.what, n);
+        write(s.side, c.number("room", frame, frame + 600 * drawn.scale), false);
+        break;
+    case act::write_all: write(s.side, options.write_room, true); break;
+    case act::deliver_some: deliver(s.side, c.number("bytes", 1, 700 * drawn.scale)); break;
+    case act::deliver_all: deliver(s.side, pending(s.side)); break;
+    case act::exchange: exchange_once(); break;
+    case act::grant: grant(s.side); break;
+    case act::pass_time: pass_time(c); break;
+    default: ends[s.side]->act_on(s.what, c);
     }
     if (!books.objection.empty())
         object(books.objection);
+}
+
+void world::grant(std::size_t side)
+{
+    deliver(side, pending(side));
+    ends[side]->be_generous();
+    write(side, options.write_room, true);
+    deliver(1 - side, pending(1 - side));
+}
+
+/// Narrow windows and spare buffers change after one and two seconds.
+void world::pass_time(choices& c)
+{
+    now += e::time_point{c.one_of("ms", {1, 5, 30, 1100, 2100})};
+    for (auto& end : ends) {
+        if (end->engine.tick(now) <= now)
+            object("tick() asks to be called in the past");
+        end->poll();
+    }
 }
 
 void world::run(std::vector<step> const& steps)
@@ -251,9 +322,9 @@ void world::conclude()
             object("parcel " + std::to_string(number) + " on " + p.link + " is stuck");
     if (!ends[0]->closing && !ends[1]->closing) {
         check_at_rest();
-        apply({act::detach, random()});
+        apply({act::detach, random() % 2, random()});
         if (random() % 4 == 0)
-            apply({act::end, random()});
+            apply({act::end, random() % 2, random()});
         come_to_rest(rounds_max);
     }
     transcript::step("client: close");
@@ -282,7 +353,7 @@ void world::check_at_rest()
 
 void world::collect_findings()
 {
-    for (auto& auditor : auditors_) auditor.advance(now);
+    for (auto& auditor : auditors_) auditor.advance(auditors_time(now));
     take_findings();
 }
 
@@ -292,7 +363,8 @@ void world::take_findings()
         for (audit::finding f; objection.empty() && auditors_[at].poll_finding(f);)
             // Users here do not always wait, and a network that is silent is no peer's fault.
             if (f.rule != audit::rule::delivery_unfinished
-                && !(options.faults && f.rule == audit::rule::idle_time_out)) {
+                && !((options.faults || options.is_congested)
+                     && f.rule == audit::rule::idle_time_out)) {
                 objection = "auditor at " + std::to_string(at) + ": " + f.text();
                 transcript::blame_frame_at(static_cast<std::size_t>(f.direction), f.offset,
                                            objection);
@@ -301,7 +373,7 @@ void world::take_findings()
 
 void world::transport_ends(std::size_t side)
 {
-    transcript::step(side == 0 ? "client" : "server", ": the transport ends");
+    say(side, "the transport ends");
     ends[side]->engine.transport_closed();
     ends[side]->poll();
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "books.hpp"
+#include "choices.hpp"
 #include "expectations.hpp"
 #include "parcels.hpp"
 #include "respelling.hpp"
@@ -44,20 +45,24 @@ enum class act : std::uint8_t {
     close,
     tune,
     hurry,
+    grant,
+    pass_time,
     count_
 };
 
 struct step {
     act what = act::write_some;
-    unsigned n = 0;
+    std::size_t side = 0;
+    std::uint64_t digits = 0;  // for its choices
 };
 std::ostream& operator<<(std::ostream& out, step const& s);
+inline char const* side_name(std::size_t side) { return side == 0 ? "client" : "server"; }
 
 /// How octets are handed to their receiver: nothing may depend on it.
 enum class cutting : std::uint8_t { as_they_come, one_by_one, at_random };
 
 struct world_options {
-    std::uint32_t first_id = 0;  // of everything that counts
+    std::uint32_t first_id = 0;  // everything that counts starts near it, or opposite
     unsigned seed = 1;
     cutting cut = cutting::as_they_come;
     std::size_t write_room = 128 * 1024;  // of one call, where all is written
@@ -67,10 +72,10 @@ struct world_options {
     bool refusals = false;        // the acceptor refuses some sessions and links
     bool streams_fail = true;
     bool keep_octets = false;  // for a replay
-    std::uint32_t idle_timeout_ms = 0;
+    std::array<std::uint32_t, 2> idle_timeout_ms{};
     bool faults = false;  // the network breaks: what that does to a connection is no objection
+    bool is_congested = false;  // so the auditors may miss heartbeats
     unsigned tuning_seed = 0;
-    bool may_be_large = true;
     bool forgets_early = false;  // an ended link, before its events are polled
 };
 
@@ -82,6 +87,10 @@ struct variety {
     bool respells = false;
     bool pipelines = false;  // the client attaches before it has the server's open
     bool authenticates = false;
+    bool crosses_begins = false;  // each end begins one of two sessions, so their channels differ
+    /// By side: what it accepts and what it would write beyond the frame size in use.
+    std::array<std::uint32_t, 2> accepts_more{};
+    std::array<std::uint32_t, 2> would_write_more{};
 };
 
 class world;
@@ -102,7 +111,7 @@ public:
     bool closed = false;                // connection_closed was heard
     bool closing = false;
 
-    void act_on(act what, unsigned n);
+    void act_on(act what, choices& c);
     void poll();
     /// Does what lets the other side go on: grants, reads, settles. @returns whether it has read or
     /// settled anything
@@ -110,29 +119,40 @@ public:
 
 private:
     friend class world;
-    void send(unsigned n, bool settled);
-    void start_stream(unsigned n);
-    void enqueue(e::sender& s, parcel& p, unsigned n);
+    void send(choices& c, bool settled);
+    void start_stream(choices& c);
+    void enqueue(e::sender& s, parcel& p, choices& c);
     void wake_sources();
-    void cancel(unsigned n);
-    void settle_first(unsigned n);
-    void settle(unsigned n);
-    void update(unsigned n);
-    void read_body(unsigned n);
-    void tune(unsigned n);
-    void begin_one(unsigned n);
-    void attach_one(unsigned n);
-    void attach(e::session& s, role as, e::link_options o, unsigned n);
+    void cancel(choices& c);
+    void settle_first(choices& c);
+    void change_credit(choices& c);
+    void settle(choices& c);
+    void update(choices& c);
+    void read_body(choices& c);
+    void tune(choices& c);
+    void begin_one(choices& c);
+    e::session_options some_session_options(choices& c);
+    void attach_one(choices& c);
+    void attach_new(e::session& s, role as, choices& c);
+    void attach(e::session& s, role as, e::link_options o);
+    e::link_options completed(e::link_options o, std::string const& name, role as);
     void attach_again(e::link const& ended);
-    void hurry(unsigned n);
+    void hurry(choices& c);
     void hurry(e::link& l, amqp_error const& why);
     void hurry(e::session& s, amqp_error const& why);
-    void detach_one(unsigned n);
-    void end_one(unsigned n);
-    void close_one(unsigned n);
+    void detach_one(choices& c);
+    void end_one(choices& c);
+    void close_one(choices& c);
     void ask_flow(e::link* l, e::session* s, bool within_frame, bool echo);
-    e::sender* pick_sender(unsigned n);
-    e::receiver* pick_receiver(unsigned n);
+    /// @returns null if there is none
+    template <class Link>
+    Link* pick(std::vector<Link*> const& from, choices& c) const;
+    e::session* pick_session(choices& c) const;
+    std::string label(e::link const& l) const
+    {
+        return wire_books::label(l.name(), side_, l.role());
+    }
+    void note_who_can_send();
 
     void on_event(e::event const& ev);
     void accept(e::event const& ev);
@@ -156,7 +176,7 @@ private:
     void on_sent(e::event const& ev);
     void on_aborted(e::event const& ev);
     void on_outcome(e::event const& ev);
-    void settle_one(e::incoming_delivery& d, unsigned how);
+    void settle_one(e::incoming_delivery& d, bytes const& state);
     void lose(e::link& l);
     void drop(e::session& s);
     void blame(amqp_error const& why, std::string const& what);
@@ -202,13 +222,6 @@ public:
     std::string log;              // events and frames in order, if kept
     e::time_point now{0};
 
-    /// The delivery is a parcel whose octets are all there, not a stream.
-    bool number_is_whole(e::outgoing_delivery const& d) const
-    {
-        auto const at =
-            parcels.find(static_cast<std::uint32_t>(reinterpret_cast<std::uintptr_t>(d.context)));
-        return at != parcels.end() && at->second.size;
-    }
     bool write(std::size_t side, std::size_t room, bool all);
     bool deliver(std::size_t to, std::size_t count);
     void audit(std::size_t at, std::size_t from, bytes_view in);
@@ -220,6 +233,13 @@ public:
     /// What was promised of every parcel, and of both ends.
     void judge();
     unsigned random() { return (random_ = random_ * 1664525u + 1013904223u) >> 8; }
+    /// For what the users do unasked, and for the setup.
+    choices some_choices()
+    {
+        std::uint64_t digits = 0;
+        for (int i = 0; i < 4; ++i) digits = digits << 16 | random() >> 8;
+        return choices{digits};
+    }
 
 private:
     friend class world_end;
@@ -230,6 +250,18 @@ private:
             owner.context = &notes_.emplace_back();
         return *static_cast<user_notes*>(owner.context);
     }
+    /// Begins a line of the transcript.
+    void say(std::size_t side, auto const&... words) const
+    {
+        if (is_open_)
+            transcript::step(side_name(side), ": ", words...);
+        else
+            transcript::given(side_name(side), ": ", words...);
+    }
+    std::string some_name(std::size_t sending_side, choices& c);
+    std::uint32_t some_start(char const* name, choices& c) const;
+    void pass_time(choices& c);
+    void grant(std::size_t side);
     bytes_view pull_output(std::size_t side, std::size_t room);
     std::size_t next_piece_size();
     void check_at_rest();
@@ -245,6 +277,8 @@ private:
     unsigned cut_random_;
     std::uint32_t next_parcel_ = 1;
     unsigned next_name_ = 1;
+    std::array<std::vector<std::string>, 2> free_names_;  // by sending side; in use the other way
+    bool is_open_ = false;
     std::size_t pulls_ = 0;  // of body sources
 };
 

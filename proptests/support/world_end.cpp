@@ -9,31 +9,37 @@ namespace {
 /// that keeps all rules.
 constexpr char wanted_error[] = "test:wanted";
 
-amqp_error some_error(unsigned n)
+amqp_error some_error(choices& c)
 {
-    if (n % 3 != 0)
+    if (!c.flag("with an error", 3))
         return {};
-    amqp_error why{.condition = wanted_error, .description = std::string(n % 7, 'x'), .info = {}};
-    if (n / 3 % 2 == 0) {
+    amqp_error why{
+        .condition = wanted_error, .description = std::string(c.below(7), 'x'), .info = {}};
+    if (c.flag("and its info")) {
         bytes info;
-        map_writer{info}.add(symbol{"variant"}, n).finish();
+        map_writer{info}.add(symbol{"variant"}, c.below(1000)).finish();
         why.info = std::move(info);
     }
-    for (auto i = n / 6 % 4 == 1 ? 200 : 0; i > 0; --i) why.description += "\xe2\x82\xac";
+    for (auto i = c.flag("and a long text", 4) ? 200 : 0; i > 0; --i)
+        why.description += "\xe2\x82\xac";
     return why;
 }
 
-bytes state_of(unsigned n)
+bytes acceptance() { return {encoded_accepted.begin(), encoded_accepted.end()}; }
+
+bytes some_outcome(choices& c)
 {
-    switch (n % 8) {
-    case 0: return encoded(delivery_state{rejected{}});
-    case 1: return encoded(delivery_state{released{}});
-    case 2: return encoded(delivery_state{modified{.delivery_failed = n / 8 % 2 == 0}});
-    case 3:
-        return encoded(delivery_state{transactional_state{
-            .txn_id = parcel_pattern(n / 8 % 2).first(4), .outcome = {encoded_accepted}}});
-    default: return {encoded_accepted.begin(), encoded_accepted.end()};
-    }
+    if (c.flag("rejected", 8))
+        return encoded(delivery_state{rejected{}});
+    if (c.flag("released", 7))
+        return encoded(delivery_state{released{}});
+    if (c.flag("modified", 6))
+        return encoded(delivery_state{modified{.delivery_failed = c.flag("delivery_failed")}});
+    transcript::detail("accepted");
+    if (!c.flag("in a transaction", 5))
+        return acceptance();
+    return encoded(delivery_state{transactional_state{.txn_id = parcel_pattern(c.below(2)).first(4),
+                                                      .outcome = {encoded_accepted}}});
 }
 
 bytes_view as_bytes(std::string_view text) { return std::as_bytes(std::span{text}); }
@@ -55,27 +61,17 @@ std::size_t number_of(e::outgoing_delivery const& d)
 e::connection_options connection_options_of(world const& w, std::size_t side)
 {
     auto const& o = w.options;
+    transcript::given(side_name(side), ": open", w.drawn.authenticates ? " after SASL" : "");
+    if (o.idle_timeout_ms[side] != 0)
+        transcript::detail("idle_timeout_ms=", o.idle_timeout_ms[side]);
     return {.container_id = side == 0 ? "left" : "right",
             .hostname = side == 0 ? "right.test" : "",
             .listener = side == 1,
             .sasl = w.drawn.authenticates ? e::sasl_mode::required : e::sasl_mode::none,
-            .max_frame_size = o.max_frame_size + (w.drawn.respells ? respelling::growth_max : 0),
-            .outgoing_frame_max = o.max_frame_size,
+            .max_frame_size = o.max_frame_size + w.drawn.accepts_more[side],
+            .outgoing_frame_max = o.max_frame_size + w.drawn.would_write_more[side],
             .channel_max = 9,
-            .idle_timeout_ms = o.idle_timeout_ms,
-            .offered_capabilities = {"offered"},
-            .desired_capabilities = {"desired"}};
-}
-
-e::session_options session_options_of(world const& w, unsigned n)
-{
-    auto const& o = w.options;
-    return {.next_outgoing_id = transfer_id{o.first_id},
-            .next_delivery_id = delivery_number{o.first_id},
-            .incoming_window = 1 + n % 9,
-            .handle_max = 31,
-            .buffered_bytes_max = n % 3 == 0 ? 1500u * w.drawn.scale : 1u << 20,
-            .policy = e::flow_policy::strict,
+            .idle_timeout_ms = o.idle_timeout_ms[side],
             .offered_capabilities = {"offered"},
             .desired_capabilities = {"desired"}};
 }
@@ -132,66 +128,102 @@ parcel* world_end::parcel_of(e::incoming_delivery const& d) const
     return at == world_.parcels.end() ? nullptr : &at->second;
 }
 
-void world_end::act_on(act what, unsigned n)
+void world_end::act_on(act what, choices& c)
 {
     switch (what) {
-    case act::send: return send(n, false);
-    case act::send_settled: return send(n, true);
-    case act::stream: return start_stream(n);
+    case act::send: return send(c, false);
+    case act::send_settled: return send(c, true);
+    case act::stream: return start_stream(c);
     case act::body_ready: return wake_sources();
-    case act::cancel: return cancel(n);
-    case act::sender_settle: return settle_first(n);
-    case act::credit:
-        if (auto* const r = pick_receiver(n)) {
-            n /= 16;
-            n % 3 == 0 ? r->set_credit(n % 5) : r->add_credit(1 + n % 3);
-        }
-        return;
+    case act::cancel: return cancel(c);
+    case act::sender_settle: return settle_first(c);
+    case act::credit: return change_credit(c);
     case act::credit_window:
-        if (auto* const r = pick_receiver(n))
-            r->set_credit_window(n / 16 % 6);
+        if (auto* const r = pick(receivers, c))
+            r->set_credit_window(c.number("window", 0, 5));
         return;
     case act::drain:
-        if (auto* const r = pick_receiver(n)) {
+        if (auto* const r = pick(receivers, c)) {
             world_.notes_of(*r).is_draining = true;
             r->drain();
         }
         return poll();
     case act::flow_link:
-        if (auto* const l = pick_receiver(n))
-            ask_flow(l, &l->session(), false, n / 16 % 2 == 0);
+        if (auto* const l = pick(receivers, c))
+            ask_flow(l, &l->session(), false, c.flag("echo"));
         return;
     case act::flow_session:
-        if (!sessions.empty())
-            ask_flow(nullptr, sessions[n % sessions.size()], false, n / 16 % 2 == 0);
+        if (auto* const s = pick_session(c))
+            ask_flow(nullptr, s, false, c.flag("echo"));
         return;
-    case act::settle: return settle(n);
-    case act::update: return update(n);
-    case act::read_body: return read_body(n);
-    case act::begin: return begin_one(n);
-    case act::end: return end_one(n);
-    case act::attach: return attach_one(n);
-    case act::detach: return detach_one(n);
-    case act::close: return close_one(n);
-    case act::tune: return tune(n);
-    case act::hurry: return hurry(n);
+    case act::settle: return settle(c);
+    case act::update: return update(c);
+    case act::read_body: return read_body(c);
+    case act::begin: return begin_one(c);
+    case act::end: return end_one(c);
+    case act::attach: return attach_one(c);
+    case act::detach: return detach_one(c);
+    case act::close: return close_one(c);
+    case act::tune: return tune(c);
+    case act::hurry: return hurry(c);
     default: return;
     }
 }
 
-e::sender* world_end::pick_sender(unsigned n)
+/// It takes the same digit however many links there are, so that the later choices of a step
+/// survive the removal of an earlier step.
+template <class Link>
+Link* world_end::pick(std::vector<Link*> const& from, choices& c) const
 {
-    return senders.empty() ? nullptr : senders[n % 16 % senders.size()];
+    auto const digit = c.below(24);
+    if (from.empty())
+        return nullptr;
+    auto* const chosen = from[digit % from.size()];
+    if (transcript::is_recording())
+        transcript::detail("on ", label(*chosen));
+    return chosen;
 }
-e::receiver* world_end::pick_receiver(unsigned n)
+
+e::session* world_end::pick_session(choices& c) const
 {
-    return receivers.empty() ? nullptr : receivers[n % 16 % receivers.size()];
+    auto const digit = c.below(6);
+    if (sessions.empty())
+        return nullptr;
+    auto* const chosen = sessions[digit % sessions.size()];
+    transcript::detail("on channel ", chosen->local_channel());
+    return chosen;
+}
+
+void world_end::note_who_can_send()
+{
+    auto& judge = world_.books.turns_of[side_];
+    judge.begin_write();
+    for (auto* s : senders) {
+        // The peer can attach a link to a session that is ending.
+        if (!s->attached() || s->queued() == 0 || closing
+            || world_.notes_of(s->session()).is_ending)
+            continue;
+        e::outgoing_delivery const* next = nullptr;
+        auto sent = s->unsettled();  // these come first
+        s->for_each_delivery([&](auto& d) { next = sent-- == 0 ? &d : next; });
+        auto const& p = world_.parcels.at(static_cast<std::uint32_t>(number_of(*next)));
+        judge.note(label(*s), *s, p.size && next->state() != e::outgoing_state::aborting);
+    }
+}
+
+void world_end::change_credit(choices& c)
+{
+    auto* const r = pick(receivers, c);
+    if (r && c.one_in(3))
+        r->set_credit(c.number("set_credit", 0, 4));
+    else if (r)
+        r->add_credit(c.number("add_credit", 1, 3));
 }
 
 void world_end::ask_flow(e::link* l, e::session* s, bool within_frame, bool echo)
 {
     if (s->state() == e::session_state::mapped && (!l || l->attached()))
-        world_.books.ask(side_, s->local_channel(), l ? l->name() : "",
+        world_.books.ask(side_, s->local_channel(), l ? label(*l) : "",
                          static_cast<std::size_t>(s->counters().transfers_written), within_frame);
     if (l)
         static_cast<e::receiver*>(l)->request_flow(echo);
@@ -199,36 +231,37 @@ void world_end::ask_flow(e::link* l, e::session* s, bool within_frame, bool echo
         s->request_flow(echo);
 }
 
-void world_end::send(unsigned n, bool settled)
+void world_end::send(choices& c, bool settled)
 {
-    auto* const s = pick_sender(n);
+    auto* const s = pick(senders, c);
     if (!s)
         return;
-    n /= 16;
     auto const number = world_.next_parcel_++;
-    auto const size =
-        parcel_size_min + (n % 3 == 0 ? n * 37 % (2500 * world_.drawn.scale) : n % 60);
+    transcript::detail("parcel ", number);
+    std::size_t const size =
+        c.number("bytes", parcel_size_min, c.one_in(3) ? 2500 * world_.drawn.scale : 63);
     auto& p = world_.parcels[number] = {
         .number = number, .body = bytes(size), .size = size, .settled = settled};
     write_parcel(number, 0, p.body);
-    enqueue(*s, p, n);
+    enqueue(*s, p, c);
 }
 
 /// Draws what a transfer says besides its payload, and sends the parcel.
-void world_end::enqueue(e::sender& s, parcel& p, unsigned n)
+void world_end::enqueue(e::sender& s, parcel& p, choices& c)
 {
     p.link = s.name();
     p.sender = &world_.notes_of(s);
-    if (n % 2 == 0) {
+    if (c.flag("with a format"))
         p.message_format = p.number << 8;
-        p.tag.resize(5 + n / 2 % 28);
+    if (c.one_in(2)) {
+        p.tag.resize(c.number("tag_bytes", 5, 32));
         write_parcel(p.number, 0, p.tag);
-        p.resumes = !s.options().unsettled.empty() && n / 2 % 2 == 0;
+        p.resumes = !s.options().unsettled.empty() && c.flag("resume");
     }
-    if (n % 7 < 2)
+    if (c.flag("in a transaction", 4))
         p.state = encoded(delivery_state{
-            transactional_state{.txn_id = parcel_pattern(p.number).first(1 + n % 32)}});
-    else if (n % 7 == 2)
+            transactional_state{.txn_id = parcel_pattern(p.number).first(1 + c.below(32))}});
+    else if (c.flag("with the state received", 5))
         p.state = encoded(delivery_state{received{.section_number = p.number}});
     e::send_options const options{.settled = p.settled,
                                   .notify_sent = true,
@@ -238,7 +271,7 @@ void world_end::enqueue(e::sender& s, parcel& p, unsigned n)
                                   .state = {p.state},
                                   .context = reinterpret_cast<void*>(std::uintptr_t{p.number})};
     bytes_view const body{p.body};
-    auto const split = n % (body.size() + 1);
+    auto const split = c.below(body.size() + 1);
     auto const sent =
         p.size ? s.send({.head = body.first(split), .tail = body.subspan(split)}, options)
                : s.send(*world_.sources.at(p.number), options);
@@ -252,19 +285,27 @@ void world_end::enqueue(e::sender& s, parcel& p, unsigned n)
         world_.parcels.erase(std::uint32_t{p.number});
 }
 
-void world_end::start_stream(unsigned n)
+void world_end::start_stream(choices& c)
 {
-    auto* const s = pick_sender(n);
+    auto* const s = pick(senders, c);
     if (!s)
         return;
-    n /= 16;
     auto const number = world_.next_parcel_++;
-    auto source = std::make_unique<parcel_source>(number, world_.drawn.scale);
-    for (unsigned i = 0; i < n % 7; ++i) {
-        auto const next = world_.random();
-        source->script.push_back(world_.options.streams_fail || next % 17 != 16 ? next : next + 1);
+    auto source = std::make_unique<parcel_source>(number);
+    transcript::detail("parcel ", number);
+    auto const settled = c.flag("presettled", 4);
+    auto const asks_for_link = c.one_in(2);
+    for (auto pulls = c.below(7); pulls > 0; --pulls) {
+        auto pull = world_.some_choices();
+        if (world_.options.streams_fail && pull.flag("fail", 17))
+            source->script.push_back({e::pull_status::failed, 0});
+        else if (pull.flag("pause", 5))
+            source->script.push_back({e::pull_status::not_ready, 0});
+        else
+            source->script.push_back(
+                {e::pull_status::bytes, pull.number("bytes", 1, 900 * world_.drawn.scale)});
     }
-    source->meanwhile = [this, n, s] {
+    source->meanwhile = [this, asks_for_link, s] {
         ++world_.pulls_;
         if (world_.random() % 4 != 0)
             return;
@@ -272,13 +313,13 @@ void world_end::start_stream(unsigned n)
         auto const ours = [&](auto* l) { return &l->session() == &session; };
         auto const r = std::find_if(receivers.begin(), receivers.end(), ours);
         auto const mine = std::find(sessions.begin(), sessions.end(), &session) != sessions.end();
-        if (n % 2 == 0 && r != receivers.end())
+        if (asks_for_link && r != receivers.end())
             ask_flow(*r, &session, true, false);
         else if (mine)
             ask_flow(nullptr, &session, true, false);
     };
     world_.sources[number] = std::move(source);
-    enqueue(*s, world_.parcels[number] = {.number = number, .settled = n % 4 == 0}, n / 28);
+    enqueue(*s, world_.parcels[number] = {.number = number, .settled = settled}, c);
 }
 
 void world_end::wake_sources()
@@ -287,30 +328,33 @@ void world_end::wake_sources()
         for (auto* s : all) s->for_each_delivery([&](auto& d) { s->body_ready(d); });
 }
 
-void world_end::cancel(unsigned n)
+void world_end::cancel(choices& c)
 {
-    auto* const s = pick_sender(n);
+    auto* const s = pick(senders, c);
     if (!s)
         return;
     e::outgoing_delivery* chosen = nullptr;
-    auto left = n / 16 % 3;
+    auto left = c.below(3);
     s->for_each_delivery([&](auto& d) {
         auto const may =
             d.state() == e::outgoing_state::queued || d.state() == e::outgoing_state::begun;
         if (may && (!chosen || left-- > 0))
             chosen = &d;
     });
-    if (chosen)
-        world_.parcels.at(static_cast<std::uint32_t>(number_of(*chosen))).is_cancelled = true;
-    if (chosen && s->cancel(*chosen))
+    if (!chosen)
+        return;
+    transcript::detail("parcel ", number_of(*chosen));
+    world_.parcels.at(static_cast<std::uint32_t>(number_of(*chosen))).is_cancelled = true;
+    world_.books.turns_of[side_].excuse(label(*s));
+    if (s->cancel(*chosen))
         world_.object("a delivery that has not ended cannot be cancelled");
     poll();
 }
 
 /// The sender settles before, or after, its receiver has stated an outcome.
-void world_end::settle_first(unsigned n)
+void world_end::settle_first(choices& c)
 {
-    auto* const s = pick_sender(n);
+    auto* const s = pick(senders, c);
     if (!s)
         return;
     e::outgoing_delivery* chosen = nullptr;
@@ -320,36 +364,38 @@ void world_end::settle_first(unsigned n)
     });
     if (!chosen)
         return;
-    if (chosen->state() == e::outgoing_state::unsettled && n / 16 % 4 != 0)
+    if (chosen->state() == e::outgoing_state::unsettled && !c.one_in(4))
         return;
+    transcript::detail("parcel ", number_of(*chosen));
     finish(*chosen, "settled by its sender");
     if (s->settle(*chosen))
         world_.object("a delivery that was sent cannot be settled");
 }
 
-void world_end::settle(unsigned n)
+void world_end::settle(choices& c)
 {
-    auto* const r = pick_receiver(n);
+    auto* const r = pick(receivers, c);
     if (!r)
         return;
-    n /= 16;
     e::incoming_delivery* chosen = nullptr;
-    auto left = n % 4;
+    auto left = c.below(4);
+    auto const may_be_half = c.one_in(8);
     r->for_each_delivery([&](auto& d) {
         auto const half = d.state() == e::incoming_state::partial && r->options().streamed
-                          && !d.settled() && d.context != done_with && n % 8 == 0
+                          && !d.settled() && d.context != done_with && may_be_half
                           && (d.context || d.body().size() >= parcel_size_min);
         if ((d.state() == e::incoming_state::complete || half) && (!chosen || left-- > 0))
             chosen = &d;
     });
-    if (chosen)
-        settle_one(*chosen, n / 4);
+    if (chosen) {
+        transcript::detail("delivery ", chosen->id().value());
+        settle_one(*chosen, some_outcome(c));
+    }
     poll();
 }
 
-void world_end::settle_one(e::incoming_delivery& d, unsigned how)
+void world_end::settle_one(e::incoming_delivery& d, bytes const& state)
 {
-    auto const state = state_of(how);
     auto const whole = d.complete();
     note_outcome(d, state, whole);
     if (!whole)
@@ -381,9 +427,9 @@ void world_end::note_outcome(e::incoming_delivery& d, bytes const& state, bool w
                       + std::to_string(packed >> 32) + " octets of " + std::to_string(size));
 }
 
-void world_end::update(unsigned n)
+void world_end::update(choices& c)
 {
-    auto* const r = pick_receiver(n);
+    auto* const r = pick(receivers, c);
     if (!r)
         return;
     e::incoming_delivery* chosen = nullptr;
@@ -393,8 +439,9 @@ void world_end::update(unsigned n)
     });
     if (!chosen)
         return;
-    if (n / 16 % 3 == 0) {  // an outcome ahead of time: its sender's settlement is waited for
-        auto const state = state_of(n / 64);
+    transcript::detail("delivery ", chosen->id().value());
+    if (c.one_in(3)) {  // an outcome ahead of time: its sender's settlement is waited for
+        auto const state = some_outcome(c);
         note_outcome(*chosen, state, true);
         std::ignore = r->update(*chosen, {state});
     } else {  // `received` is no outcome: everything may still be said
@@ -405,12 +452,11 @@ void world_end::update(unsigned n)
     poll();
 }
 
-void world_end::read_body(unsigned n)
+void world_end::read_body(choices& c)
 {
-    auto* const r = pick_receiver(n);
+    auto* const r = pick(receivers, c);
     if (!r)
         return;
-    n /= 16;
     e::incoming_delivery* chosen = nullptr;
     r->for_each_delivery([&](auto& d) {
         auto const here =
@@ -419,7 +465,7 @@ void world_end::read_body(unsigned n)
             chosen = &d;
     });
     if (chosen)
-        read(*chosen, 1 + n % (900 * world_.drawn.scale));
+        read(*chosen, c.number("bytes", 1, 900 * world_.drawn.scale));
     poll();
 }
 
@@ -467,25 +513,31 @@ void world_end::read(e::incoming_delivery& d, std::size_t count)
 }
 
 /// Commands that change how the engine works, but not what its user may rely on.
-void world_end::tune(unsigned n)
+void world_end::tune(choices& c)
 {
-    auto* const r = pick_receiver(n);
-    auto* const s = pick_sender(n);
-    if (!r || !s)
+    if (c.flag("free_spare", 8))
+        return engine.free_spare();
+    if (c.one_in(7)) {
+        if (auto* const s = pick(senders, c))
+            s->set_available(c.number("set_available", 0, 4));
         return;
-    auto const amount = n / 128 % 5;
-    switch (n / 16 % 8) {
-    case 0: r->reserve(amount, std::size_t{600} * world_.drawn.scale); break;
-    case 1:
+    }
+    auto* const r = pick(receivers, c);
+    if (!r)
+        return;
+    if (c.one_in(6)) {
+        r->reserve(c.number("reserve", 0, 4), std::size_t{600} * world_.drawn.scale);
+    } else if (c.flag("stop_drain", 5)) {
         world_.notes_of(*r).is_draining = false;
         r->stop_drain();
-        break;
-    case 2: r->repeat_drain(); break;
-    case 3: r->expect_overruns(); break;
-    case 4: r->session().separate_session_flows(); break;
-    case 5: s->set_available(amount); break;
-    case 6: engine.free_spare(); break;
-    default:
+    } else if (c.flag("repeat_drain", 4)) {
+        r->repeat_drain();
+    } else if (c.flag("expect_overruns", 3)) {
+        r->expect_overruns();
+    } else if (c.flag("separate_session_flows", 2)) {
+        r->session().separate_session_flows();
+    } else {
+        transcript::detail("exclude_from_window");
         r->for_each_delivery([&](auto& d) {
             if (d.state() == e::incoming_state::complete)
                 r->exclude_from_window(d);
@@ -494,39 +546,62 @@ void world_end::tune(unsigned n)
     poll();
 }
 
-void world_end::begin_one(unsigned n)
+e::session_options world_end::some_session_options(choices& c)
 {
-    if (sessions.size() >= 3 || closing)
+    e::session_options o{.next_outgoing_id = transfer_id{world_.some_start("next_outgoing_id", c)},
+                         .next_delivery_id =
+                             delivery_number{world_.some_start("next_delivery_id", c)},
+                         .incoming_window = c.number("incoming_window", 1, 9),
+                         .handle_max = 31,
+                         .policy = e::flow_policy::strict,
+                         .offered_capabilities = {"offered"},
+                         .desired_capabilities = {"desired"}};
+    if (c.one_in(3))
+        o.buffered_bytes_max = choices::shown("buffered_bytes_max", 1500u * world_.drawn.scale);
+    return world_.tuned(std::move(o));
+}
+
+void world_end::begin_one(choices& c)
+{
+    std::size_t known = 0;  // Those that are ending still have their channels.
+    engine.for_each_session([&](auto&) { ++known; });
+    if (sessions.size() >= 3 || known >= 5 || closing)
         return;
-    auto const made = engine.begin(world_.tuned(session_options_of(world_, n + world_.random())));
-    if (made)
+    if (auto const made = engine.begin(some_session_options(c)))
         sessions.push_back(*made);
 }
 
-void world_end::attach_one(unsigned n)
+void world_end::attach_one(choices& c)
 {
-    if (sessions.empty())
+    auto* const s = pick_session(c);
+    if (!s)
         return;
-    auto* const s = sessions[n / 2 % sessions.size()];
     std::size_t links = 0;
     s->for_each_link([&](auto&) { ++links; });
-    if (links >= 8)
+    if (links < 8)
+        attach_new(*s, c.one_in(2) ? role::receiver : role::sender, c);
+}
+
+void world_end::attach_new(e::session& s, role as, choices& c)
+{
+    auto const sends = as == role::sender;
+    e::link_options o{.name = world_.some_name(sends ? side_ : 1 - side_, c)};
+    transcript::detail(wire_books::label(o.name, side_, as));
+    if (c.flag("mode unsettled"))
+        o.snd_settle_mode = sender_settle_mode::unsettled;
+    else if (c.flag("mode settled", 4))
+        o.snd_settle_mode = sender_settle_mode::settled;
+    if (c.flag("mode second", 3))
+        o.rcv_settle_mode = receiver_settle_mode::second;
+    auto* const other = c.one_in(7) ? peer_of(s) : nullptr;
+    if (!other && c.flag("without its own terminus", sends ? 5 : 3))
+        (sends ? o.target : o.source) =
+            sends ? test::encoded_target("t") : test::encoded_source("s");
+    attach(s, as, o);
+    if (!other)
         return;
-    n /= 16;
-    e::link_options o{.name = "L" + std::to_string(world_.next_name_++),
-                      .snd_settle_mode = static_cast<sender_settle_mode>(n % 4 % 3),
-                      .rcv_settle_mode = n / 4 % 3 == 0 ? receiver_settle_mode::second
-                                                        : receiver_settle_mode::first};
-    if (o.snd_settle_mode == sender_settle_mode::settled && n / 16 % 2 == 0)
-        o.snd_settle_mode = sender_settle_mode::mixed;
-    auto const sends = n / 32 % 2 == 0;
-    if (auto* const other = peer_of(*s); other && n % 7 == 6)  // Both ends attach it at once.
-        peer().attach(*other, sends ? role::receiver : role::sender, o, world_.random());
-    else if (n % 5 == 4 && sends)  // The terminus at its own end is null.
-        o.target = test::encoded_target("t");
-    else if (n % 5 >= 3 && !sends)
-        o.source = test::encoded_source("s");
-    attach(*s, sends ? role::sender : role::receiver, std::move(o), n);
+    world_.say(1 - side_, "attach it at the same time");
+    peer().attach(*other, sends ? role::receiver : role::sender, std::move(o));
 }
 
 /// Takes the name again, perhaps before the answer to the peer's detach is written.
@@ -534,95 +609,108 @@ void world_end::attach_again(e::link const& ended)
 {
     if (std::ranges::count(sessions, &ended.session()) == 0 || world_.random() % 3 != 0)
         return;
+    world_.say(side_, "hears of its detach, and attaches ", label(ended), " again");
     attach(ended.session(), ended.role(),
            {.name = ended.name(),
             .snd_settle_mode = ended.snd_settle_mode(),
-            .rcv_settle_mode = ended.rcv_settle_mode()},
-           world_.random());
+            .rcv_settle_mode = ended.rcv_settle_mode()});
 }
 
-void world_end::attach(e::session& s, role as, e::link_options o, unsigned n)
+void world_end::attach(e::session& s, role as, e::link_options o)
 {
+    auto const name = o.name;
+    o = completed(std::move(o), name, as);
+    if (as == role::receiver) {
+        if (auto const made = s.attach_receiver(std::move(o)))
+            receivers.push_back(*made);
+    } else if (auto const made = s.attach_sender(std::move(o))) {
+        senders.push_back(*made);
+    }
+}
+
+/// Draws the options that an end chooses for itself, whether it asks for the link or answers.
+e::link_options world_end::completed(e::link_options o, std::string const& name, role as)
+{
+    auto c = world_.some_choices();
     if (o.source.empty() && o.target.empty()) {
         o.source = test::encoded_source("s");
         o.target = test::encoded_target("t");
     }
-    o.initial_delivery_count = sequence_number{world_.options.first_id};
-    if (world_.options.tuning_seed == 0 && n % 11 == 10)
-        o.max_message_size = world_.tuned.ample_message_size;
-    decorate(o, o.name, as);
+    decorate(o, name, as);
+    if (c.one_in(11))
+        o.max_message_size = choices::shown("max_message_size", world_.tuned.ample_message_size);
     if (as == role::sender) {
-        o.auto_settle = n / 64 % 3 != 0;
-        if (auto const made = s.attach_sender(world_.tuned(std::move(o))))
-            senders.push_back(*made);
+        o.initial_delivery_count = sequence_number{world_.some_start("delivery_count", c)};
+        o.auto_settle = !c.flag("without auto_settle", 3);
     } else {
-        o.streamed = n / 64 % 2 == 0;
-        o.stream_buffer_max = n / 128 % 2 == 0 ? 700u * world_.drawn.scale : 1u << 20;
-        o.credit_window = n / 128 % 3;
-        if (auto const made = s.attach_receiver(world_.tuned(std::move(o))))
-            receivers.push_back(*made);
+        o.credit_window = c.number("credit_window", 0, 3);
+        o.streamed = c.flag("streamed");
+        if (c.one_in(2))
+            o.stream_buffer_max = choices::shown("stream_buffer_max", 700u * world_.drawn.scale);
     }
+    return world_.tuned(std::move(o), as);
 }
 
-void world_end::detach_one(unsigned n)
+void world_end::detach_one(choices& c)
 {
-    auto const all = senders.size() + receivers.size();
-    if (all == 0)
+    auto const of_sender = c.one_in(2);
+    auto* const l = of_sender ? static_cast<e::link*>(pick(senders, c)) : pick(receivers, c);
+    if (!l)
         return;
-    auto const at = n % all;
-    n /= 16;
-    e::link* const l =
-        at < senders.size() ? static_cast<e::link*>(senders[at]) : receivers[at - senders.size()];
     if (l->state() == e::link_state::attach_received)
         return;  // what it has to do is to answer
-    world_.books.excuse(side_, l->session().local_channel(), l->name());
+    world_.books.excuse(side_, l->session().local_channel(), label(*l));
     auto* const other = peer_of(*l);
-    if (!l->detach(n % 2 == 0, some_error(n), n % 5 == 0)) {
+    auto const closes = c.flag("closed");
+    auto const why = some_error(c);
+    if (!l->detach(closes, why, c.flag("at once", 5))) {
         if (other) {
-            world_.notes_of(*other).peer_ends_with = some_error(n);
-            world_.notes_of(*other).peer_closes = n % 2 == 0;
+            world_.notes_of(*other).peer_ends_with = why;
+            world_.notes_of(*other).peer_closes = closes;
         }
         world_.notes_of(*l).is_ending = true;
         detaching.push_back(l);
-        if (at < senders.size())
-            leaving.push_back(senders[at]);
+        if (of_sender)
+            leaving.push_back(static_cast<e::sender*>(l));
         erase(senders, l);
         erase(receivers, l);
     }
     poll();
 }
 
-void world_end::end_one(unsigned n)
+void world_end::end_one(choices& c)
 {
-    if (sessions.empty())
+    auto* const s = pick_session(c);
+    if (!s)
         return;
-    auto* const s = sessions[n % sessions.size()];
+    auto const why = some_error(c);
     auto* const other = peer_of(*s);
     drop(*s);
-    if (!s->end(some_error(n / 16), n / 16 % 5 == 0)) {
+    if (!s->end(why, c.flag("at once", 5))) {
         if (other)
-            world_.notes_of(*other).peer_ends_with = some_error(n / 16);
+            world_.notes_of(*other).peer_ends_with = why;
         ending.push_back(s);
     }
     poll();
 }
 
-void world_end::close_one(unsigned n)
+void world_end::close_one(choices& c)
 {
     if (closing)
         return;
     closing = true;
     while (!sessions.empty()) drop(*sessions.back());
-    if (!engine.close(some_error(n), n % 5 == 0))
-        peer().peer_closes_with_ = some_error(n);
+    auto const why = some_error(c);
+    if (!engine.close(why, c.flag("at once", 5)))
+        peer().peer_closes_with_ = why;
     poll();
 }
 
 /// A second detach, end or close is refused, unless it overtakes what the first one waits for. It
 /// can add an error, but not replace one.
-void world_end::hurry(unsigned n)
+void world_end::hurry(choices& c)
 {
-    auto const why = some_error(n / 16);
+    auto const why = some_error(c);
     if (closing) {
         auto const is_written = engine.output_done();
         expect(engine.close() == error::invalid_state, "a second close is accepted");
@@ -632,9 +720,11 @@ void world_end::hurry(unsigned n)
             told = why;
         world_.write(side_, world_.options.write_room, true);
         expect(engine.output_done(), "a hurried close waits");
-    } else if (n % 2 == 0 && !ending.empty()) {
+    } else if (c.one_in(2) && !ending.empty()) {
+        transcript::detail("on channel ", ending.back()->local_channel());
         hurry(*ending.back(), why);
     } else if (!detaching.empty()) {
+        transcript::detail("on ", label(*detaching.back()));
         hurry(*detaching.back(), why);
     }
 }
@@ -686,7 +776,7 @@ void world_end::check_at_rest()
     }
     auto const check = [&](auto& l) {
         world_.object_if(
-            prop::check_at_rest(l, world_.notes_of(l), world_.books.flows_of(1 - side_, l.name())));
+            prop::check_at_rest(l, world_.notes_of(l), world_.books.flows_of(1 - side_, label(l))));
         expect(peer_of(l) != nullptr, "at rest, a link has no peer");
     };
     for (auto* r : receivers) check(*r);
@@ -728,7 +818,7 @@ bool world_end::be_generous()
                 halves.push_back(&d);
         });
         for (auto* d : halves) read(*d, d->body().size());
-        for (auto* d : here) settle_one(*d, 5);
+        for (auto* d : here) settle_one(*d, acceptance());
         did = did || !halves.empty() || !here.empty();
         // In automatic mode, credit comes back by itself.
         if (i < receivers.size() && r->attached() && r->credit() == 0 && r->held() == 0)
@@ -786,7 +876,7 @@ void world_end::on_event(e::event const& ev)
     case e::event_kind::connection_opened: return;
     case e::event_kind::connection_closed:
         blame(engine.error(), "the connection");
-        if (peer_closes_with_ && !closing)
+        if (peer_closes_with_ && !closing && !world_.options.faults)
             expect(ev.code == error::connection_closed_by_peer && engine.closed_by_peer()
                        && is_heard_as(*peer_closes_with_, engine.error(),
                                       world_.options.max_frame_size),
@@ -814,7 +904,7 @@ void world_end::on_event(e::event const& ev)
         return;
     case e::event_kind::delivery_settled:
         if (!ev.final)
-            settle_one(*ev.incoming, 5);
+            settle_one(*ev.incoming, acceptance());
         return;
     case e::event_kind::flow_mismatch:
         return world_.object("a flow's next-outgoing-id is not exact");
@@ -909,7 +999,7 @@ void world_end::forget(e::link& l)
     erase(leaving, &l);
     erase(parting, &l);
     erase(detaching, &l);
-    world_.books.excuse(side_, l.session().local_channel(), l.name());
+    world_.books.excuse(side_, l.session().local_channel(), label(l));
     lose(l);
     l.session().forget(l);
 }
@@ -1012,30 +1102,25 @@ void world_end::accept(e::event const& ev)
         expect(engine.remote_open().hostname == "right.test", "the open names another host");
         std::ignore = engine.open();
     } else if (ev.kind == e::event_kind::session_requested) {
+        world_.say(side_, refuse ? "refuse" : "accept", " the session");
         if (refuse) {
             std::ignore =
                 ev.session->end({.condition = wanted_error, .description = "no", .info = {}});
             return;
         }
-        std::ignore = ev.session->begin(world_.tuned(session_options_of(world_, world_.random())));
+        auto c = world_.some_choices();
+        std::ignore = ev.session->begin(some_session_options(c));
         sessions.push_back(ev.session);
     } else if (refuse) {
+        world_.say(side_, "refuse ", label(*ev.link));
         std::ignore = ev.link->refuse({.condition = wanted_error, .description = "no", .info = {}});
     } else {
-        auto const n = world_.random();
+        world_.say(side_, "accept ", label(*ev.link));
         auto const& theirs = ev.link->remote_attach();
-        e::link_options o{
-            .source = test::encoded_source("s"),
-            .target = test::encoded_target("t"),
-            .snd_settle_mode = theirs.snd_settle_mode,
-            .rcv_settle_mode = n % 5 == 0 ? receiver_settle_mode::first : theirs.rcv_settle_mode,
-            .initial_delivery_count = sequence_number{world_.options.first_id},
-            .credit_window = n / 8 % 4,
-            .streamed = n / 32 % 2 == 0,
-            .stream_buffer_max = n / 64 % 2 == 0 ? 700u * world_.drawn.scale : 1u << 20,
-            .auto_settle = n / 128 % 3 != 0};
-        decorate(o, ev.link->name(), ev.link->role());
-        std::ignore = ev.link->attach(world_.tuned(std::move(o)));
+        e::link_options o{.snd_settle_mode = theirs.snd_settle_mode};
+        if (!world_.some_choices().flag("mode first", 5))
+            o.rcv_settle_mode = theirs.rcv_settle_mode;
+        std::ignore = ev.link->attach(completed(std::move(o), ev.link->name(), ev.link->role()));
         if (ev.link->role() == role::sender)
             senders.push_back(static_cast<e::sender*>(ev.link));
         else
@@ -1086,7 +1171,7 @@ void world_end::drop(e::session& s)
     world_.notes_of(s).is_ending = true;
     s.for_each_link([&](e::link& l) {
         world_.notes_of(l).is_ending = true;
-        world_.books.excuse(side_, s.local_channel(), l.name());
+        world_.books.excuse(side_, s.local_channel(), label(l));
     });
     world_.books.excuse(side_, s.local_channel(), "");
 }
