@@ -42,6 +42,13 @@ bool awaits_detach_of_refusal(engine::link const* l)
     return l && l->state() == engine::link_state::attached && !l->attached();
 }
 
+char const* ending_text(detach_plan::ending how)
+{
+    if (how == detach_plan::ending::refused)
+        return " refused by the peer";
+    return how == detach_plan::ending::failed ? " ended" : " detached by the peer";
+}
+
 std::string half_refusal_text(std::string const& link, role side)
 {
     std::string const missing = side == role::sender ? "target" : "source";
@@ -412,6 +419,34 @@ void link_core::handle(engine::event const& e)
     }
 }
 
+detach_plan link_core::plan_for_detach(std::error_code code, amqp_error const& error,
+                                       bool has_waited)
+{
+    auto const is_over = [](engine::session const* s) {
+        return s && s->state() != engine::session_state::mapped;
+    };
+    return plan_detach({.code = code,
+                        .has_error = !error.empty(),
+                        .is_closed = engine_link_->closed_by_peer(),
+                        .is_consequence = is_about_a_detached_link(error),
+                        .names_message = is_message_refused(code),
+                        .has_waited = has_waited,
+                        .phase = phase(),
+                        .recovery = recovery_.state(),
+                        .is_receiver = is_receiver(),
+                        .is_control = !may_come_back(),
+                        .is_abandoned = abandoned(),
+                        .is_stopping = is_stopping(),
+                        .open_waits = !attaching_.empty(),
+                        .unsubscribes = unsubscribes_ && !has_kept_source_,
+                        .has_refusal = refusal_ != nullptr,
+                        .parent_closes = session_->closing() || core().closing(),
+                        .session_is_over = session_->ended() || is_over(session_->engine()),
+                        .carrier_is_over = is_over(&engine_link_->session()),
+                        .reconnects = core().recovers()},
+                       broker());
+}
+
 void link_core::on_detach(std::error_code code)
 {
     if (ended())  // given up before: nobody waits any more
@@ -419,46 +454,29 @@ void link_core::on_detach(std::error_code code)
     if (!may_come_back())
         session_->transactions().on_detached(*this);
     auto error = engine_link_->error();
-    auto const reason_may_follow = error.empty() && engine_link_->closed_by_peer()
-                                   && code != sluice::error::session_ended_by_peer
-                                   && recovery_.state() <= recovery_state::attached;
-    if (!reason_may_follow && recover_from_detach(code))
+    auto const plan = plan_for_detach(code, error, false);
+    if (!code)
+        code = make_error_code(sluice::error::link_detached_by_peer);
+    if (recover_as_planned(plan, code))
         return;
-    // Without a code, the error is that of a session which has ended since.
-    auto const is_confirmed = phase() == detail::phase::closing && (error.empty() || !code);
-    if (is_confirmed && unsubscribes_ && !has_kept_source_ && !code
-        && (engine_link_->closed_by_peer() || broker().lacks_subscriptions))
+    if (plan.has_unsubscribed)
         return check_unsubscribe();
-    // A detach for a reattach is also answered without a code.
-    if (is_confirmed || (!code && closes()))
+    if (plan.end == detach_plan::ending::closed_locally)
         return on_ended(closed_locally());
-    auto text = code == sluice::error::link_refused || !attaching_.empty()
-                    ? refers_to() + " refused by the peer"
-                    : refers_to() + " detached by the peer";
-    if (code != sluice::error::link_detached_by_peer && code != sluice::error::link_refused
-        && code != sluice::error::session_ended_by_peer && code)
-        text = refers_to() + " ended";
+    auto text = refers_to() + ending_text(plan.end);
     // When a transfer crosses one link's detach, Broker-J detaches the session's other links too.
-    auto const is_consequence = is_about_a_detached_link(error);
-    if (auto const& cause = session_->link_failure(); cause && is_consequence)
+    if (auto const& cause = session_->link_failure(); cause && is_about_a_detached_link(error))
         text = cause->text + "; then the peer detached the " + refers_to();
-    // Where the end came in the same octets, its event follows.
-    auto const nameless =
-        error.empty() || engine_link_->session().state() != engine::session_state::mapped;
-    held_back_ = make_failure(code ? code : make_error_code(sluice::error::link_detached_by_peer),
-                              std::move(text), std::move(error));
-    if (!held_back_->error.empty() && !is_consequence)
+    held_back_ = make_failure(code, std::move(text), std::move(error));
+    if (plan.explains_later_ends)
         session_->note_link_failure(held_back_);
-    if (!nameless)
-        return on_ended(held_back_);
-    core().arm(late_, late_reason_max);
+    plan.awaits_reason ? core().arm(late_, late_reason_max) : on_ended(held_back_);
 }
 
 void link_core::on_no_late_reason()
 {
     auto const why = held_back_;
-    if (ended() || !why->error.empty() || !engine_link_->closed_by_peer()
-        || !recover_from_detach(why->code))
+    if (ended() || !recover_as_planned(plan_for_detach(why->code, why->error, true), why->code))
         on_ended(why);
 }
 
@@ -574,31 +592,26 @@ void link_core::settle_calls(failure_ptr const& why)
 // ---- recovery
 
 /// @returns false if the link ends as it would without recovery
-bool link_core::recover_from_detach(std::error_code code)
+bool link_core::recover_as_planned(detach_plan const& plan, std::error_code code)
 {
     using kind = recovery_action::kind;
-    auto const renewing = recovery_.state() == recovery_state::renewing;
-    // A sender without handles stays until its sends have their outcomes.
-    auto const is_unwanted = abandoned() && is_receiver();
-    if (!may_come_back() || closing() || is_stopping() || (renewing ? closes() : is_unwanted)
-        || session_->ended()
-        || (session_->engine() && session_->engine()->state() != engine::session_state::mapped))
+    using offer = detach_plan::offer;
+    if (plan.recovery == offer::none)
         return false;
-    auto why = make_failure(code ? code : make_error_code(error::link_detached_by_peer),
-                            refers_to() + " detached by the peer", engine_link_->error());
-    auto const is_named = is_message_refused(code);
-    auto const was_refused = renewing && refusal_ && why->error.empty();
-    if (was_refused)
-        why = refusal_;
+    auto const renewing = recovery_.state() == recovery_state::renewing;
+    auto why = plan.recovery == offer::earlier_refusal
+                   ? refusal_
+                   : make_failure(code, refers_to() + ending_text(detach_plan::ending::detached),
+                                  engine_link_->error());
     auto const of_message =
-        is_named || was_refused
-        || (core().recovers() && recovery_.state() == recovery_state::attached
-            && blame_a_call(std::array{shared_from_this()}, why) && core().note_blamed_call());
-    auto const closed = engine_link_->closed_by_peer() && code != error::session_ended_by_peer;
-    auto const action = of_message
-                            ? recovery_.on_message_refused(attempt_that_failed(why), core().now())
-                            : recovery_.on_detached(attempt_that_failed(why), core().now(), closed);
-    if (is_named && action.what == kind::retry)
+        plan.recovery == offer::suspected_message
+            ? blame_a_call(std::array{shared_from_this()}, why) && core().note_blamed_call()
+            : plan.recovery != offer::detach;
+    auto const action =
+        of_message
+            ? recovery_.on_message_refused(attempt_that_failed(why), core().now())
+            : recovery_.on_detached(attempt_that_failed(why), core().now(), plan.is_complete);
+    if (plan.recovery == offer::named_message && action.what == kind::retry)
         sender_recovery()->on_objection({.ends_session = code == error::session_ended_by_peer},
                                         why);
     if (renewing && action.what == kind::attach)

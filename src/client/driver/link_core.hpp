@@ -4,6 +4,7 @@
 
 #include "client/driver/session_core.hpp"
 #include "client/driver/termini.hpp"
+#include "client/state/link_detach.hpp"
 #include "client/state/link_end.hpp"
 #include "client/state/link_recovery.hpp"
 #include "client/state/send_recovery.hpp"
@@ -300,10 +301,11 @@ private:
     failure_ptr why_still_subscribed() const;
     /// This may run off the strand, so the plan gets no facts.
     void end_orphaned() { on_end(end_cause::orphaned, {}, visible_end(), {}); }
+    detach_plan plan_for_detach(std::error_code code, amqp_error const& error, bool has_waited);
     void on_detach(std::error_code code);
     void on_no_late_reason();
     bool is_message_refused(std::error_code code);
-    bool recover_from_detach(std::error_code code);
+    bool recover_as_planned(detach_plan const& plan, std::error_code code);
     failed_attempt attempt_that_failed(failure_ptr why) const;
     /// A waiting link cannot attach yet, which counts as a failed attempt.
     void back_off(failure_ptr const& why);
