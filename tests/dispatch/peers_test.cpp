@@ -448,6 +448,23 @@ TEST(ClosingAReceiver, StillCountsTheFailureOfItsRunningListener)
 
 // ---- returning by a detach
 
+TEST(ClosingInAnOutage, DoesNotWaitForABrokerThatResumesNoDeliveries)
+{
+    for (auto const broker : {artemis, broker_j, classic, rabbitmq3}) {
+        scene s{broker, true};
+        auto const changes = s.connection.state_changes();
+        dispatch::dispatcher d{s.session};
+        auto options = options_of(from::queue);
+        options.source.timeout = 60;
+        auto const link = s.open(options);
+        ASSERT_EQ(link.remote().source.timeout, 60U);
+        s.prefetch(d.register_consumer(link), 2);
+        s.peer.reset();
+        while (changes.next(patience).value().state != client::connection_state::recovering) {}
+        EXPECT_NO_THROW(d.close(patience)) << broker.name;
+    }
+}
+
 TEST(PrefetchOnArtemis, ReturnsByADetachWhereThatIsAllowedAndKeepsTheQueue)
 {
     constexpr auto released = "release 0; release 1";

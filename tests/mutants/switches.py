@@ -95,7 +95,7 @@ def select(root: pathlib.Path, names: Sequence[str]) -> list[Switch]:
 def programs(root: pathlib.Path) -> dict[str, Program]:
     """The program that has each test, by Suite.Name. The command's tests are in a script."""
     folders = {f'interop/{suite}': Program(f'interop_{suite}', f'interop/{suite}') for suite in SUITES}
-    for layer in ('client', 'azure'):
+    for layer in ('client', 'dispatch', 'azure'):
         folders[f'tests/{layer}'] = Program(f'sluice_{layer}_tests', f'tests/sluice_{layer}_tests')
     found = {f'{suite}.{name}': program
              for folder, program in folders.items() for file in (root / folder).glob('*.cpp')

@@ -117,6 +117,7 @@ struct peer_profile {
     // ---- link recovery
 
     bool refuses_unsettled_maps = false;
+    bool resumes_no_deliveries = false;
     bool ends_session_to_refuse = false;
     bool attach_can_stall_session = false;
     bool silence_needs_new_connection = false;

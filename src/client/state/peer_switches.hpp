@@ -850,6 +850,15 @@ inline constexpr row table[] = {
         .test = "RabbitMq3Switch.ASessionReturnsAtOnceAlthoughASendWasInFlight",
     },
     {
+        SLUICE_SWITCH(resumes_no_deliveries),
+        .peers = broker_j | artemis | classic | rabbitmq,
+        .behaviour = "It returns a lost link's messages to their queue, even if its attach has "
+                     "repeated the timeout of the source.",
+        .remedy = "Closes a dispatcher during an outage without waiting for the reconnect.",
+        .test = "ClosingInAnOutage.DoesNotWaitForABrokerThatResumesNoDeliveries",
+        .source = "These brokers do not implement the resumption of deliveries [2.6.13].",
+    },
+    {
         SLUICE_SWITCH(ends_session_to_refuse),
         .peers = rabbitmq,
         .behaviour = "It ends the whole session to refuse some attaches and messages.",

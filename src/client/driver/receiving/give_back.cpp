@@ -4,8 +4,6 @@
 #include "client/driver/receiver_core.hpp"
 #include "client/state/returned_messages.hpp"
 
-#include <sluice/engine/workarounds.hpp>
-
 namespace sluice::client::detail {
 
 return_facts return_facts_of(client::delivery const& d)
@@ -27,13 +25,10 @@ bool give_back(client::delivery const& d, return_cause cause)
     return how != way_back::keep && !core.give_back(how);
 }
 
-/// The other known brokers resume no delivery, even if they repeat the requested timeout.
 bool loss_returns_messages(receiver_core const& link)
 {
-    auto const open = link.core().remote();
-    auto const peer = engine::identify_peer(open.product, open.version);
     auto const source = link.remote().source;
-    return (peer != engine::known_peer::sluice && peer != engine::known_peer::unknown)
+    return profile_of(link.core().remote()).resumes_no_deliveries
            || (source.timeout == 0 && source.expiry_policy != "never");
 }
 
