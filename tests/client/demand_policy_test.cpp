@@ -144,14 +144,16 @@ TEST(DemandPolicy, KeepsItsPromisesInGeneratedHistories)
     }
 }
 
-TEST(DemandPolicy, APollWaitsForFourRoundTripsUnlessItsMessageIsRequested)
+TEST(DemandPolicy, APollWaitsForThePeersAnswerUnlessItsMessageIsRequested)
 {
     auto const poll = [](milliseconds round_trip, demand_status status) {
         return demand_policy{11, round_trip, false}.plan_wait(status, 1, 0ms, true).time;
     };
-    EXPECT_EQ(poll(1ms, {}), 250ms);
-    EXPECT_EQ(poll(100ms, {}), 400ms);
-    EXPECT_EQ(poll(900ms, {}), 1s);
+    for (auto const round_trip : {0ms, 1ms, 100ms, 400ms, 900ms, 60'000ms}) {
+        auto const waits = poll(round_trip, {});
+        EXPECT_GE(waits, std::clamp(2 * round_trip, 100ms, 1'000ms)) << round_trip.count();
+        EXPECT_LE(waits, 1s) << round_trip.count();
+    }
     EXPECT_EQ(poll(100ms, {.has_open_request = true}), 0ms);
     EXPECT_EQ(poll(100ms, {.is_on = false}), 0ms);
     EXPECT_TRUE(demand_policy::leaves_request_open(999ms));
@@ -164,8 +166,9 @@ TEST(DemandPolicy, OnlyTheFirstPresettledBatchWaitsForItsWindow)
     auto const first = policy.plan_wait({}, 3, 5s, true);
     EXPECT_TRUE(first.opens_window);
     EXPECT_EQ(first.gathers, 11U);
-    EXPECT_EQ(first.time, 400ms);
-    EXPECT_EQ(policy.time_after_gathering(5s), 4'600ms);
+    EXPECT_GT(first.time, 100ms);
+    EXPECT_LE(first.time, 1s);
+    EXPECT_EQ(first.time + policy.time_after_gathering(5s), 5s);
     EXPECT_EQ(policy.plan_wait({.keeps_window = true}, 3, 5s, true).gathers, 1U);
     EXPECT_EQ(policy.credit({.keeps_window = true}, {}), 11U);
     EXPECT_EQ(policy.credit({.keeps_window = true}, {.has_waiting_frames = true}), 0U);

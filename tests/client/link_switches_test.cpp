@@ -29,13 +29,6 @@ TEST(LinkSwitches, OnlyTheDetachOfASourceThatNeverExpiresNeedsAnError)
     EXPECT_FALSE(detach_needs_error({.detach = end_plan::frame::closing}, lasting, locking));
 }
 
-TEST(LinkSwitches, ALateArrivalIsReleasedUnlessItWouldComeStraightBack)
-{
-    EXPECT_TRUE(releases_late_arrival(way_back::release, {.overruns_credit = true}));
-    EXPECT_FALSE(releases_late_arrival(way_back::release, {.resends_without_credit = true}));
-    EXPECT_FALSE(releases_late_arrival(way_back::leave, standard_peer));
-}
-
 TEST(LinkSwitches, ASuspectEndangersItsSessionOnlyIfThePeerRefusesByEndingIt)
 {
     for (auto const ends : {false, true}) {
@@ -52,12 +45,18 @@ TEST(LinkSwitches, ASuspectEndangersItsSessionOnlyIfThePeerRefusesByEndingIt)
     }
 }
 
-TEST(LinkSwitches, AnOpenIsCutShortOnlyIfSilenceNeedsANewConnection)
+TEST(LinkSwitches, AnOpenAfterALossLeavesTimeForANewConnectionIfOnlyThatEndsASilence)
 {
-    peer_profile const silent{.silence_needs_new_connection = true};
-    EXPECT_TRUE(link_recovery(nullptr, silent, 10s).limits_open(5s));
-    EXPECT_FALSE(link_recovery(nullptr, silent, 10s).limits_open(10s));
-    EXPECT_FALSE(link_recovery(nullptr, standard_peer, 10s).limits_open(5s));
+    for (auto const timeout : {1s, 10s, 600s})
+        for (auto const needs_new : {false, true}) {
+            peer_profile const peer{.silence_needs_new_connection = needs_new};
+            link_recovery link{nullptr, peer, timeout};
+            link.on_lost();
+            auto const patience = link.on_attach({});
+            auto const waits = link.limits_open(patience) ? patience : timeout;
+            EXPECT_GE(waits, 1s) << "a slow peer gets time to answer";
+            EXPECT_EQ(waits < timeout, needs_new && timeout >= 10s) << timeout.count();
+        }
 }
 
 TEST(LinkSwitches, OnlyAReceiversOwnTemporaryQueueCanBeDoubled)

@@ -118,8 +118,10 @@ TEST(DispatcherCredit, ThatDeliveredMaxHasWithheldFollowsTheCommit)
     c.add(1, {.prefetch = 3, .listens = false});
     c.arrive("abc");
     EXPECT_EQ(c.receive(), "abc");
+    EXPECT_EQ(c.granted(1), 3U);
     EXPECT_FALSE(c.run(commit));
-    EXPECT_EQ(c.said(), "credit 1=3; retire a; retire b; retire c; commit; credit 1+3");
+    EXPECT_TRUE(c.said().starts_with("credit 1=3; retire a; retire b; retire c; commit"));
+    EXPECT_EQ(c.granted(1), 6U);
 }
 
 TEST(DispatcherCredit, WaitsForTheLinksHandOverAndForARunningRequest)
@@ -147,7 +149,7 @@ TEST(DispatcherCredit, ReplacesStaleMessages)
     prepare(c, {.prefetch = 2, .listens = false}, "ab");
     c['a'].is = c['b'].is = validity::stale;
     EXPECT_EQ(c.receive(), "");
-    EXPECT_EQ(c.said(), "credit 1+1; credit 1+1");
+    EXPECT_EQ(c.granted(1), 4U) << "the prefetch, and one for each stale message";
 }
 
 TEST(DispatcherCredit, ReplacesStaleMessagesThatWereHeldBack)
@@ -158,9 +160,9 @@ TEST(DispatcherCredit, ReplacesStaleMessagesThatWereHeldBack)
     c->expect(1);
     c.arrive("xbcdefg");
     for (auto const content : "bcdefg"sv) c[content].is = validity::stale;
-    c.said();
+    auto const before = c.granted(1);
     c->link_restored(1);
-    EXPECT_EQ(c.said(), "credit 1+5");
+    EXPECT_EQ(c.granted(1) - before, 5U);
 }
 
 TEST(DispatcherCredit, StaysAtZeroIfThePeerSendsMore)

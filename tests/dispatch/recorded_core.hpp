@@ -45,6 +45,8 @@ public:
 
     /// What the core has told the world since the last call, such as "drain 1; release a".
     std::string said() { return std::exchange(said_, {}); }
+    /// The credit that the core last set for the consumer, and all that it has added since.
+    std::uint32_t granted(consumer_id id) { return granted_[id]; }
     /// The latest arrival with this content. @pre the core still holds it
     letter& operator[](char content) { return *letters_.at(content); }
 
@@ -145,11 +147,13 @@ private:
     {
         say("credit", id);
         said_ += '=' + std::to_string(credit);
+        granted_[id] = credit;
     }
     void add_credit(consumer_id id, std::uint32_t more) override
     {
         say("credit", id);
         said_ += '+' + std::to_string(more);
+        granted_[id] += more;
     }
     void drain(consumer_id id, std::uint64_t round) override
     {
@@ -209,6 +213,7 @@ private:
     std::string said_;
     std::map<char, letter*> letters_;
     std::map<consumer_id, bool> is_local_;
+    std::map<consumer_id, std::uint32_t> granted_;
     std::map<consumer_id, std::uint64_t> drains_;
     std::list<consumer_id> stand_ins_;
     std::list<request> requests_;
