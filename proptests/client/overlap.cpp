@@ -37,6 +37,27 @@ TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
     races.expect_each(1);
 }
 
+TEST(OverlappingCalls, BehaveAfterAFailoverAsOnNewLinks)
+{
+    auto const seeds = test::seeds_from_environment(programs_in_ci);
+    shares compared;
+    for (std::uint64_t i = 0; i < std::max<std::uint64_t>(seeds.count / 8, 1); ++i) {
+        auto const seed = static_cast<unsigned>(seeds.first + i);
+        auto const program = overlap::generator{seed, true}.next_with_failover();
+        failover_comparison const twins{program, seed};
+        compared.one_case();
+        compared.met("both brokers accept the links", twins.is_comparable());
+        if (twins.holds())
+            continue;
+        auto const smallest = overlap::shrink(program, [&](overlap::program const& simpler) {
+            return !failover_comparison{simpler, seed}.holds();
+        });
+        FAIL() << failover_comparison{smallest, seed}.report() << "SLUICE_SEED=" << seed
+               << " replays this.";
+    }
+    compared.expect_each(80);
+}
+
 TEST(OverlappingCalls, KeepTheirPromisesInProgramsThatOnceFailed)
 {
     auto const seeds = test::seeds_from_environment(programs_in_ci);

@@ -74,6 +74,8 @@ private:
                 freed = std::min(freed, e.wire->is_presettled || link_.plan->adapts
                                             ? e.use->receive->started
                                             : e.use->settlement->started);
+            if (e.use && !e.use->retries.empty())  // A kept failure can make room for others.
+                freed = std::min(freed, e.use->retries.front().failure->started);
             return e.wire->on == &on && e.wire->begun < at && at < freed;
         }));
     }
@@ -196,7 +198,12 @@ private:
         auto const aborted = std::ranges::count_if(all_, [&](arrivals::entry const& e) {
             return e.wire->aborted && link_.plan->reads_streams;
         });
-        t_.require(total + aborted >= added && total <= added + before, "prefetch", *link_.open,
+        // A kept failure of a lost link gets its credit again.
+        auto const kept = std::ranges::count_if(all_, [&](arrivals::entry const& e) {
+            return e.use && e.use->settlement->how == form::thrown && e.wire->on != &wire;
+        });
+        t_.require(total + aborted >= added && total <= added + before + kept, "prefetch",
+                   *link_.open,
                    "has granted " + std::to_string(total) + " for " + std::to_string(added));
     }
     struct manual_grants {

@@ -40,6 +40,10 @@ inline void check_link(trial& t, link_use const& link)
         if (wire->end_written < wire->over() && open.succeeded() && link.receives)
             t.require(is_ending_before(&link, wire->end_written), "isolation", open,
                       "is detached unasked");
+        t.require(wire->own_condition.empty() || wire->own_condition == own_condition
+                      || (t.r.peer.kind == engine::known_peer::broker_j && link.receives
+                          && link.plan->source == source_kind::durable),
+                  "truth", open, "is detached with an error that the program has not given");
         if (!link.receives || link.plan->source != source_kind::durable
             || !(wire->end_written < wire->over()))
             continue;

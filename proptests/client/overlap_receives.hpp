@@ -124,6 +124,9 @@ private:
                          : earlier.use->asked > use->got && earlier.use->receive->what == by.what)
                 t_.fail("order", text_of(by) + " gets " + message_text(use->number) + " early");
         }
+        for (auto const& retry : use->retries)
+            t_.require(!wire->is_presettled && !link_.plan->reads_streams, "truth", *retry.failure,
+                       "is handed out again by its receiver");
         if (by.what == operation::receive) {
             t_.require(!t_.is_late(by, ready), "progress", by, "completes late");
         } else {
@@ -145,10 +148,12 @@ private:
     /// After a close, a receive can still get a stale delivery that has been released.
     bool was_unseen(arrivals::entry const& e) const
     {
-        return !e.use
-               || (is_closed_before(&link_, e.use->got) && e.wire->answered < e.use->got
-                   && (e.use->settlement->outcome.kind != outcome_kind::accepted
-                       || e.use->settlement->code));
+        if (!e.use)
+            return true;
+        auto const got = e.use->retries.empty() ? e.use->got : e.use->retries.back().got;
+        return is_closed_before(&link_, got) && e.wire->answered < got
+               && (e.use->settlement->outcome.kind != outcome_kind::accepted
+                   || e.use->settlement->code);
     }
     /// It may return, but must not count as handled or as failed.
     void check_unseen(arrivals::entry const& e)
@@ -165,6 +170,34 @@ private:
         }
         if (!d.on->lost() && !t_.excuses(charge::not_released, {.link = &link_, .at = e.ready}))
             t_.fail("truth", it + " is not released, so it counts as a failed delivery");
+    }
+
+    /// A failed delivery stays with its receiver, unless it is streamed and so is returned as
+    /// failed. A receiver that ends meanwhile returns it like an unseen one.
+    void check_failure(wire_delivery const& d, call const& c)
+    {
+        auto const keeps = !link_.plan->reads_streams;
+        if (!d.answered) {
+            t_.require(t_.excuses(charge::lost_outcome, {&c})
+                           || t_.excuses(charge::not_released, {.link = &link_}),
+                       "truth", c, "is never returned");
+            return;
+        }
+        auto const is_released =
+            d.answer.kind == outcome_kind::released && is_ending_before(&link_, d.answered);
+        t_.require(is_released || (d.answer == c.outcome && !keeps), "truth", c,
+                   "reaches the peer as " + text_of(d.answer));
+        if (!lives_on(*d.on) || c.started > r_.checkpoint)
+            return;
+        auto backoff = milliseconds{10};
+        for (auto const* const other : link_.calls)
+            if (other->what == operation::settle && other->how != form::plain && other != &c)
+                backoff = std::min(2 * backoff, milliseconds{1'000});
+        auto const* const handler = handler_at(link_, r_.checkpoint);
+        auto const is_owed = !keeps || (handler && handler->started < c.started);
+        t_.require(d.answered < r_.checkpoint || !is_owed
+                       || r_.checkpoint.time < c.started.time + backoff + 2 * r_.lag(),
+                   "progress", c, "is neither handed out again nor returned");
     }
 
     void check_outcome(wire_delivery const& d, call const& c)
@@ -185,11 +218,12 @@ private:
             t_.require(d.settled < c.ended, "truth", c, "succeeds before the sender has settled");
         if (c.transaction)
             return check_transactional_outcome(d, c);
+        if (c.how == form::thrown)
+            return check_failure(d, c);
         auto const is_given = d.answered && d.answer == c.outcome && !d.answered_in;
         if (!is_given && (d.answered || !t_.excuses(charge::lost_outcome, {&c})))
             t_.fail("truth", text_of(c) + " reaches the peer as " + text_of(d.answer));
-        auto const backs_off = c.how == form::thrown || c.how == form::dropped;
-        if (d.answered && !backs_off)
+        if (d.answered && c.how != form::dropped)
             t_.require(d.answered.time - c.started.time
                                - r_.stalled_between(c.started.time, d.answered.time)
                            < r_.peer.slow / 2,

@@ -7,14 +7,38 @@
 
 namespace sluice::test::overlap {
 
+inline bool must_be_durable(call const& c)
+{
+    auto const& sender = *c.link->plan;
+    return sender.sends_durable
+           || (!sender.sends_transient && c.how != form::presettled && c.message_format == 0);
+}
+
+/// Broker-J would refuse a presettled message in silence if it is in a transaction, or if it is
+/// durable and the store is not. Only an outcome on the same attachment shows which store it has.
+inline bool can_be_refused_in_silence(record const& r, call const& c, wire_delivery const& d)
+{
+    auto const shows_store = [&](wire_delivery const* earlier) {
+        return earlier->is_durable && earlier->answer.kind == outcome_kind::accepted
+               && earlier->answered < d.begun;
+    };
+    return r.peer.kind == engine::known_peer::broker_j && d.is_presettled
+           && !c.link->plan->presettles_all
+           && (c.transaction
+               || (d.is_durable && std::ranges::none_of(d.on->deliveries, shows_store)));
+}
+
 inline void check_transfer(trial& t, call const& c, wire_delivery const& d)
 {
     t.require(d.on->use == c.link->number, "truth", c, "uses another link");
     t.require(c.transaction ? is_named_by(t.r, *c.transaction, d.posted_in) : !d.posted_in, "truth",
               c, "names the wrong transaction");
+    t.require(d.message_format == c.message_format && (c.tag.empty() || d.tag == c.tag),
+              "integrity", c, "has the wrong tag or format");
     if (!d.whole)
         return;
-    t.require(d.is_durable == (c.link->plan->sends_durable || c.how != form::presettled), "integrity", c, "has the wrong header");
+    t.require(d.is_durable == must_be_durable(c), "integrity", c, "has the wrong header");
+    t.require(!can_be_refused_in_silence(t.r, c, d), "truth", c, "would not notice a refusal");
     if (d.is_presettled != (c.how == form::presettled))
         t.require(!d.is_presettled && t.excuses(charge::outcome_asked, {&c}), "truth", c,
                   "has the wrong settle mode");
@@ -66,6 +90,8 @@ inline void check_repetitions(trial& t, call const& c,
         t.require(whole[i]->on->lost() && !whole[i]->answered && !whole[i]->is_presettled
                       && !c.transaction,
                   "truth", c, "is sent twice");
+    for (auto const* const d : whole)
+        t.require(d->digest == whole.front()->digest, "integrity", c, "changes when it is resent");
     if (has_outcome(c) && c.how != form::pipelined)
         t.require(c.is_possible_duplicate ? is_away_during(t.r, c.link, c.started, c.ended)
                                           : whole.size() < 2,

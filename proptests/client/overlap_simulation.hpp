@@ -4,6 +4,7 @@
 #include "overlap_credit.hpp"
 #include "overlap_endings.hpp"
 #include "overlap_races.hpp"
+#include "overlap_reconnects.hpp"
 #include "overlap_sends.hpp"
 #include "overlap_tap.hpp"
 #include "overlap_transactions.hpp"
@@ -19,11 +20,16 @@ namespace sluice::prop::client_simulation_test::overlapping {
 
 namespace overlap = test::overlap;
 
+/// Which of two failover_twins a run is. Chance has no part in their pace, and they get no checks
+/// of their own.
+enum class twin : std::uint8_t { none, fresh, restored };
+
 /// The seed chooses the broker, its pace, the line and the threading mode.
 class overlap_simulation final : public simulation_base, private overlap::peer {
 public:
-    overlap_simulation(unsigned seed, overlap::program program, overlap::excuse_counts& counts)
-        : simulation_base{seed}, program_{std::move(program)}, counts_{counts}
+    overlap_simulation(unsigned seed, overlap::program program, overlap::excuse_counts& counts,
+                       twin role = twin::none)
+        : simulation_base{seed}, program_{std::move(program)}, counts_{counts}, role_{role}
     {
         log_threshold_ = client::log_level::off;
         run(below(2) == 0 ? threading::direct : threading::io_thread);
@@ -40,14 +46,17 @@ public:
     std::string history() const { return overlap::history{runner_->log()}.text(); }
     overlap::record const& log() const { return runner_->log(); }
     std::string const& product() const { return manners_.product; }
+    std::string const& first_product() const { return first_manners_.product; }
 
 private:
     static constexpr std::size_t message_size_max = 4'000;
 
-    static engine::known_peer kind_for(unsigned seed)
+    /// The checks do not know RabbitMQ 3, but a comparison need not.
+    engine::known_peer kind_for(unsigned number) const
     {
         using enum engine::known_peer;
-        return std::array{sluice, broker_j, artemis, unknown, activemq_classic}.at(seed % 5);
+        return std::array{sluice, broker_j, artemis, unknown, activemq_classic, rabbitmq3}.at(
+            number % (role_ == twin::none ? 5 : 6));
     }
     /// The broker plays a router when it answers a commit with an outcome that is not listed.
     bool is_intended(std::string const& violation) const
@@ -55,18 +64,38 @@ private:
         auto const has = [&](char const* text) { return violation.find(text) != violation.npos; };
         return has("server->client")
                && (has("outcome-not-listed")
-                   || (manners_.overruns_window && has("session-window")));
+                   || ((manners_.settles_at_detach || role_ == twin::restored)
+                       && has("receiver-settled-first"))
+                   || ((manners_.overruns_window || role_ == twin::restored)
+                       && has("session-window")));
     }
-    broker_manners draw_manners()
+    broker_manners draw_manners(engine::known_peer kind)
     {
-        auto m = stock_broker(kind_);
-        m.frame_size = 512;
+        auto m = stock_broker(kind);
+        m.frame_size = program_.has_larger_frames ? 1'024 : 512;
+        m.idle_timeout_ms = program_.has_heartbeats ? 300 : 0;
         m.credit = 0;
         m.session_window = program_.has_small_windows ? 3 : 100;
         m.max_message_size = message_size_max;
         m.time_per_message =
             std::array<decltype(m.time_per_message), 3>{std::nullopt, 0us, 3'000us}.at(below(3));
+        if (role_ == twin::none)
+            return m;
+        m.time_per_message = 0us;
+        m.credit = 1 + below(6);
+        m.max_message_size *= below(2);
         return m;
+    }
+    /// Half of the failovers are to the same product.
+    broker_manners draw_first_manners()
+    {
+        if (role_ == twin::none)
+            return manners_;
+        auto m = draw_manners(below(2) == 0 ? kind_ : kind_for(below(6)));
+        m.frame_size = 512U << below(2);
+        m.session_window = below(2) == 0 ? 3 : 100;
+        m.idle_timeout_ms = 300 * below(2);
+        return role_ == twin::restored ? m : manners_;
     }
     overlap::peer_settings settings() const
     {
@@ -77,12 +106,15 @@ private:
                            .timeout = 4s},
                 .url = "amqp://simulated:1",
                 .connection = {.sasl = client::sasl_choice::none,
-                               .max_frame_size = 512,
+                               .max_frame_size = program_.has_larger_frames ? 1'024U : 512U,
+                               .idle_timeout = program_.has_heartbeats ? 3s : 60s,
                                .output_buffer_size = 1'024,  // leaves more sends half written
                                .input_buffer_size = 2'048,
                                .audit = client::audit_mode::off},
                 .prefix = "test",
-                .long_body = 700,
+                .exchange = role_ == twin::none ? "" : "/exchange/",
+                // The length of a tag or id must not change a twin's number of frames.
+                .long_body = role_ == twin::none ? 700U : 600U,
                 .huge_body = message_size_max,
                 .forbidden = simulated_broker::forbidden_address};
     }
@@ -97,11 +129,20 @@ private:
              .bytes_per_second_to_client = speed(),
              .delay = 4ms + 5ms * below(2),
              .socket_buffer_bytes = std::array<std::size_t, 2>{600, 100'000}.at(below(2))});
+        if (role_ != twin::none)
+            network_->set_line({.bytes_per_second_to_server = 100'000'000,
+                                .bytes_per_second_to_client = 100'000'000,
+                                .delay = 4ms,
+                                .socket_buffer_bytes = 100'000});
         network_->start([this](auto stream) { broker_.accept(std::move(stream)); });
         runner_.emplace(static_cast<peer&>(*this), settings(), counts_);
         runner_->run(container, program_);
         step_until([&] { return network_->all_closed(); }, "no socket is left");
         broker_.disconnect();
+        if (role_ != twin::none) {
+            faults_ += broker_fault_;
+            return;
+        }
         check_wire(runner_->checks());
         faults_ = broker_fault_ + runner_->log().faults + runner_->log().wire.faults + faults_;
         expect(broker_.history().unknown_discharges == 0, "only open transactions are discharged");
@@ -119,6 +160,7 @@ private:
             }
         check_transactions(t);
         check_endings(t);
+        check_reconnects(t);
     }
     void step() override
     {
@@ -128,7 +170,13 @@ private:
             broker_fault_ = std::string{"protocol: "} + e.what() + '\n';
             broker_.disconnect();
         }
+        repeat_chances();
         simulation_base::step();
+    }
+    void repeat_chances()
+    {
+        if (role_ != twin::none)
+            random_ = same_chances_;
     }
 
     // ---- the peer
@@ -176,6 +224,7 @@ private:
                  overlap::milliseconds duration) override
     {
         using enum overlap::operation;
+        repeat_chances();
         auto const on = cables_.at(connection);
         auto const link = name_on_wire(c.link);
         amqp_error const forced{.condition = condition::connection_forced};
@@ -201,15 +250,25 @@ private:
             return broker_.end_session_of(on, link, forced);
         case close_by_peer: return broker_.close_connection(on, forced);
         case cut: return network_->cut(on);
+        case fail_over: return role_ == twin::restored ? change_brokers(on) : void();
         default: return;
         }
+    }
+    void change_brokers(std::size_t connection)
+    {
+        broker_.fail_over(connection, manners_);
+        for (std::size_t number = 0; number < overlap::record::first_jobs; ++number)
+            broker_.requeue(runner_->log().jobs, number);
     }
 
     overlap::program program_;
     overlap::excuse_counts& counts_;
+    twin role_;
+    std::mt19937 const same_chances_{seed_};
     engine::known_peer kind_ = kind_for(seed_);
-    broker_manners manners_ = draw_manners();
-    simulated_broker broker_{seed_, manners_};
+    broker_manners manners_ = draw_manners(kind_);  // after a failover
+    broker_manners first_manners_ = draw_first_manners();
+    simulated_broker broker_{seed_, first_manners_};
     std::array<std::size_t, 3> cables_{};  // the latest of each connection
     std::string broker_fault_;
     std::optional<overlap::runner> runner_;
@@ -241,5 +300,37 @@ inline std::string smallest_failure(overlap::program const& program, unsigned se
     return run.faults() + "The peer is " + run.product() + ".\n" + text_of(smallest)
            + "It ran like this:\n" + run.history();
 }
+
+/// Runs both twins of a program.
+class failover_comparison {
+public:
+    failover_comparison(overlap::program const& program, unsigned seed)
+        : twins_{program},
+          restored_{seed, twins_.restored, ignored_, twin::restored},
+          fresh_{seed, twins_.fresh, ignored_, twin::fresh}
+    {
+    }
+
+    bool is_comparable() const { return got_ && expected_; }
+    bool holds() const
+    {
+        return restored_.faults().empty() && (!is_comparable() || got_ == expected_);
+    }
+    std::string report() const
+    {
+        return restored_.faults() + "The failover is from " + restored_.first_product() + " to "
+               + restored_.product() + ".\n" + text_of(twins_.restored) + "New links do this:\n"
+               + expected_.value_or("") + "The restored links do this:\n" + got_.value_or("")
+               + "It ran like this:\n" + restored_.history();
+    }
+
+private:
+    overlap::excuse_counts ignored_;
+    overlap::failover_twins twins_;
+    overlap_simulation restored_;
+    overlap_simulation fresh_;
+    std::optional<std::string> got_ = conduct_after_failover(restored_.log());
+    std::optional<std::string> expected_ = conduct_after_failover(fresh_.log());
+};
 
 }  // namespace sluice::prop::client_simulation_test::overlapping

@@ -101,7 +101,12 @@ private:
             e.loss = loss;
     }
 
-    void on(open const&) { on_open(connection_); }
+    void on(open const& o)
+    {
+        if (is_written_)
+            connection_.announced = encoded(o);
+        on_open(connection_);
+    }
     void on(close const& c) { on_end(connection_, c.error, error::connection_closed_by_peer); }
     void on(end const& e) { on_end(*session().facts, e.error, error::session_ended_by_peer); }
     void on(begin const& b)
@@ -112,6 +117,11 @@ private:
                 &wire_.sessions.emplace_back(wire_endpoint{&connection_, use_in(b.properties)})});
         else
             known = channels_.at(true).at(b.remote_channel.value());
+        if (is_written_) {
+            auto constant = b;
+            constant.next_outgoing_id = {};
+            known->facts->announced = encoded(constant);
+        }
         on_open(*known->facts);
     }
     void on(attach const& a)
@@ -124,6 +134,13 @@ private:
             made.receives = a.role == role::receiver;
             made.is_control =
                 peek_descriptor(a.target.encoded) == composite_traits<coordinator>::descriptor;
+            auto constant = a;
+            constant.name = {};
+            constant.handle = {};
+            constant.unsettled = {};
+            constant.incomplete_unsettled = false;
+            constant.initial_delivery_count = {};
+            made.announced = encoded(constant);
             links.push_back({&made});
         }
         auto& l =
@@ -187,6 +204,7 @@ private:
         l.partial = &wire_.deliveries.emplace_back(
             wire_delivery{.on = l.facts,
                           .tag = std::string{sluice::detail::as_chars(t.delivery_tag.value())},
+                          .message_format = t.message_format.value_or(0),
                           .posted_in = transaction_in(t.state),
                           .begun = now_});
         l.payload.clear();
@@ -221,6 +239,7 @@ private:
         message_view m;
         std::ignore = decode(encoding, m);
         d.is_durable = m.header.is_durable();
+        d.digest = std::hash<std::string_view>{}(sluice::detail::as_chars(encoding));
         auto body = m.value().encoded;
         if (!d.on->is_control) {
             on_.check_message(encoding);

@@ -102,6 +102,16 @@ void simulated_broker::disconnect(client& c)
     c.socket.reset();
 }
 
+void simulated_broker::fail_over(std::size_t connection, broker_manners manners)
+{
+    disconnect(clients_.at(connection));
+    manners_ = std::move(manners);
+    for (auto& [name, each] : queues_) {
+        each.ready.clear();
+        each.unsettled_out.clear();
+    }
+}
+
 void simulated_broker::step(engine::time_point now)
 {
     previous_step_ = std::exchange(now_, now);
@@ -112,8 +122,9 @@ void simulated_broker::step(engine::time_point now)
 
 void simulated_broker::serve(client& c)
 {
-    if (!c.socket->read(*c.engine, now_, [&] { handle_events(c); },
-                        [&](broker_socket::ending what) { before_ending(c, what); }))
+    if (!c.socket->read(
+            *c.engine, now_, [&] { handle_events(c); },
+            [&](broker_socket::ending what) { before_ending(c, what); }))
         return disconnect(c);
     c.engine->tick(now_);
     handle_events(c);
@@ -228,12 +239,12 @@ void simulated_broker::on_attach(client& c, engine::link& link)
     auto const sends = link.role() == role::sender;
     auto asked = sends ? sluice::client::detail::source_of(link.remote_attach())
                        : sluice::client::detail::target_of(link.remote_attach());
+    if (constexpr std::string_view prefix = "topic://"; asked.address.starts_with(prefix))
+        asked.address.erase(0, prefix.size());
     if (asked.address == forbidden_address) {
         std::ignore = link.refuse({.condition = condition::unauthorized_access});
         return;
     }
-    if (constexpr std::string_view prefix = "topic://"; asked.address.starts_with(prefix))
-        asked.address.erase(0, prefix.size());
     auto& node = queues_[asked.address];
     if (node.is_topic && asked.distribution_mode == "copy") {  // as Artemis
         std::ignore = link.refuse({.condition = condition::illegal_state});

@@ -38,6 +38,13 @@ public:
     void accept(std::unique_ptr<net::byte_stream> stream);
     /// Rolls back open transactions and remembers unsettled deliveries.
     void disconnect();
+    /// Drops the connection, empties every queue, and has other manners from now on.
+    void fail_over(std::size_t connection, broker_manners manners);
+    /// Puts a message that the broker has had into a queue again.
+    void requeue(std::string const& queue_name, std::size_t number)
+    {
+        queues_[queue_name].ready.insert(number);
+    }
     void step(engine::time_point now);
 
     /// A client's message of that number gets this encoded outcome, and is not stored.

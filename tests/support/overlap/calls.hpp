@@ -82,6 +82,12 @@ public:
         options.properties = on.properties_of(link);
         if (plan.settles_second)
             options.rcv_settle_mode = receiver_settle_mode::second;
+        if (!on.log.plan.has_rare_options)
+            return;
+        on.add_capabilities(options);
+        options.max_message_size = 1'000'000;
+        options.attach_first = true;
+        (link.receives ? options.target : options.source).address = "here";
     }
 
     void complete(call& c, std::error_code code)

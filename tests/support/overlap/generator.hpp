@@ -10,7 +10,7 @@ namespace sluice::test::overlap {
 
 /// Starts from ordinary jobs, and leaves out, swaps and inserts steps. Each program draws its own
 /// mix of jobs, forms and disturbances, so that rare ones meet. The same seed gives the same
-/// program with every standard library.
+/// program with every standard library. proptests/README.md lists what is not drawn.
 class generator {
 public:
     /// @param is_simulated the test controls the peer, and sees the frames
@@ -55,6 +55,35 @@ public:
             disturb(p);
         // On a real broker, the reader of the leftovers would not find the subscriptions.
         p.has_two_container_ids = is_simulated_ && one_in(2);
+        if (!is_simulated_)
+            return p;
+        add_options(p);
+        if (!p.is_hasty && std::ranges::none_of(p.tasks, has_loss) && one_in(5))
+            repeat_after_a_loss(p);
+        return p;
+    }
+    /// One task, whose jobs are divided by a failover. Often it does the same jobs again.
+    program next_with_failover()
+    {
+        program p{
+            .has_long_messages = one_in(2), .has_small_windows = one_in(5), .reconnects = true};
+        auto& t = p.tasks.emplace_back(any_task(0, any_source()));
+        add_options(p);
+        t.sends_durable = !one_in(3);
+        auto const of_sends = any_form(operation::send);
+        auto const of_settlements = any_form(operation::settle);
+        auto const some_jobs = [&] {
+            t.steps = {{operation::send}};
+            for (auto jobs = 1 + below(2); jobs > 0; --jobs) add_job(t);
+            prefer(t, operation::send, of_sends);
+            prefer(t, operation::settle, of_settlements);
+            return t.steps;
+        };
+        auto const before = some_jobs();
+        auto const after = one_in(2) ? before : some_jobs();
+        t.steps = before;
+        t.steps.push_back({operation::fail_over});
+        t.steps.insert(t.steps.end(), after.begin(), after.end());
         return p;
     }
 
@@ -88,6 +117,29 @@ private:
         t.adapts = t.prefetch > 0 && !t.reads_streams && one_in(8);
         t.settles_early = is_simulated_ && t.reads_streams && one_in(2);
         return t;
+    }
+
+    void add_options(program& p)
+    {
+        p.has_larger_frames = one_in(4);
+        p.has_heartbeats = one_in(6);  // They would hide a missed wake-up.
+        p.is_observed = one_in(6);     // Its sends never take the short path.
+        p.has_rare_options = one_in(3);
+        for (auto& t : p.tasks) {
+            t.sends_transient = one_in(8);
+            t.presettles_all = one_in(12);
+            t.labels_sends = one_in(5);
+            t.limits_inbox_bytes = t.has_small_inbox && one_in(2);
+        }
+    }
+    /// What a link learns from one call often shows only in a second of the same form.
+    void prefer(task& t, operation what, form how)
+    {
+        for (auto& s : t.steps)
+            if (s.what == what && !one_in(3)) {
+                s.how = how;
+                s.peer = how == form::presettled ? reply::accepts : s.peer;
+            }
     }
 
     std::vector<operation> any_job()
@@ -175,6 +227,32 @@ private:
             (this
                  ->*any_of({&generator::give_up_a_drain, &generator::give_up_a_commit,
                             &generator::change_connections}))(p);
+    }
+
+    static bool has_loss(task const& t)
+    {
+        return std::ranges::any_of(
+            t.steps, [](step const& s) { return s.what >= operation::close_control_link; });
+    }
+    /// A task does its work again on the links that have come back.
+    void repeat_after_a_loss(program& p)
+    {
+        using enum operation;
+        p.reconnects = true;
+        allow_time_to_reattach(p);
+        auto& t = p.tasks[below(p.tasks.size())];
+        prefer(t, send, any_form(send));
+        std::erase_if(t.steps, [](step const& s) {
+            return (s.what >= stop_receiver && s.what <= close_connection)
+                   || s.what == drop_receiver || s.what == drop_sender;
+        });
+        auto again = t.steps;
+        std::erase_if(again, [](step const& s) { return s.what <= open_sender; });
+        t.steps.push_back({.what = pause, .amount = below(8)});
+        t.steps.push_back(
+            {any_of({detach_sender, detach_receiver, end_session_by_peer, close_by_peer, cut})});
+        t.steps.push_back({.what = pause, .amount = below(24)});
+        t.steps.insert(t.steps.end(), again.begin(), again.end());
     }
 
     /// Random insertions hardly ever put a loss or a cancellation between just the right steps.

@@ -42,9 +42,12 @@ public:
             if (has_result(c.what) && c.has_report)
                 add(c.ended, text_of(c) + " -> " + (c.code ? c.code.message() : "done"));
         }
-        for (auto const& d : r.deliveries)
-            add(d.got, "task " + std::to_string(d.receive->task_number) + " has "
-                           + message_text(d.number));
+        for (auto const& d : r.deliveries) {
+            auto const has =
+                "task " + std::to_string(d.receive->task_number) + " has " + message_text(d.number);
+            add(d.got, has);
+            for (auto const& retry : d.retries) add(retry.got, has + " again");
+        }
         for (auto const& c : r.wire.connections) add(c, name_of("connection", c));
         for (auto const& s : r.wire.sessions) add(s, name_of("session", s));
         for (auto const& l : r.wire.links) add(l);

@@ -47,6 +47,7 @@ enum class operation : std::uint8_t {
     end_session_by_peer,
     close_by_peer,
     cut,
+    fail_over,  ///< to another broker, whose queues are as they were at the start
 };
 
 /// Which form of its operation a step takes.
@@ -117,8 +118,12 @@ struct task {
     bool settles_second = false;
     bool limits_sends = false;
     bool requires_accepted = false;
-    bool sends_durable = false;  ///< also its presettled messages
-    bool has_hasty_sender = false;  ///< its timeout is half a stall
+    bool sends_durable = false;       ///< also its presettled messages
+    bool has_hasty_sender = false;    ///< its timeout is half a stall
+    bool sends_transient = false;     ///< unless it `sends_durable`
+    bool presettles_all = false;      ///< by its sender's settle mode; every send has that form
+    bool labels_sends = false;        ///< with tags, and every other one with a message format
+    bool limits_inbox_bytes = false;  ///< a small inbox has that limit instead
     std::vector<step> steps{};
 
     bool subscribes() const { return source >= source_kind::plain; }
@@ -134,6 +139,10 @@ struct program {
     bool has_small_windows = false;
     bool reconnects = false;
     bool has_two_container_ids = false;  ///< connection 1 has its own
+    bool has_larger_frames = false;      ///< in which a sender's attach lists its outcomes
+    bool has_heartbeats = false;
+    bool is_observed = false;
+    bool has_rare_options = false;  ///< which only the frames that open something show
     std::vector<task> tasks{};
 };
 

@@ -166,26 +166,41 @@ private:
         o.adaptive_prefetch = plan_.adapts;
         o.prefetch_max = std::max(plan_.prefetch, 1U);
         o.streamed = plan_.reads_streams;
-        if (plan_.has_small_inbox)
+        if (plan_.has_small_inbox && plan_.limits_inbox_bytes)
+            o.inbox_bytes_max = 1;
+        else if (plan_.has_small_inbox)
             o.inbox_max = 1;
         if (plan_.receives_presettled)
             o.snd_settle_mode = sender_settle_mode::settled;
         return o;
     }
 
+    /// Only a simulated peer never uses a tag twice, so only there a retry can be recognised.
+    delivery_use& note_delivery(call const& by, link_use const& from, client::delivery const& d)
+    {
+        auto const now = on_.mark();
+        std::string const tag{reinterpret_cast<char const*>(d.tag().data()), d.tag().size()};
+        auto& all = on_.log.deliveries;
+        if (auto const known = std::ranges::find(all, tag, &delivery_use::tag);
+            on_.log.peer.is_simulated && known != all.end() && known->settlement
+            && known->settlement->how == form::thrown) {
+            known->retries.push_back({std::exchange(known->settlement, nullptr), now});
+            return *known;
+        }
+        return all.emplace_back(
+            delivery_use{.from = &from,
+                         .tag = tag,
+                         .is_presettled = d.settled(),
+                         .receive = &by,
+                         .asked = by.what == operation::receive ? by.started : now,
+                         .got = now});
+    }
     void take(call& by, link_use& from, client::delivery const& d)
     {
         if (!d)
             return;
         ++by.received;
-        auto const now = on_.mark();
-        auto& use = on_.log.deliveries.emplace_back(
-            delivery_use{.from = &from,
-                         .tag = {reinterpret_cast<char const*>(d.tag().data()), d.tag().size()},
-                         .is_presettled = d.settled(),
-                         .receive = &by,
-                         .asked = by.what == operation::receive ? by.started : now,
-                         .got = now});
+        auto& use = note_delivery(by, from, d);
         held_delivery const held{d, &use, &from};
         auto const is_stopped =
             std::ranges::count(from.ends, operation::stop_receiver, &call::what) > 0;

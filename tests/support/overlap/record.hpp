@@ -56,6 +56,12 @@ struct delivery_use {
     call const* receive = nullptr;  ///< or the step that has set its handler
     moment asked{};
     moment got{};
+    /// Each time that the receiver has kept it after an exception, and handed it out again.
+    struct retry {
+        call const* failure;
+        moment got;
+    };
+    std::vector<retry> retries{};
     call const* read = nullptr;
     call const* settlement = nullptr;  ///< the one that took effect, or the drop of its handle
 };
@@ -68,6 +74,8 @@ struct call : step {
     transaction_use const* transaction = nullptr;
     delivery_use const* delivery = nullptr;
     std::size_t message = 0;
+    std::string tag{};  ///< of a send; empty: the client's choice
+    std::uint32_t message_format = 0;
     bool is_repetition = false;
 
     std::optional<milliseconds> timeout{};  ///< its own, or a short one of its link or session
@@ -100,6 +108,7 @@ struct peer_traits {
 
 struct record {
     static constexpr milliseconds hasty_timeout{200};
+    static constexpr std::size_t first_jobs = 8;  ///< the messages that are queued at the start
 
     /// The time in which the peer was made to wait.
     milliseconds stalled_between(milliseconds from, milliseconds to) const

@@ -8,6 +8,8 @@
 #include "ledger.hpp"
 #include "task.hpp"
 
+#include <sluice/client/observer.hpp>
+
 #include <boost/asio/use_future.hpp>
 
 #include <future>
@@ -97,6 +99,9 @@ private:
                 i == 1 && log_.plan.has_two_container_ids ? "second" : container.id();
             if (log_.peer.is_simulated && log_.peer.kind == engine::known_peer::broker_j)
                 options.desired_capabilities = {"sole-connection-for-container"};
+            on_.add_capabilities(options);
+            if (log_.plan.is_observed)
+                options.observer = std::make_shared<client::observer>();
             on_.other_end.prepare(i, options);
             log_.connections.push_back({.number = i});
             if (i + 1 == connections_.size()
@@ -109,7 +114,7 @@ private:
         on_.publisher =
             await(observer().async_open_sender(client::topic_address(log_.topic), use_future));
         queues_ = {await(std::move(jobs)), await(std::move(output))};
-        std::array<std::future<client::outcome>, 8> sends;
+        std::array<std::future<client::outcome>, record::first_jobs> sends;
         for (auto& s : sends) s = enqueue(queues_[0], log_.jobs);
         for (auto& s : sends) await(std::move(s)).or_throw();
     }
@@ -122,6 +127,7 @@ private:
                                         .properties = on_.properties_of(use)};
         if (log_.plan.has_small_windows)
             options.incoming_window = 3;
+        on_.add_capabilities(options);
         auto const& on = connections_.at(connection);
         for (auto const due = on_.now() + log_.peer.timeout;;) {
             try {

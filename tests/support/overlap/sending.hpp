@@ -24,8 +24,10 @@ public:
         client::sender_options options;
         calls_.configure(options, link);
         options.require_accepted = plan_.requires_accepted;
-        if (plan_.sends_durable)
-            options.durable = true;
+        if (plan_.sends_durable || plan_.sends_transient)
+            options.durable = plan_.sends_durable;
+        if (plan_.presettles_all)
+            options.snd_settle_mode = sender_settle_mode::settled;
         if (plan_.limits_sends)
             options.outstanding_max = task::small_limit;
         if (target() == on_.log.topic && s.peer == reply::accepts)
@@ -42,12 +44,18 @@ public:
     {
         if (!handle_)
             return;
+        if (plan_.presettles_all) {
+            s.how = form::presettled;
+            s.peer = reply::accepts;
+        }
         if (s.how == form::pipelined && plan_.limits_sends)
             s.how = form::plain;
         if (s.how == form::pipelined)
             return push_and_flush(s);
         auto& c = add_send(s, in);
-        options.settled = s.how == form::presettled;
+        options.settled = s.how == form::presettled && !plan_.presettles_all;
+        if (plan_.labels_sends)
+            label(c, options);
         if (task_calls::has_own_timeout(s))
             options.total_timeout = calls_.timeout_of(s);
         auto const m = on_.message_of(c.message);
@@ -99,6 +107,15 @@ private:
         if (plan_.sends != route::to_source)
             return on_.log.output;
         return plan_.subscribes() ? on_.log.topic : on_.log.jobs;
+    }
+    /// Only a message of the standard format can be made durable.
+    void label(call& c, client::send_options& options) const
+    {
+        c.tag = "tag " + std::to_string(c.message);
+        c.message_format = c.message % 2 == 0 || plan_.sends_durable ? 0 : 0x100;
+        auto const tag = std::as_bytes(std::span{c.tag});
+        options.tag = bytes{tag.begin(), tag.end()};
+        options.message_format = c.message_format;
     }
     call& add_send(step const& s, transaction_use* in)
     {

@@ -17,7 +17,8 @@ inline std::vector<program> simpler_than(program const& p)
     }
     for (auto const option :
          {&program::is_hasty, &program::has_long_messages, &program::has_small_windows,
-          &program::reconnects, &program::has_two_container_ids})
+          &program::reconnects, &program::has_two_container_ids, &program::has_larger_frames,
+          &program::has_heartbeats, &program::is_observed, &program::has_rare_options})
         if (p.*option)
             found.emplace_back(p).*option = false;
     for (std::size_t t = 0; t < p.tasks.size(); ++t) {
@@ -40,7 +41,9 @@ inline std::vector<program> simpler_than(program const& p)
         for (auto const option :
              {&task::adapts, &task::reads_streams, &task::settles_early, &task::receives_presettled,
               &task::has_small_inbox, &task::settles_second, &task::limits_sends,
-              &task::requires_accepted, &task::sends_durable, &task::has_hasty_sender})
+              &task::requires_accepted, &task::sends_durable, &task::has_hasty_sender,
+              &task::sends_transient, &task::presettles_all, &task::labels_sends,
+              &task::limits_inbox_bytes})
             if (p.tasks[t].*option)
                 found.emplace_back(p).tasks[t].*option = false;
     }

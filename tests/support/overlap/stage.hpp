@@ -82,6 +82,14 @@ public:
         return encoded(properties);
     }
 
+    void add_capabilities(auto& options) const
+    {
+        if (!log.plan.has_rare_options)
+            return;
+        options.offered_capabilities.emplace_back("a");
+        options.desired_capabilities.emplace_back("b");
+    }
+
     /// @returns its number
     std::size_t add_message(std::string const& address, call const* send = nullptr)
     {

@@ -112,6 +112,7 @@ private:
         case drop_transaction: return this->drop_transaction();
         case pause: paused_until_ = on_.ticks + s.amount; return;
         case publish: return publish_outside(s);
+        case fail_over: return change_brokers(s);
         default: return disturb(s);
         }
     }
@@ -152,6 +153,17 @@ private:
             calls_.on_runner<client::outcome>([this, number](auto, client::outcome const& o) {
                 on_.log.messages.at(number).is_confirmed = o.accepted();
             }));
+    }
+    /// The task forgets its work, and its next message has a number that does not depend on that.
+    void change_brokers(step const& s)
+    {
+        constexpr std::size_t next_message = 240;
+        on_.other_end.arrange(call{s}, plan_.connection, {});
+        receiver_.settle({.what = operation::settle, .how = form::all});
+        drop_transaction();
+        use_ = nullptr;
+        while (on_.log.messages.size() < next_message) on_.add_message({});
+        calls_.add(s);
     }
     /// An answer can arrive just as its call times out.
     void disturb(step const& s)

@@ -50,7 +50,8 @@ inline constexpr std::array operation_names{"open the receiver",
                                             "(the peer detaches the receiver)",
                                             "(the peer ends the session)",
                                             "(the peer closes the connection)",
-                                            "(the line is cut)"};
+                                            "(the line is cut)",
+                                            "(another broker takes over)"};
 inline constexpr std::array form_names{"",
                                        "only with credit",
                                        "presettled",
@@ -118,6 +119,10 @@ void for_each_clause(task& t, Clauses& clause)
     clause.choice(t.requires_accepted, std::array{"", "requires accepted"});
     clause.choice(t.sends_durable, std::array{"", "sends durable"});
     clause.choice(t.has_hasty_sender, std::array{"", "hasty sender"});
+    clause.choice(t.sends_transient, std::array{"", "sends transient"});
+    clause.choice(t.presettles_all, std::array{"", "presettles all"});
+    clause.choice(t.labels_sends, std::array{"", "labels sends"});
+    clause.choice(t.limits_inbox_bytes, std::array{"", "limits inbox bytes"});
 }
 
 template <class Clauses>
@@ -128,6 +133,10 @@ void for_each_clause(program& p, Clauses& clause)
     clause.choice(p.has_small_windows, std::array{"", "small windows"});
     clause.choice(p.reconnects, std::array{"", "reconnects"});
     clause.choice(p.has_two_container_ids, std::array{"", "two container ids"});
+    clause.choice(p.has_larger_frames, std::array{"", "larger frames"});
+    clause.choice(p.has_heartbeats, std::array{"", "heartbeats"});
+    clause.choice(p.is_observed, std::array{"", "observed"});
+    clause.choice(p.has_rare_options, std::array{"", "rare options"});
 }
 
 struct clause_printer {

@@ -2,6 +2,7 @@
 // line. With a real peer, there are no such facts.
 #pragma once
 
+#include <sluice/codec/codec.hpp>
 #include <sluice/engine/outcome_kind.hpp>
 #include <sluice/error.hpp>
 
@@ -50,6 +51,8 @@ struct wire_endpoint {
     std::string own_condition{};
     std::string peer_condition{};
     std::optional<error> loss{};  ///< how `end_read` came unasked
+    /// The client's open, begin or attach, without names, handles, counts and unsettled deliveries.
+    bytes announced{};
 
     moment over() const { return parent ? std::min(end_read, parent->over()) : end_read; }
     moment left() const { return parent ? std::min(end_written, parent->left()) : end_written; }
@@ -75,6 +78,8 @@ struct wire_delivery {
     std::optional<std::size_t> number{};  ///< of its message
     bool is_presettled = false;
     bool is_durable = false;
+    std::uint32_t message_format = 0;
+    std::size_t digest = 0;  ///< of a whole message that the client has written
     wire_transaction const* posted_in = nullptr;
     moment begun{};
     moment whole{};
