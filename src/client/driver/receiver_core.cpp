@@ -770,6 +770,7 @@ SLUICE_FLATTEN std::optional<delivery_number> receiver_core::dispatch(
             return std::nullopt;
         }
         auto const next = got->next;
+        may_take = got->has_next;
         if (std::exchange(got->needs_refill, false)) [[unlikely]]
             refill();
         if (auto const& d = got->delivery) {
@@ -777,12 +778,12 @@ SLUICE_FLATTEN std::optional<delivery_number> receiver_core::dispatch(
             if (!taken_back_.load(std::memory_order_relaxed) || d->settled) [[likely]]
                 (*handler)(hand_out(std::move(*got)));
             slice.count();
-            if (slice_commands != 0 && next && command_batch::end_slice_at(slice_commands))
+            if (slice_commands != 0 && may_take && command_batch::end_slice_at(slice_commands))
                 slice.end();
         }
-        if (next && !gate_->is_closed() && (slice.is_over() || (until && precedes(*until, *next))))
+        if (may_take && (slice.is_over() || (until && precedes(*until, next)))
+            && !gate_->is_closed())
             return next;
-        may_take = next.has_value();
     }
     inbox_.stop_dispatch();
     return std::nullopt;

@@ -58,6 +58,8 @@ public:
             prefetch_target(b.slots[i].value);
         return b.slots[b.begin].value;
     }
+    /// As front(), without prefetching.
+    T const& peek() const noexcept { return first_->slots[first_->begin].value; }
     /// @pre !empty(), and the destructor of front() does not use this list
     void pop_front() noexcept
     {

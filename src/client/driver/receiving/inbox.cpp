@@ -95,8 +95,9 @@ std::optional<inbox::taken> inbox::take_for_handler(handler& current, handler& r
         if (lane_.get() != here) [[unlikely]]
             return taken{.changes_lane = true};
         auto out = may_take ? pop() : taken{};
-        if (!deliveries_.empty())
-            out.next = deliveries_.front()->id;
+        out.has_next = !deliveries_.empty();
+        if (out.has_next)
+            out.next = deliveries_.peek()->id;
         return out;
     }
     dispatching_ = false;

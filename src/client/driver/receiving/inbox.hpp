@@ -32,9 +32,10 @@ public:
     };
     struct taken {
         delivery_ref delivery{};
-        bool needs_refill = false;              ///< the strand has more, and there is room now
-        std::optional<delivery_number> next{};  ///< for a handler: the oldest that is left
-        bool changes_lane = false;              ///< dispatching has to go on in lane()
+        bool needs_refill = false;  ///< the strand has more, and there is room now
+        bool changes_lane = false;  ///< dispatching has to go on in lane()
+        bool has_next = false;      ///< for a handler: more are left
+        delivery_number next{};     ///< the oldest of those
     };
     enum class refusal : std::uint8_t {
         none,
