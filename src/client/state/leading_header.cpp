@@ -37,11 +37,9 @@ constexpr std::uint64_t footer_section = 0x78;
 
 }  // namespace
 
-message_start make_durable(std::span<std::byte> start, durability wanted,
-                           leading_header& out) noexcept
+message_start make_any_durable(std::span<std::byte> start, durability wanted,
+                               leading_header& out) noexcept
 {
-    if (wanted == durability::as_written)
-        return message_start::read;
     auto const first = peek_descriptor(start);
     if (first == header_section)
         return change_header(start, wanted, out);

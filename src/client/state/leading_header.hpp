@@ -48,8 +48,11 @@ enum class message_start : std::uint8_t {
 /// Promise: the message on the wire decodes to the same message, except for `header.durable`.
 /// A second call changes nothing.
 /// @param start the message, or its first bytes
-message_start make_durable(std::span<std::byte> start, durability wanted,
-                           leading_header& out) noexcept;
+inline message_start make_durable(std::span<std::byte> start, durability wanted,
+                                  leading_header& out) noexcept;
+/// Its part for encodings other than the shortest. @pre `wanted` is not `as_written`
+message_start make_any_durable(std::span<std::byte> start, durability wanted,
+                               leading_header& out) noexcept;
 
 /// Artemis stores a message as large from 100 KiB by default, and that limit can be lowered.
 inline constexpr std::size_t large_message_min = 1'024;
@@ -57,6 +60,24 @@ inline constexpr std::size_t large_message_min = 1'024;
 /// Whether a message begins with a section other than the header or the properties. It then gets
 /// an empty header if peer_profile::needs_header_on_large_message. [3.2]
 bool lacks_leading_section(bytes_view start) noexcept;
+
+inline message_start make_durable(std::span<std::byte> start, durability wanted,
+                                  leading_header& out) noexcept
+{
+    if (wanted == durability::as_written)
+        return message_start::read;
+    auto const at = [&](std::size_t i) { return std::to_integer<unsigned>(start[i]); };
+    if (start.size() >= 7 && at(0) == 0x00 && at(1) == 0x53) [[likely]] {
+        if (at(2) > 0x70 && at(2) <= 0x78) {  // a later section
+            out = {.adds = leading_header::kind::durable};
+            return message_start::read;
+        }
+        // A header as a list8 whose first field is true.
+        if (at(2) == 0x70 && at(3) == 0xc0 && at(4) >= 2 && at(5) >= 1 && at(6) == 0x41)
+            return message_start::read;
+    }
+    return make_any_durable(start, wanted, out);
+}
 
 inline bytes_view leading_header::added() const noexcept
 {
