@@ -102,26 +102,38 @@ void messages(client::session const& session)
     delivery.accept();
 }
 
-// [forward]
-sluice::message for_next_hop(sluice::message m)
+void forwarding(client::session const& session)
 {
-    m.header.delivery_count.reset();
-    m.message_annotations.erase("x-opt-delivery-time");
-    m.message_annotations.erase("x-opt-delivery-delay");
-    return m;
+    sluice::message retried{"tea"};
+    retried.header.delivery_count = 3;
+    retried.message_annotations["x-opt-origin"] = "terrace";
+    session.open_sender("first").send(retried);
+    auto const receiver = session.open_receiver("first");
+    auto const sender = session.open_sender("second");
+    // [forward]
+    auto const delivery = receiver.receive(10s);
+    sender.send(delivery.for_next_hop());
+    delivery.accept();
+    // [forward]
+    auto const next = session.open_receiver("second").receive(10s).message();
+    expect(next.header.delivery_count.value_or(0) == 0
+               && next.message_annotations.find("x-opt-origin"),
+           "only the last hop's parts are removed");
 }
-// [forward]
 
-void forwarding()
+void without_copies(client::session const& session)
 {
-    sluice::message received{"tea"};
-    received.header.delivery_count = 3;
-    received.message_annotations["x-opt-delivery-time"] = std::int64_t{1};
-    received.message_annotations["x-opt-delivery-delay"] = 1s;
-    received.message_annotations["x-opt-origin"] = "terrace";
-    auto const next = for_next_hop(received);
-    expect(!next.header.delivery_count && next.message_annotations.size() == 1,
-           "only the last hop's instructions are removed");
+    auto const sender = session.open_sender("images");
+    sluice::bytes pixels(100'000);
+    auto const logo = std::make_shared<sluice::bytes const>(pixels);
+    // [no copy]
+    sender.send(sluice::message{std::move(pixels)});
+
+    sluice::message sections;  // without a body
+    sections.properties.content_type = "image/png";
+    sender.send(client::with_shared_data(sections, *logo, logo));  // a view, and its owner
+    // [no copy]
+    expect(logo.use_count() == 1, "an accepted send has released its body");
 }
 
 void receive(client::session const& session)
@@ -281,7 +293,7 @@ void transaction(client::session const& session)
     auto const delivery = receiver.receive(10s);
 
     auto tx = session.begin_transaction();
-    done.send(for_next_hop(delivery.message()), tx.posting());
+    done.send(delivery.for_next_hop(), tx.posting());
     tx.accept(delivery);
     tx.commit();  // Without a commit, both are rolled back.
     // [transaction]
@@ -529,7 +541,8 @@ try {
     send_many(session);
     batches(session);
     messages(session);
-    forwarding();
+    forwarding(session);
+    without_copies(session);
     receive(session);
     credit_by_hand(session);
     empty_a_queue(session);

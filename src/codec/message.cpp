@@ -2,6 +2,7 @@
 #include "codec/ascii_case.hpp"
 #include "codec/flatten.hpp"
 #include "codec/lenient_decoding.hpp"
+#include "codec/split_encoding.hpp"
 #include "detail/composite.hpp"
 #include "detail/quick_message.hpp"
 #include "detail/scalar_value.hpp"
@@ -308,6 +309,13 @@ plain_body plain_body_of(message const& m) noexcept
     return {};
 }
 
+std::byte* write_before_content(std::byte* p, message const& m, plain_body const& body,
+                                std::size_t size) noexcept
+{
+    return store(put(write_descriptor(write_head(p, m), body.section), body.code32),
+                 static_cast<std::uint32_t>(size));
+}
+
 /// Encodes in place. A vector fills what it adds with zeros, so a long body is inserted instead.
 [[gnu::noinline]] void append_large(bytes& to, message const& m, std::size_t bound)
 {
@@ -318,11 +326,7 @@ plain_body plain_body_of(message const& m) noexcept
         to.reserve(before + std::max(before, bound));
     to.resize(before + bound - (inserts ? body.content.size() : 0));
     auto* p = to.data() + before;
-    if (inserts)
-        p = store(put(write_descriptor(write_head(p, m), body.section), body.code32),
-                  static_cast<std::uint32_t>(body.content.size()));
-    else
-        p = encode(m, p);
+    p = inserts ? write_before_content(p, m, body, body.content.size()) : encode(m, p);
     to.resize(static_cast<std::size_t>(p - to.data()));
     if (inserts)
         to.insert(to.end(), body.content.begin(), body.content.end());
@@ -419,6 +423,17 @@ void encode(message const& m, bytes& to)
     auto const offset = to.size();
     to.resize(offset + static_cast<std::size_t>(end - scratch.data()));
     std::copy(scratch.data(), end, to.data() + offset);
+}
+
+bytes_view plain_content_of(message const& m) noexcept { return plain_body_of(m).content; }
+
+void encode_before_content(message const& m, std::uint32_t size, bytes& to)
+{
+    auto const body = m.kind() == body_kind::none ? plain_body{section_data} : plain_body_of(m);
+    auto const before = to.size();
+    to.resize(before + encoded_size_bound(m) - body.content.size());
+    auto const* const end = write_before_content(to.data() + before, m, body, size);
+    to.resize(static_cast<std::size_t>(end - to.data()));
 }
 
 std::optional<bytes> message::body_bytes() const

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <sluice/client/detail/reply.hpp>
+#include <sluice/client/encoded_message.hpp>
 #include <sluice/client/options.hpp>
 #include <sluice/client/outcome.hpp>
 #include <sluice/codec/message.hpp>
@@ -17,6 +18,9 @@ struct modification {
     bool undeliverable_here = false;
     encoded_map message_annotations{};
 };
+
+/// What delivery::for_next_hop() does with the parts of a message that applied to its last queue.
+enum class last_hop : std::uint8_t { remove, keep };
 
 /// A handle on a delivery; copies refer to the same one. It does not keep its link open.
 ///
@@ -50,6 +54,15 @@ public:
     /// The same as a copy, which each call decodes anew. Keep it in a variable: the results of
     /// find(), at(), text() and body_value(), and a loop over its properties, point into it.
     sluice::message message() const;
+    /// The message for a sender that forwards it. It shares a large body with this delivery, and
+    /// stays valid after the delivery and its connection have ended. It does not count as a handle.
+    ///
+    /// last_hop::remove leaves out the delivery count, the delivery annotations, and the message
+    /// annotations that delay it or count its deliveries. last_hop::keep changes no byte, and
+    /// allows any message_format(), which the send must then name.
+    /// @throws boost::system::system_error with error::invalid_state on a streamed link. With
+    /// last_hop::remove, as view(), or with error::invalid_argument for a format other than 0.
+    encoded_message for_next_hop(last_hop how = last_hop::remove) const;
     bytes_view tag() const noexcept;
     delivery_number id() const noexcept;
     std::uint32_t message_format() const noexcept;

@@ -49,7 +49,7 @@ public:
     explicit send_pipeline(sender to, pipeline_options options = {});
 
     /// Queues a `message`, a string or an `encoded_message`. If that fills the window, it waits
-    /// until half of the window is free.
+    /// until half of the window is free. It avoids a copy of the body as sender::send() does.
     ///
     /// After error::invalid_argument, error::queue_full or the link's end, the message was not
     /// queued. Cancelling ends only the wait. A coroutine that keeps pushing lets other handlers
@@ -108,7 +108,11 @@ public:
 private:
     static detail::prepared_message prepare(message const& m) { return sender::encode(m); }
     static detail::prepared_message prepare(std::string_view text) { return sender::encode(text); }
-    static detail::prepared_message prepare(encoded_message m) { return {std::move(m.octets)}; }
+    static detail::prepared_message prepare(message&& m) { return sender::encode(std::move(m)); }
+    static detail::prepared_message prepare(encoded_message m)
+    {
+        return sender::encode(std::move(m));
+    }
     /// Suspends only for a full window, or to let the thread's other handlers run.
     template <class Executor>
     static boost::asio::awaitable<void, Executor> push_in_coroutine(

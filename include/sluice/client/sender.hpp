@@ -4,6 +4,7 @@
 #include <sluice/client/body_stream.hpp>
 #include <sluice/client/counters.hpp>
 #include <sluice/client/detail/reply.hpp>
+#include <sluice/client/encoded_message.hpp>
 #include <sluice/client/notifications.hpp>
 #include <sluice/client/options.hpp>
 #include <sluice/client/outcome.hpp>
@@ -22,17 +23,13 @@ class transaction_controller;
 class transaction_core;
 }  // namespace detail
 
-/// Octets that are an encoded message already, moved in and sent without a check.
-struct encoded_message {
-    bytes octets;
-};
-
 namespace detail {
 /// An encoded message, or the reason why it cannot be sent.
 struct prepared_message {
     bytes octets{};
     failure_ptr refusal{};
     bool is_request_or_reply = false;  ///< exempt from the default of sender_options::durable
+    message_tail tail{};
 };
 }  // namespace detail
 
@@ -45,6 +42,9 @@ struct prepared_message {
 /// **async_send / send** wait while there is no credit (until send_options::total_timeout, if set),
 /// then for the outcome (with send_options::timeout). They fail unless the peer accepts the
 /// message, or sender_options::require_accepted is off.
+///
+/// The body of a `message` is copied, unless the message is moved in, has no footer, and its body
+/// is one data section, binary or string. See also with_shared_data() and delivery::for_next_hop().
 ///
 /// Errors after which the peer does not have the message:
 ///  - error::rejected, error::released, error::modified: its outcome, which a handler also gets
@@ -66,13 +66,26 @@ public:
     template <detail::token Token = default_token>
     auto async_send(encoded_message m, send_options options, Token&& token = {}) const
     {
-        return initiate_send({std::move(m.octets)}, std::move(options), false,
+        return initiate_send(encode(std::move(m)), std::move(options), false,
                              std::forward<Token>(token));
     }
     template <detail::token Token = default_token>
     auto async_send(encoded_message m, Token&& token = {}) const
     {
-        return async_send(std::move(m), send_options{}, std::forward<Token>(token));
+        return initiate_send(encode(std::move(m)), send_options{}, false,
+                             std::forward<Token>(token));
+    }
+    template <detail::token Token = default_token>
+    auto async_send(message&& m, send_options options, Token&& token = {}) const
+    {
+        return initiate_send(encode(std::move(m)), std::move(options), false,
+                             std::forward<Token>(token));
+    }
+    template <detail::token Token = default_token>
+    auto async_send(message&& m, Token&& token = {}) const
+    {
+        return initiate_send(encode(std::move(m)), send_options{}, false,
+                             std::forward<Token>(token));
     }
     template <detail::token Token = default_token>
     auto async_send(message const& m, send_options options, Token&& token = {}) const
@@ -97,6 +110,7 @@ public:
 
     /// Blocking. @throws boost::system::system_error
     outcome send(encoded_message m, send_options options = {}) const;
+    outcome send(message&& m, send_options options = {}) const;
     outcome send(message const& m, send_options options = {}) const;
     /// Sends a message whose body is a string.
     outcome send(std::string_view text, send_options options = {}) const;
@@ -122,7 +136,13 @@ public:
     template <detail::token Token = default_token>
     auto async_try_send(encoded_message m, send_options options, Token&& token = {}) const
     {
-        return initiate_send({std::move(m.octets)}, std::move(options), true,
+        return initiate_send(encode(std::move(m)), std::move(options), true,
+                             std::forward<Token>(token));
+    }
+    template <detail::token Token = default_token>
+    auto async_try_send(message&& m, send_options options, Token&& token = {}) const
+    {
+        return initiate_send(encode(std::move(m)), std::move(options), true,
                              std::forward<Token>(token));
     }
     template <detail::token Token = default_token>
@@ -137,6 +157,7 @@ public:
     }
     /// Blocking. @throws boost::system::system_error with error::no_credit, or as send().
     outcome try_send(encoded_message m, send_options options = {}) const;
+    outcome try_send(message&& m, send_options options = {}) const;
     outcome try_send(message const& m, send_options options = {}) const;
     outcome try_send(std::string_view text, send_options options = {}) const;
 
@@ -220,6 +241,11 @@ private:
     friend class detail::transaction_controller;
     friend class detail::transaction_core;
     explicit sender(std::shared_ptr<detail::sender_core> core) noexcept : core_{std::move(core)} {}
+    static detail::prepared_message encode(encoded_message&& m) noexcept
+    {
+        return {.octets = std::move(m.octets), .tail = {m.shared, std::move(m.owner)}};
+    }
+    static detail::prepared_message encode(message&& m);
     static detail::prepared_message encode(message const& m);
     static detail::prepared_message encode(std::string_view text);
     template <class Token>

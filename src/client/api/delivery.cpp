@@ -1,6 +1,8 @@
 // Delivery handles.
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
+#include "client/state/next_hop.hpp"
+#include "client/state/split_payload.hpp"
 #include "codec/flatten.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "engine/default_condition.hpp"
@@ -71,6 +73,26 @@ sluice::message delivery::message() const
     decode_fault fault;
     if (auto const failed = decode_leniently(body(), out, &fault))
         net::throw_error(failed, "the message is malformed: " + fault.message());
+    return out;
+}
+
+encoded_message delivery::for_next_hop(last_hop how) const
+{
+    if (core_->link->streamed())
+        net::throw_error(make_error_code(error::invalid_state),
+                         "for_next_hop() needs the whole message, but the receiver is streamed");
+    if (how == last_hop::remove && message_format() != 0)
+        detail::require_none("for_next_hop() can change only a message of format 0; use "
+                             "last_hop::keep, and set send_options::message_format");
+    encoded_message out;
+    auto const rest =
+        how == last_hop::keep ? body() : detail::write_next_hop_head(body(), view(), out.octets);
+    if (rest.size() <= detail::copied_body_max) {
+        out.octets.insert(out.octets.end(), rest.begin(), rest.end());
+    } else {
+        out.shared = rest;
+        out.owner = core_->lend_body();
+    }
     return out;
 }
 

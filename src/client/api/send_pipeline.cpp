@@ -261,7 +261,7 @@ bool send_pipeline::queue(detail::prepared_message& m, failure_ptr& refusal) con
         refusal = m.refusal ? m.refusal : link.failure();
         return false;
     }
-    auto const size = m.octets.size();
+    auto const size = m.octets.size() + m.tail.shared.size() + m.tail.moved.size();
     auto full = false;
     auto const index = shared_->window->add(size, full);
     if (!index) {

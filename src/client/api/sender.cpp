@@ -3,14 +3,17 @@
 #include "client/driver/sender_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/driver/user_values.hpp"
+#include "client/state/split_payload.hpp"
 #include "codec/flatten.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "codec/send_check.hpp"
+#include "codec/split_encoding.hpp"
 
 #include <sluice/client/sender.hpp>
 #include <sluice/codec/message_writer.hpp>
 
 #include <limits>
+#include <utility>
 
 namespace sluice::client {
 
@@ -43,9 +46,55 @@ try {
     return no_memory_for_message();
 }
 
+/// @pre plain_content_of(m) is not empty
+void move_content(message& m, detail::message_tail& to)
+{
+    auto* const single = std::get_if<value>(&m.body);
+    if (!single) {
+        to.moved.swap(std::get<data_body>(m.body).sections.front());
+    } else if (auto* const binary = single->get_if<bytes>()) {
+        to.moved.swap(*binary);
+    } else {
+        auto text = std::make_shared<std::string const>(std::move(*single->get_if<std::string>()));
+        to.shared = std::as_bytes(std::span{*text});
+        to.owner = std::move(text);
+    }
+}
+
+[[gnu::noinline]] detail::prepared_message encode_around_content(message&& m)
+try {
+    detail::prepared_message out;
+    if (auto violation = find_send_violation(m)) {
+        out.refusal = detail::refusal(std::move(*violation));
+    } else {
+        encode_before_content(m, static_cast<std::uint32_t>(plain_content_of(m).size()),
+                              out.octets);
+        move_content(m, out.tail);
+    }
+    return out;
+} catch (std::bad_alloc const&) {
+    return {.refusal = no_memory_for_message()};
+}
+
+bool has_tail(detail::prepared_message const& m) noexcept
+{
+    return !m.tail.shared.empty() || !m.tail.moved.empty();
+}
+
+void arrange_parts(detail::sender_core const& link, detail::prepared_message& m)
+try {
+    detail::arrange(m.octets, m.tail);
+    if (link.options().text_as_data)
+        detail::join(m.octets, m.tail);
+} catch (std::bad_alloc const&) {
+    m.refusal = no_memory_for_message();
+}
+
 [[gnu::noinline]] void check_and_adapt(detail::sender_core const& link, detail::prepared_message& m,
                                        send_options const& options)
 {
+    if (has_tail(m))
+        arrange_parts(link, m);
     if (!m.refusal && detail::may_have_fault(options))
         m.refusal = detail::refusal(detail::fault_in(options));
     if (!m.refusal && link.options().text_as_data)
@@ -71,6 +120,13 @@ constexpr char const* cannot_be_durable =
 }
 
 }  // namespace
+
+detail::prepared_message sender::encode(message&& m)
+{
+    if (plain_content_of(m).size() <= detail::copied_body_max || !m.footer.empty())
+        return encode(std::as_const(m));
+    return encode_around_content(std::move(m));
+}
 
 detail::prepared_message sender::encode(message const& m)
 try {
@@ -110,7 +166,11 @@ outcome sender::send_and_wait(detail::prepared_message m, send_options const& op
 
 outcome sender::send(encoded_message m, send_options options) const
 {
-    return send_and_wait({std::move(m.octets)}, options, false);
+    return send_and_wait(encode(std::move(m)), options, false);
+}
+outcome sender::send(message&& m, send_options options) const
+{
+    return send_and_wait(encode(std::move(m)), options, false);
 }
 outcome sender::send(message const& m, send_options options) const
 {
@@ -122,7 +182,11 @@ outcome sender::send(std::string_view text, send_options options) const
 }
 outcome sender::try_send(encoded_message m, send_options options) const
 {
-    return send_and_wait({std::move(m.octets)}, options, true);
+    return send_and_wait(encode(std::move(m)), options, true);
+}
+outcome sender::try_send(message&& m, send_options options) const
+{
+    return send_and_wait(encode(std::move(m)), options, true);
 }
 outcome sender::try_send(message const& m, send_options options) const
 {
@@ -182,7 +246,9 @@ SLUICE_FLATTEN void sender::start_send(detail::prepared_message&& m, send_option
                                        bool only_with_credit, detail::reply_ptr<outcome> r) const
 {
     using detail::durability;
-    if (detail::needs_extras(options) || core_->options().text_as_data) [[unlikely]]
+    auto const is_plain =
+        !has_tail(m) && !detail::needs_extras(options) && !core_->options().text_as_data;
+    if (!is_plain) [[unlikely]]
         check_and_adapt(*core_, m, options);
     auto const wanted =
         detail::durability_of(core_->options(), options.settled || m.is_request_or_reply, options.message_format);
@@ -192,7 +258,13 @@ SLUICE_FLATTEN void sender::start_send(detail::prepared_message&& m, send_option
         && detail::make_durable(m.octets, wanted, header) == detail::message_start::read;
     if (m.refusal || (!is_readable && wanted == durability::always)) [[unlikely]]
         return refuse_send(*core_, std::move(m.refusal), options, std::move(r));
-    core_->start_send(std::move(m.octets), header, options, only_with_credit, std::move(r));
+    if (!is_plain) [[unlikely]]
+        return core_->start_send(std::move(m), header, options, only_with_credit, std::move(r));
+    core_->start_plain_send({.reply = std::move(r),
+                             .payload = std::move(m.octets),
+                             .settled = options.settled,
+                             .only_with_credit = only_with_credit,
+                             .header = header});
 }
 
 void sender::start_close(amqp_error why, detail::reply_ptr<> r) const

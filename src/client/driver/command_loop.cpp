@@ -68,7 +68,7 @@ void command_loop::push_send(sender_core& link, send_call&& call) noexcept
 {
     // The handler of such a send runs on a session's executor, so no handler there can wait for it.
     auto const can_wait = call.reply && call.reply->batched();
-    auto const size = call.payload.size();
+    auto const size = call.counted_bytes;
     if (!mailbox_.push(std::in_place_type<send_command>, link, std::move(call)))
         link.refuse(std::move(call));  // NOLINT(bugprone-use-after-move): a refusal leaves it
     else if (!can_wait || !can_wait_for_batch(size))

@@ -49,6 +49,12 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
     d->link->core().push_outcome(last);
 }
 
+std::shared_ptr<void const> delivery_core::lend_body()
+{
+    is_lent_.store(true, std::memory_order_relaxed);
+    return std::make_shared<delivery_ref>(this);
+}
+
 void delivery_core::undo_drop() noexcept
 {
     outcome = outcome_kind::none;

@@ -14,7 +14,8 @@
 
 namespace sluice::client::detail {
 
-/// Its owners are the ledger, the inbox, commands, calls, and all handles together.
+/// Its owners are the ledger, the inbox, commands, calls, loans of its body, and all handles
+/// together.
 using delivery_ref = boost::intrusive_ptr<delivery_core>;
 
 inline constexpr std::array encoded_released{std::byte{0x00}, std::byte{0x53}, std::byte{0x26},
@@ -57,6 +58,14 @@ public:
     /// Makes it ready for a new first handle. On the strand. @pre drop_handle() has queued it
     void undo_drop() noexcept;
     bool has_handles() const noexcept { return handles_.load(std::memory_order_acquire) > 0; }
+    /// Keeps `body` as it is, without delaying the release of a delivery that is dropped.
+    /// @pre the caller has a handle
+    std::shared_ptr<void const> lend_body();
+    /// Whether the strand may take `body` away. lend_body() comes before the end of its handle.
+    bool is_body_unused() const noexcept
+    {
+        return !has_handles() && !is_lent_.load(std::memory_order_relaxed);
+    }
 
     /// While it is set, the link's end returns the delivery like one that is still in the inbox.
     void set_unseen(bool is) noexcept { unseen.store(is, std::memory_order_relaxed); }
@@ -137,6 +146,7 @@ private:
             std::default_delete<delivery_core>{}(d);
     }
 
+    std::atomic<bool> is_lent_{false};
     std::atomic<std::uint32_t> owners_{0};
     std::atomic<std::uint32_t> handles_{1};  // counts the first one in advance
 };

@@ -6,6 +6,7 @@
 #include "client/state/leading_header.hpp"
 #include "client/threads/endpoint.hpp"
 
+#include <sluice/client/encoded_message.hpp>
 #include <sluice/client/outcome.hpp>
 #include <sluice/engine/delivery.hpp>
 #include <sluice/net/never.hpp>
@@ -15,6 +16,7 @@ namespace sluice::client::detail {
 /// The parts that most sends do without.
 struct send_extras {
     std::shared_ptr<stream_core> stream{};  ///< instead of a payload and a reply
+    message_tail tail{};                    ///< `shared` follows the payload
     bytes tag{};
     bytes state{};
     std::shared_ptr<transaction_posts> posts{};  ///< the transaction that it is part of
@@ -69,11 +71,13 @@ struct send_call {
     std::uint16_t weight = 0;    ///< in the connection's traffic_watch
     leading_header header{};
 
-    /// The whole message. It refers to `payload`.
+    /// A send with a tail has its header in `payload`.
+    bool has_tail() const noexcept { return extras && !extras->tail.shared.empty(); }
+    /// The whole message. It refers to `payload` and the tail.
     engine::payload wire() const noexcept
     {
         if (header.adds == leading_header::kind::none)
-            return {payload};
+            return {payload, extras ? extras->tail.shared : bytes_view{}};
         return {header.added(), bytes_view{payload}.subspan(header.skipped)};
     }
     /// Runs once, at the start, because `payload` and `header` can change later.

@@ -4,6 +4,7 @@
 #include "client/driver/stream_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/state/send_verdict.hpp"
+#include "client/state/split_payload.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/threads/subscription.hpp"
 #include "codec/flatten.hpp"
@@ -18,13 +19,25 @@ constexpr milliseconds unseen_period{1'000};
 /// The payload goes back with the reply: see reply_base::spent and completion_queue::defer().
 void return_payload(send_call& call) noexcept { call.reply->spent.swap(call.payload); }
 
+/// A moved body takes the place of the payload, and a shared one is free before the call completes.
+[[gnu::noinline]] void release_tail(send_call& call) noexcept
+{
+    if (!call.extras->tail.moved.empty())
+        call.payload.swap(call.extras->tail.moved);
+    call.extras->tail = {};
+}
+
 [[gnu::noinline]] void add_missing_header(send_call& call)
 {
     if (call.extras && call.extras->message_format != 0)
         return;
     if (call.stream())
         return call.stream()->add_missing_header();
-    if (call.payload.size() >= large_message_min && lacks_leading_section(call.wire().head))
+    if (call.wire().size() < large_message_min || !lacks_leading_section(call.wire().head))
+        return;
+    if (call.has_tail())
+        insert_header(call.payload, {.adds = leading_header::kind::empty});
+    else
         call.header.adds = leading_header::kind::empty;
 }
 
@@ -76,16 +89,23 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
         core().push_send(*this, std::move(call));
 }
 
-void sender_core::start_send(bytes&& payload, leading_header header, send_options const& options,
-                             bool only_with_credit, reply_ptr<outcome>&& r)
+void sender_core::start_plain_send(send_call&& call) { start(std::move(call)); }
+
+void sender_core::start_send(prepared_message&& m, leading_header header,
+                             send_options const& options, bool only_with_credit,
+                             reply_ptr<outcome>&& r)
 {
     send_call call{.reply = std::move(r),
-                   .payload = std::move(payload),
+                   .payload = std::move(m.octets),
                    .settled = options.settled,
                    .only_with_credit = only_with_credit,
                    .header = header};
-    if (needs_extras(options)) [[unlikely]]
+    if (needs_extras(options))
         add_extras(call, options);
+    if (!m.tail.shared.empty()) {
+        insert_header(call.payload, std::exchange(call.header, {}));
+        call.make_extras().tail = std::move(m.tail);
+    }
     start(std::move(call));
 }
 
@@ -386,7 +406,7 @@ void sender_core::hand_over(send& s)
         try {
             if (core().profile().needs_header_on_large_message) [[unlikely]]
                 add_missing_header(call);
-            if (call.stream() || call.payload.size() > long_send_bytes) [[unlikely]]
+            if (call.stream() || call.counted_bytes > long_send_bytes) [[unlikely]]
                 watch_length(s.id);
             return call.stream() ? link.send(*call.stream(), o)
                                  : link.send(call.wire(), o);
@@ -397,8 +417,8 @@ void sender_core::hand_over(send& s)
     if (!made) [[unlikely]]
         return fail_to_hand_over(s, made.error());
     call.delivery = *made;
-    if (call.stream() || call.payload.size() >= traffic_watch::large_frame_bytes) [[unlikely]]
-        call.weight = core().traffic().on_send(call.stream() ? SIZE_MAX : call.payload.size());
+    if (call.stream() || call.counted_bytes >= traffic_watch::large_frame_bytes) [[unlikely]]
+        call.weight = core().traffic().on_send(call.stream() ? SIZE_MAX : call.counted_bytes);
     send_ledger<send_call>::on_handed_over(s);
     if (has_credit || call.control())
         timeouts_.start(s);
@@ -527,6 +547,8 @@ void sender_core::cancel(key id, std::error_code why)
     if (live)
         std::ignore = engine()->cancel(*call.delivery);
     if (live && call.delivery->sent_bytes() >= call.wire().size()) {
+        if (call.has_tail())
+            release_tail(call);
         call.payload = bytes{};  // The send stays until the peer settles, if it ever does.
         call.header = {};
     }
@@ -641,6 +663,8 @@ void sender_core::on_outcome(engine::event const& e, send& s)
         return;
     // The discharge decides a transactional outcome, so this side settles it. [4.4.1]
     auto const settles_here = !e.final && kind == outcome_kind::transactional;
+    if (e.final && s.call.has_tail())
+        release_tail(s.call);
     if (e.final && s.call.reply)
         return_payload(s.call);
     auto given = kind == outcome_kind::accepted

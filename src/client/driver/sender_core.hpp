@@ -29,8 +29,12 @@ public:
     // ---- any thread
 
     void start_open(std::shared_ptr<sender_core> user, reply_ptr<client::sender> r);
-    void start_send(bytes&& payload, leading_header header, send_options const& options,
-                    bool only_with_credit, reply_ptr<outcome>&& r);
+    /// @pre arrange() has been applied to a message with a tail
+    [[gnu::noinline]] void start_send(prepared_message&& m, leading_header header,
+                                      send_options const& options, bool only_with_credit,
+                                      reply_ptr<outcome>&& r);
+    /// The short way for a send without a tail, and with options that need no extras.
+    void start_plain_send(send_call&& call);
     /// Sends to a coordinator; the timeout (0 for the link's) runs even without credit.
     void start_command(encoded_message m, reply_ptr<outcome> r,
                        std::unique_ptr<control_call> control, milliseconds timeout);

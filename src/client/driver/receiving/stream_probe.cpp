@@ -92,7 +92,7 @@ void probe_for_stream(session_core const& beside, std::string const& address, mi
                       std::error_code code, failure_ptr why, client::receiver const&) mutable {
         if (code)
             return sent(code, std::move(why), {});
-        to->start_send(std::move(body), {},
+        to->start_send({.octets = std::move(body)}, {},
                        {.total_timeout = std::min(timeout, request_blocked_max)}, false,
                        continue_with<outcome>(std::move(sent), cancelling));
     };

@@ -172,7 +172,7 @@ void unsettled_deliveries::on_outcome(delivery_ref const& d)
 {
     link_.on_traffic();
     auto const is_delayed = (d->dropped || d->paced) && backs_off(*d);
-    if (d->incoming && !d->has_handles() && !d->failed)
+    if (d->incoming && d->is_body_unused() && !d->failed)
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
     if (is_delayed) [[unlikely]]
         hold_failed(d);

@@ -2,6 +2,7 @@
 #include "client/driver/sending/resender.hpp"
 
 #include "client/driver/sender_core.hpp"
+#include "client/state/split_payload.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/writer.hpp>
@@ -44,6 +45,8 @@ send_recovery::peer_knows knowledge_in(std::optional<raw_value> const& state)
     auto const from = link_.options().replies.lock();
     if (!from || !from->reattached() || !from->remote().source.dynamic)
         return;
+    if (call.has_tail())
+        join(call.payload, call.extras->tail);
     message m;
     if (decode(call.payload, m))
         return;
