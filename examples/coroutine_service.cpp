@@ -18,12 +18,7 @@ try {
     client::send_options const bounded{.total_timeout = 20s};
     while (true) {
         auto const delivery = co_await from.async_receive();
-        auto message = delivery.message();
-        // These applied to the first queue, and would harm the message in the next one.
-        message.header.delivery_count.reset();
-        message.message_annotations.erase("x-opt-delivery-time");
-        message.message_annotations.erase("x-opt-delivery-delay");
-        co_await to.async_send(message, bounded);
+        co_await to.async_send(delivery.for_next_hop(), bounded);
         delivery.try_accept();
     }
 } catch (boost::system::system_error const& e) {

@@ -16,22 +16,13 @@ namespace client = sluice::client;
 using namespace std::chrono_literals;
 
 /// The service's own work. It returns nothing for an order that can never be processed.
-std::optional<sluice::message> process(client::delivery const& order)
-{
-    sluice::message content;
-    try {
-        content = order.message();
-    } catch (boost::system::system_error const&) {  // It is malformed.
+std::optional<client::encoded_message> process(client::delivery const& order)
+try {
+    if (order.message().body_text() == "poison")
         return std::nullopt;
-    }
-    if (content.body_text() == "poison")
-        return std::nullopt;
-    // These applied to the order's own queue, and would harm the result.
-    content.header.durable.reset();
-    content.header.delivery_count.reset();
-    content.message_annotations.erase("x-opt-delivery-time");
-    content.message_annotations.erase("x-opt-delivery-delay");
-    return content;
+    return order.for_next_hop();
+} catch (boost::system::system_error const&) {  // It is malformed.
+    return std::nullopt;
 }
 
 int main(int argc, char** argv)
@@ -45,7 +36,8 @@ try {
     client::connection_options const options{.reconnect = client::reconnect_options{}};
     auto const connection = container.connect(argc > 1 ? argv[1] : "amqp://localhost", options);
     auto const output = argc > 4 ? container.connect(argv[4], options) : connection;
-    auto const results = output.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"));
+    auto const results =
+        output.open_sender(client::queue_address(argc > 3 ? argv[3] : "out"), {.durable = true});
 
     // Returning accepts the order. An exception retries it, for as long as an outage lasts.
     auto const handle = [&](client::delivery const& order) {

@@ -998,6 +998,15 @@ class Embedded(Shell):
             self.sh(f"sluice send $H/dead -b x --durable; sluice recv $H/dead -c 1 --ack modify; sluice move $H/dead $Q {option}")
             self.assertEqual(self.drain()[0]["header"].get("delivery_count", 0), expected)
 
+    def test_move_keeps_a_large_body_with_and_without_edits(self) -> None:
+        body = " ".join(map(str, range(1, 10_001)))
+        for option, expected in (("", 1), ("--reset-delivery-count --duplicate-ids renew", 0)):
+            self.sh("seq -s ' ' 10000 | sluice send $H/dead - -P _AMQ_DUPL_ID=old; sluice recv $H/dead -c 1 --ack modify")
+            self.sh(f"sluice move $H/dead $Q {option}")
+            [moved] = self.drain()
+            self.assertEqual((moved["value"], moved["header"].get("delivery_count", 0)), (body, expected))
+            self.assertEqual(moved["application_properties"]["_AMQ_DUPL_ID"] == "old", not option)
+
     def test_help_fits_a_terminal_and_describes_every_option(self):
         listed = self.sh("sluice help").decode().split("Subcommands:\n")[1].split("\n\n")[0]
         self.assertNotIn("\n   ", listed)

@@ -2,6 +2,7 @@
 #include "tools/move/message_edits.hpp"
 
 #include "codec/lenient_decoding.hpp"
+#include "codec/map_filter.hpp"
 
 #include <sluice/codec/message_view.hpp>
 #include <sluice/codec/reader.hpp>
@@ -70,24 +71,10 @@ bool may_have_property(bytes_view content, std::string_view name)
 
 bytes without_annotation(bytes_view content, message_view const& view, std::string_view name)
 {
-    bytes kept;
-    std::size_t count = 0;
-    map_reader entries{view.message_annotations};
-    while (auto const entry = entries.next()) {
-        if (entry->name() == name)
-            continue;
-        for (auto const part : {entry->key.encoded, entry->value.encoded})
-            kept.insert(kept.end(), part.begin(), part.end());
-        count += 2;
-    }
     auto const old = view.message_annotations.encoded;
     auto const first = content.begin() + (old.data() - content.data());
     bytes out(content.begin(), first);
-    out.push_back(std::byte{0xd1});  // [1.6.23] map32, with its size and count
-    for (auto const number : {kept.size() + 4, count})
-        for (auto const shift : {24, 16, 8, 0})
-            out.push_back(static_cast<std::byte>(number >> shift));
-    out.insert(out.end(), kept.begin(), kept.end());
+    append_map_without(out, view.message_annotations, {&name, 1});
     out.insert(out.end(), first + std::ssize(old), content.end());
     return out;
 }

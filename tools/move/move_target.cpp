@@ -12,6 +12,7 @@
 #include <boost/asio/bind_executor.hpp>
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <random>
 #include <stdexcept>
 #include <utility>
@@ -25,6 +26,18 @@ try {
     return d.message_format() == 0 ? d.view() : message_view{};
 } catch (boost::system::system_error const&) {
     return {};
+}
+
+/// The message as it came. Its `octets`, which the edits change, have all that precedes the body.
+client::encoded_message cut_before_body(client::delivery const& d, message_view const& view)
+{
+    auto out = d.for_next_hop(client::last_hop::keep);
+    auto const* const body = view.encoded_body.data();
+    auto const cut = body ? static_cast<std::size_t>(body - d.body().data()) : d.body().size();
+    auto const front = out.shared.first(cut - std::min(cut, out.octets.size()));
+    out.octets.insert(out.octets.end(), front.begin(), front.end());
+    out.shared = out.shared.subspan(front.size());
+    return out;
 }
 
 bool is_expired(message_view const& view)
@@ -79,17 +92,19 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
     id_prefix_ = fmt::format("{:08x}{:08x}{:08x}-", random(), random(), random());
 }
 
-bytes move_target::copy_of(item const& message, message_view const& view)
+client::encoded_message move_target::copy_of(item const& message, message_view const& view)
 {
-    auto const body = message.delivery.body();
     auto const has_cc =
         routes_by_cc_ && !map_reader{view.message_annotations}.find(cc_annotation).empty();
     if (has_cc && !removes_cc_ && warn_)
         std::exchange(warn_, {})(
             "warning: a message has a CC header, so the exchange also routes it by those keys, "
             "perhaps back to the source; a queue as the target avoids that");
-    auto content = has_cc && removes_cc_ ? without_annotation(body, view, cc_annotation)
-                                         : bytes(body.begin(), body.end());
+    auto copy = cut_before_body(message.delivery, view);
+    auto& content = copy.octets;
+    if (has_cc && removes_cc_)
+        content =
+            without_annotation(message.delivery.body().first(content.size()), view, cc_annotation);
     auto const renews = edits_.ids == duplicate_ids::renew;
     if ((renews || edits_.reset_delivery_count) && message.delivery.message_format() != 0)
         throw std::invalid_argument{"it does not have the standard message format"};
@@ -100,7 +115,7 @@ bytes move_target::copy_of(item const& message, message_view const& view)
     if (renews)
         replace_property(content, duplicate_id_property,
                          id_prefix_ + std::to_string(message.ticket.number));
-    return content;
+    return copy;
 }
 
 /// A broker can refuse a message by ending the link or the connection, which is then restored.
@@ -150,7 +165,7 @@ void move_target::send(item message)
                      "a message was not sent, because its absolute-expiry-time has passed and the "
                      "target may drop it; --reset-delivery-count removes that time");
     }
-    bytes content;
+    client::encoded_message content;
     try {
         content = copy_of(message, view);
     } catch (std::invalid_argument const& e) {
@@ -159,20 +174,25 @@ void move_target::send(item message)
     }
     if (!waiting_.empty()
         || (drops_duplicates_ && edits_.ids == duplicate_ids::check
-            && may_have_property(content, duplicate_id_property)))
+            && may_have_property(content.octets, duplicate_id_property)))
         return waiting_.push_back({std::move(message), std::move(content), losses_});
     if (trial_.keeps_times() || message.delivery.message_format() != 0)
         return send_plain(std::move(message), std::move(content));
-    auto without_time =
-        without_passed_delivery_time(content, timestamp::from(std::chrono::system_clock::now()));
+    auto head_without_time = without_passed_delivery_time(
+        content.octets, timestamp::from(std::chrono::system_clock::now()));
     using step = delivery_time_trial::step;
-    auto const next = without_time ? trial_.on_passed_time() : step::send;
+    auto const next = head_without_time ? trial_.on_passed_time() : step::send;
+    if (!head_without_time || next == step::send)
+        return send_plain(std::move(message), std::move(content));
+    client::encoded_message without_time{*std::move(head_without_time), content.shared,
+                                         content.owner};
     if (next == step::try_unchanged)
-        return start_trial(std::move(message), std::move(content), *std::move(without_time));
-    send_plain(std::move(message), std::move(next == step::send ? content : *without_time));
+        return start_trial(std::move(message), std::move(content), std::move(without_time));
+    send_plain(std::move(message), std::move(without_time));
 }
 
-void move_target::start_trial(item message, bytes content, bytes without_time)
+void move_target::start_trial(item message, client::encoded_message content,
+                              client::encoded_message without_time)
 {
     auto on_outcome = [this, message = std::move(message), without_time = std::move(without_time)](
                           client::error_code code, client::outcome const& o) {
@@ -191,18 +211,18 @@ void move_target::start_trial(item message, bytes content, bytes without_time)
                 send(std::move(next));
         }
     };
-    sender_.async_send(client::encoded_message{std::move(content)}, {.timeout = client::no_timeout},
+    sender_.async_send(std::move(content), {.timeout = client::no_timeout},
                        boost::asio::bind_executor(executor_, std::move(on_outcome)));
 }
 
-void move_target::send_plain(item message, bytes content)
+void move_target::send_plain(item message, client::encoded_message content)
 {
     auto const format = message.delivery.message_format();
     auto on_outcome = [this, message = std::move(message)](client::error_code code,
                                                            client::outcome const& o) {
         done_(message, result_of_send(code, o), fault_of(code, o, message.ticket.size));
     };
-    sender_.async_send(client::encoded_message{std::move(content)},
+    sender_.async_send(std::move(content),
                        {.message_format = format, .timeout = client::no_timeout},
                        boost::asio::bind_executor(executor_, std::move(on_outcome)));
 }
@@ -228,7 +248,7 @@ void move_target::choose_batch()
             done_(next, send_result::stored, {});
             waiting_.erase(waiting_.begin() + static_cast<std::ptrdiff_t>(batch_));
         } else {
-            size += next.content.size();
+            size += next.content.octets.size() + next.content.shared.size();
             ++batch_;
         }
     }
@@ -275,7 +295,7 @@ void move_target::post_batch(client::transaction const& in)
                 commit(in);
         };
         options.message_format = message.delivery.message_format();
-        sender_.async_send(client::encoded_message{message.content}, options,
+        sender_.async_send(message.content, options,
                            boost::asio::bind_executor(executor_, std::move(on_outcome)));
     }
 }
@@ -301,7 +321,7 @@ void move_target::end_batch(commit_plan::ending how)
     auto const goes_on = commits_.on_end(size, how);
     for (std::size_t i = 0; how == commit_plan::ending::committed && i < size; ++i) {
         auto const& message = waiting_.front();
-        if (may_have_property(message.content, duplicate_id_property))
+        if (may_have_property(message.content.octets, duplicate_id_property))
             committed_.on_done(message.ticket.fingerprint, message.losses != losses_);
         done_(message, send_result::stored, {});
         waiting_.pop_front();

@@ -58,16 +58,17 @@ public:
 
 private:
     struct entry : item {
-        bytes content;
+        client::encoded_message content;
         std::uint64_t losses = 0;  // of the source, when it arrived
         bool is_checked = false;   // for being a redelivery
     };
 
-    bytes copy_of(item const& message, message_view const& view);
+    client::encoded_message copy_of(item const& message, message_view const& view);
     std::string fault_of(client::error_code code, client::outcome const& o, std::size_t size) const;
     std::string latest_refusal() const;
-    void send_plain(item message, bytes content);
-    void start_trial(item message, bytes content, bytes without_time);
+    void send_plain(item message, client::encoded_message content);
+    void start_trial(item message, client::encoded_message content,
+                     client::encoded_message without_time);
     void choose_batch();
     void post_batch(client::transaction const& in);
     void commit(client::transaction const& in);
