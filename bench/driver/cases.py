@@ -26,6 +26,7 @@ from .peers import (
     PROTON_CPP,
     READ_LOOP,
     RECEIVE_LOOP,
+    SHARED_PIPELINE,
     VIEW,
     Peer,
 )
@@ -116,13 +117,13 @@ MANY_CONNECTIONS = Case(
 RATES = (
     DEFAULT_OPTIONS,
     replace(MEDIUM, choices=(*MEDIUM.choices, COPYING)),
-    large("16 KiB", {"size": 16 * KIB, "credit": 100}, (4, 8, 16, 32), CLIENT),
+    large("16 KiB", {"size": 16 * KIB, "credit": 100}, (4, 8, 16, 32), CLIENT, PIPELINE, SHARED_PIPELINE),
     LARGE,
     large("64 KiB, TLS", {"size": 64 * KIB, "credit": 32}, (1, 2, 4, 8), CLIENT, tls=True),
     large("1 MiB, 4 pending", {"size": MIB, "credit": 8}, (1, 2), CLIENT.tuned(in_flight=4)),
     large("64 KiB", {"size": 64 * KIB, "credit": 100}, (1, 2, 4, 8), CLIENT, PIPELINE),
     # The first 200 sends are made before the clock starts, so they must be a small part of a run.
-    replace(large("1 MiB", {"size": MIB, "credit": 100}, (1, 2), CLIENT, PIPELINE), count_min=1000),
+    replace(large("1 MiB", {"size": MIB, "credit": 100}, (1, 2), CLIENT, PIPELINE, SHARED_PIPELINE), count_min=1000),
     STREAMED,
     STREAM_READER,
     MANY_CONNECTIONS,

@@ -58,6 +58,7 @@ VIEW = Peer("Sluice client, `delivery.view()`", "socket_bench", "sluice").tuned(
 ADAPTIVE = Peer("Sluice client, adaptive prefetch", "socket_bench", "sluice").tuned(adaptive=True)
 CONSUMER = Peer("Sluice client, `consume()`", "socket_bench", "consumer", listens="send").tuned(adaptive=True)
 PIPELINE = Peer("Sluice client, `send_pipeline`", "socket_bench", "blocking-pipeline")
+SHARED_PIPELINE = Peer("Sluice client, `send_pipeline`, shared body", "socket_bench", "shared-pipeline")
 COROUTINE_PIPELINE = Peer("Sluice client, co_await pipeline", "socket_bench", "coroutine-pipeline")
 BARE = Peer("Bare TCP stream", "socket_bench", "bare")
 BARE_LOOP = Peer("Bare loop of writes", "socket_bench", "bare-loop")

@@ -8,7 +8,7 @@ from functools import partial
 from . import cases, comparisons
 from .cases import KIB, Case
 from .comparisons import CONTROL, Comparison, earlier_name, is_ours
-from .peers import BARE, BARE_LOOP, CLIENT, ENGINE, NO_REP_MOVSB, PROTON_37, PROTON_CPP, SIDES, Options, Peer, Timed, transfer
+from .peers import BARE, BARE_LOOP, CLIENT, ENGINE, NO_REP_MOVSB, PROTON_37, PROTON_CPP, SHARED_PIPELINE, SIDES, Options, Peer, Timed, transfer
 from .process import BenchError, Sample, output_of
 from .rounds import MEASUREMENT_ERRORS, Context, Results, Rounds, interleave, medians, table
 from .tuning import tune
@@ -68,7 +68,7 @@ def tuned_opponent(context: Context, case: Case, options: Options, count_min: in
 def contenders(context: Context, case: Case, opponents: Sequence[Peer]) -> Iterator[Peer]:
     """In the order of a round. The control comes last, so that it shows the most drift."""
     for peer in case.peers[:-1]:
-        if context.earlier and peer.kind != ENGINE.kind:
+        if context.earlier and peer.kind not in {ENGINE.kind, SHARED_PIPELINE.kind}:
             program = str(context.earlier.build / "bench" / peer.program)
             yield replace(peer, name=earlier_name(peer.name, context.earlier.version), program=program)
         yield peer

@@ -47,7 +47,7 @@ void with_sender(socket_work const& w)
     client::container container{sluice_options(w)};
     auto const connection = sluice_connect(container, w);
     auto const sender =
-        connection.open_sender(socket_broker{w.through}.address, {.durable = false});
+        connection.open_sender(socket_broker{w.through}.address, sluice_sender_options(w));
     socket_meter meter{w};
     Loop(w, sender, build_plain(w), meter);
     meter.report();
@@ -68,6 +68,17 @@ inline void blocking_receive(socket_work const& w, client::receiver const& from,
 {
     do {
         sluice_consume(w, from.receive());
+    } while (!meter.count());
+}
+
+/// As blocking_receive(), with settle() in place of accept().
+inline void settling_receive(socket_work const& w, client::receiver const& from,
+                             socket_meter& meter)
+{
+    do {
+        auto const delivery = from.receive();
+        sluice_check(w, delivery);
+        delivery.settle();
     } while (!meter.count());
 }
 
@@ -120,6 +131,20 @@ inline void blocking_push(socket_work const& w, client::sender const& to, messag
     client::send_pipeline const pipeline{to, {.send = {.settled = w.presettled}}};
     do {
         pipeline.push(m);
+    } while (!meter.count());
+    pipeline.flush().or_throw();
+}
+
+/// As blocking_push(), but every message refers to the same body.
+inline void shared_push(socket_work const& w, client::sender const& to, message const& m,
+                        socket_meter& meter)
+{
+    client::send_pipeline const pipeline{to, {.send = {.settled = w.presettled}}};
+    auto const body = std::make_shared<bytes const>(w.size, std::byte{'x'});
+    message sections;
+    sections.header = m.header;
+    do {
+        pipeline.push(client::with_shared_data(sections, *body, body));
     } while (!meter.count());
     pipeline.flush().or_throw();
 }

@@ -67,6 +67,12 @@ inline client::connection sluice_connect(client::container& container, socket_wo
     return container.connect("amqps://127.0.0.1:" + w.port, options);
 }
 
+/// A durable run has the default options.
+inline client::sender_options sluice_sender_options(socket_work const& w)
+{
+    return w.durable ? client::sender_options{} : client::sender_options{.durable = false};
+}
+
 inline message build_plain(socket_work const& w)
 {
     message m{bytes(w.size, std::byte{'x'})};
@@ -405,7 +411,7 @@ inline void sluice_send(socket_work const& w)
         pace_connections(w);
         auto const session = connections.back().begin();
         for (unsigned i = 0; i < w.links; ++i)
-            lane.links.push_back(session.open_sender(broker.address, {.durable = false}));
+            lane.links.push_back(session.open_sender(broker.address, sluice_sender_options(w)));
         for (unsigned i = 0; i < w.idle_links; ++i) idle.push_back(session.open_sender("idle"));
         for (unsigned i = 0; i < w.idle_sessions; ++i)
             idle.push_back(connections.back().begin().open_sender("idle"));
