@@ -112,6 +112,15 @@ TEST(UncopiedBody, NeedsNoMemoryInAnyWayOfSending)
     EXPECT_LT(heap.peak_growth(), size / 2);
 }
 
+TEST(UncopiedBody, CountsAgainstTheByteLimitWithoutItsAddedHeader)
+{
+    client_rig rig;
+    auto const to = rig.sender();
+    auto const m = sharing(pattern());
+    to.async_send(m, [](error_code, client::outcome const&) {});
+    EXPECT_EQ(to.outstanding_bytes(), m.octets.size() + m.shared.size());
+}
+
 TEST(UncopiedBody, FillsThePipelinesWindow)
 {
     client_rig rig;

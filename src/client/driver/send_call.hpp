@@ -4,6 +4,7 @@
 #include "client/driver/call.hpp"
 #include "client/driver/control_call.hpp"
 #include "client/state/leading_header.hpp"
+#include "client/state/split_payload.hpp"
 #include "client/threads/endpoint.hpp"
 
 #include <sluice/client/encoded_message.hpp>
@@ -83,9 +84,15 @@ struct send_call {
     /// Runs once, at the start, because `payload` and `header` can change later.
     void count_bytes() noexcept
     {
-        counted_bytes = held_bytes = wire().size();
-        if (header.adds != leading_header::kind::none)
-            held_bytes = counted_bytes + header.skipped - header.added().size();
+        counted_bytes = wire().size();
+        if (!has_tail())  // add_tail() has counted it without the added header
+            held_bytes = payload.size();
+    }
+    void add_tail(message_tail&& tail)
+    {
+        held_bytes = payload.size() + tail.shared.size();
+        insert_header(payload, std::exchange(header, {}));
+        make_extras().tail = std::move(tail);
     }
     send_extras& make_extras()
     {

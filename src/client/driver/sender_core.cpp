@@ -102,10 +102,8 @@ void sender_core::start_send(prepared_message&& m, leading_header header,
                    .header = header};
     if (needs_extras(options))
         add_extras(call, options);
-    if (!m.tail.shared.empty()) {
-        insert_header(call.payload, std::exchange(call.header, {}));
-        call.make_extras().tail = std::move(m.tail);
-    }
+    if (!m.tail.shared.empty())
+        call.add_tail(std::move(m.tail));
     start(std::move(call));
 }
 
