@@ -341,8 +341,8 @@ struct receiver_options {
     std::size_t stream_buffer_max = 1u << 20;
     /// An unsettled delivery that an exception destroys is handed out again after a backoff,
     /// which starts at 10 ms and doubles up to this value while failures continue. It returns to
-    /// the peer as failed instead if the receiver is streamed, has manual or adaptive credit,
-    /// belongs to a listener, or reads from Service Bus.
+    /// the peer as failed instead if the receiver is streamed, belongs to a listener, or reads
+    /// from Service Bus. At 1,024 kept messages or `prefetch_bytes_max`, it requests no more.
     milliseconds failure_backoff_max{1'000};
     /// For a source that is a log: the message annotation that holds each message's ascending
     /// position. After a reconnect, messages that were already settled are not delivered again.
