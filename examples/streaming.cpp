@@ -39,12 +39,10 @@ std::size_t receive(client::receiver receiver)
     auto const delivery = receiver.receive(std::chrono::seconds{30});
     sluice::bytes some(part_size);
     std::size_t size = 0;
-    try {
-        while (true) size += delivery.read_some(some);
-    } catch (boost::system::system_error const& e) {
-        if (e.code() != boost::asio::error::eof)
-            throw;
-    }
+    boost::system::error_code code;
+    while (!code) size += delivery.read_some(some, code);
+    if (code != boost::asio::error::eof)
+        throw boost::system::system_error{code};
     delivery.accept();
     return size;
 }

@@ -1,5 +1,6 @@
 // Streamed messages, both ways.
 #include "support/client_rig.hpp"
+#include "support/heap.hpp"
 
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/use_future.hpp>
@@ -276,6 +277,67 @@ TEST(Stream, APresettledDeliveryHoldsItsCreditUntilItIsReadOrDropped)
     rig.peer.deliver(1, octets("unread"), true);
     receiver.receive();
     EXPECT_EQ(rig.peer.skip_to<flow>()->delivery_count, sequence_number{2});
+}
+
+TEST(Stream, ADeliveryThatHasArrivedWholeIsReadInPartsOfAnySize)
+{
+    client_rig rig;
+    auto const receiver = rig.receiver({.streamed = true});
+    rig.peer.deliver(0, octets("abcde"));
+    rig.peer.deliver(1, octets("f"));
+    auto const first = receiver.receive();
+    auto const second = receiver.receive();
+    EXPECT_TRUE(first.body().empty());
+    std::array<std::byte, 3> some{};
+    error_code code;
+    auto const read = [&](client::delivery const& d) {
+        return std::string{text_of(bytes_view{some}.first(d.read_some(some, code)))};
+    };
+    EXPECT_EQ(read(second), "f");
+    EXPECT_EQ(first.read_some({}, code), 0u);
+    EXPECT_FALSE(code);
+    EXPECT_EQ(read(first), "abc");
+    EXPECT_EQ(read(first), "de");
+    EXPECT_FALSE(code);
+    for (auto i = 0; i != 2; ++i) {
+        EXPECT_EQ(read(first), "");
+        EXPECT_EQ(code, boost::asio::error::eof);
+    }
+    first.accept();
+    EXPECT_EQ(read(first), "");
+    EXPECT_EQ(code, error::already_settled);
+}
+
+TEST(Stream, AReadWithAnErrorCodeReportsTheEndOfADeliveryThatCameInParts)
+{
+    client_rig rig;
+    auto const receiver = rig.receiver({.streamed = true});
+    rig.peer.deliver(0, octets("ab"), false, {}, true);
+    auto const d = receiver.receive();
+    std::array<std::byte, 16> some{};
+    error_code code = boost::asio::error::eof;
+    EXPECT_EQ(d.read_some(some, code), 2u);
+    EXPECT_FALSE(code);
+    rig.peer.send(transfer{.handle = handle{0}, .more = false}, 0, octets("c"));
+    EXPECT_EQ(d.read_some(some, code), 1u);
+    EXPECT_EQ(d.read_some(some, code), 0u);
+    EXPECT_EQ(code, boost::asio::error::eof);
+}
+
+TEST(Stream, ADeliveryThatHasBeenReadHoldsNoMemoryForItsBody)
+{
+    constexpr std::uint32_t count = 200;
+    client_rig rig;
+    auto const receiver = rig.receiver({.credit_window = count, .streamed = true});
+    bytes content(10'000);
+    std::vector<client::delivery> held;
+    heap_watch const heap;
+    for (std::uint32_t i = 0; i != count; ++i) {
+        rig.peer.deliver(i, content);
+        held.push_back(receiver.receive());
+        for (error_code code; !code;) held.back().read_some(content, code);
+    }
+    EXPECT_LT(heap.peak_growth(), count * content.size() / 2);
 }
 
 TEST(Stream, AReadAfterTheAnswerIsToldSo)

@@ -11,9 +11,9 @@ namespace {
 
 constexpr unsigned data_code = 0x75, sequence_code = 0x76, value_code = 0x77;
 
-unsigned at(bytes const& b, std::size_t i) noexcept { return std::to_integer<unsigned>(b[i]); }
+unsigned at(bytes_view b, std::size_t i) noexcept { return std::to_integer<unsigned>(b[i]); }
 
-std::uint64_t big_endian(bytes const& b, std::size_t from, std::size_t size) noexcept
+std::uint64_t big_endian(bytes_view b, std::size_t from, std::size_t size) noexcept
 {
     std::uint64_t out = 0;
     for (auto i = from; i != from + size; ++i) out = out << 8 | at(b, i);
@@ -77,19 +77,20 @@ bool body_extractor::feed(bytes_view in, bytes& out)
 /// Looks at the header again with each octet: it has fifteen at most.
 bool body_extractor::start_section()
 {
-    auto const have = header_.size();
-    if (at(header_, 0) != 0x00)
+    bytes_view const header{header_.data(), header_.size()};
+    auto const have = header.size();
+    if (at(header, 0) != 0x00)
         return fail("the message is malformed: a section has no descriptor [3.2]");
     if (have < 2)
         return true;
-    auto const wide = at(header_, 1) == 0x80;  // ulong instead of smallulong
-    if (!wide && at(header_, 1) != 0x53)
+    auto const wide = at(header, 1) == 0x80;  // ulong instead of smallulong
+    if (!wide && at(header, 1) != 0x53)
         return fail("the message is malformed: a section's descriptor is not a ulong [3.2]");
     auto const constructor_at = std::size_t{wide ? 10u : 3u};
     if (have <= constructor_at)
         return true;
-    auto const section = big_endian(header_, 2, constructor_at - 2);
-    auto const constructor = at(header_, constructor_at);
+    auto const section = big_endian(header, 2, constructor_at - 2);
+    auto const constructor = at(header, constructor_at);
     auto const width = size_width(constructor);
     if (width && have <= constructor_at + *width)
         return true;
@@ -103,7 +104,7 @@ bool body_extractor::start_section()
     auto const null_data = constructor == 0x40;  // also how JMS sends a message without a body
     if (is_body_ && !octets && !null_data)
         return fail("the body is neither text nor bytes; use --format json");
-    left_ = width ? big_endian(header_, constructor_at + 1, *width) : fixed_width(constructor);
+    left_ = width ? big_endian(header, constructor_at + 1, *width) : fixed_width(constructor);
     header_.clear();
     return true;
 }

@@ -3,6 +3,8 @@
 
 #include <sluice/codec/types.hpp>
 
+#include <boost/container/static_vector.hpp>
+
 #include <cstdint>
 #include <string>
 
@@ -25,7 +27,8 @@ private:
     bool start_section();
     bool fail(std::string what);
 
-    bytes header_;            // of the section that begins, until it is all here
+    /// Of the section that begins, until it is all here.
+    boost::container::static_vector<std::byte, 15> header_;
     std::uint64_t left_ = 0;  // octets of its content
     bool is_body_ = false;    // those are wanted
     std::string fault_;

@@ -132,29 +132,27 @@ body_copier::~body_copier()
     watcher_.join();
 }
 
-bytes_view body_copier::read_some(client::delivery const& from)
+std::optional<bytes_view> body_copier::read_some(client::delivery const& from)
 {
-    is_reading_ = true;
-    auto const size = from.read_some(encoded_);
-    is_reading_ = false;
-    return bytes_view{encoded_}.first(size);
+    client::error_code code;
+    is_reading_.store(true, std::memory_order_relaxed);
+    auto const size = from.read_some(encoded_, code);
+    is_reading_.store(false, std::memory_order_relaxed);
+    if (!code)
+        return bytes_view{encoded_}.first(size);
+    if (code != boost::asio::error::eof)
+        throw boost::system::system_error{code};
+    return std::nullopt;
 }
 
 void body_copier::copy(client::delivery const& from, text_sink const& out)
 {
     body_extractor extractor;
-    auto const pass_on = [&](bytes_view part) {
-        body_.clear();
-        if (extractor.feed(part, body_))
-            out({reinterpret_cast<char const*>(body_.data()), body_.size()});
-    };
     // Even an unwanted body is read to its end, or the rest would block the link.
-    try {
-        for (;;) pass_on(read_some(from));
-    } catch (boost::system::system_error const& e) {
-        is_reading_ = false;
-        if (e.code() != boost::asio::error::eof)
-            throw;
+    while (auto const part = read_some(from)) {
+        body_.clear();
+        if (extractor.feed(*part, body_))
+            out({reinterpret_cast<char const*>(body_.data()), body_.size()});
     }
     if (!extractor.finish())
         throw unwanted_body{extractor.fault()};

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cstdint>
 #include <future>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <thread>
@@ -74,7 +75,8 @@ public:
     void copy(client::delivery const& from, text_sink const& out);
 
 private:
-    bytes_view read_some(client::delivery const& from);
+    /// @returns nothing at the end
+    std::optional<bytes_view> read_some(client::delivery const& from);
 
     bytes encoded_ = bytes(std::size_t{256} << 10);
     bytes body_;

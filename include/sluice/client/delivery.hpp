@@ -126,6 +126,9 @@ public:
             });
     }
     std::size_t read_some(std::span<std::byte> into) const;
+    /// The same, but the end and other failures set `code` and return 0. For a small message, an
+    /// exception costs more than its receipt.
+    std::size_t read_some(std::span<std::byte> into, error_code& code) const;
 
     executor const& get_executor() const noexcept;
     static bytes accepted_state();

@@ -56,7 +56,7 @@ delivery::reference::~reference()
         detail::delivery_core::drop_handle(core);
 }
 
-bytes_view delivery::body() const noexcept { return core_->body; }
+bytes_view delivery::body() const noexcept { return core_->visible_body(); }
 
 message_view delivery::view() const
 {
@@ -191,6 +191,23 @@ std::size_t delivery::read_some(std::span<std::byte> into) const
 {
     return detail::wait_for<std::size_t>(
         [&](detail::reply_ptr<std::size_t> r) { start_read(into, std::move(r)); });
+}
+
+std::size_t delivery::read_some(std::span<std::byte> into, error_code& code) const
+{
+    detail::require_blocking_allowed();
+    std::size_t size = 0;
+    if (core_->is_streamed && !core_->is_in_parts) {
+        code = core_->read_whole(into, size);
+        return size;
+    }
+    try {
+        size = read_some(into);
+        code = {};
+    } catch (boost::system::system_error const& e) {
+        code = e.code();
+    }
+    return size;
 }
 
 }  // namespace sluice::client

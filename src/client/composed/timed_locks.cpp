@@ -34,7 +34,7 @@ held_deliveries::arrival arrival_of(delivery_core const& d)
 {
     auto const tag = d.tag.view();
     held_deliveries::arrival out{.id = d.key, .tag = {tag.begin(), tag.end()}};
-    if (message_view sections; !decode_leniently(bytes_view{d.body}, sections)) {
+    if (message_view sections; !decode_leniently(d.visible_body(), sections)) {
         auto const annotations = sections.message_annotations.encoded;
         out.message_annotations.assign(annotations.begin(), annotations.end());
     }

@@ -77,7 +77,7 @@ void command_loop::push_send(sender_core& link, send_call&& call) noexcept
 
 bool command_loop::push_outcome(delivery_ref d, bool alone) noexcept
 {
-    auto const size = d->body.size();
+    auto const size = d->visible_body().size();
     auto const& given = *d;                 // The caller has another reference.
     if (d->link->abandoned()) [[unlikely]]  // It may be the last, and an open may follow at once.
         d->link->end().place().announce_end();

@@ -5,13 +5,24 @@
 
 #include <sluice/codec/codec.hpp>
 
+#include <boost/asio/error.hpp>
+
+#include <algorithm>
+
 namespace sluice::client::detail {
+namespace {
+
+constexpr std::size_t large_body_min = std::size_t{32} << 10;
+
+}  // namespace
 
 delivery_core::delivery_core(std::shared_ptr<receiver_core> const& of, engine::incoming_delivery& d)
     : link{of},
-      body{link->streamed() ? bytes{} : d.link().take_body(d)},
+      body{link->streamed() && !d.complete() ? bytes{} : d.link().take_body(d)},
       id{d.id()},
       message_format{d.message_format()},
+      is_streamed{link->streamed()},
+      is_in_parts{is_streamed && !d.complete()},
       settled{d.settled()},
       incoming{&d}
 {
@@ -20,8 +31,7 @@ delivery_core::delivery_core(std::shared_ptr<receiver_core> const& of, engine::i
 
 [[gnu::noinline]] delivery_core::~delivery_core()
 {
-    constexpr std::size_t large = 32 * 1024;
-    if (body.capacity() >= large) [[unlikely]]
+    if (body.capacity() >= large_body_min) [[unlikely]]
         return_body();
 }
 
@@ -35,12 +45,41 @@ delivery_core::delivery_core(std::shared_ptr<receiver_core> const& of, engine::i
         });
 }
 
+std::error_code delivery_core::read_whole(std::span<std::byte> into, std::size_t& size)
+{
+    constexpr std::size_t kept_max = 256;  // the engine reuses such a buffer with the outcome
+    size = 0;
+    if (!settled && answered.load(std::memory_order_acquire))
+        return make_error_code(error::already_settled);
+    if (is_reading_.exchange(true, std::memory_order_acquire))
+        return make_error_code(error::invalid_state);
+    auto const left = bytes_view{body}.subspan(read_position_);
+    size = std::min(left.size(), into.size());
+    std::copy_n(left.data(), size, into.data());
+    read_position_ += size;
+    auto const is_read = size == left.size();
+    if (is_read) {
+        read_position_ = 0;
+        body.clear();
+        if (body.capacity() >= large_body_min)
+            return_body();
+        else if (body.capacity() > kept_max)
+            body = bytes{};
+    }
+    is_reading_.store(false, std::memory_order_release);
+    if (is_read && settled && !answered.exchange(true, std::memory_order_acq_rel))
+        link->core().push_outcome(this);  // frees its credit
+    if (left.empty())
+        return boost::system::error_code{boost::asio::error::eof};
+    return {};
+}
+
 void delivery_core::drop_handle(delivery_core* d) noexcept
 {
     if (d->handles_.fetch_sub(1, std::memory_order_acq_rel) != 1)
         return;
     delivery_ref const last{d, false};
-    if (d->answered.load(std::memory_order_acquire) || (d->settled && !d->link->streamed())
+    if (d->answered.load(std::memory_order_acquire) || (d->settled && !d->is_streamed)
         || d->claim())
         return;
     d->outcome = outcome_kind::released;

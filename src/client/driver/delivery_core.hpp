@@ -37,7 +37,7 @@ public:
     /// When the release of a delivery that was dropped without an outcome is delayed.
     enum class backoff : std::uint8_t { if_repeated, always, never };
 
-    /// On the strand. It takes the body unless the link is streamed.
+    /// On the strand. It takes the body, unless the link is streamed and more frames are to come.
     delivery_core(std::shared_ptr<receiver_core> const& of, engine::incoming_delivery& d);
     delivery_core(delivery_core const&) = delete;
     delivery_core& operator=(delivery_core const&) = delete;
@@ -67,6 +67,13 @@ public:
         return !has_handles() && !is_lent_.load(std::memory_order_relaxed);
     }
 
+    /// What delivery::body() shows.
+    bytes_view visible_body() const noexcept { return is_streamed ? bytes_view{} : body; }
+    /// Any thread. Reads a streamed delivery that had arrived whole, and frees it at its end.
+    /// @pre is_streamed && !is_in_parts
+    /// @returns asio::error::eof, error::already_settled, error::invalid_state during another read
+    std::error_code read_whole(std::span<std::byte> into, std::size_t& size);
+
     /// While it is set, the link's end returns the delivery like one that is still in the inbox.
     void set_unseen(bool is) noexcept { unseen.store(is, std::memory_order_relaxed); }
 
@@ -95,11 +102,14 @@ public:
     }
 
     std::shared_ptr<receiver_core> const link;
-    bytes body;  ///< the encoded message, in the engine's own buffer; empty if it is streamed
+    bytes body;  ///< the encoded message, in the engine's own buffer; empty if it is in parts
     engine::delivery_tag tag;
     delivery_number const id;
     std::uint32_t const message_format;
     clock_time arrived{};  ///< in the session's buffer; set before it enters the inbox
+
+    bool const is_streamed;
+    bool const is_in_parts;  ///< its body stays with the engine, and streamed_reads serves it
 
     std::atomic<bool> settled;  ///< by the sender, in advance or by an abort
     std::atomic<bool> answered{false};
@@ -147,6 +157,8 @@ private:
     }
 
     std::atomic<bool> is_lent_{false};
+    std::atomic<bool> is_reading_{false};  // its setter may change `body` and read_position_
+    std::size_t read_position_ = 0;
     std::atomic<std::uint32_t> owners_{0};
     std::atomic<std::uint32_t> handles_{1};  // counts the first one in advance
 };

@@ -402,7 +402,7 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
         made->position = *position;
     unsettled_.add(made);
     if (auto* const observer = core().observed())
-        observer->tell(observed_delivery{facts(), made->body.size()});
+        observer->tell(observed_delivery{facts(), made->visible_body().size()});
     return made;
 }
 

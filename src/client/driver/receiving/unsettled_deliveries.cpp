@@ -151,7 +151,7 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
     auto* const incoming = d.incoming;
     auto const presettled = d.settled.load(std::memory_order_relaxed);
     if (!incoming || (d.outcome != outcome_kind::accepted && !presettled) || d.counted || d.awaited
-        || d.kept || d.transaction || d.position || link_.streamed() || link_.abandoned())
+        || d.kept || d.transaction || d.position || d.is_in_parts || link_.abandoned())
         return false;
     auto& link = incoming->link();
     if (link.over() || engine::receiver::outlasts_settle(*incoming))
@@ -221,11 +221,11 @@ way_back unsettled_deliveries::way_for_failed(bool is_stale) const
     if (d.failed || d.on_drop == delivery_core::backoff::always)
         return true;
     if (d.on_drop == delivery_core::backoff::never
-        || !source.redelivers(read_returned(d.body, false)))
+        || !source.redelivers(read_returned(d.visible_body(), false)))
         return false;
     if (!dropped_)
         dropped_ = std::make_unique<dropped_messages>();
-    return dropped_->is_repeated({.encoded_message = d.body,
+    return dropped_->is_repeated({.encoded_message = d.visible_body(),
                                   .number = d.key,
                                   .next_number = ledger_.end_key(),
                                   .now = link_.core().now()});
