@@ -14,4 +14,7 @@ std::error_code decode_leniently(bytes_view encoded, message& out, decode_fault*
 std::error_code decode_leniently(bytes_view encoded, message_view& out,
                                  decode_fault* fault = nullptr) noexcept;
 
+/// The same message with valid text outside its body, or nothing if it is malformed otherwise.
+std::optional<bytes> with_valid_text(bytes_view encoded);
+
 }  // namespace sluice

@@ -345,7 +345,8 @@ std::byte* write_before_content(std::byte* p, message const& m, plain_body const
     return make_error_code(e);
 }
 
-/// The same message with valid text outside its body, or nothing if it is malformed otherwise.
+}  // namespace
+
 [[gnu::cold]] std::optional<bytes> with_valid_text(bytes_view encoded)
 {
     bytes out;
@@ -364,6 +365,8 @@ std::byte* write_before_content(std::byte* p, message const& m, plain_body const
     }
     return out;
 }
+
+namespace {
 
 [[gnu::noinline]] std::error_code decode_any_leniently(bytes_view encoded, message& out,
                                                        decode_fault* fault)

@@ -30,8 +30,12 @@ std::string hex_text(std::uint32_t number, unsigned width, std::string_view digi
 
 std::string hex_text(bytes_view data, std::string_view digits)
 {
-    std::string out;
-    for (auto const b : data) out += hex_text(std::to_integer<std::uint32_t>(b), 2, digits);
+    std::string out(2 * data.size(), '0');
+    auto* next = out.data();
+    for (auto const b : data) {
+        *next++ = digits[std::to_integer<std::size_t>(b >> 4)];
+        *next++ = digits[std::to_integer<std::size_t>(b) & 15];
+    }
     return out;
 }
 
@@ -76,14 +80,18 @@ std::string to_base64(bytes_view data)
 {
     std::string out((data.size() + 2) / 3 * 4, '=');
     auto* next = out.data();
-    for (std::size_t i = 0; i < data.size(); i += 3) {
-        auto const count = std::min<std::size_t>(data.size() - i, 3);
+    auto const put_group = [&](std::size_t at, std::size_t count) {
         std::uint32_t group = 0;
         for (std::size_t k = 0; k < count; ++k)
-            group |= std::to_integer<std::uint32_t>(data[i + k]) << (16 - 8 * k);
-        for (std::size_t k = 0; k <= count; ++k)
-            *next++ = base64_digits[group >> (18 - 6 * k) & 63];
-    }
+            group |= std::to_integer<std::uint32_t>(data[at + k]) << (16 - 8 * k);
+        std::array const digits{base64_digits[group >> 18], base64_digits[group >> 12 & 63],
+                                base64_digits[group >> 6 & 63], base64_digits[group & 63]};
+        next = std::copy_n(digits.begin(), count + 1, next);
+    };
+    auto const rest = data.size() % 3;
+    for (std::size_t at = 0; at != data.size() - rest; at += 3) put_group(at, 3);
+    if (rest != 0)
+        put_group(data.size() - rest, rest);
     return out;
 }
 

@@ -1,6 +1,6 @@
 // A dumped message reads back as the same message.
+#include "dump_text.hpp"
 #include "tools/json/dump_reader.hpp"
-#include "tools/json/dump_writer.hpp"
 
 #include <gtest/gtest.h>
 
@@ -14,7 +14,7 @@ namespace {
 message restored(std::string const& line) { return dump_reader{}.add_line(line).value().content; }
 void expect_round_trip(message const& m)
 {
-    EXPECT_TRUE(restored(dump_line(m)) == m) << dump_line(m);
+    EXPECT_TRUE(restored(test::dump_text(m)) == m) << test::dump_text(m);
 }
 
 std::string refusal(std::string const& line)
@@ -117,6 +117,7 @@ TEST(Dump, KeepsEverySection)
                     "other"};
     m.application_properties["@uuid"] = "text";
     m.footer.add(std::uint64_t{1}, 2.0);
+    m.body = value{};
     expect_round_trip(m);
     m.body = data_body{{bytes(1), bytes{}, bytes(3)}};
     expect_round_trip(m);

@@ -47,6 +47,25 @@ TEST(JsonText, ReplacesWhatIsNoUtf8)
         EXPECT_TRUE(is_utf8(right)) << json(right);
 }
 
+TEST(JsonText, ACharacterIsEscapedAtAnyPositionOfALongText)
+{
+    for (auto const& [character, escaped] :
+         std::initializer_list<std::pair<std::string, std::string>>{{"\"", "\\\""},
+                                                                    {"\x1f", "\\u001f"},
+                                                                    {"\x7f", "\\u007f"},
+                                                                    {"\xc2\x9f", "\\u009f"},
+                                                                    {"\xc2\xa0", "\xc2\xa0"}}) {
+        std::string text;
+        std::string expected;
+        for (std::size_t run = 0; run != 200; ++run) {
+            (text += std::string(run, 'a')) += character;
+            (expected += std::string(run, 'a')) += escaped;
+        }
+        EXPECT_TRUE(json(text) == '"' + expected + '"') << escaped;
+    }
+    EXPECT_EQ(json(std::string(10'000, '\x01')).size(), 60'002u);
+}
+
 TEST(JsonText, NumbersReadBackAndOthersAreStrings)
 {
     EXPECT_EQ(json(0.1), "0.1");

@@ -1,6 +1,8 @@
 // Values of every type and messages of every kind as JSON.
 #include "tools/json/message_json.hpp"
 
+#include <sluice/codec/message.hpp>
+
 #include <gtest/gtest.h>
 
 #include <limits>
@@ -22,10 +24,14 @@ bytes octets(std::initializer_list<unsigned> list)
     return out;
 }
 
-std::string to_json(message const& m, json_object o = {})
+std::string to_json(message const& m)
 {
-    add_sections(o, m);
-    return o.text();
+    std::string text;
+    text_sink const out = [&text](std::string_view part) { text += part; };
+    json_members o{out};
+    add_sections(o, checked_message{encoded(m)});
+    o.close();
+    return text;
 }
 
 TEST(MessageJson, WhatJsonHasIsWhatItIs)
@@ -89,8 +95,8 @@ TEST(MessageJson, AMessageHasTheSectionsThatAreSet)
     m.application_properties["k"] = 2.5;
     m.footer[symbol{"f"}] = false;
     EXPECT_EQ(
-        to_json(m, json_object{}.add("delivery_tag", "AA==")),
-        R"({"delivery_tag":"AA==","header":{"durable":true,"delivery_count":2},)"
+        to_json(m),
+        R"({"header":{"durable":true,"delivery_count":2},)"
         R"("message_annotations":{"x-a":1},"properties":{"message_id":7,"user_id":{"@binary":"AA=="},)"
         R"("content_type":"text/plain","creation_time":{"@timestamp":5}},)"
         R"("application_properties":{"k":2.5},"value":"body","footer":{"f":false}})");

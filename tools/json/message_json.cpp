@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 
 #include <cmath>
-#include <set>
 #include <utility>
 
 namespace sluice::tools {
@@ -44,56 +43,6 @@ void append_tagged(std::string& to, std::string_view tag, std::string_view text)
     to += o.text();
 }
 
-void append_items(std::string& to, std::vector<value> const& items)
-{
-    to += '[';
-    for (auto const& item : items) {
-        if (&item != items.data())
-            to += ',';
-        append_json(to, item);
-    }
-    to += ']';
-}
-
-void append_map(std::string& to, value_map const& map)
-{
-    if (is_json_object(map)) {
-        json_object o;
-        for (auto const& [key, content] : map) {
-            std::string json;
-            append_json(json, content);
-            o.add_json(*key.text(), json);
-        }
-        to += o.text();
-        return;
-    }
-    to += "{\"@map\":[";
-    bool first = true;
-    for (auto const& [key, content] : map) {
-        to += std::exchange(first, false) ? "[" : ",[";
-        append_json(to, key);
-        to += ',';
-        append_json(to, content);
-        to += ']';
-    }
-    to += "]}";
-}
-
-/// The descriptors of an array belong to each of its items.
-void append_array(std::string& to, value_array const& array)
-{
-    if (array.descriptors.empty())
-        return append_items(to, array.items);
-    value_list items;
-    for (auto const& item : array.items) {
-        value v = item;
-        for (auto i = array.descriptors.size(); i-- > 0;)
-            v = described_value{.descriptor = array.descriptors[i], .content = std::move(v)};
-        items.push_back(std::move(v));
-    }
-    append_items(to, items);
-}
-
 struct appender {
     std::string& to;
 
@@ -122,20 +71,6 @@ struct appender {
         to += json_object{}.add("@timestamp", v.milliseconds).text();
     }
     void operator()(uuid const& v) const { append_tagged(to, "@uuid", uuid_text(v)); }
-    void operator()(bytes const& v) const { append_tagged(to, "@binary", base64(v)); }
-    void operator()(std::string const& v) const { append_json(to, std::string_view{v}); }
-    void operator()(symbol_string const& v) const { append_tagged(to, "@symbol", v.text); }
-    void operator()(value_list const& v) const { append_items(to, v); }
-    void operator()(value_map const& v) const { append_map(to, v); }
-    void operator()(value_array const& v) const { append_array(to, v); }
-    void operator()(described_value const& v) const
-    {
-        to += "{\"@described\":[";
-        append_json(to, v.descriptor);
-        to += ',';
-        append_json(to, v.content);
-        to += "]}";
-    }
 };
 
 template <class... T>
@@ -150,120 +85,188 @@ void append_first_of(std::string& to, value const& v)
         to += "null";
 }
 
-std::string header_json(header const& h)
+void write_scalar(text_sink const& out, value const& v)
 {
-    json_object o;
-    if (h.durable)
-        o.add("durable", *h.durable);
-    if (h.priority)
-        o.add("priority", std::uint64_t{*h.priority});
-    if (h.ttl)
-        o.add("ttl", std::uint64_t{*h.ttl});
-    if (h.first_acquirer)
-        o.add("first_acquirer", *h.first_acquirer);
-    if (h.delivery_count)
-        o.add("delivery_count", std::uint64_t{*h.delivery_count});
-    return o.empty() ? "" : o.text();
+    std::string text;
+    append_first_of<std::int32_t, std::int64_t, bool, double, std::uint8_t, std::uint16_t,
+                    std::uint32_t, std::uint64_t, std::int8_t, std::int16_t, float, decimal32,
+                    decimal64, decimal128, char32_t, timestamp, uuid>(text, v);
+    out(text);
 }
 
-std::string properties_json(message_properties const& p)
+void write_binary(text_sink const& out, std::string_view content)
 {
-    json_object o;
-    auto const any = [&](std::string_view name, value const& v) {
-        if (v.is_null())
-            return;
-        std::string json;
-        append_json(json, v);
-        o.add_json(name, json);
-    };
-    auto const optional = [&](std::string_view name, auto const& v) {
+    out(R"({"@binary":")");
+    write_base64(out, content);
+    out("\"}");
+}
+
+void write_map(text_sink const& out, encoded_value const& map)
+{
+    auto items = map.items();
+    if (map.has_distinct_text_keys()) {
+        json_members o{out};
+        while (items.left() != 0) {
+            o.add(items.next().content());
+            write_json(out, items.next());
+        }
+        return o.close();
+    }
+    out(R"({"@map":[)");
+    while (items.left() != 0) {
+        write_json(out, items.take(2));
+        out(items.left() != 0 ? "," : "]}");
+    }
+}
+
+/// The descriptors of an array belong to each of its items.
+void write_array(text_sink const& out, encoded_value const& array)
+{
+    auto const descriptors = array.descriptors();
+    out("[");
+    for (auto items = array.items(); items.left() != 0;) {
+        for (auto rest = descriptors; rest.left() != 0; out(",")) {
+            out(R"({"@described":[)");
+            write_json(out, rest.next());
+        }
+        write_json(out, items.next());
+        for (auto open = descriptors.left(); open != 0; --open) out("]}");
+        if (items.left() != 0)
+            out(",");
+    }
+    out("]");
+}
+
+void add_header(json_members& to, header const& h)
+{
+    json_members o{to, "header"};
+    auto const flag = [&](std::string_view name, std::optional<bool> v) {
         if (v)
-            any(name, value{*v});
+            o.add(name)(*v ? "true" : "false");
     };
-    auto const symbolic = [&](std::string_view name, std::optional<symbol_string> const& v) {
+    auto const count = [&](std::string_view name, std::optional<std::uint32_t> v) {
         if (v)
-            o.add(name, v->text);  // cannot be anything but a symbol
+            o.add(name)(std::to_string(*v));
+    };
+    flag("durable", h.durable);
+    count("priority", h.priority);
+    count("ttl", h.ttl);
+    flag("first_acquirer", h.first_acquirer);
+    count("delivery_count", h.delivery_count);
+    o.close();
+}
+
+void add_properties(json_members& to, properties const& p)
+{
+    json_members o{to, "properties"};
+    auto const any = [&](std::string_view name, raw_value v) {
+        if (!is_null(v))
+            write_json(o.add(name), encoded_value{v});
+    };
+    auto const text = [&](std::string_view name, std::optional<std::string_view> v) {
+        if (v)
+            write_json_string(o.add(name), *v);
+    };
+    auto const symbolic = [&](std::string_view name, symbol v) {
+        if (!v.text.empty())
+            text(name, v.text);  // cannot be anything but a symbol
+    };
+    auto const fixed = [&](std::string_view name, auto const& v) {
+        if (v)
+            write_scalar(o.add(name), value{*v});
     };
     any("message_id", p.message_id);
-    optional("user_id", p.user_id);
-    optional("to", p.to);
-    optional("subject", p.subject);
-    optional("reply_to", p.reply_to);
+    if (p.user_id)
+        write_binary(o.add("user_id"), sluice::detail::as_chars(*p.user_id));
+    any("to", p.to);
+    text("subject", p.subject);
+    any("reply_to", p.reply_to);
     any("correlation_id", p.correlation_id);
     symbolic("content_type", p.content_type);
     symbolic("content_encoding", p.content_encoding);
-    optional("absolute_expiry_time", p.absolute_expiry_time);
-    optional("creation_time", p.creation_time);
-    optional("group_id", p.group_id);
-    optional("group_sequence", p.group_sequence);
-    optional("reply_to_group_id", p.reply_to_group_id);
-    return o.empty() ? "" : o.text();
+    fixed("absolute_expiry_time", p.absolute_expiry_time);
+    fixed("creation_time", p.creation_time);
+    text("group_id", p.group_id);
+    fixed("group_sequence", p.group_sequence);
+    text("reply_to_group_id", p.reply_to_group_id);
+    o.close();
 }
 
-void add_body(json_object& o, message const& m)
+void add_body(json_members& o, checked_message const& m)
 {
-    std::string json;
-    if (auto const* const v = m.body_value()) {
-        if (auto const* const text = v->get_if<std::string>()) {
-            o.add("value", *text);
-        } else if (auto const* const binary = v->get_if<bytes>()) {
-            o.add_base64("value", {binary, 1}, R"({"@binary":")", "\"}");
-        } else {
-            append_json(json, *v);
-            o.add_json("value", json);
+    auto const kind = m.sections().body;
+    if (kind == body_kind::value) {
+        write_json(o.add("value"), m.body_value());
+    } else if (kind == body_kind::data) {
+        auto const& out = o.add("data");
+        out("\"");
+        m.for_each_part([](std::string_view part) { return part.size() / 3 * 3; },
+                        [&out](std::string_view part) { write_base64(out, part); });
+        out("\"");
+    } else if (kind == body_kind::sequence) {
+        auto const& out = o.add("sequence");
+        auto const* separator = "[";
+        for (body_reader body{m.sections()}; auto const list = body.next(); separator = ",") {
+            out(separator);
+            write_json(out, encoded_value{*list}.items());
         }
-    } else if (auto const* const data = std::get_if<data_body>(&m.body)) {
-        o.add_base64("data", data->sections);
-    } else if (auto const* const sequence = std::get_if<sequence_body>(&m.body)) {
-        json += '[';
-        for (auto const& list : sequence->sections) {
-            if (&list != sequence->sections.data())
-                json += ',';
-            append_items(json, list);
-        }
-        json += ']';
-        o.add_json("sequence", json);
+        out("]");
     }
 }
 
 }  // namespace
 
+void write_json(text_sink const& out, encoded_value const& v)
+{
+    switch (v.type()) {
+    case value_type::binary: return write_binary(out, v.content());
+    case value_type::string: return write_json_string(out, v.content());
+    case value_type::symbol:
+        out(R"({"@symbol":)");
+        write_json_string(out, v.content());
+        return out("}");
+    case value_type::list: return write_json(out, v.items());
+    case value_type::map: return write_map(out, v);
+    case value_type::array: return write_array(out, v);
+    case value_type::described:
+        out(R"({"@described":)");
+        write_json(out, v.items());
+        return out("}");
+    default: return write_scalar(out, v.scalar());
+    }
+}
+
+void write_json(text_sink const& out, value_items items)
+{
+    out("[");
+    while (items.left() != 0) {
+        write_json(out, items.next());
+        if (items.left() != 0)
+            out(",");
+    }
+    out("]");
+}
+
 void append_json(std::string& to, value const& v)
 {
-    append_first_of<bool, std::uint8_t, std::uint16_t, std::uint32_t, std::uint64_t, std::int8_t,
-                    std::int16_t, std::int32_t, std::int64_t, float, double, decimal32, decimal64,
-                    decimal128, char32_t, timestamp, uuid, bytes, std::string, symbol_string,
-                    value_list, value_map, value_array, described_value>(to, v);
+    auto const encoding = encoded(v);
+    write_json([&to](std::string_view part) { to += part; }, encoded_value{raw_value{encoding}});
 }
 
-bool is_json_object(value_map const& map)
+void add_sections(json_members& o, checked_message const& m)
 {
-    std::set<std::string_view> keys;
-    for (auto const& [key, content] : map)
-        if (auto const text = key.text(); !text || !keys.insert(*text).second)
-            return false;
-    return true;
-}
-
-void add_sections(json_object& o, message const& m)
-{
-    auto const section = [&](std::string_view name, std::string const& json) {
-        if (!json.empty())
-            o.add_json(name, json);
+    auto const map = [&o](std::string_view name, raw_value raw) {
+        if (encoded_value const content{raw}; content.items().left() != 0)
+            write_map(o.add(name), content);
     };
-    auto const map = [&](std::string_view name, value_map const& content) {
-        std::string json;
-        if (!content.empty())
-            append_map(json, content);
-        section(name, json);
-    };
-    section("header", header_json(m.header));
-    map("delivery_annotations", m.delivery_annotations);
-    map("message_annotations", m.message_annotations);
-    section("properties", properties_json(m.properties));
-    map("application_properties", m.application_properties);
+    auto const& sections = m.sections();
+    add_header(o, sections.header);
+    map("delivery_annotations", sections.delivery_annotations);
+    map("message_annotations", sections.message_annotations);
+    add_properties(o, sections.properties);
+    map("application_properties", sections.application_properties);
     add_body(o, m);
-    map("footer", m.footer);
+    map("footer", sections.footer);
 }
 
 }  // namespace sluice::tools

@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 
 namespace sluice::tools {
@@ -18,40 +19,61 @@ unsigned octet(std::string_view text, std::size_t i) noexcept
     return static_cast<unsigned char>(text[i]);
 }
 
-/// Of a long value, between two calls of a sink. Base64 needs a multiple of 3.
-constexpr std::size_t part_size = std::size_t{48} << 10;
+/// Bytes that are tested together. The compiler does that with vector instructions.
+constexpr std::size_t escape_block = 32;
 
-/// Appends the content of a JSON string, and stops soon after `size_max` bytes of `text`.
-/// @returns the rest of `text`
-std::string_view append_escaped(std::string& to, std::string_view text, std::size_t size_max)
+/// 0xc2 begins the C1 controls.
+constexpr bool may_need_escape(unsigned char c) noexcept
 {
-    std::size_t at = 0;
-    std::size_t copied = 0;
-    for (auto const end = std::min(text.size(), size_max); at < end;) {
-        auto const c = octet(text, at);
-        if (c >= 0x20 && c < 0x7f && c != '"' && c != '\\') {
-            ++at;
-            continue;
-        }
-        auto const size = utf8_character(text.substr(at));
-        auto const control = control_code(text.substr(at, size));
-        if (size > 1 && !control) {
-            at += size;
-            continue;
-        }
-        to += text.substr(copied, at - copied);
-        if (c == '\n')
-            to += "\\n";
-        else if (control)
-            to += fmt::format("\\u{:04x}", *control);
-        else if (size == 0)
-            to += "\xef\xbf\xbd";
-        else
-            (to += '\\') += text[at];
-        copied = at += std::max<std::size_t>(size, 1);
+    return (c < 0x20) | (c == '"') | (c == '\\') | (c == 0x7f) | (c == 0xc2);  // no branches
+}
+
+bool is_plain_block(char const* block) noexcept
+{
+    unsigned char found = 0;
+    for (std::size_t i = 0; i != escape_block; ++i)
+        found |= static_cast<unsigned char>(may_need_escape(static_cast<unsigned char>(block[i])));
+    return found == 0;
+}
+
+/// Escapes the first block of `text`, and removes it. @returns the end of the output
+char* escape_block_of(std::string_view& text, char* to) noexcept
+{
+    if (text.size() >= escape_block && is_plain_block(text.data())) {
+        to = std::copy_n(text.data(), escape_block, to);
+        text.remove_prefix(escape_block);
+        return to;
     }
-    to += text.substr(copied, at - copied);
-    return text.substr(at);
+    std::size_t at = 0;
+    for (auto const end = std::min(text.size(), escape_block); at < end; ++at) {
+        auto const c = text[at];
+        if (!may_need_escape(static_cast<unsigned char>(c))) {
+            *to++ = c;
+        } else if (c == '\n' || c == '"' || c == '\\') {
+            *to++ = '\\';
+            *to++ = c == '\n' ? 'n' : c;
+        } else if (auto const code = control_code(text.substr(at, c == '\xc2' ? 2 : 1))) {
+            to = std::copy_n("\\u00", 4, to);
+            *to++ = hex_lower[*code >> 4];
+            *to++ = hex_lower[*code & 15];
+            at += c == '\xc2' ? 1 : 0;
+        } else {
+            *to++ = c;
+        }
+    }
+    text.remove_prefix(at);
+    return to;
+}
+
+std::string with_replacement_characters(std::string_view text)
+{
+    std::string out;
+    while (!text.empty()) {
+        auto const size = utf8_character(text);
+        out += size == 0 ? "\xef\xbf\xbd" : text.substr(0, size);
+        text.remove_prefix(std::max<std::size_t>(size, 1));
+    }
+    return out;
 }
 
 }  // namespace
@@ -73,11 +95,36 @@ std::optional<unsigned> control_code(std::string_view character) noexcept
     return std::nullopt;
 }
 
+std::size_t whole_characters(std::string_view text) noexcept
+{
+    for (std::size_t back = 1; back <= std::min<std::size_t>(3, text.size()); ++back)
+        if (auto const at = text.size() - back; (text[at] & 0xc0) == 0xc0)
+            return utf8_character(text.substr(at)) == 0 ? at : text.size();
+    return text.size();
+}
+
+void write_json_string(text_sink const& out, std::string_view text)
+{
+    constexpr std::size_t filled = 4096;
+    std::array<char, filled + 6 * escape_block + 1> buffer;  // not initialised, for speed
+    auto* to = buffer.data();
+    *to++ = '"';
+    while (!text.empty()) {
+        to = escape_block_of(text, to);
+        if (to >= buffer.data() + filled)
+            out({buffer.data(), std::exchange(to, buffer.data())});
+    }
+    *to++ = '"';
+    out({buffer.data(), to});
+}
+
 void append_json(std::string& to, std::string_view text)
 {
-    to += '"';
-    append_escaped(to, text, text.size());
-    to += '"';
+    text_sink const out = [&to](std::string_view part) { to += part; };
+    if (is_utf8(text))
+        write_json_string(out, text);
+    else
+        write_json_string(out, with_replacement_characters(text));
 }
 
 void append_json(std::string& to, double number)
@@ -92,33 +139,35 @@ void append_json(std::string& to, double number)
 
 std::string base64(bytes_view octets) { return to_base64(octets); }
 
+void write_base64(text_sink const& out, std::string_view content)
+{
+    for (std::size_t at = 0; at < content.size(); at += text_part_max) {
+        auto const part = content.substr(at, text_part_max);
+        out(base64(std::as_bytes(std::span{part})));
+    }
+}
+
+text_sink const& json_members::add(std::string_view name)
+{
+    if (!std::exchange(is_empty_, false))
+        out_(",");
+    else if (parent_ != nullptr)
+        parent_->add(name_)("{");
+    write_json_string(out_, name);
+    out_(":");
+    return out_;
+}
+
+void json_members::close()
+{
+    if (!is_empty_ || parent_ == nullptr)
+        out_("}");
+}
+
 json_object& json_object::add(std::string_view name, std::string_view text)
 {
     add_name(name);
-    text_ += '"';
-    for (; !text.empty(); pass_on()) text = append_escaped(text_, text, part_size);
-    text_ += '"';
-    return *this;
-}
-
-json_object& json_object::add_base64(std::string_view name, std::span<bytes const> parts,
-                                     std::string_view before, std::string_view after)
-{
-    add_name(name);
-    text_ += before;
-    bytes pending;
-    for (bytes_view rest : parts)
-        while (!rest.empty()) {
-            auto const taken = rest.first(std::min(rest.size(), part_size - pending.size()));
-            pending.insert(pending.end(), taken.begin(), taken.end());
-            rest = rest.subspan(taken.size());
-            if (pending.size() == part_size) {
-                text_ += base64(pending);
-                pending.clear();
-                pass_on();
-            }
-        }
-    (text_ += base64(pending)) += after;
+    append_json(text_, text);
     return *this;
 }
 
@@ -142,14 +191,6 @@ void json_object::add_name(std::string_view name)
         text_ += ',';
     append_json(text_, name);
     text_ += ':';
-}
-
-void json_object::pass_on()
-{
-    if (sink_ == nullptr || text_.size() < part_size)
-        return;
-    (*sink_)(text_);
-    text_.clear();
 }
 
 }  // namespace sluice::tools

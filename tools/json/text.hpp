@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,6 +18,16 @@ bool is_utf8(std::string_view text) noexcept;
 /// The code point of one UTF-8 character if it is a C0 or C1 control, or DEL.
 std::optional<unsigned> control_code(std::string_view character) noexcept;
 
+/// The size of `text` without a last character whose rest may follow.
+std::size_t whole_characters(std::string_view text) noexcept;
+
+/// Takes text in parts.
+using text_sink = std::function<void(std::string_view)>;
+/// How much of a long value is converted at once. Base64 needs a multiple of 3.
+inline constexpr std::size_t text_part_max = std::size_t{48} << 10;
+
+/// Writes a JSON string. @pre `text` is UTF-8
+void write_json_string(text_sink const& out, std::string_view text);
 /// Appends a JSON string. What is no UTF-8 becomes U+FFFD.
 void append_json(std::string& to, std::string_view text);
 /// The shortest number that reads back as the same; "NaN", "Infinity" and "-Infinity" as strings,
@@ -26,9 +35,29 @@ void append_json(std::string& to, std::string_view text);
 void append_json(std::string& to, double number);
 
 std::string base64(bytes_view octets);
+void write_base64(text_sink const& out, std::string_view content);
 
-/// Takes text in parts.
-using text_sink = std::function<void(std::string_view)>;
+/// A JSON object that is written while it is made, so that its values are not kept in memory.
+class json_members {
+public:
+    /// `out` must outlive it.
+    explicit json_members(text_sink const& out) : out_{out} { out("{"); }
+    /// A member of `parent`, which is left out unless it gets members itself.
+    json_members(json_members& parent, std::string_view name) noexcept
+        : out_{parent.out_}, parent_{&parent}, name_{name}
+    {
+    }
+
+    /// @pre `name` is UTF-8 @returns where to write the member's value
+    text_sink const& add(std::string_view name);
+    void close();
+
+private:
+    text_sink const& out_;
+    json_members* parent_ = nullptr;
+    std::string_view name_;
+    bool is_empty_ = true;
+};
 
 /// A JSON object on one line, its members in the order in which they are added.
 ///
@@ -55,14 +84,6 @@ public:
     json_object& add(std::string_view name, double number);
     /// A member whose value is JSON already.
     json_object& add_json(std::string_view name, std::string_view json);
-    /// A member whose value is the base64 of all `parts` together, between the JSON
-    /// texts `before` and `after`.
-    json_object& add_base64(std::string_view name, std::span<bytes const> parts,
-                            std::string_view before = "\"", std::string_view after = "\"");
-
-    /// Lets long values go to `sink` while they are added, so that they are not kept in memory.
-    /// text() is then only the rest. `sink` must outlive the additions.
-    void write_to(text_sink const& sink) noexcept { sink_ = &sink; }
 
     bool empty() const noexcept { return is_empty_; }
     std::string text() const& { return text_ + '}'; }
@@ -70,11 +91,9 @@ public:
 
 private:
     void add_name(std::string_view name);
-    void pass_on();
 
     std::string text_ = "{";
     bool is_empty_ = true;
-    text_sink const* sink_ = nullptr;
 };
 
 }  // namespace sluice::tools

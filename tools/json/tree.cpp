@@ -56,12 +56,18 @@ std::optional<json_tree> json_parser::add_line(std::string_view line)
     return value ? std::move(value) : reader_.take();
 }
 
+bool embeddable_json_check::write(std::string_view part, bool more)
+{
+    boost::system::error_code code;
+    is_valid_ = is_valid_ && reader_.write(part, more, code) == part.size() && !code;
+    return is_valid_;
+}
+
 bool is_embeddable_json(std::string_view text)
 {
-    client::detail::json_reader reader{
-        {.depth_max = json_parser::nesting_max - 1, .discard = true}};
-    boost::system::error_code code;
-    return reader.write(text, false, code) == text.size() && !code;
+    embeddable_json_check check;
+    check.add(text);
+    return check.finish();
 }
 
 }  // namespace sluice::tools

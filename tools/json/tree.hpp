@@ -29,8 +29,21 @@ private:
     client::detail::json_reader reader_{{.depth_max = nesting_max}};
 };
 
-/// Whether `text` is one JSON value that json_parser can read as a member of an object. Uses
-/// constant memory.
+/// Finds out whether a text is one JSON value that json_parser can read as a member of an object.
+/// Uses constant memory.
+class embeddable_json_check {
+public:
+    void add(std::string_view part) { write(part, true); }
+    bool finish() { return write("", false); }
+
+private:
+    bool write(std::string_view part, bool more);
+
+    client::detail::json_reader reader_{
+        {.depth_max = json_parser::nesting_max - 1, .discard = true}};
+    bool is_valid_ = true;
+};
+
 bool is_embeddable_json(std::string_view text);
 
 }  // namespace sluice::tools

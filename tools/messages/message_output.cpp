@@ -1,47 +1,123 @@
 // Bodies as text, messages as JSON lines.
 #include "tools/messages/message_output.hpp"
 
+#include "codec/text_encoding.hpp"
 #include "tools/json/dump_writer.hpp"
 
-#include <utility>
-
 namespace sluice::tools {
+namespace {
 
-std::string body_for_people(message const& m)
+/// Calls `take` with parts that end between two characters, if `content` is UTF-8.
+template <class Take>
+void for_each_text_part(std::string_view content, Take take)
 {
-    if (auto text = m.body_text())
-        return *std::move(text);
-    if (auto octets = m.body_bytes())
-        return to_string(value{*std::move(octets)});
-    if (auto const* const v = m.body_value())
-        return to_string(*v);
-    if (auto const* const sequence = std::get_if<sequence_body>(&m.body)) {
-        std::string out;
-        for (auto const& list : sequence->sections) {
-            if (!out.empty())
-                out += ' ';
-            out += to_string(value{list});
-        }
-        return out;
+    while (!content.empty()) {
+        auto const size = content.size() <= text_part_max
+                              ? content.size()
+                              : whole_characters(content.substr(0, text_part_max));
+        take(content.substr(0, size));
+        content.remove_prefix(size);
     }
-    return {};
+}
+
+void write_hexadecimal(text_sink const& out, std::string_view content)
+{
+    for_each_text_part(content, [&out](std::string_view part) {
+        out(hex_text(std::as_bytes(std::span{part})));
+    });
+}
+
+void write_trace_text(text_sink const& out, encoded_value const& v);
+
+void write_trace_items(text_sink const& out, value_items items, bool is_map = false)
+{
+    out(is_map ? "{" : "[");
+    while (items.left() != 0) {
+        write_trace_text(out, items.next());
+        if (items.left() != 0)
+            out(is_map && items.left() % 2 != 0 ? ": " : ", ");
+    }
+    out(is_map ? "}" : "]");
+}
+
+void write_trace_descriptor(text_sink const& out, encoded_value const& descriptor)
+{
+    out("@");
+    write_trace_text(out, descriptor);
+    out(" ");
+}
+
+/// Writes what to_string() returns for the decoded value, which converts the scalars.
+void write_trace_text(text_sink const& out, encoded_value const& v)
+{
+    switch (v.type()) {
+    case value_type::binary: out("0x"); return write_hexadecimal(out, v.content());
+    case value_type::string:
+        out("\"");
+        for_each_text_part(v.content(), [&out](std::string_view part) {
+            auto const quoted = to_string(value{part});
+            out(std::string_view{quoted}.substr(1, quoted.size() - 2));
+        });
+        return out("\"");
+    case value_type::symbol:
+        out(":");
+        return for_each_text_part(v.content(), [&out](std::string_view part) {
+            out(to_string(value{symbol{part}}).substr(1));
+        });
+    case value_type::list: return write_trace_items(out, v.items());
+    case value_type::map: return write_trace_items(out, v.items(), true);
+    case value_type::array:
+        for (auto rest = v.descriptors(); rest.left() != 0;)
+            write_trace_descriptor(out, rest.next());
+        out(to_string(v.element_type()));
+        return write_trace_items(out, v.items());
+    case value_type::described: {
+        auto both = v.items();
+        write_trace_descriptor(out, both.next());
+        return write_trace_text(out, both.next());
+    }
+    default: return out(to_string(v.scalar()));
+    }
+}
+
+}  // namespace
+
+void write_body_for_people(text_sink const& out, checked_message const& m)
+{
+    if (m.has_text())
+        return m.for_each_part(whole_characters, out);
+    if (m.has_bytes()) {
+        out("0x");
+        return m.for_each_part([](std::string_view part) { return part.size(); },
+                               [&out](std::string_view part) { write_hexadecimal(out, part); });
+    }
+    if (m.sections().body == body_kind::value)
+        return write_trace_text(out, m.body_value());
+    auto const* separator = "";
+    for (body_reader body{m.sections()}; auto const list = body.next(); separator = " ") {
+        out(separator);
+        write_trace_items(out, encoded_value{*list}.items());
+    }
 }
 
 void write_line(client::delivery const& d, output_format format, text_sink const& out)
 {
     if (format == output_format::none)
         return;
-    auto const m = d.message();
-    if (format == output_format::text)
-        return out(body_for_people(m) += '\n');
-    json_object o;
-    o.add("delivery_tag", base64(d.tag()));
-    if (d.settled())
-        o.add("settled", true);
-    if (d.message_format() != 0)
-        o.add("message_format", std::uint64_t{d.message_format()});
-    o.write_to(out);
-    out(dump_line(m, std::move(o)) += '\n');
+    checked_message const m{d.body()};
+    if (format == output_format::text) {
+        write_body_for_people(out, m);
+    } else {
+        json_members line{out};
+        write_json_string(line.add("delivery_tag"), base64(d.tag()));
+        if (d.settled())
+            line.add("settled")("true");
+        if (d.message_format() != 0)
+            line.add("message_format")(std::to_string(d.message_format()));
+        add_dump(line, m);
+        line.close();
+    }
+    out("\n");
 }
 
 }  // namespace sluice::tools

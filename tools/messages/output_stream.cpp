@@ -14,18 +14,6 @@
 #include <utility>
 
 namespace sluice::tools {
-namespace {
-
-/// The size of `text` without a last character whose rest may follow.
-std::size_t whole_characters(std::string_view text)
-{
-    for (std::size_t back = 1; back <= std::min<std::size_t>(3, text.size()); ++back)
-        if (auto const at = text.size() - back; (text[at] & 0xc0) == 0xc0)
-            return utf8_character(text.substr(at)) == 0 ? at : text.size();
-    return text.size();
-}
-
-}  // namespace
 
 output_stream::output_stream(std::string const& file, bool overwrite)
     : name_{file.empty() ? "standard output" : file},

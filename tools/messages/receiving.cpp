@@ -2,6 +2,7 @@
 // not arrived in the output.
 #include "tools/messages/receiving.hpp"
 
+#include "codec/lenient_decoding.hpp"
 #include "io/memory_limit.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
@@ -53,6 +54,14 @@ void exit_if_stalled(std::stop_token const& printed, int status)
     if (!std::condition_variable_any{}.wait_for(lock, printed, 1s,
                                                 [&] { return printed.stop_requested(); }))
         std::_Exit(status);
+}
+
+std::optional<std::int64_t> stream_offset(bytes_view encoded_message)
+{
+    message_view m;
+    if (decode_leniently(encoded_message, m))
+        return std::nullopt;
+    return as_integer(map_reader{m.message_annotations}.find("x-stream-offset"));
 }
 
 struct recv_totals {
@@ -272,13 +281,10 @@ private:
 
     /// Where a later run can continue a stream.
     std::string resume_hint() const
-    try {
-        auto const offset =
-            last_written_ ? rabbitmq::offset_of(last_written_.message()) : std::nullopt;
-        return offset ? fmt::format("; continue with --offset {}, or use --reconnect", *offset + 1)
-                      : "";
-    } catch (boost::system::system_error const&) {
-        return {};
+    {
+        return last_offset_ ? fmt::format("; continue with --offset {}, or use --reconnect",
+                                          *last_offset_ + 1)
+                            : "";
     }
 
     bool wants_more() const { return !s_.count || totals_.received < *s_.count; }
@@ -490,10 +496,17 @@ private:
     {
         received_file file{files_};
         std::uint64_t size = 0;
+        std::string pending;  // A line comes in many small parts.
         write(d, [&](std::string_view part) {
-            file.write(part);
             size += part.size();
+            if (!streamed() && pending.size() + part.size() < output_stream::buffered_max) {
+                pending += part;
+                return;
+            }
+            file.write(std::exchange(pending, {}));
+            file.write(part);
         });
+        file.write(pending);
         auto const replaces = files_.overwrite && is_existing_file(file.name());
         file.keep();
         out_.note(fmt::format("wrote {} to the file {}{}", counted(size, "byte"), file.name(),
@@ -508,16 +521,16 @@ private:
         auto const now = clock::now();
         auto const position = removes() || has_failed_ ? output_->arrived() : output_->position();
         auto const before = unconfirmed_.size();
-        auto has_settled = false;
+        client::delivery last;
         unconfirmed_.on_arrived(position, now, [&](client::delivery d) {
-            last_written_ = d;
+            last = d;
             settlements_.written(std::move(d));
-            has_settled = true;
         });
-        if (has_settled)
-            settled_at_ = clock::now();
-        if (unconfirmed_.size() != before)
-            window_.on_confirmed(before - unconfirmed_.size(), now);
+        if (!last)
+            return;
+        settled_at_ = clock::now();
+        last_offset_ = stream_offset(last.body());
+        window_.on_confirmed(before - unconfirmed_.size(), now);
     }
 
     /// @param pause how long to wait for the reader of a pipe, if it is behind
@@ -610,7 +623,7 @@ private:
             problem_ = settlements_.refusal();
         receiver_ = {};  // First, so that the others go back as at the end of a link.
         unconfirmed_ = {};
-        in_hand_ = last_written_ = {};
+        in_hand_ = {};
         auto const earlier_end = connection_.error();
         try {
             confirmed_ = close_within_patience(connection_, *stop_)
@@ -688,7 +701,7 @@ private:
     rabbitmq::management topology_;  // restores the temporary queue after a reconnect
     client::receiver receiver_;
     client::delivery in_hand_;  // outlives an exception: a full disk is not a failed delivery
-    client::delivery last_written_;
+    std::optional<std::int64_t> last_offset_;  // in a stream, of the last message that was written
     std::uint64_t reconnects_ = 0;
     std::optional<interrupt> stop_;
     std::optional<body_copier> copier_;
