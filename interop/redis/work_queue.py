@@ -101,7 +101,7 @@ def dead_letters_return_in_order_as_room_allows(rig: Rig, url: str, example: str
 
 def an_interrupted_send_stops_and_says_how_far_it_got(rig: Rig, url: str) -> None:
     (rig.folder / 'lines').write_bytes(numbers(100_000))
-    where = ('lines', url, '--capacity', '100000')
+    where = ('lines', url, '--capacity', '50000')
     sender = rig.spawn(rig.sluice, 'channel', 'send', *where, stderr=PIPE,
                        stdin=rig.enter_context((rig.folder / 'lines').open('rb')))
     until('it sends', lambda: stat(rig, *where)['size'] != '0')
@@ -118,6 +118,27 @@ def an_interrupted_send_stops_and_says_how_far_it_got(rig: Rig, url: str) -> Non
     until('it sends', lambda: stat(rig, *where)['size'] == '1')
     sender.send_signal(signal.SIGINT)
     assert sender.wait(120) == 1
+
+
+def a_send_that_stops_has_sent_exactly_the_lines_before(rig: Rig, url: str) -> None:
+    where = ('prefix', url, '--capacity', '300')
+    assert 'not sent: line 301\n' in rig.channel('send', *where, '--timeout', '1', stdin=numbers(2000), succeeds=False)
+    assert rig.channel('recv', *where, '--count', '100') == numbers(100).decode()
+    assert rig.channel('send', *where, '--now', stdin=numbers(150), succeeds=False).count('not sent') == 50
+    assert rig.channel('recv', *where, '--now').encode() == numbers(300)[len(numbers(100)):] + numbers(100)
+    assert 'line 201 ' in rig.channel('send', *where, stdin=numbers(200) + b'a\rb\nc\n', succeeds=False)
+    assert rig.channel('recv', *where, '--now') == numbers(200).decode()
+
+
+def only_the_lines_that_were_read_leave_the_channel(rig: Rig, url: str) -> None:
+    where = ('read', url, '--capacity', '3000')
+    rig.channel('send', *where, stdin=numbers(3000))
+    receiver = rig.spawn(rig.sluice, 'channel', 'recv', *where, stdout=PIPE, stderr=subprocess.DEVNULL, bufsize=0)
+    assert receiver.stdout
+    read = b''.join(receiver.stdout.readline() for _ in range(700))
+    receiver.stdout.close()
+    assert receiver.wait(120) == 1
+    assert read + rig.channel('recv', *where, '--now').encode() == numbers(3000)
 
 
 def an_interrupted_recv_leaves_nothing_behind(rig: Rig, url: str) -> None:
@@ -203,6 +224,8 @@ def main() -> int:
                 releases_share_a_channel(rig, older, start_node(older))
             return 0
         an_interrupted_send_stops_and_says_how_far_it_got(rig, url)
+        a_send_that_stops_has_sent_exactly_the_lines_before(rig, url)
+        only_the_lines_that_were_read_leave_the_channel(rig, url)
         an_interrupted_recv_leaves_nothing_behind(rig, url)
         a_slow_reader_gets_each_value_once(rig, url)
         a_reader_that_reads_nothing_takes_nothing(rig, url)

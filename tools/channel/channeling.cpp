@@ -2,11 +2,10 @@
 #include "tools/channel/channeling.hpp"
 
 #include "tools/channel/store.hpp"
+#include "tools/channel/value_printing.hpp"
+#include "tools/channel/value_sending.hpp"
 #include "tools/common/interrupt.hpp"
-#include "tools/common/line_reader.hpp"
 #include "tools/common/safe_text.hpp"
-#include "tools/messages/output_stream.hpp"
-#include "tools/platform/platform.hpp"
 
 #include <sluice/channel/channel.hpp>
 #include <sluice/codec/printable.hpp>
@@ -69,221 +68,6 @@ int with_channel(channel_settings const& s, F f)
                         : s.codec == bytes_name ? run.template operator()<bytes_name>()
                                                 : run.template operator()<text_name>();
     connection.close();
-    return status;
-}
-
-/// Like async_send(), but the result has the text of a failure as well as its code.
-template <class Channel>
-auto start_send(Channel const& c, std::string const& value, channels::milliseconds timeout)
-{
-    namespace inner = channels::detail;
-    return inner::call(
-        c.get_executor(), boost::asio::use_future,
-        [&](inner::raw_reply r) {
-            c.core()->send(inner::octets_of(value), false, timeout, std::move(r));
-        },
-        [](client::error_code& code, inner::raw_answer& raw) {
-            return std::pair{std::exchange(code, {}), raw.text};
-        });
-}
-
-/// @param place names the value in reports, because its content may be confidential
-/// @param stop ends the wait for a slot
-template <class Channel>
-bool send_one(Channel const& c, channel_settings const& s, std::string const& value,
-              std::string_view place, interrupt const& stop)
-{
-    if (s.now) {
-        if (c.try_send(value))
-            return true;
-        fmt::print(stderr, "channel '{}' is full: not sent: {}\n", safe_text(s.name), place);
-        return false;
-    }
-    using namespace std::chrono_literals;
-    auto sent = start_send(c, value, s.timeout.value_or(channels::no_timeout));
-    if (sent.wait_for(300ms) != std::future_status::ready) {
-        fmt::print(stderr, "channel '{}' is not responding or is full: waiting to send: {}\n",
-                   safe_text(s.name), place);
-        while (sent.wait_for(50ms) != std::future_status::ready)
-            if (stop.requested()) {
-                c.stop();  // asks the node: the value is withdrawn, or was taken after all
-                break;
-            }
-    }
-    auto const [code, text] = sent.get();
-    if (!code)
-        return true;
-    if (stop.requested() && code == channels::errc::channel_stopped) {
-        fmt::print(stderr, "interrupted: not sent: {}\n", place);
-        return false;
-    }
-    auto const unknown = code == error::outcome_unknown || text.find("may have taken") != text.npos;
-    throw std::runtime_error{fmt::format("{}: {}: {}: {}", text, code.message(),
-                                         unknown ? "possibly sent" : "not sent", place)};
-}
-
-enum class printed : std::uint8_t { one, nothing, lost };
-
-/// Waits until the line is on the disk or has left the pipe. After Ctrl-C, a reader has a second.
-void await_arrival(output_stream& out, std::stop_token const& stop)
-{
-    using namespace std::chrono_literals;
-    using clock = std::chrono::steady_clock;
-    auto const began = clock::now();
-    for (auto uninterrupted = began; out.arrived() != out.position();) {
-        auto const now = clock::now();
-        if (!stop.stop_requested())
-            uninterrupted = now;
-        else if (now - uninterrupted > 1s)
-            throw std::system_error{std::make_error_code(std::errc::interrupted),
-                                    "the last line has not been read"};
-        std::this_thread::yield();
-        out.await_reader(
-            std::min(std::chrono::floor<std::chrono::milliseconds>(now - began), 20ms));
-    }
-}
-
-bool print_line(output_stream& out, std::string_view line, std::stop_token const& stop)
-{
-    auto const before = out.position();
-    try {
-        out.append(line);
-        out.append("\n");
-        out.flush();
-        await_arrival(out, stop);
-        return true;
-    } catch (std::system_error const& e) {
-        out.truncate(before);
-        fmt::print(stderr, "sluice channel recv: {}\n", e.what());
-        return false;
-    }
-}
-
-/// The next value, which is not acknowledged yet; with --now nothing if there is none.
-template <class Codec>
-std::optional<channels::received<std::string>> take(
-    channels::basic_channel<std::string, Codec> const& c, channel_settings const& s,
-    std::stop_token const& stop)
-{
-    if (!s.now)
-        return c.async_recv_ack(s.timeout.value_or(channels::no_timeout),
-                                client::until_stopped{stop});
-    using channels::detail::raw_answer;
-    return channels::detail::wait(
-        [&](channels::detail::raw_reply r) {
-            c.core()->receive(1, true, true, c.options_used().timeout, std::move(r));
-        },
-        [](client::error_code& code,
-           raw_answer& raw) -> std::optional<channels::received<std::string>> {
-            channels::detail::lease held;
-            if (auto v = channels::detail::hold_value<std::string, Codec>(code, raw, held))
-                return channels::received<std::string>{std::move(*v), std::move(held)};
-            return std::nullopt;
-        });
-}
-
-/// A late acknowledgement, as after a failover, causes a redelivery and is no reason to stop.
-void acknowledge(channels::received<std::string>& value, std::uint64_t number)
-{
-    try {
-        value.ack();
-    } catch (boost::system::system_error const& e) {
-        if (e.code() != channels::errc::expired && e.code() != error::outcome_unknown
-            && e.code() != error::timed_out)
-            throw;
-        fmt::print(stderr, "sluice channel recv: may be delivered again: value {}\n", number);
-    }
-}
-
-/// Acknowledged after it has arrived, and given back if it could not be written or was not read.
-template <class Channel>
-printed print_one(Channel const& c, channel_settings const& s, output_stream& out,
-                  std::uint64_t number, std::stop_token const& stop)
-{
-    auto value = take(c, s, stop);
-    if (!value)
-        return printed::nothing;
-    if (print_line(out, **value, stop)) {
-        acknowledge(*value, number);
-        return printed::one;
-    }
-    value->release();
-    return printed::lost;
-}
-
-/// At most once: there is nobody to give it back to.
-template <class Channel>
-printed print_unacknowledged(Channel const& c, channel_settings const& s, output_stream& out,
-                             std::stop_token const& stop)
-{
-    auto const value =
-        s.now ? c.try_recv().value
-              : c.async_recv(s.timeout.value_or(channels::no_timeout), client::until_stopped{stop});
-    if (!value)
-        return printed::nothing;
-    if (print_line(out, *value, stop))
-        return printed::one;
-    fmt::print(stderr,
-               "sluice channel recv: a value is lost, because the channel is at-most-once\n");
-    return printed::lost;
-}
-
-template <class Channel>
-int print_values(Channel const& c, channel_settings const& s, std::stop_token const& stop)
-try {
-    auto const acknowledges = c.core()->in_force().delivery != channels::guarantee::at_most_once;
-    output_stream out{{}, false};
-    for (std::uint64_t i = 0; (!s.count || i < *s.count) && !stop.stop_requested(); ++i) {
-        auto const came = acknowledges ? print_one(c, s, out, i + 1, stop)
-                                       : print_unacknowledged(c, s, out, stop);
-        if (came == printed::lost)
-            return 1;
-        if (came == printed::nothing)
-            return s.now && i == 0 ? 1 : 0;
-    }
-    return 0;
-} catch (boost::system::system_error const& e) {
-    if (!stop.stop_requested() || e.code() != error::operation_aborted)
-        throw;
-    return 0;
-}
-
-/// Consumes a byte of it.
-bool has_unread_input(interrupt const& stop)
-{
-    char next = 0;
-    return platform::wait_for_input(platform::standard_input, stop.descriptor(), {})
-           && platform::read_file(platform::standard_input, &next, 1) > 0;
-}
-
-template <class Channel>
-int send_input_lines(Channel const& c, channel_settings const& s, interrupt const& stop)
-{
-    using result = line_reader::result;
-    line_reader lines{platform::standard_input,
-                      stop,
-                      {.raw = s.raw_lines || c.core()->in_force().codec == bytes_name,
-                       .remedy = ", or give --raw-lines"}};
-    std::string line;
-    std::uint64_t number = 0;
-    std::uint64_t sent = 0;
-    auto status = 0;
-    for (auto what = lines.next(line); what != result::end; what = lines.next(line)) {
-        if (stop.requested()) {
-            auto const has_rest =
-                what == result::line || lines.has_buffered() || has_unread_input(stop);
-            if (sent != 0 || has_rest)
-                fmt::print(stderr, "interrupted: {} sent{}\n", sent,
-                           has_rest ? "; the rest of the input was not sent" : "");
-            return has_rest ? 1 : status;
-        }
-        if (what != result::line)
-            continue;
-        if (send_one(c, s, line, fmt::format("line {}", ++number), stop))
-            ++sent;
-        else
-            status = 1;
-    }
     return status;
 }
 
@@ -353,12 +137,7 @@ char const* requeue_dead_letters(channels::detail::channel_core& c, channel_sett
 
 int run_channel_send(channel_settings const& s)
 {
-    return with_channel(s, [&](auto const& c) {
-        interrupt const stop;
-        if (s.body)
-            return send_one(c, s, *s.body, "--body", stop) ? 0 : 1;
-        return send_input_lines(c, s, stop);
-    });
+    return with_channel(s, [&](auto const& c) { return send_values(*c.core(), s); });
 }
 
 int run_channel_recv(channel_settings const& s)
@@ -368,7 +147,7 @@ int run_channel_recv(channel_settings const& s)
         auto const source = std::make_shared<std::stop_source>();
         interrupt stop;
         stop.on_request([source] { source->request_stop(); });
-        return print_values(c, s, source->get_token());
+        return print_values(*c.core(), s, source->get_token());
     });
 }
 
