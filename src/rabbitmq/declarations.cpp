@@ -8,68 +8,104 @@
 namespace sluice::rabbitmq {
 namespace {
 
-bool same_entity(declaration const& a, declaration const& b)
+/// Bindings that differ only in their arguments have the same name.
+std::string index_name(declaration const& d)
 {
-    if (a.index() != b.index())
-        return false;
-    if (auto const* const q = std::get_if<queue>(&a))
-        return q->name == std::get<queue>(b).name;
-    if (auto const* const e = std::get_if<exchange>(&a))
-        return e->name == std::get<exchange>(b).name;
-    auto const& x = std::get<binding>(a);
-    auto const& y = std::get<binding>(b);
-    return x.source == y.source && x.to_queue == y.to_queue && x.to_exchange == y.to_exchange
-           && x.key == y.key && http::same_arguments(x.arguments, y.arguments);
+    if (auto const* const q = std::get_if<queue>(&d))
+        return "q" + q->name;
+    if (auto const* const e = std::get_if<exchange>(&d))
+        return "e" + e->name;
+    auto const& b = std::get<binding>(d);
+    std::string name = "b";
+    for (auto const* const part : {&b.source, &b.to_queue, &b.to_exchange, &b.key})
+        name.append(std::to_string(part->size())).append(":").append(*part);
+    return name;
 }
 
-bool is_binding_of(declaration const& d, declaration const& end)
+std::string name_as_end(declaration const& end) { return "-" + index_name(end); }
+
+std::vector<std::string> index_names(declaration const& d)
 {
-    auto const* const b = std::get_if<binding>(&d);
-    if (auto const* const q = std::get_if<queue>(&end))
-        return b && b->to_queue == q->name;
-    auto const* const e = std::get_if<exchange>(&end);
-    return b && e && (b->source == e->name || b->to_exchange == e->name);
+    std::vector<std::string> names{index_name(d)};
+    if (auto const* const b = std::get_if<binding>(&d)) {
+        names.push_back(name_as_end(exchange{.name = b->source}));
+        if (!b->to_queue.empty())
+            names.push_back(name_as_end(queue{.name = b->to_queue}));
+        if (!b->to_exchange.empty())
+            names.push_back(name_as_end(exchange{.name = b->to_exchange}));
+    }
+    return names;
 }
 
 }  // namespace
 
+declarations::number declarations::number_of(declaration const& d) const
+{
+    auto const name = index_name(d);
+    auto const* const b = std::get_if<binding>(&d);
+    for (auto at = index_.lower_bound({name, 0}); at != index_.end() && at->first == name; ++at)
+        if (!b
+            || http::same_arguments(std::get<binding>(all_.at(at->second)).arguments, b->arguments))
+            return at->second;
+    return 0;
+}
+
+std::vector<declarations::number> declarations::with_bindings(declaration const& d) const
+{
+    std::vector<number> found;
+    if (auto const own = number_of(d); own != 0)
+        found.push_back(own);
+    auto const name = name_as_end(d);
+    for (auto at = index_.lower_bound({name, 0}); at != index_.end() && at->first == name; ++at)
+        found.push_back(at->second);
+    std::ranges::sort(found);
+    return found;
+}
+
+declaration declarations::extract(number which)
+{
+    for (auto& name : index_names(all_.at(which))) index_.erase({std::move(name), which});
+    return std::move(all_.extract(which).mapped());
+}
+
 void declarations::add(declaration d)
 {
-    std::erase_if(all_, [&](declaration const& old) { return same_entity(old, d); });
-    all_.push_back(std::move(d));
+    if (auto const old = number_of(d); old != 0)
+        extract(old);
+    auto names = index_names(d);
+    all_.emplace(++last_, std::move(d));
+    for (auto& name : names) index_.emplace(std::move(name), last_);
 }
 
 void declarations::remove(declaration const& d)
 {
-    std::erase_if(
-        all_, [&](declaration const& old) { return same_entity(old, d) || is_binding_of(old, d); });
+    for (auto const each : with_bindings(d)) extract(each);
 }
 
 void declarations::move_to(declarations& other, declaration const& d)
 {
-    for (auto const& each : all_)
-        if (same_entity(each, d) || is_binding_of(each, d))
-            other.add(each);
-    remove(d);
+    for (auto const each : with_bindings(d)) other.add(extract(each));
 }
 
 void declarations::limit_to(std::size_t size_max)
 {
-    while (all_.size() > size_max) remove(declaration{all_.front()});
+    while (all_.size() > size_max) {
+        auto const oldest = extract(all_.begin()->first);
+        remove(oldest);
+    }
 }
 
 declaration const* declarations::find(declaration const& d) const
 {
-    auto const found =
-        std::ranges::find_if(all_, [&](declaration const& old) { return same_entity(old, d); });
-    return found == all_.end() ? nullptr : &*found;
+    auto const found = number_of(d);
+    return found == 0 ? nullptr : &all_.at(found);
 }
 
 std::vector<declaration> declarations::in_dependency_order() const
 {
     std::vector<declaration> ordered;
     for (std::size_t kind = 0; kind < std::variant_size_v<declaration>; ++kind)
-        for (auto const& d : all_)
+        for (auto const& [order, d] : all_)
             if (d.index() == kind)
                 ordered.push_back(d);
     return ordered;

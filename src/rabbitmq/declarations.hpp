@@ -3,6 +3,10 @@
 
 #include <sluice/rabbitmq/topology.hpp>
 
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
 #include <variant>
 
 namespace sluice::rabbitmq {
@@ -28,7 +32,18 @@ public:
     std::vector<declaration> in_dependency_order() const;
 
 private:
-    std::vector<declaration> all_;
+    using number = std::uint64_t;  // in the order of declaration
+
+    /// 0 if the entity is unknown.
+    number number_of(declaration const& d) const;
+    /// The numbers of the entity and its bindings, the oldest first.
+    std::vector<number> with_bindings(declaration const& d) const;
+    declaration extract(number which);
+
+    std::map<number, declaration> all_;
+    /// Each declaration by its name, and each binding also by the names of its ends.
+    std::set<std::pair<std::string, number>> index_;
+    number last_ = 0;
 };
 
 }  // namespace sluice::rabbitmq
