@@ -21,12 +21,14 @@ public:
         auto& h = handles_[handle];
         h.period = std::max(timeout / 4, std::chrono::milliseconds{1});
         h.has_ticked.emplace(token, false);
+        holders_.emplace(token, handle);
         next_ = std::min(next_, h.tick);
     }
     void remove(protocol::token first, protocol::token last)
     {
-        for (auto& [key, h] : handles_)
-            h.has_ticked.erase(h.has_ticked.lower_bound(first), h.has_ticked.upper_bound(last));
+        for (auto at = holders_.lower_bound(first); at != holders_.end() && at->first <= last;
+             at = holders_.erase(at))
+            handles_.at(at->second).has_ticked.erase(at->first);
     }
     time_point next_time() const noexcept { return next_; }
 
@@ -62,6 +64,7 @@ private:
     };
 
     std::map<handle_key, holder> handles_;
+    std::map<protocol::token, handle_key> holders_;
     time_point next_ = never;
 };
 
