@@ -234,12 +234,13 @@ for i = 1, handle_count do
     if band(h.flags, SWEEP) ~= 0 then
         sweep_if_due(c)
     end
+    local accepted = {}
     for a = first, first + 3 * h.settlements - 1, 3 do
         local id, verdict = ARGV[a], ARGV[a + 1]
         local pending = verdict ~= 'renewed' and call('XPENDING', c.values, GROUP, id, id, '1', h.id)[1]
         out[#out + 1] = pending and 1 or 0
         if pending and verdict == 'accepted' then
-            remove(c, id)
+            accepted[#accepted + 1] = id
         elseif pending and verdict == 'released' then
             requeue(c, pending)
         elseif pending and verdict == 'failed' then
@@ -247,6 +248,9 @@ for i = 1, handle_count do
         elseif pending then
             dead_letter(c, id, pending[4], ARGV[a + 2])
         end
+    end
+    for a = 1, #accepted, 1000 do
+        remove(c, unpack(accepted, a, min(a + 999, #accepted)))
     end
     if band(h.flags, OFFERED) ~= 0 and not h.offer and call('HDEL', c.meta, 'o:' .. h.id) == 0 then
         local stored = call('HGET', c.meta, 's:' .. h.id)
