@@ -518,7 +518,11 @@ void driver::disconnect()
 {
     closed_ = true;
     timer_.cancel();
-    for (auto const& entry : ledger_.handles()) entry.second->calls.clear();  // they refer back
+    for (auto const& [number, h] : ledger_.handles()) {
+        h->calls.clear();  // they refer back
+        h->sending_calls.clear();
+        h->special_calls.clear();
+    }
     router_->close({make_error_code(error::operation_aborted), "the Redis connection is closed"});
     for (auto const& done : std::exchange(on_closed_, {})) done();
 }

@@ -55,7 +55,8 @@ std::vector<handle_ptr> exchange::group_of(handle_ptr const& first)
     std::vector<handle_ptr> group{first};
     std::vector<pending_call const*> seen;
     for (std::size_t i = 0; i < group.size(); ++i)
-        for (auto const& [arrival, call] : group[i]->calls) {
+        for (auto const arrival : group[i]->special_calls) {
+            auto const& call = group[i]->calls.at(arrival);
             if (call->cases.size() == 1 || std::ranges::find(seen, call.get()) != seen.end())
                 continue;
             seen.push_back(call.get());
@@ -109,15 +110,24 @@ void exchange::take_settlements(channel_handle& h, member& m)
 void exchange::choose_calls(handle_ptr const& h, member& m)
 {
     auto const capacity = h->request.options.capacity;
-    auto const all_plain =
-        std::ranges::all_of(h->calls, [](auto const& entry) { return entry.second->is_plain(); });
+    auto const all_plain = h->special_calls.empty();
     auto quota = capacity == 0 ? 1 : std::min<std::size_t>(h->send_quota + m.acks.size(), capacity);
     if (!all_plain || !h->controls.empty())
         quota = SIZE_MAX;  // nothing may overtake a send
     if (started_ >= h->replies.until)
         h->replies.values_max = SIZE_MAX;
     auto const receives_max = std::min(listed_limit, h->replies.values_max);
-    for (auto const& [arrival, call] : h->calls) {
+    auto const skips_receives = [&] {
+        return all_plain && barrier_ == UINT64_MAX && m.omits_receives;
+    };
+    auto const after = [&](auto at) {
+        if (!skips_receives())
+            return std::next(at);
+        auto const send = h->sending_calls.upper_bound(at->first);
+        return send == h->sending_calls.end() ? h->calls.end() : h->calls.find(*send);
+    };
+    for (auto at = h->calls.begin(); at != h->calls.end(); at = after(at)) {
+        auto const& [arrival, call] = *at;
         for (auto const& c : call->cases)
             if (c.handle == h)
                 ++(c.batch == 0 ? m.sends : m.receives);
@@ -136,6 +146,8 @@ void exchange::choose_calls(handle_ptr const& h, member& m)
         call->in_flight = true;
         calls_.push_back(call);
     }
+    if (skips_receives())
+        m.receives = static_cast<decltype(m.receives)>(h->calls.size() - h->sending_calls.size());
 }
 
 void exchange::add_number(std::size_t value)
@@ -153,8 +165,8 @@ void exchange::add_handle(handle_ptr const& h, member const& m)
     }
     for (; !h->retries.empty() && h->retries.front() <= started_; h->retries.pop_front())
         flags |= flag_retries;
-    for (auto const& entry : h->calls)
-        for (auto const& c : entry.second->cases)
+    for (auto const arrival : h->sending_calls)
+        for (auto const& c : h->calls.at(arrival)->cases)
             if (c.handle == h && c.exposed == call_case::exposure::offered)
                 flags |= flag_offered;
     for (auto const number : {flags, h->request.options.capacity, m.sends, m.receives})

@@ -130,6 +130,10 @@ void ledger::add_select(protocol::select const& r, bool is_cluster)
     calls_.emplace(r.id, call);
     for (auto const& c : call->cases) {
         c.handle->calls.emplace(call->arrival, call);
+        if (c.batch == 0)
+            c.handle->sending_calls.insert(call->arrival);
+        if (!call->is_plain())
+            c.handle->special_calls.insert(call->arrival);
         touch(c.handle);
     }
 }
@@ -208,7 +212,11 @@ void ledger::fail(protocol::request_id id, fault why)
 void ledger::remove(call_ptr call)
 {
     calls_.erase(call->id);
-    for (auto const& c : call->cases) c.handle->calls.erase(call->arrival);
+    for (auto const& c : call->cases) {
+        c.handle->calls.erase(call->arrival);
+        c.handle->sending_calls.erase(call->arrival);
+        c.handle->special_calls.erase(call->arrival);
+    }
 }
 
 void ledger::finish_send(call_ptr const& call, std::uint32_t index, fault const& unconfirmed)
@@ -237,7 +245,11 @@ void ledger::end_call(call_ptr const& call, protocol::done how)
         call->ending = std::move(how);
         ending_.push_back(call);
     }
-    for (auto const& c : call->cases) touch(c.handle);
+    for (auto const& c : call->cases) {
+        if (c.handle->calls.contains(call->arrival))
+            c.handle->special_calls.insert(call->arrival);
+        touch(c.handle);
+    }
 }
 
 void ledger::end_calls(handle_ptr const& h, protocol::status why)

@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <unordered_map>
 #include <variant>
 
@@ -115,6 +116,10 @@ struct channel_handle {
     reply_limit replies;
 
     std::map<std::uint64_t, call_ptr> calls;  ///< by arrival
+    /// The arrivals of those that send on this handle, and of those that are not plain. With them,
+    /// a script costs no time for the many receives that may wait behind the ones that it lists.
+    std::set<std::uint64_t> sending_calls;
+    std::set<std::uint64_t> special_calls;
     std::deque<control_request> controls;
     std::unordered_map<std::string, held_value> held;  ///< by stream entry id
     std::vector<settlement> settlements;

@@ -5,6 +5,9 @@
 
 #include <sluice/channel/select.hpp>
 
+#include <boost/asio/use_future.hpp>
+
+#include <future>
 #include <random>
 
 namespace sluice::channels::work_queue_test {
@@ -46,6 +49,17 @@ TEST_P(WorkQueue, ByDefaultAJobThatThrowsReturnsASecondLaterWithATryCounted)
     EXPECT_EQ(throw_with_a_job(c), "1 after 0");
     EXPECT_EQ(throw_with_a_job(c), "1 after 1");
     EXPECT_GE(std::chrono::steady_clock::now() - began, 950ms);
+}
+
+TEST_P(WorkQueue, HundredsOfWaitingReceivesGetTheLaterSendsOfTheirHandleInOrder)
+{
+    constexpr std::size_t count = 300;
+    auto const c = numbers::open(left, "c", {.capacity = 4});
+    std::vector<std::future<std::optional<int>>> receives(count);
+    for (auto& each : receives) each = c.async_recv(60s, boost::asio::use_future);
+    EXPECT_EQ(c.state().waiting_receivers, count);
+    for (std::size_t i = 0; i != count; ++i) c.send(static_cast<int>(i), 20s);
+    for (std::size_t i = 0; i != count; ++i) ASSERT_EQ(receives[i].get(), static_cast<int>(i));
 }
 
 TEST_P(WorkQueue, ARejectedValueGoesToTheDefaultDeadLetterQueue)
