@@ -26,6 +26,7 @@ public:
           stop_{std::move(stop)},
           acknowledges_{from.in_force().delivery != channels::guarantee::at_most_once}
     {
+        out_.give_up_after(stop_);
     }
 
     int print_all()
@@ -99,9 +100,7 @@ private:
             }
             out_.flush();
             auto const began = clock::now();
-            auto uninterrupted = began;
-            for (acknowledge_arrived(); !lines.empty(); acknowledge_arrived())
-                await_reader(began, uninterrupted);
+            for (acknowledge_arrived(); !lines.empty(); acknowledge_arrived()) await_reader(began);
             return true;
         } catch (std::system_error const& e) {
             fmt::print(stderr, "sluice channel recv: {}\n", e.what());
@@ -118,18 +117,11 @@ private:
         return false;
     }
 
-    /// After Ctrl-C, a reader has a second.
-    void await_reader(clock::time_point began, clock::time_point& uninterrupted)
+    void await_reader(clock::time_point began)
     {
-        auto const now = clock::now();
-        if (!is_interrupted())
-            uninterrupted = now;
-        else if (now - uninterrupted > 1s)
-            throw std::system_error{std::make_error_code(std::errc::interrupted),
-                                    "the last line has not been read"};
         std::this_thread::yield();
         out_.await_reader(
-            std::min(std::chrono::floor<std::chrono::milliseconds>(now - began), 20ms));
+            std::min(std::chrono::floor<std::chrono::milliseconds>(clock::now() - began), 20ms));
     }
 
     void acknowledge(lease value)
