@@ -142,7 +142,7 @@ class Measuring(unittest.TestCase):
         with mock.patch.object(features, "LARGE_BODIES", list(map(with_system_proton, features.LARGE_BODIES))):
             results = features.measure(settings)
         self.assertEqual(settings.failures, [])
-        self.assertEqual(len(results), len(features.ROWS) + 2)
+        self.assertEqual(len(results), len(features.ROWS) + 4)
         for name, rounds in results.items():
             self.assertTrue(all(value > 0 for [sample] in rounds.values() for value in sample.values()), name)
 

@@ -143,6 +143,16 @@ void settle(client::delivery const& d)
     d.settle();
 }
 
+void read_until_code(client::delivery const& d)
+{
+    std::array<std::byte, 4096> part;
+    std::size_t size = 0;
+    client::error_code code;
+    while (!code) size += d.read_some(part, code);
+    require(code == boost::asio::error::eof && size != 0, "a read has failed");
+    d.accept();
+}
+
 void read_until_exception(client::delivery const& d)
 {
     std::array<std::byte, 4096> part;
@@ -267,6 +277,7 @@ void run(std::vector<std::string> const& words)
         {"texts", texts},
         {"accept", receiving<accept>},
         {"settle", receiving<settle>},
+        {"streamed", receiving<read_until_code, true>},
         {"streamed-throwing", receiving<read_until_exception, true>},
         {"handlers", handlers},
         {"dispatcher", dispatched},

@@ -12,7 +12,7 @@ from pathlib import Path
 from . import cases, servers, tcp
 from .cases import KIB, MIB
 from .comparisons import is_ours
-from .peers import PIPELINE
+from .peers import PIPELINE, SHARED_PIPELINE
 from .process import Command, Process, Sample, output_of
 from .rounds import Context, Results, Rounds, interleave, median, number, ratio_cell, table
 
@@ -149,7 +149,8 @@ ROWS = (
         "ASCII",
         library("texts", 3_000, content="ascii", size=64 * KIB),
     ),
-    Row("A streamed receiver, 64 B", library("streamed-throwing", 50_000), "An ordinary receiver", ORDINARY),
+    Row("A streamed receiver, 64 B", library("streamed", 100_000), "An ordinary receiver", ORDINARY),
+    Row("The same, ending each body with an exception", library("streamed-throwing", 50_000), "An ordinary receiver", ORDINARY),
     Row("`settle()` in settle mode `first`", library("settle", 50_000), "`accept()`", ORDINARY),
     Row("A dispatcher with 100 consumers", library("dispatcher", 300_000), "Handlers", library("handlers", 300_000)),
     Row("A TLS connect, 140 certificates in `ca_file`", connects("bundle.pem"), "One certificate", connects("cert.pem")),
@@ -163,9 +164,9 @@ ROWS = (
     memory("raw", "binary"),
 )
 
-PIPELINES = {PIPELINE.name: "copied"}
+PIPELINES = {SHARED_PIPELINE.name: "shared", PIPELINE.name: "copied"}
 LARGE_BODIES = tuple(
-    replace(case, name=f"Sending {case.name}", peers=(PIPELINE, case.peers[-1]))
+    replace(case, name=f"Sending {case.name}", peers=(SHARED_PIPELINE, PIPELINE, case.peers[-1]))
     for case in cases.RATES
     if case.name in {"16 KiB", "1 MiB"}
 )
