@@ -69,10 +69,12 @@ public:
         old.receives_presettled = young.receives_presettled = false;
         // A timeout that is shorter than a round trip could never let the link come back.
         old.has_hasty_sender = young.has_hasty_sender = false;
+        // An adaptive prefetch follows times, which differ between the two runs.
+        old.adapts = young.adapts = false;
         old.steps = {{open_receiver}};
         young.steps = {{fail_over}, {open_receiver}};
         for (auto const& s : std::span{steps.begin(), middle})
-            if (fits_before_failover(s, old))
+            if (fits_before_failover(s))
                 add(old, without_lasting_effect(s));
         take_settings(old, young);
         old.steps.insert(old.steps.end(), {rest, {fail_over}});
@@ -91,21 +93,20 @@ public:
 private:
     static constexpr step rest{.what = operation::pause, .amount = 50};
 
-    /// The links have to stay. The application still gets a stream that the peer has aborted, and
-    /// an adaptive prefetch follows the pace at which the application has taken messages.
-    static bool fits_before_failover(step const& s, task const& t)
+    /// The links have to stay. The application still gets a stream that the peer has aborted.
+    static bool fits_before_failover(step const& s)
     {
         using enum operation;
         return s.what > open_sender && (s.what < stop_receiver || s.what > close_connection)
-               && s.what != drop_receiver && s.what != drop_sender && s.what != abort_delivery
-               && (!t.adapts || (s.what != receive && s.what != drain && s.what != set_handler));
+               && s.what != drop_receiver && s.what != drop_sender && s.what != abort_delivery;
     }
     /// The backoff after the application's failures rightly goes on. A handler that accepts would
     /// start its work at different times in the two runs.
     static step without_lasting_effect(step s)
     {
-        if (s.how == form::dropped || s.how == form::thrown || s.how == form::rejected)
-            s.how = form::failed;
+        // RabbitMQ 3 takes no `modified`, so the task would drop that delivery too.
+        if (s.how >= form::rejected && s.how <= form::thrown)
+            s.how = form::released;
         if (s.how == form::accepting)
             s.how = form::plain;
         return s;
@@ -129,7 +130,7 @@ private:
         for (auto const& s : old.steps) {
             if (s.what == set_handler || s.what == remove_handler)
                 has_handler = s.what == set_handler;
-            if (old.adapts || (s.what != set_prefetch && s.what != add_credit && s.what != drain))
+            if (s.what != set_prefetch && s.what != add_credit && s.what != drain)
                 continue;
             is_manual = s.what != set_prefetch;
             young.prefetch = std::max(s.amount, 1U);
