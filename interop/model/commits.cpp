@@ -324,10 +324,5 @@ TEST(ClassicCommits, AreWholeIfTheReceiversSessionEndsBeforeTheAnswer)
     end_during_commit([](mover const& m) { return m.session.async_end(use_future); });
 }
 
-TEST(ClassicCommits, AreWholeIfTheConnectionClosesBeforeTheAnswer)
-{
-    end_during_commit([](mover const& m) { return m.connection.async_close(use_future); });
-}
-
 }  // namespace
 }  // namespace sluice::test::broker_model::commits

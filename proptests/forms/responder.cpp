@@ -265,8 +265,10 @@ private:
         auto& r = requests_.at(id_of(m));
         note("the handler gets request ", r.id);
         require(!is_ending_, "No handler starts after the end has begun");
-        require(!std::exchange(is_in_handler_, true) && r.id >= std::exchange(next_id_, r.id + 1),
-                "Handlers run one at a time, in order, and once for each request");
+        auto const is_retry = r.action == "throws" && !takes_function_ && r.handled == 1;
+        require(!std::exchange(is_in_handler_, true)
+                    && (is_retry || r.id >= std::exchange(next_id_, r.id + 1)),
+                "Handlers run one at a time, in order, and again only after an exception");
         ++r.handled;
         while (r.blocks) sleep(slack);
         if (r.action == "replies and closes") {
@@ -275,7 +277,7 @@ private:
         }
         sleep(pick(text(name_, " request ", r.id, " takes"), {0ms, 0ms, 0ms, 1ms}));
         is_in_handler_ = false;
-        if (r.action == "throws")
+        if (r.action == "throws" && !is_retry)
             throw std::runtime_error{"no tea"};
         if (r.action == "throws a number")
             throw 7;
@@ -295,7 +297,7 @@ private:
         if (r.action == "replies at the second try" && r.sent.properties.reply_to)
             require(code_of([&] { asked.reply(forbidden_reply()); }) == error::invalid_argument,
                     "A forbidden reply throws, and is no answer");
-        if (r.action.starts_with("rejects"))
+        if (r.action.starts_with("rejects") || r.action == "throws")  // the second time
             asked.reject(why);
         if (r.action == "replies twice") {
             std::jthread const rival{[&] { asked.reply(reply_for(r)); }};
@@ -337,7 +339,8 @@ private:
         if (is_skipped(r))
             return r.flaw == "malformed" ? "rejected amqp:decode-error" : "undeliverable";
         if (r.action == "throws")
-            return takes_function_ ? "rejected amqp:internal-error no tea" : "failed";
+            return takes_function_ ? "rejected amqp:internal-error no tea"
+                                   : "rejected amqp:not-allowed";
         if (r.action == "throws a number" || (r.has_reply() && r.fate == "too large"))
             return "rejected amqp:internal-error";
         if (r.action.starts_with("rejects"))

@@ -29,5 +29,5 @@ class Gaps(unittest.TestCase):
                          ['receiver::fresh is not listed', 'receiver::stop_drain does not exist'])
 
     def test_a_generator_that_stops_drawing_an_option(self):
-        self.assertEqual(self.faults_after('proptests/support/tuning.hpp', 'draw(o.policy', '// draw(o.policy'),
+        self.assertEqual(self.faults_after('proptests/support/tuning.hpp', 'o.policy', 'o.other'),
                          ['support/tuning.hpp does not use session_options::policy'])
