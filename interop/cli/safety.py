@@ -1088,6 +1088,12 @@ class RabbitMQ4(Shell):
             self.sh("sluice recv $Q --drain | sleep 0.2", 1, "counts towards this quorum queue's delivery limit")
         self.assertGreaterEqual(len(self.values()), 999)
 
+    def test_move_makes_durable_what_a_quorum_queue_has_stored(self) -> None:
+        self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
+        self.sh("sluice rabbitmq declare $Q --type quorum; sluice rabbitmq declare $Q.to --type classic")
+        self.sh("sluice send $Q -b x --durable=false; sluice move $Q $Q.to")
+        self.assertTrue(json.loads(self.sh("sluice recv $Q.to -c 1 --format json"))["header"]["durable"])
+
     def test_releasing_counts_once_against_the_delivery_limit(self):
         self.fill("quorum")
         self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")

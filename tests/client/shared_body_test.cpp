@@ -223,6 +223,7 @@ TEST_F(Forwarding, RemovesOnlyWhatAppliedToTheLastQueue)
             }
             auto m = expected;
             m.header.delivery_count = 3;
+            m.header.durable = false;
             m.delivery_annotations["x-opt-lock-token"] = 1;
             for (auto const* const name :
                  {"x-opt-delivery-time", "x-opt-delivery-delay", "x-qpid-not-valid-before",

@@ -83,7 +83,7 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
 {
     client::sender_options options;
     options.snd_settle_mode = sender_settle_mode::unsettled;
-    options.durable = false;  // Each message keeps its header.
+    options.durable = edits.make_durable;  // Otherwise each message keeps its header.
     options.require_accepted = false;
     options.target.capabilities = std::move(capabilities);
     sender_ = session_.open_sender(address, options);

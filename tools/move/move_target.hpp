@@ -23,6 +23,7 @@ enum class duplicate_ids : std::uint8_t { check, renew, drop };
 struct move_edits {
     duplicate_ids ids = duplicate_ids::check;
     bool reset_delivery_count = false;
+    bool make_durable = false;
 };
 
 /// Artemis accepts a duplicate and drops it, but fails a transaction that contains one. A message

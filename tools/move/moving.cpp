@@ -305,7 +305,12 @@ private:
                 queue && queue->type == "stream")
                 throw std::invalid_argument{"move: the source is a stream, which is read from its "
                                             "end; use --offset first, or --follow"};
-        writer_.emplace(here_, target_.connection, target_.address, target_.capabilities, s_.edits);
+        auto edits = s_.edits;
+        if (is_rabbitmq(source_.broker)) {  // Quorum queues and streams store every message.
+            auto const queue = find_rabbitmq_queue(source_.connection, source_.address);
+            edits.make_durable = !queue || queue->type != "classic";
+        }
+        writer_.emplace(here_, target_.connection, target_.address, target_.capabilities, edits);
         refuse_discarding_target();
         if (source_.is_topic_on_artemis())
             throw std::invalid_argument{

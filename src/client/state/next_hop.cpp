@@ -23,6 +23,8 @@ bytes_view write_next_hop_head(bytes_view whole, message_view const& sections, b
     constexpr std::uint8_t annotations_section = 0x72;
     auto fields = sections.header;
     fields.delivery_count.reset();
+    if (fields.durable == false)  // RabbitMQ writes that even for a message that it has stored.
+        fields.durable.reset();
     if (fields.durable || fields.priority || fields.ttl || fields.first_acquirer)
         append(head, fields);
     if (!sections.message_annotations.empty()) {
