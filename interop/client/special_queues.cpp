@@ -666,8 +666,8 @@ TEST_F(BrokerJMemoryQueue, ATransactionWithARefusedPresettledMessageFailsAsAWhol
         session.open_sender(name, transient).send("0", tx.posting());
         message m{"1"};
         m.header.durable = durable;
-        auto const to = session.open_sender(durable ? name : name + "full",
-                                            {.require_accepted = false});
+        auto const to =
+            session.open_sender(durable ? name : name + "full", {.require_accepted = false});
         to.send(m, tx.posting({.settled = true}));
         EXPECT_EQ(code_of([&] { tx.commit(); }), error::transaction_rolled_back) << durable;
         expect_content({});
@@ -692,8 +692,9 @@ TEST_F(BrokerJMemoryQueue, ARefusedMessageIsRejectedAndItsSenderGoesOn)
 
 TEST_F(BrokerJMemoryQueue, ADefaultSendFailsAndNamesTheOption)
 {
-    EXPECT_THAT([&] { connection.open_sender(name).send("0"); },
-                testing::ThrowsMessage<std::exception>(testing::HasSubstr("sender_options::durable")));
+    EXPECT_THAT(
+        [&] { connection.open_sender(name).send("0"); },
+        testing::ThrowsMessage<std::exception>(testing::HasSubstr("sender_options::durable")));
 }
 
 TEST_F(BrokerJQueue, APipelineWithReconnectDoublesNothingInAFullQueue)

@@ -24,8 +24,7 @@ public:
     };
 
     /// Calls `on_frame` after each frame. @returns false if the transport has ended
-    bool read(engine::connection& to, engine::time_point now,
-              std::function<void()> const& on_frame,
+    bool read(engine::connection& to, engine::time_point now, std::function<void()> const& on_frame,
               std::function<void(ending)> const& before_ending);
     void write(engine::connection& from, engine::time_point now);
     /// Takes all that the engine has, also if the socket is full.

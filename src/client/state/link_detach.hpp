@@ -53,7 +53,7 @@ struct detach_plan {
     bool is_complete = false;  ///< for link_recovery: the peer has closed this link alone
 
     ending end = ending::detached;
-    bool has_unsubscribed = false;  ///< as far as the detach shows
+    bool has_unsubscribed = false;     ///< as far as the detach shows
     bool explains_later_ends = false;  ///< its error is kept as the cause of consequences
     /// A detach may be the first half of an end or close that says why. The link waits briefly for
     /// that, and then asks again with `has_waited`.

@@ -36,7 +36,7 @@ public:
         }
         bytes_ += size;
         if (more)
-            part_size_ = std::max(part_size_, size);
+            part_size_ = (std::max)(part_size_, size);
         if (std::exchange(is_mid_delivery_, more))
             return std::exchange(owes_restart_, false);
         credit_ -= credit_ != 0 ? 1 : 0;
@@ -70,7 +70,7 @@ public:
     /// Each round that other links crowd out doubles the next one's room, up to the full window.
     void on_drain_round(bool was_crowded_out) noexcept
     {
-        drain_spares_ = was_crowded_out ? std::min(2 * drain_spares_, drain_spares_max) : 2;
+        drain_spares_ = was_crowded_out ? (std::min)(2 * drain_spares_, drain_spares_max) : 2;
     }
     /// The peer can use up the usual window before it reads the drain, and needs room after that.
     std::uint32_t frames_for_drain(std::uint32_t capacity) const noexcept
@@ -87,7 +87,7 @@ private:
 
     std::uint64_t spare() const noexcept
     {
-        auto const bytes = bytes_min_ + 2 * std::max(bytes_, bytes_before_);
+        auto const bytes = bytes_min_ + 2 * (std::max)(bytes_, bytes_before_);
         return 1 + bytes / (part_size_ != 0 ? part_size_ : frame_size_max_);
     }
 

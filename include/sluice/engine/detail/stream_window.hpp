@@ -63,7 +63,7 @@ private:
     /// The samples since the latest probe began. It wraps at 32, and at 0 the next is a probe.
     unsigned samples_ = 0;
     /// The shortest times since the latest probe, and between it and the one before.
-    std::array<time_point, 2> round_trips_{time_point::max(), time_point::max()};
+    std::array<time_point, 2> round_trips_{(time_point::max)(), (time_point::max)()};
 
     /// The id of the first frame that the next measurement of the rates counts. Each sample of the
     /// round trip ends one measurement and begins the next.
