@@ -136,8 +136,8 @@ void answer_client(bytes_view octets, bool sasl)
     sockaddr_in a{};
     socklen_t size = sizeof a;
     ::getsockname(server, reinterpret_cast<sockaddr*>(&a), &size);
-    auto const url = "amqp://user:pencil@127.0.0.1:" + std::to_string(ntohs(a.sin_port))
-                     + (sasl ? "" : "?sasl=none");
+    auto const host = "127.0.0.1:" + std::to_string(ntohs(a.sin_port));
+    auto const url = sasl ? "amqp://user:pencil@" + host : "amqp://" + host + "?sasl=none";
     std::thread user{[&] {
         try {
             auto const c = some_container().connect(url);
