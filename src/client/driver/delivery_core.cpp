@@ -49,10 +49,9 @@ std::error_code delivery_core::read_whole(std::span<std::byte> into, std::size_t
 {
     constexpr std::size_t kept_max = 256;  // the engine reuses such a buffer with the outcome
     size = 0;
-    if (!settled && answered.load(std::memory_order_acquire)) {
-        auto const ended = link->failure();
-        return ended ? ended->code : make_error_code(error::already_settled);
-    }
+    // A link's end claims the prefetched deliveries, which stay readable.
+    if (!settled && answered.load(std::memory_order_acquire) && !stale)
+        return make_error_code(error::already_settled);
     if (is_reading_.exchange(true, std::memory_order_acquire))
         return make_error_code(error::invalid_state);
     auto const left = bytes_view{body}.subspan(read_position_);

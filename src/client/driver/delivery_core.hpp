@@ -71,8 +71,7 @@ public:
     bytes_view visible_body() const noexcept { return is_streamed ? bytes_view{} : body; }
     /// Any thread. Reads a streamed delivery that had arrived whole, and frees it at its end.
     /// @pre is_streamed && !is_in_parts
-    /// @returns asio::error::eof, error::invalid_state during another read; once it is answered,
-    /// the link's end or error::already_settled
+    /// @returns asio::error::eof, error::already_settled, error::invalid_state during another read
     std::error_code read_whole(std::span<std::byte> into, std::size_t& size);
 
     /// While it is set, the link's end returns the delivery like one that is still in the inbox.
