@@ -7,6 +7,7 @@
 #include <sluice/client/requester.hpp>
 #include <sluice/client/source_filters.hpp>
 #include <sluice/dispatch/transacted_session.hpp>
+#include <sluice/rabbitmq/address.hpp>
 #include <sluice/rabbitmq/management.hpp>
 
 #include <boost/asio/io_context.hpp>
