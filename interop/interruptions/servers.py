@@ -30,6 +30,9 @@ class Server:
         """Returns the URL for a user who may create a subscription's queue, but not consume from it."""
         raise NotImplementedError
 
+    def await_stored_queues(self) -> None:
+        """Returns once the queues that have been created would outlast a kill."""
+
     def restart(self, kill: bool) -> None:
         raise NotImplementedError
 
@@ -122,6 +125,10 @@ class RabbitMQ(Broker):
     def consumers(self, queue: str) -> int | None:
         reply = self.admin.exchange(subject='GET', address=queue, body=None)
         return reply.body['consumer_count'] if reply.subject == '200' else None
+
+    def await_stored_queues(self) -> None:
+        """The broker saves the name of a new quorum queue on a timer of 0.5 s; see its README."""
+        time.sleep(3)
 
     def start_again(self, killed: bool) -> None:
         if killed:

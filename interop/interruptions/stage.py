@@ -38,6 +38,8 @@ class Stage:
             self.settings['sole'] = 1
         if self.pattern.output:
             self.settings['output'] = server.create(False, self.undo)
+        if cell.interruption == 'broker-kill':
+            server.await_stored_queues()
         self.relay = Relay(server.port, server.scheme == 'amqp', cell.frame)
         cleanup.callback(self.relay.close)
         cleanup.callback(programs.close)

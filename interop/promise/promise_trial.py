@@ -45,13 +45,15 @@ class Trial:
         job.wait(patience)
         job.finish()
 
-    def before_restart(self) -> None:
+    def create_queue(self) -> None:
         cell, kind = self.cell, self.kind()
         self.address = f'promise-{os.urandom(6).hex()}'
         if cell.situation != 'new address':
             self.address, self.dead = self.server.admin.create(self.address, kind, resolved(kind.settings, CAPACITY),
                                                                contextlib.ExitStack())
-        self.send() if cell.sends else self.receive()
+
+    def before_restart(self) -> None:
+        self.send() if self.cell.sends else self.receive()
 
     def send(self) -> None:
         cell = self.cell
@@ -105,6 +107,8 @@ def run_trials(cells: list[Cell], server: Broker, agent: Agent) -> list[str]:
     """Returns a report for each cell that failed."""
     trials = [Trial(cell, server, agent) for cell in cells]
     with ThreadPoolExecutor(12) as pool:
+        list(pool.map(Trial.create_queue, trials))
+        server.await_stored_queues()
         list(pool.map(Trial.before_restart, trials))
         if server.has_store:
             server.restart(kill=True)
