@@ -245,6 +245,21 @@ TEST_F(RabbitMqNode, RequestersWorkWithAndWithoutDirectReplyToAcrossAReconnect)
     }
 }
 
+// The broker drops a direct reply for which the receiver has no credit.
+TEST_F(RabbitMqNode, AReceiverOfDirectRepliesHasItsWholePrefetchAtOnce)
+{
+    auto options = rabbitmq::direct_reply_to().receiver;
+    options.source.dynamic = true;
+    auto const replies = connection.open_receiver("", options);
+    auto const to = connection.open_sender("");
+    for (int i = 0; i < 20; ++i) {
+        message reply{std::to_string(i)};
+        reply.properties.to = replies.address();
+        to.send(reply);
+    }
+    for (int i = 0; i < 20; ++i) ASSERT_EQ(accept_text(replies), std::to_string(i));
+}
+
 TEST_F(RabbitMqNode, APlainRequesterReachesTheManagementNode)
 {
     message request{nullptr};

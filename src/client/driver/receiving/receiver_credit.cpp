@@ -26,7 +26,9 @@ connection_core& receiver_credit::core() const noexcept { return link_.core(); }
 
 void receiver_credit::on_attached(std::uint32_t resumed, std::size_t unread)
 {
-    if (starts_small(core().profile()))
+    // No delivery limit applies to a presettled message or a temporary queue.
+    if (starts_small(core().profile()) && options_.snd_settle_mode != sender_settle_mode::settled
+        && !options_.source.dynamic)
         plan_.start_small();
     is_ramping_.store(plan_.is_ramping(), std::memory_order_relaxed);
     grant(plan_.on_attached(resumed, unread));
