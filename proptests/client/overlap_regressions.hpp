@@ -985,6 +985,24 @@ task 0: own session for links, from a plain subscription, to its source, prefetc
     end the session, with an error
     commit
 )steps", 602199932},
+regression{"ADrainedReceiverGetsNoCreditForAFailedDeliveryThatALossHasTaken", R"steps(
+long messages, reconnects
+task 0: from a durable subscription, prefetch 2
+    send
+    pause, 4
+    (the peer closes the connection)
+task 1: own session, from a durable subscription, prefetch 0
+    open the receiver
+    (another client publishes)
+    set the prefetch, 3
+    receive
+    settle, thrown
+    drain
+task 2: from a shared subscription, without an address, prefetch 6
+    (another client publishes)
+task 3: own session, from a plain subscription, to its source, prefetch 0
+    send
+)steps", 2214142561},
 };
 // clang-format on
 

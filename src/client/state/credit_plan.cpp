@@ -53,7 +53,7 @@ credit_order credit_plan::on_handed_out() noexcept
 credit_order credit_plan::on_request(credit_order order) noexcept
 {
     if (order.what != credit_order::kind::none) {
-        may_ramp_ = false;
+        may_ramp_ = is_drained_ = false;
         ramp_ = paused_window_ = 0;
     }
     return apply(order);
@@ -95,6 +95,7 @@ bool credit_plan::on_drain(drain_purpose purpose) noexcept
     auto const prefetch =
         after_drain_.what == credit_order::kind::window ? after_drain_.value : window_;
     fetches_ = purpose == drain_purpose::fetch || (fetches_ && is_draining());
+    is_drained_ = is_drained_ || fetches_;
     if (!fetches_)
         manual_credit_ = 0;
     else if (state_ == detached && window_ > 0)

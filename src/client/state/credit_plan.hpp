@@ -76,6 +76,9 @@ public:
         return refunds() || (state_ == credit_state::draining && fetches_);
     }
 
+    /// Whether the application has drained the link, and has granted no credit since.
+    bool is_drained() const noexcept { return is_drained_; }
+
     bool is_ramping() const noexcept { return ramp_ != 0; }
 
     /// Makes a default prefetch ramp. It has no effect after the first attach.
@@ -120,6 +123,7 @@ private:
     credit_order after_drain_;
     /// Whether the current drain has drain_purpose::fetch. It means nothing between drains.
     bool fetches_ = false;
+    bool is_drained_ = false;
 };
 
 }  // namespace sluice::client::detail

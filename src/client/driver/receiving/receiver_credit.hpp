@@ -61,6 +61,7 @@ public:
     void on_taken(std::size_t unread) { grant(plan_.on_taken(unread)); }
     /// A delivery that the application never sees costs none of its manual credit.
     void refund();
+    bool is_drained() const noexcept { return plan_.is_drained(); }
     /// This turn writes an outcome from a batch of quick handlers. @returns true for the first
     bool count_batched_outcome() noexcept { return batched_outcomes_++ == 0; }
     /// Call after the events of a turn.

@@ -267,7 +267,7 @@ void unsettled_deliveries::flush_failed()
 }
 
 /// After a loss, only the next attach tells whether a kept delivery can still be settled. If it
-/// cannot, the peer sends the message again, which takes credit.
+/// cannot, the peer sends the message again, which takes credit. A drained link gets none.
 void unsettled_deliveries::end_backoff(delivery_ref const& d)
 {
     if (!d->dropped)
@@ -275,7 +275,7 @@ void unsettled_deliveries::end_backoff(delivery_ref const& d)
     if (d->failed && way_for_failed(false) == way_back::keep) {
         if (d->away || link_.away() || !link_.engine() || link_.engine()->over())
             return hold_failed(d);
-        if (d->stale)
+        if (d->stale && !link_.credit().is_drained())
             link_.credit().refund();
     }
     give_back(d, way_for_dropped(*d));
