@@ -14,15 +14,17 @@ namespace {
 
 /// The test broker makes the addresses that start with "test." queues by itself.
 struct ArtemisAddress : topic_rig {
-    void manage(std::string const& operation, std::string const& arguments) const
+    std::string manage(std::string const& operation, std::string const& arguments,
+                       std::string const& resource = "broker") const
     {
         message request{arguments};
-        request.application_properties["_AMQ_ResourceName"] = "broker";
+        request.application_properties["_AMQ_ResourceName"] = resource;
         request.application_properties["_AMQ_OperationName"] = operation;
         auto reply = client::requester::open(connection.default_session(), "activemq.management")
                          .request(request);
-        ASSERT_EQ(reply.application_properties["_AMQ_OperationSucceeded"], value{true})
-            << reply.body_text().value_or("");
+        std::string result{reply.body_text().value_or("")};
+        EXPECT_EQ(reply.application_properties["_AMQ_OperationSucceeded"], value{true}) << result;
+        return result;
     }
 
     std::string const address = "new." + name;
@@ -73,6 +75,20 @@ TEST_F(ArtemisAddress, APublisherCreatesATopicAlsoIfItMayNotSubscribe)
         address, client::subscribe({.name = "audit", .durable = true}));
     send_numbers(to, 0, 3);
     expect_numbers(from, 0, 3);
+}
+
+// The broker keeps the queue of a subscriber who may not consume from it, or may not delete it.
+TEST_F(ArtemisAddress, APublisherWithFewRightsCollectsNoMessages)
+{
+    for (auto const& [topic, roles] :
+         {std::pair{address + ".a", R"("amq","nobody","amq","amq","amq","amq")"},
+          std::pair{address + ".b", R"("amq","amq","amq","amq","amq","nobody")"}}) {
+        manage("addSecuritySettings",
+               "[\"" + topic + "\"," + roles + R"(,"amq","amq","amq","amq"])");
+        auto const to = publisher(topic);
+        send_numbers(to, 0, 3);
+        EXPECT_EQ(manage("getMessageCount", "[]", "address." + topic), "[0]") << roles;
+    }
 }
 
 TEST_F(ArtemisAddress, AnUnsubscribeWithoutTheRightToDeleteFails)

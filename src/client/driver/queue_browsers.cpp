@@ -4,6 +4,8 @@
 #include "client/driver/link_core.hpp"
 #include "client/state/subscription_rules.hpp"
 
+#include <sluice/client/source_filters.hpp>
+
 #include <algorithm>
 #include <tuple>
 
@@ -22,7 +24,10 @@ engine::link_options options_of_browser(browser_kind kind, terminus const& node,
             {.address = node.address, .capabilities = {"queue"}, .distribution_mode = "copy"});
         break;
     case browser_kind::topic:
-        o.source = encode_source({.address = node.address, .capabilities = {"topic"}});
+        // If the user may not consume or delete, the peer keeps the queue until the session ends.
+        o.source = encode_source({.address = node.address,
+                                  .capabilities = {"topic"},
+                                  .filter = source_filters{.selector = "1 = 0"}.encoded()});
         break;
     case browser_kind::subscription:
         o.name = follower.name() + '|' + o.name;  // The peer ignores what follows the first bar.

@@ -271,8 +271,9 @@ inline constexpr row table[] = {
         .peers = artemis,
         .behaviour = "For a sender with the capability `topic`, it adds a topic to an address that "
                      "is a queue. The queue's receivers get none of those messages.",
-        .remedy = "Subscribes briefly before such a sender attaches, and refuses the sender if the "
-                  "broker reports that the address is no topic.",
+        .remedy =
+            "Subscribes briefly, with a selector that matches nothing, before such a sender "
+            "attaches. Refuses the sender if the broker reports that the address is no topic.",
         .broker = "artemis",
         .test = "ArtemisAddress.AQueueRefusesPublishersAndSubscribersWithTheRemedy",
     },
