@@ -15,8 +15,8 @@ target_include_directories(sluice_tools PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_S
 # The include directory of fmt or CLI11 can hold another Boost, with which the command would link and then crash.
 target_include_directories(sluice_tools PRIVATE ${PROJECT_BINARY_DIR}/boost_check)
 target_link_libraries(sluice_tools PUBLIC
-    sluice_client sluice_node sluice_channel sluice_rabbitmq Boost::headers Threads::Threads fmt::fmt CLI11::CLI11
-    ZLIB::ZLIB)
+    sluice_client sluice_node sluice_channel sluice_rabbitmq sluice_azure Boost::headers Threads::Threads
+    fmt::fmt CLI11::CLI11 ZLIB::ZLIB)
 target_compile_features(sluice_tools PUBLIC cxx_std_20)
 set_target_properties(sluice_tools PROPERTIES CXX_EXTENSIONS OFF)
 list(LENGTH sources count)

@@ -6,6 +6,7 @@
     run.py renewal CLIENT SECONDS a consumer's locks of that duration, in real time
     run.py tokens CLIENT SECONDS  5-second tokens across a reconnect
     run.py example PROGRAM
+    run.py command SLUICE         `sluice recv` with a reader that pauses for longer than a lock lasts
 
 A client prints what it observes on lines that start with "=". Any other line is a command for the peer.
 """
@@ -248,5 +249,22 @@ def example(program):
     assert [entry.state for entry in service.stored] == ['gone'] * 5 + ['ready'] and not service.faults
 
 
-{'sdk': sdk, 'recovery': recovery, 'locks': locks, 'renewal': renewal, 'tokens': tokens,
+def command(sluice):
+    for form, expected in ('text', b'0\n1\n2\n'), ('raw', b'012'):
+        # The command puts no token, and the stand-in checks no SASL login.
+        service = Service(grace=1e12, lock_seconds=0.3, lock_grace=30)
+        with service.changed:
+            obey(service, 'fill', 'q', 3)
+        url = f'amqp://{service.endpoint}/q'
+        with subprocess.Popen([sluice, 'recv', url, '-c', '3', '-t', '60', '--format', form],
+                              stdout=subprocess.PIPE) as receiver:
+            with service.changed:
+                await_renewals(service, 2, None)
+            assert receiver.stdout.read() == expected
+        assert receiver.returncode == 0
+        with service.changed:
+            await_census(service, 'gone=3', 'deliveries=3')
+
+
+{'command': command, 'sdk': sdk, 'recovery': recovery, 'locks': locks, 'renewal': renewal, 'tokens': tokens,
  'example': example}[sys.argv[1]](*sys.argv[2:])

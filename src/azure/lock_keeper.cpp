@@ -187,13 +187,34 @@ void lock_keeper::drop(lock_schedule::lock const& lost, std::string const& cause
 
 }  // namespace
 
+bool is_locked(bytes_view tag, bytes_view start)
+{
+    if (!lock_token_of(tag))
+        return false;
+    constexpr std::size_t annotations_max = 65'536;  // the service's limit on all properties
+    start = start.first(std::min(start.size(), annotations_max));
+    for (value section; !start.empty() && !decode(start, section);) {
+        auto const* const described = section.get_if<described_value>();
+        auto const* const entries = described ? described->content.get_if<value_map>() : nullptr;
+        if (entries && time_entry(*entries, "x-opt-locked-until"))
+            return true;
+    }
+    return false;
+}
+
+std::shared_ptr<void> keep_locks(client::connection const& on, client::receiver const& link,
+                                 milliseconds timeout)
+{
+    auto made = std::make_shared<lock_keeper>(on, link, timeout);
+    made->start(on);
+    return made;
+}
+
 void keep_consumer_locks(client::connection const& amqp, milliseconds timeout)
 {
     client::detail::attach_to_consumers(
         amqp, [timeout](client::connection const& on, client::receiver const& link) {
-            auto made = std::make_shared<lock_keeper>(on, link, timeout);
-            made->start(on);
-            return made;
+            return keep_locks(on, link, timeout);
         });
 }
 

@@ -28,9 +28,16 @@ public:
         }
         current_ += count;
     }
-    std::uint64_t size() const noexcept { return std::min(1 + previous_ + current_, size_max); }
+    /// For a topic, which takes no message back, and drops those that wait for credit too long.
+    /// The size is then size_max.
+    void open_fully() noexcept { least_ = size_max; }
+    std::uint64_t size() const noexcept
+    {
+        return std::min(least_ + previous_ + current_, size_max);
+    }
 
 private:
+    std::uint64_t least_ = 1;
     std::uint64_t previous_ = 0;  // confirmed in the period before the current one
     std::uint64_t current_ = 0;
     time_point period_began_;

@@ -145,11 +145,14 @@ std::optional<bytes_view> body_copier::read_some(client::delivery const& from)
     return std::nullopt;
 }
 
-void body_copier::copy(client::delivery const& from, text_sink const& out)
+void body_copier::copy(client::delivery const& from, text_sink const& out,
+                       std::function<void(bytes_view)> const& on_start)
 {
     body_extractor extractor;
     // Even an unwanted body is read to its end, or the rest would block the link.
-    while (auto const part = read_some(from)) {
+    for (auto is_first = true; auto const part = read_some(from); is_first = false) {
+        if (is_first)
+            on_start(*part);
         body_.clear();
         if (extractor.feed(*part, body_))
             out({reinterpret_cast<char const*>(body_.data()), body_.size()});

@@ -8,6 +8,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <future>
 #include <optional>
 #include <stdexcept>
@@ -72,7 +73,9 @@ public:
 
     /// Reads a streamed delivery to its end, and passes its body to `out` in parts.
     /// @throws boost::system::system_error if the delivery ends early, or unwanted_body
-    void copy(client::delivery const& from, text_sink const& out);
+    /// @param on_start gets the first part of the encoded message
+    void copy(client::delivery const& from, text_sink const& out,
+              std::function<void(bytes_view)> const& on_start);
 
 private:
     /// @returns nothing at the end

@@ -2,6 +2,7 @@
 // not arrived in the output.
 #include "tools/messages/receiving.hpp"
 
+#include "azure/lock_keeper.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "io/memory_limit.hpp"
 #include "tools/common/broker_advice.hpp"
@@ -87,6 +88,8 @@ public:
         address_ = s_.peer.address_on(connection_, address);
         subscribe_to_exchange();
         receiver_ = connection_.open_receiver(address_, link());
+        if (reads_topic())
+            window_.open_fully();
         if (s_.ack != answer::accept && s_.ack != answer::reject)
             note(delivery_limit_warning(connection_, address_));
         if (s_.ack == answer::modify && !s_.selection.browse)
@@ -127,6 +130,13 @@ private:
     bool removes() const
     {
         return (s_.ack == answer::accept || s_.ack == answer::reject) && !s_.selection.browse;
+    }
+
+    bool reads_topic() const
+    {
+        auto const granted = receiver_.remote().source;
+        return is_topic(address_, s_.peer.capabilities) || is_topic({}, granted.capabilities)
+               || granted.distribution_mode == "copy";
     }
 
     /// Refuses before the command waits for the broker, or takes a message.
@@ -474,11 +484,13 @@ private:
 
     void write(client::delivery const& d, text_sink const& out)
     {
-        if (!streamed())
+        if (!streamed()) {
+            keep_locks(d, d.body());
             return write_line(d, s_.format, out);
+        }
         std::optional<progress> live;
         std::uint64_t size = 0;
-        copier_->copy(d, [&](std::string_view part) {
+        auto const write_part = [&](std::string_view part) {
             out(part);
             size += part.size();
             if (size == part.size())  // Most bodies have one part.
@@ -488,8 +500,16 @@ private:
             if (!live)
                 live.emplace(out_, "received", "bytes", std::nullopt);
             live->show(size);
-        });
+        };
+        copier_->copy(d, write_part, [&](bytes_view start) { keep_locks(d, start); });
         octets_ += size;
+    }
+
+    /// Service Bus would deliver a message again while it waits for the reader of the output.
+    void keep_locks(client::delivery const& d, bytes_view start)
+    {
+        if (!locks_ && totals_.received == 1 && azure::detail::is_locked(d.tag(), start))
+            locks_ = azure::detail::keep_locks(connection_, receiver_, 30s);
     }
 
     void write_file(client::delivery const& d)
@@ -621,6 +641,7 @@ private:
         settlements_.finish();
         if (problem_.empty())
             problem_ = settlements_.refusal();
+        locks_.reset();
         receiver_ = {};  // First, so that the others go back as at the end of a link.
         unconfirmed_ = {};
         in_hand_ = {};
@@ -700,6 +721,7 @@ private:
     std::string address_;
     rabbitmq::management topology_;  // restores the temporary queue after a reconnect
     client::receiver receiver_;
+    std::shared_ptr<void> locks_;
     client::delivery in_hand_;  // outlives an exception: a full disk is not a failed delivery
     std::optional<std::int64_t> last_offset_;  // in a stream, of the last message that was written
     std::uint64_t reconnects_ = 0;
