@@ -539,6 +539,18 @@ class Embedded(Shell):
         self.sh("sluice send $H/queue://news -b x")
         self.assertEqual(self.sh("sluice recv $H -a queue://news --drain"), b"x\n")
 
+    def test_an_address_beside_another_path_is_refused_with_the_remedy(self):
+        for command in "send $Q -b x", "recv $Q --drain":
+            self.sh(f"sluice {command} -a other", 2, "the path 'q' of the URL would be ignored")
+        self.sh("sluice send $Q -a other --vhost q -b x")
+        self.assertEqual(self.sh("sluice recv $H/other --drain"), b"x\n")
+
+    def test_two_channel_receivers_write_whole_lines_to_one_pipe(self):
+        for name in "ab":
+            self.sh(f"sluice channel send {name} $H --capacity 6000", stdin=(name * 200 + "\n").encode() * 6000)
+        both = self.sh("(sluice channel recv a $H -n 6000 & sluice channel recv b $H -n 6000; wait) | cat")
+        self.assertEqual(sorted(both.split()), [b"a" * 200] * 6000 + [b"b" * 200] * 6000)
+
     def test_empty_protection_options_are_refused(self):
         client = "tls-ca tls-cert tls-key tls-server-name user sasl sasl-mechanism"
         for command, options in (
@@ -1304,6 +1316,16 @@ class StockArtemis(Shell):
 
 
 class ActiveMQ(Shell):
+    def test_a_topic_drops_nothing_while_the_reader_pauses(self):
+        # The broker keeps 1,000 messages beyond a subscriber's credit.
+        topic = f"$H -a topic://{uuid.uuid4().hex}"
+        receiver = self.start(f"exec sluice recv {topic} -c 3000 -t 20 --trace 2>trace")
+        trace, deadline = self.folder / "trace", time.monotonic() + PATIENCE
+        while not (trace.exists() and "link-credit" in trace.read_text()) and time.monotonic() < deadline:
+            time.sleep(0.05)
+        self.sh(f"seq 3000 | sluice send {topic} -")
+        self.assertEqual(self.finish(receiver).split(), [b"%d" % n for n in range(1, 3001)])
+
     def test_dead_letters_that_fail_again_move_once(self):
         # A selector would not get past other tests' messages in ActiveMQ.DLQ, so a second move sends them back.
         self.sh("sluice send $Q.dead -b same -c 50")

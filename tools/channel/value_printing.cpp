@@ -31,6 +31,21 @@ public:
 
     int print_all()
     {
+        auto const status = print_batches();
+        if (status == 0 && !acknowledges_)
+            out_.arrived();  // syncs a file
+        return status;
+    }
+
+private:
+    using clock = std::chrono::steady_clock;
+    using lease = channels::detail::lease;
+
+    /// Linux does not mix a write of this size with those of a pipe's other writers.
+    static constexpr std::size_t atomic_write_max = 4096;
+
+    int print_batches()
+    {
         std::uint64_t printed = 0;
         for (std::uint64_t batch = 1; (!s_.count || printed < *s_.count) && !is_interrupted();) {
             auto held = receive(std::min(batch, s_.count.value_or(UINT64_MAX) - printed));
@@ -48,10 +63,6 @@ public:
         }
         return 0;
     }
-
-private:
-    using clock = std::chrono::steady_clock;
-    using lease = channels::detail::lease;
 
     bool is_interrupted() const noexcept { return stop_.stop_requested(); }
 
@@ -92,13 +103,21 @@ private:
             });
         };
         try {
+            auto flushed = out_.position();
             for (auto& value : held.values()) {
+                if (!out_.needs_sync()
+                    && out_.position() + value.octets.size() >= flushed + atomic_write_max) {
+                    out_.flush();
+                    flushed = out_.position();
+                }
                 out_.append(sluice::detail::as_chars(value.octets));
                 out_.append("\n");
                 lines.add({held.owner(), held.generation(), {{std::exchange(value.token, 0)}}},
                           out_.position(), 0, {});
             }
             out_.flush();
+            if (!acknowledges_ && out_.needs_sync())  // Nothing waits for it; see print_all().
+                return true;
             auto const began = clock::now();
             for (acknowledge_arrived(); !lines.empty(); acknowledge_arrived()) await_reader(began);
             return true;

@@ -128,7 +128,7 @@ void peer_options::add_to(CLI::App& app)
     app.add_option("URL", url,
                    "[amqp://][user:password@]host[:port][/address]; amqps:// is TLS. With ws:// "
                    "and wss:// the path is the WebSocket path, so use --address");
-    app.add_option("-a,--address", address, "queue or topic; overrides the path of the URL");
+    app.add_option("-a,--address", address, "queue or topic, instead of a path in the URL");
     auto const group = "Connection";
     add_connection_options(app, group);
     app.add_option("--link-name", link_name, "link name (default: generated)")->group(group);
@@ -247,10 +247,12 @@ std::string peer_options::raw_path() const
 
 std::string peer_options::endpoint() const
 {
-    auto const size = raw_path().size();
-    if (size == 0)
+    auto const where = net::parse_url(url);
+    if (!where || where->path.empty())
         return url;
-    return std::string{url}.erase(std::min(url.find('?'), url.size()) - size - 1, size + 1);
+    refuse_ignored_path();
+    auto const slash = url.find('/', where->has_scheme ? url.find("://") + 3 : 0);
+    return std::string{url}.erase(slash, url.find('?') - slash);
 }
 
 std::string peer_options::address_for(client::remote_open const& broker,

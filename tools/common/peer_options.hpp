@@ -60,15 +60,14 @@ struct peer_options {
     std::string address_on(client::connection const& on, std::string const& target) const;
     /// --vhost, else the URL's; empty if there is none.
     std::string virtual_host() const;
-    /// For commands that destroy something.
     /// @throws std::invalid_argument if --address overrides a path, which may be a virtual host
     void refuse_ignored_path() const;
     /// The path of the URL as typed, without its first '/'. Empty unless it is the address.
     std::string raw_path() const;
     /// The path of the URL. @throws std::invalid_argument with what is wrong with the URL
     std::string path() const;
-    /// The URL to connect to. A path that serves as the address is removed; the client warns about
-    /// any other.
+    /// The URL to connect to. It has no path, except that of a WebSocket.
+    /// @throws as refuse_ignored_path()
     std::string endpoint() const;
     /// @throws std::invalid_argument for a TLS or SASL option that would have no effect
     client::connection_options connection() const;

@@ -140,7 +140,6 @@ int manage_node_queues(std::string const& operation, node_queue_arguments const&
     if (lists && !s.peer.path().empty())
         throw std::invalid_argument{"node list: give the URL without a queue, or use 'node stat'"};
     auto const target = lists ? std::string{} : s.peer.target();
-    s.peer.refuse_ignored_path();
     auto const container = s.peer.container();
     auto const connection = connect_to_node(s, *container);
     auto const name = s.peer.address_on(connection, target);

@@ -201,9 +201,6 @@ topology_result manage(client::connection const& on, topology_action action,
 int run_topology(topology_action action, topology_settings const& s)
 {
     auto const node = node_to_manage(action, s);
-    if (action == topology_action::purge || action == topology_action::remove
-        || action == topology_action::unbind)
-        s.peer.refuse_ignored_path();
     value_map arguments;
     for (auto const& text : s.arguments) {
         auto [name, content] = parse_property(text);
