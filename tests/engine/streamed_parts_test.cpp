@@ -61,6 +61,17 @@ TEST_F(StreamedParts, StayWhereTheyAreWhileMoreArriveAndSomeAreRead)
     EXPECT_EQ(read(SIZE_MAX), b);
 }
 
+TEST_F(StreamedParts, HaveTheSameBordersInABufferThatWasUsedBefore)
+{
+    open();
+    for (auto const& large : {b, a, a}) {
+        send(large);
+        send("small");
+        EXPECT_EQ(read(SIZE_MAX).size(), large.size());
+        EXPECT_EQ(read(SIZE_MAX), "small");
+    }
+}
+
 TEST_F(StreamedParts, AreConsumedAcrossTheirBordersAndTakenAsOne)
 {
     open();

@@ -147,7 +147,8 @@ void body_assembler::append_part(incoming_delivery& d, bytes_view payload, bytes
 {
     auto const small = payload.size() <= small_body_max;
     auto& last = d.later_parts_.empty() ? d.body_ : d.later_parts_.back();
-    if (small && last.capacity() - last.size() >= payload.size()) {
+    // The capacity of a large part depends on earlier input, so no frame joins one.
+    if (last.size() + payload.size() <= std::min(last.capacity(), small_body_max)) {
         last.insert(last.end(), payload.begin(), payload.end());
         return;
     }
