@@ -26,8 +26,9 @@ public:
         }};
         for (unsigned i = 0; i < number("steps", 1, 7); ++i) step(text("step ", i));
         line.join();
+        // The growing waits after seven counted returns of one message add up to 273 s.
         if (!chance("it ends early", 40))
-            require(eventually([this] { return is_done(); }, 200s), "Every message is handled");
+            require(eventually([this] { return is_done(); }, 900s), "Every message is handled");
         end();
     }
 
