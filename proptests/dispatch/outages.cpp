@@ -86,5 +86,26 @@ TEST(DispatcherModel, AListenerForwardsEachMessageOnceOnAnyBroker)
     hard.expect_each(20);
 }
 
+TEST(DispatcherModel, TwoRegistrationsAfterARollbackKeepTheOrderOnABrokerThatNeedsADetach)
+{
+    constexpr int gap_max = 16;
+    for (int run = 0; run < 4 * gap_max * gap_max * gap_max; ++run) {
+        outages::outage_model model{{.sends_after_drain = true,
+                                     .deletes_released = true,
+                                     .local = true,
+                                     .accepts_itself = true,
+                                     .batch = 1 + run % 2,
+                                     .fast_network = run % 4 >= 2}};
+        auto gaps = run / 4;
+        for (auto const what : {fault::rollback, fault::register_again, fault::register_again}) {
+            for (auto n = gaps % gap_max; n > 0; --n) model.step();
+            gaps /= gap_max;
+            model.inject(what);
+        }
+        for (int left = 2'000; left > 0 && model.step(); --left) {}
+        ASSERT_EQ(model.verdict(), "") << "run " << run;
+    }
+}
+
 }  // namespace
 }  // namespace sluice::test::dispatcher_outages_test

@@ -105,12 +105,14 @@ void core::drop(seat& s)
     s.how.listens = false;
     s.detaches = s.how.local && !s.how.browser && world_.returns_by_detach(s.id);
     stop_link(s);
-    s.order.give_up();
-    advance_line(s);
-    if (s.detaches)
+    if (s.detaches) {  // Its line stays, for the next consumer or to show that a detach is due.
         for (auto* const it : s.waiting) awaited_no_more(*it);
-    else if (!goes_back())
-        give_back_waiting(s);
+    } else {
+        s.order.give_up();
+        advance_line(s);
+        if (!goes_back())
+            give_back_waiting(s);
+    }
     review(s);
 }
 
@@ -131,6 +133,12 @@ void core::adopt(consumer_id id, consumer_id removed)
         || (goes_back() && serving_ == request_kind::close))
         return;
     auto& s = seats_.at(id);
+    if (detaches && !s.order.is_active()) {
+        std::swap(s.order, old->order);
+    } else if (detaches) {
+        old->order.give_up();
+        advance_line(*old);
+    }
     for (auto* it = oldest(); it; it = it->after)
         if (it->to == removed && (detaches || it->at != item::stage::waiting)) {
             it->to = id;
@@ -150,6 +158,8 @@ void core::adopt(consumer_id id, consumer_id removed)
     for (auto* const it : old->waiting) requeue(*it, s);
     seats_.erase(removed);
     world_.forget(removed);
+    if (s.order.held() > 0)
+        grant(s, false);
     quiet();
 }
 

@@ -397,7 +397,7 @@ void core::restart(seat& s)
     for (auto* const it : kept) line_up(*it, s);
     if (!s.how.sends_after_drain)
         s.order.drop_second_places();
-    if (s.removed || s.stop.has_stand_in())
+    if ((s.removed && !s.detaches) || s.stop.has_stand_in())
         s.order.give_up();
     advance_line(s);
     s.has_retired = false;
@@ -542,6 +542,8 @@ void core::review_removed(seat& s)
     auto const id = s.id;
     auto const stays = goes_back() || (s.detaches && has_delivered(s));
     if (!stays) {
+        s.order.give_up();
+        advance_line(s);
         give_back_waiting(s);
         if (s.stop.take_stand_in())
             world_.reattach(id);
@@ -564,7 +566,7 @@ bool core::needs_stand_in(seat const& s) const
         return false;
     auto const has_unseen = !s.waiting.empty() || s.order.held() > 0;
     if (!goes_back())
-        return s.detaches && has_unseen && !has_delivered(s);
+        return s.detaches && (has_unseen || s.order.is_active()) && !has_delivered(s);
     if (service_ != service::draining || (s.removed && !s.detaches))
         return false;
     if (serving_ == request_kind::close)
