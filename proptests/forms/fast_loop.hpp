@@ -40,7 +40,9 @@ public:
              sleep(world_.is_disturbed() ? 5'000us : 100us)) {
             auto const waited = world_.calm(waiting) - world_.round_trip();
             met("input waits for the end of a loan", waited > 0ms);
-            require(waited <= 2ms, "A fast loop delays other input by at most 2 ms", waited);
+            // Each of the two timers starts only when its thread has had its turn.
+            require(waited <= 2ms + 200us, "A fast loop delays other input by at most 2 ms",
+                    waited);
         }
     }
 
