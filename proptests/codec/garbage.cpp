@@ -41,9 +41,10 @@ constexpr difference differences[] = {
      "Proton loses what follows a described value whose content, or descriptor, is described"},
 };
 
-bool is_compound(value const& v)
+bool is_compound_or_described(value const& v)
 {
-    return v.get_if<value_list>() || v.get_if<value_map>() || v.get_if<value_array>();
+    return v.get_if<value_list>() || v.get_if<value_map>() || v.get_if<value_array>()
+           || v.get_if<described_value>();
 }
 
 bool has_nested_descriptor(value const& v)
@@ -55,8 +56,8 @@ bool has_nested_descriptor(value const& v)
         return false;
     };
     if (auto const* const d = v.get_if<described_value>())
-        return d->descriptor.get_if<described_value>() || d->content.get_if<described_value>()
-               || is_compound(d->descriptor) || has_nested_descriptor(d->content);
+        return is_compound_or_described(d->descriptor) || d->content.get_if<described_value>()
+               || has_nested_descriptor(d->content);
     if (auto const* const list = v.get_if<value_list>())
         return any(*list);
     if (auto const* const map = v.get_if<value_map>()) {
@@ -67,7 +68,7 @@ bool has_nested_descriptor(value const& v)
     }
     if (auto const* const array = v.get_if<value_array>())
         return any(array->items) || any(array->descriptors) || array->descriptors.size() > 1
-               || std::ranges::any_of(array->descriptors, is_compound)
+               || std::ranges::any_of(array->descriptors, is_compound_or_described)
                || array->element == value_type::array || array->element == value_type::list
                || array->element == value_type::map;
     return false;
@@ -131,7 +132,8 @@ TEST(CodecGarbage, IsRefusedByBothOrTheDifferenceIsListed)
 TEST(CodecGarbage, ACompoundDescriptorIsAListedDifference)
 {
     value_array const array{.element = value_type::null};
-    for (auto const& descriptor : {value{value_map{}}, value{value_list{1U}}, value{array}}) {
+    for (auto const& descriptor : {value{value_map{}}, value{value_list{1U}}, value{array},
+                                   value{described_value{1U, 2U}}}) {
         value_array described{.element = value_type::null};
         described.descriptors.push_back(descriptor);
         EXPECT_TRUE(compare(encoded(value{described_value{descriptor, nullptr}})));
