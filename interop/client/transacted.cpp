@@ -8,6 +8,7 @@
 #include <sluice/client/client.hpp>
 #include <sluice/client/send_pipeline.hpp>
 #include <sluice/dispatch/transacted_session.hpp>
+#include <sluice/rabbitmq/link_options.hpp>
 
 #include <boost/asio/detached.hpp>
 #include <gtest/gtest.h>
@@ -555,6 +556,24 @@ TEST_F(DispatcherPrefetch, IsDeliveredOnceAfterAReconnect)
     disconnect();
     reconnect();
     EXPECT_EQ(sorted(take(from, 30)), from_to(1, 30));
+}
+
+// RabbitMQ 4 drops a direct reply for which the receiver has no credit.
+TEST_F(DispatcherPrefetch, IsWholeAtOnceForDirectReplies)
+{
+    auto options = rabbitmq::direct_reply_to().receiver;
+    options.source.dynamic = true;
+    dispatch::dispatcher d{session};
+    auto const replies = session.open_receiver("", options);
+    auto const from = d.register_consumer(replies);
+    d.start();
+    auto const to = session.open_sender("");
+    for (int n = 1; n <= 20; ++n) {
+        message reply{std::to_string(n)};
+        reply.properties.to = replies.address();
+        to.send(reply);
+    }
+    EXPECT_EQ(take(from, 20), from_to(1, 20));
 }
 
 TEST_F(Transacted, ClosingTheConnectionCountsNoUnseenMessageOfADispatcher)

@@ -42,10 +42,9 @@ bool needs_repeated_drains(client::receiver const& link)
 
 std::uint32_t first_prefetch(client::receiver const& link)
 {
-    auto const peer = client::detail::receiver_core::of(link).core().remote();
-    return client::detail::starts_small(client::detail::profile_of(peer))
-               ? 1
-               : client::detail::default_prefetch;
+    auto& receiver = client::detail::receiver_core::of(link);
+    auto const peer = client::detail::profile_of(receiver.core().remote());
+    return receiver.credit().starts_small_on(peer) ? 1 : client::detail::default_prefetch;
 }
 
 bool needs_half_renewals(client::receiver const& link)

@@ -27,9 +27,10 @@ inline bool rounds_renewals_up(peer_profile const& peer) noexcept
 }
 
 /// Whether a prefetch that the application has not set ramps on this peer; see credit_plan.
-inline bool starts_small(peer_profile const& peer) noexcept
+/// No delivery limit applies to a presettled message or a temporary queue.
+inline bool starts_small(peer_profile const& peer, bool is_presettled, bool is_temporary) noexcept
 {
-    return peer.limits_deliveries_by_default;
+    return peer.limits_deliveries_by_default && !is_presettled && !is_temporary;
 }
 
 enum class credit_state : std::uint8_t {

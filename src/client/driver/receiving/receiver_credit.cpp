@@ -24,11 +24,14 @@ receiver_credit::receiver_credit(receiver_core& link, receiver_options const& op
 engine::receiver* receiver_credit::engine() const noexcept { return link_.engine(); }
 connection_core& receiver_credit::core() const noexcept { return link_.core(); }
 
+bool receiver_credit::starts_small_on(peer_profile const& peer) const noexcept
+{
+    return starts_small(peer, link_.is_presettled(), options_.source.dynamic);
+}
+
 void receiver_credit::on_attached(std::uint32_t resumed, std::size_t unread)
 {
-    // No delivery limit applies to a presettled message or a temporary queue.
-    if (starts_small(core().profile()) && options_.snd_settle_mode != sender_settle_mode::settled
-        && !options_.source.dynamic)
+    if (starts_small_on(core().profile()))
         plan_.start_small();
     is_ramping_.store(plan_.is_ramping(), std::memory_order_relaxed);
     grant(plan_.on_attached(resumed, unread));

@@ -38,6 +38,8 @@ public:
     std::uint32_t published() const noexcept { return published_.load(std::memory_order_relaxed); }
     /// The engine's credit window; 0 without a fixed prefetch.
     std::uint32_t engine_window() const noexcept { return window_.load(std::memory_order_relaxed); }
+    /// Whether a default prefetch of this link starts at 1.
+    bool starts_small_on(peer_profile const& peer) const noexcept;
     /// The application has taken a message.
     void on_handed_out()
     {
