@@ -7,6 +7,7 @@ Embedded starts its own broker. The other classes run under with-broker.
 """
 
 import base64
+import collections
 import contextlib
 import json
 import os
@@ -550,6 +551,12 @@ class Embedded(Shell):
             self.sh(f"sluice channel send {name} $H --capacity 6000", stdin=(name * 200 + "\n").encode() * 6000)
         both = self.sh("(sluice channel recv a $H -n 6000 & sluice channel recv b $H -n 6000; wait) | cat")
         self.assertEqual(sorted(both.split()), [b"a" * 200] * 6000 + [b"b" * 200] * 6000)
+
+    def test_two_receivers_write_whole_lines_to_one_pipe(self):
+        for name in "ab":
+            self.sh(f"sluice send $H/{name} -", stdin=(name * 200 + "\n").encode() * 30000)
+        both = self.sh("(sluice recv $H/a -c 30000 & sluice recv $H/b -c 30000; wait) | cat")
+        self.assertEqual(collections.Counter(both.split()), {b"a" * 200: 30000, b"b" * 200: 30000})
 
     def test_empty_protection_options_are_refused(self):
         client = "tls-ca tls-cert tls-key tls-server-name user sasl sasl-mechanism"

@@ -41,9 +41,6 @@ private:
     using clock = std::chrono::steady_clock;
     using lease = channels::detail::lease;
 
-    /// Linux does not mix a write of this size with those of a pipe's other writers.
-    static constexpr std::size_t atomic_write_max = 4096;
-
     int print_batches()
     {
         std::uint64_t printed = 0;
@@ -103,15 +100,10 @@ private:
             });
         };
         try {
-            auto flushed = out_.position();
             for (auto& value : held.values()) {
-                if (!out_.needs_sync()
-                    && out_.position() + value.octets.size() >= flushed + atomic_write_max) {
-                    out_.flush();
-                    flushed = out_.position();
-                }
                 out_.append(sluice::detail::as_chars(value.octets));
                 out_.append("\n");
+                out_.end_record();
                 lines.add({held.owner(), held.generation(), {{std::exchange(value.token, 0)}}},
                           out_.position(), 0, {});
             }

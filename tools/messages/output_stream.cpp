@@ -89,10 +89,21 @@ void output_stream::append(std::string_view text)
     buffer_ = rest;
 }
 
+void output_stream::end_record()
+{
+    constexpr std::size_t atomic_write_max = 4096;  // PIPE_BUF of Linux
+    if (type_ == platform::file_type::pipe && buffer_.size() > atomic_write_max) {
+        write(std::string_view{buffer_}.substr(0, whole_));
+        buffer_.erase(0, whole_);
+    }
+    whole_ = buffer_.size();
+}
+
 void output_stream::flush()
 {
     write(buffer_);
     buffer_.clear();
+    whole_ = 0;
 }
 
 void output_stream::write(std::string_view text)

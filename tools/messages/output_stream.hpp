@@ -34,6 +34,8 @@ public:
 
     /// These write when the buffer is full. @throws std::system_error
     void append(std::string_view text);
+    /// Ends a line or a body. One of up to 4 KiB stays whole in a pipe that has other writers.
+    void end_record();
     void flush();
 
     std::uint64_t position() const noexcept { return written_ + buffer_.size(); }
@@ -65,6 +67,7 @@ private:
     std::uint64_t arrived_ = 0;
     pipe_progress pipe_;
     std::string buffer_;
+    std::size_t whole_ = 0;  // the bytes of buffer_ up to the latest end_record()
     bool has_given_up_ = false;
     std::atomic<bool> is_out_of_patience_{false};
     std::atomic<bool> is_writing_{false};

@@ -466,6 +466,7 @@ private:
                 has_file ? "the sender aborted a message; its partial file is removed"
                          : "the sender aborted a message; the output may contain its first part");
         }
+        output_->end_record();
         auto const size = d.body().size() + delivery_overhead_bytes;
         unconfirmed_.add(std::move(d), output_->position(), size, last_);
         constexpr std::size_t synced_batch = 4096;
