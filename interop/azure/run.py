@@ -6,11 +6,12 @@
     run.py renewal CLIENT SECONDS a consumer's locks of that duration, in real time
     run.py tokens CLIENT SECONDS  5-second tokens across a reconnect
     run.py example PROGRAM
-    run.py command SLUICE         `sluice recv` with a reader that pauses for longer than a lock lasts
+    run.py command SLUICE         `sluice recv` and `sluice move`, with an output that pauses for longer than a lock lasts
 
 A client prints what it observes on lines that start with "=". Any other line is a command for the peer.
 """
 import difflib
+import json
 import re
 import subprocess
 import sys
@@ -264,6 +265,30 @@ def command(sluice):
         assert receiver.returncode == 0
         with service.changed:
             await_census(service, 'gone=3', 'deliveries=3')
+    move_to_a_full_queue(sluice)
+
+
+def move_to_a_full_queue(sluice):
+    service = Service(grace=1e12, lock_seconds=0.3, lock_grace=30)
+    with service.changed:
+        obey(service, 'fill', 'q', 3)
+    start = [sluice, 'node', '--listen', '127.0.0.1:0', '--json', '--queue', 'out:length_max=1,full=withhold']
+    with subprocess.Popen(start, stdout=subprocess.PIPE) as node:
+        try:
+            target = f"127.0.0.1:{json.loads(node.stdout.readline())['port']}/out"
+            with subprocess.Popen([sluice, 'move', f'amqp://{service.endpoint}/q', target, '-c', '3']) as mover:
+                try:
+                    with service.changed:
+                        await_renewals(service, 2, None)
+                    assert subprocess.check_output([sluice, 'recv', target, '-c', '3', '-t', '60']) == b'0\n1\n2\n'
+                    assert mover.wait(PATIENCE) == 0
+                finally:
+                    mover.kill()
+        finally:
+            node.terminate()
+            node.communicate()
+    with service.changed:
+        await_census(service, 'gone=3', 'deliveries=3')
 
 
 {'command': command, 'sdk': sdk, 'recovery': recovery, 'locks': locks, 'renewal': renewal, 'tokens': tokens,

@@ -1,6 +1,7 @@
 // The I/O of a move.
 #include "tools/move/move_pipeline.hpp"
 
+#include "azure/lock_keeper.hpp"
 #include "client/driver/receiving/give_back.hpp"
 #include "client/state/returned_messages.hpp"
 #include "tools/common/closing.hpp"
@@ -130,6 +131,10 @@ void move_pipeline::take(client::delivery d)
         refused_.push_back(std::move(d));
         return fail("source: " + plain_text(e));
     }
+    // Service Bus would deliver a message again while it waits for a slow target.
+    if (!std::exchange(has_taken_, true) && azure::detail::is_locked(d.tag(), d.body()))
+        locks_ =
+            azure::detail::keep_locks(from_.connection, from_.receiver, std::chrono::seconds{30});
     if (plan_.watches_priorities())
         plan_.on_priority(priority_of(d.body()));
     std::uint64_t fingerprint = 0;
@@ -189,6 +194,7 @@ void move_pipeline::confirm_end()
 void move_pipeline::release_source()
 {
     withdraw_credit();
+    locks_.reset();
     for (auto const& d : refused_)
         client::detail::give_back(d, client::detail::return_cause::link_end);
     refused_.clear();

@@ -7,6 +7,7 @@
 
 #include <boost/asio/io_context.hpp>
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -68,7 +69,9 @@ private:
     client::notifications<client::state_change> changes_;
     client::notifications<client::detach_notice> detaches_;
     std::vector<client::delivery> refused_;  // held, or the broker would deliver them again
+    std::shared_ptr<void> locks_;
     std::uint64_t traffic_ = 0;
+    bool has_taken_ = false;
     bool receiving_ = false;
     bool has_seen_more_ = false;
     bool withdrawn_ = false;
