@@ -98,9 +98,19 @@ private:
         }));
     }
 
+    /// Kept failures of a lost link. Unless the prefetch is fixed, they get their credit again.
+    int lost_failures(wire_link const& wire) const
+    {
+        return static_cast<int>(std::ranges::count_if(all_, [&](arrivals::entry const& e) {
+            return e.use && e.use->settlement->how == form::thrown && e.wire->on != &wire;
+        }));
+    }
+
     void check_grant(wire_link const& on, wire_link::credit_change const& grant)
     {
-        auto const excess = grant.credit + held(on, grant.at) - largest_window(grant.at);
+        auto const first = std::ranges::find(on.credits, true, &wire_link::credit_change::is_grant);
+        auto const restored = link_.plan->adapts && &grant == &*first ? lost_failures(on) : 0;
+        auto const excess = grant.credit + held(on, grant.at) - largest_window(grant.at) - restored;
         if (excess > 1
             || (excess == 1
                 && !t_.excuses(charge::over_prefetch, {.link = &link_, .at = grant.at})))
@@ -198,12 +208,8 @@ private:
         auto const aborted = std::ranges::count_if(all_, [&](arrivals::entry const& e) {
             return e.wire->aborted && link_.plan->reads_streams;
         });
-        // A kept failure of a lost link gets its credit again.
-        auto const kept = std::ranges::count_if(all_, [&](arrivals::entry const& e) {
-            return e.use && e.use->settlement->how == form::thrown && e.wire->on != &wire;
-        });
-        t_.require(total + aborted >= added && total <= added + before + kept, "prefetch",
-                   *link_.open,
+        t_.require(total + aborted >= added && total <= added + before + lost_failures(wire),
+                   "prefetch", *link_.open,
                    "has granted " + std::to_string(total) + " for " + std::to_string(added));
     }
     struct manual_grants {

@@ -1003,6 +1003,15 @@ task 2: from a shared subscription, without an address, prefetch 6
 task 3: own session, from a plain subscription, to its source, prefetch 0
     send
 )steps", 2214142561},
+regression{"AnAdaptiveReceiverGetsCreditForAFailedDeliveryThatALossHasTaken", R"steps(
+reconnects
+task 0: own session, from a plain name with a link name, to its source, adaptive
+    open the receiver
+    receive
+    settle, thrown
+    receive
+    (the peer closes the connection)
+)steps", 1588420117},
 };
 // clang-format on
 

@@ -53,6 +53,9 @@ public:
             map_.reserve(map_.size() + below(60));
         else if (exposes_)
             change_key_through_reference();
+        // The entries may later return to the same address, which does not revive the reference.
+        if (map_.begin() != first_at_reference_)
+            reference_ = nullptr;
         look_up(key());
     }
 
@@ -182,8 +185,7 @@ private:
     /// A reference from add_null() lasts until the entries move, which changes the capacity.
     void change_key_through_reference()
     {
-        if (!reference_ || map_.begin() != first_at_reference_ || map_.size() > room_
-            || below(4) == 0) {
+        if (!reference_ || map_.size() > room_ || below(4) == 0) {
             map_.reserve(room_ = map_.size() + 1 + below(60));
             reference_ = &map_.add_null();
             first_at_reference_ = map_.begin();

@@ -132,7 +132,7 @@ void simulated_broker::serve(client& c)
         if (!at.link->over() && at.link->role() == role::receiver)
             accept_some(at);
     send_ready(c);
-    if (c.engine->output_done() && c.socket->is_flushed())
+    if (c.has_timed_out || (c.engine->output_done() && c.socket->is_flushed()))
         disconnect(c);
 }
 
@@ -202,6 +202,7 @@ void simulated_broker::on_event(client& c, engine::event const& e)
     using kind = engine::event_kind;
     switch (e.kind) {
     case kind::connection_requested: std::ignore = c.engine->open(); break;
+    case kind::connection_closed: c.has_timed_out = e.code == error::idle_timeout_expired; break;
     case kind::session_requested:
         std::ignore = e.session->begin(
             {.incoming_window = manners_.session_window, .policy = engine::flow_policy::strict});

@@ -98,6 +98,7 @@ private:
         std::vector<attachment> links{};
         std::multimap<engine::session const*, taken_message> locked{};  // until the session ends
         engine::time_point stalled_until{};
+        bool has_timed_out = false;  // Its output may never drain.
     };
 
     void serve(client& c);
