@@ -1256,6 +1256,13 @@ class StockArtemis(Shell):
                 self.sh(f"sluice move {ends} --capability queue {options}", 2, "are the same queue")
         self.sh("sluice move $Q::$N $Q.to::$N.to --capability queue", says="moved 20")
 
+    def test_a_failing_output_is_given_one_message_of_a_subscription_queue(self):
+        name = self.environment["Q"].split("/")[1]
+        self.declare({"name": f"{name}.sub", "address": name, "routing-type": "MULTICAST"})
+        self.sh("seq 100 | sluice send $Q - --capability topic")
+        self.sh(f"sluice recv $Q::{name}.sub --capability topic --trace > /dev/full", 1, "return to the broker")
+        self.assertEqual(self.errors.count("transfer"), 1)
+
     def send_with_ids(self, url, ids):
         lines = (json.dumps({"value": n, "application_properties": {"_AMQ_DUPL_ID": f"id{n}"} if n else {}}) for n in ids)
         self.sh(f"sluice send {url} --input json - --capability queue", stdin="\n".join(lines).encode())
@@ -1324,8 +1331,8 @@ class StockArtemis(Shell):
 
 class ActiveMQ(Shell):
     def test_a_topic_drops_nothing_while_the_reader_pauses(self):
-        # The broker keeps 1,000 messages beyond a subscriber's credit.
-        topic = f"$H -a topic://{uuid.uuid4().hex}"
+        # The broker keeps 1,000 messages beyond a subscriber's credit. Only Artemis gives "::" a meaning.
+        topic = f"$H -a topic://{uuid.uuid4().hex}::news"
         receiver = self.start(f"exec sluice recv {topic} -c 3000 -t 20 --trace 2>trace")
         trace, deadline = self.folder / "trace", time.monotonic() + PATIENCE
         while not (trace.exists() and "link-credit" in trace.read_text()) and time.monotonic() < deadline:

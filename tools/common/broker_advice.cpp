@@ -26,6 +26,12 @@ bool has_core_consumers(client::remote_open const& broker)
     return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis;
 }
 
+bool is_qualified_queue(client::remote_open const& broker, std::string const& address)
+{
+    return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis
+           && address.find("::") != std::string::npos;
+}
+
 bool may_forward_to_consumers(client::remote_open const& broker)
 {
     return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis;

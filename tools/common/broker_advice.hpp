@@ -23,6 +23,9 @@ inline constexpr std::string_view compression_property = "_AMQ_LARGE_COMPRESSED"
 /// Whether its consumers would try to decompress a message that has compression_property.
 bool has_core_consumers(client::remote_open const& broker);
 
+/// Whether `address` has the form ADDRESS::QUEUE, and the broker reads it that way.
+bool is_qualified_queue(client::remote_open const& broker, std::string const& address);
+
 /// Whether it can be a node of a cluster that forwards messages to the nodes with consumers.
 bool may_forward_to_consumers(client::remote_open const& broker);
 

@@ -134,7 +134,7 @@ private:
 
     bool reads_topic() const
     {
-        if (address_.find("::") != std::string::npos)  // On Artemis, that is a queue of a topic.
+        if (is_qualified_queue(connection_.remote(), address_))
             return false;
         auto const granted = receiver_.remote().source;
         return is_topic(address_, s_.peer.capabilities) || is_topic({}, granted.capabilities)
