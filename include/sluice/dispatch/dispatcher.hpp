@@ -107,7 +107,8 @@ public:
     void register_consumer(consumer const& again);
     void register_consumer(consumer const& again, client::receiver from);
     /// What waits for it and what is still on its way is released; what was delivered to it stays
-    /// until commit, rollback or recover. Its receiver stays attached, without credit.
+    /// until commit, rollback or recover. Its receiver stays attached, without credit. On Artemis,
+    /// local redelivery holds the waiting messages until the delivered ones are settled.
     /// @throws error::not_found
     consumer unregister_consumer(consumer const& c);
     /// Unregisters all, in the order in which they came: the first step of a recovery.
