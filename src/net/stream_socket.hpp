@@ -8,6 +8,8 @@
 #include <boost/beast/core/role.hpp>
 #include <boost/beast/core/stream_traits.hpp>
 
+#include <vector>
+
 namespace sluice::net {
 
 /// Tries, waits if it has to, tries again. One read and one write at a time.
@@ -30,11 +32,18 @@ public:
         return start<readiness::read>(first<boost::asio::mutable_buffer>(into),
                                       std::forward<Token>(token));
     }
+    /// Joins several buffers, so that a frame's header costs no system call, packet or TLS record.
     template <class Buffers, class Token>
     auto async_write_some(Buffers const& from, Token&& token)
     {
-        return start<readiness::write>(first<boost::asio::const_buffer>(from),
-                                       std::forward<Token>(token));
+        auto buffer = first<boost::asio::const_buffer>(from);
+        std::vector<char> joined;
+        if (auto const size = boost::asio::buffer_size(from); size != buffer.size()) {
+            joined.resize(size);
+            boost::asio::buffer_copy(boost::asio::buffer(joined), from);
+            buffer = boost::asio::buffer(joined);
+        }
+        return start<readiness::write>(buffer, std::forward<Token>(token), std::move(joined));
     }
 
 private:
@@ -52,8 +61,11 @@ private:
     class operation final : public stream_waiter,
                             public std::enable_shared_from_this<operation<Which, Buffer, Handler>> {
     public:
-        operation(byte_stream& stream, Buffer buffer, Handler handler)
-            : stream_{stream}, buffer_{buffer}, handler_{std::move(handler)}
+        operation(byte_stream& stream, Buffer buffer, std::vector<char> storage, Handler handler)
+            : stream_{stream},
+              buffer_{buffer},
+              storage_{std::move(storage)},
+              handler_{std::move(handler)}
         {
         }
 
@@ -97,18 +109,20 @@ private:
     private:
         byte_stream& stream_;
         Buffer buffer_;
+        std::vector<char> storage_;  // of buffer_, unless the caller has it
         Handler handler_;
     };
 
     template <readiness Which, class Buffer, class Token>
-    auto start(Buffer buffer, Token&& token)
+    auto start(Buffer buffer, Token&& token, std::vector<char> storage = {})
     {
         return boost::asio::async_initiate<Token, void(error_code, std::size_t)>(
-            [this, buffer](auto handler) {
+            [this, buffer](auto handler, std::vector<char> owned) {
                 using op = operation<Which, Buffer, decltype(handler)>;
-                std::make_shared<op>(*stream_, buffer, std::move(handler))->begin();
+                std::make_shared<op>(*stream_, buffer, std::move(owned), std::move(handler))
+                    ->begin();
             },
-            token);
+            token, std::move(storage));
     }
 
     std::unique_ptr<byte_stream> stream_;

@@ -18,7 +18,8 @@ namespace websocket = boost::beast::websocket;
 
 constexpr std::size_t idle_read = 4096;  // held while nothing comes
 constexpr std::size_t busy_read = std::size_t{64} * 1024;
-constexpr std::size_t message_max = std::size_t{64} * 1024;  // of what we send
+/// Of what we send. With its header, it is the most that Asio passes to one write.
+constexpr std::size_t message_max = std::size_t{64} * 1024 - 8;
 
 enum class fault { truncated = 1, text = 2 };
 
@@ -46,7 +47,7 @@ websocket_core::websocket_core(std::unique_ptr<byte_stream> inner)
 {
     ws_.binary(true);
     ws_.auto_fragment(false);
-    ws_.write_buffer_bytes(std::size_t{16} * 1024);
+    ws_.write_buffer_bytes(message_max);  // A client masks this much for each write.
     ws_.read_message_max(0);  // none is held whole
 }
 
@@ -147,7 +148,7 @@ void websocket_core::on_read(error_code ec, std::size_t n)
 {
     reading_ = false;
     filled_ = n;
-    next_read_ = n == input_.size() ? busy_read : idle_read;
+    next_read_ = ws_.is_message_done() ? idle_read : busy_read;
     auto const text = n > 0 && ws_.got_text();
     if (text) {
         filled_ = 0;

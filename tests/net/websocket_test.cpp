@@ -101,6 +101,21 @@ TEST(WebSocket, LargeWritesGoThroughSmallRoomAndSmallReads)
     EXPECT_TRUE(r.client_reader.all(33'000) == down);
 }
 
+TEST(WebSocket, AMessageAndItsHeaderTakeOneWrite)
+{
+    ready_rig r;
+    for (std::size_t const size : {100u, 65'528u}) {
+        auto const data = pattern(size);
+        r.to_server->writes = r.to_client->writes = 0;
+        EXPECT_FALSE(write_all(r, r.c(), data, [] {}));
+        EXPECT_FALSE(write_all(r, r.s(), data, [] {}));
+        EXPECT_TRUE(r.server_reader.all() == data);
+        EXPECT_TRUE(r.client_reader.all() == data);
+        EXPECT_EQ(r.to_server->writes, 1u);
+        EXPECT_EQ(r.to_client->writes, 1u);
+    }
+}
+
 TEST(WebSocket, MessagesAndFramesMayBeCutAnywhere)
 {
     websocket_rig r;

@@ -23,6 +23,7 @@ struct memory_pipe {
     std::string octets;  // on their way
     std::string all;     // that ever were
     bool ended = false;
+    std::size_t writes = 0;  // calls that wrote something
     std::size_t room = std::numeric_limits<std::size_t>::max();   // for octets on their way
     std::size_t piece = std::numeric_limits<std::size_t>::max();  // that one call reads or writes
     std::shared_ptr<net::stream_waiter> reader;
@@ -95,6 +96,7 @@ public:
         }
         out_->octets.append(static_cast<char const*>(from.data()), n);
         out_->all.append(static_cast<char const*>(from.data()), n);
+        ++out_->writes;
         out_->wake(io_);
         return n;
     }
