@@ -18,6 +18,10 @@ void never_counts_its_transfers()
     bytes written;
     put_frame(written, 0, begin{});
     books.written(0, written);
+    written.clear();
+    put_frame(written, 0, begin{.remote_channel = std::uint16_t{0}, .incoming_window = 100'000});
+    books.written(1, written);
+    books.arrived(1, written.size());
     for (auto const sends : *rc::gen::arbitrary<std::vector<bool>>()) {
         transcript::step(sends ? "send" : "request a flow");
         written.clear();

@@ -35,5 +35,31 @@ TEST(Crossing, OfDetachesEndsAndClosesLeavesNothingBehind)
     met.expect_each(10);
 }
 
+/// Long deliveries meet small windows, so an end often has to wait for one.
+TEST(Crossing, OfEndsAndBegunDeliveriesFinishesThem)
+{
+    shares met;
+    for_all(met, [&] {
+        world it{some_options()};
+        it.open();
+        it.apply({act::grant, 0});
+        it.apply({act::grant, 1});
+        it.run(*steps_of({{5, act::stream}, {3, act::send}, {3, act::write_some}}, 0.5));
+        it.run(*steps_of(usual_weights()
+                             + weights{{40, act::detach},
+                                       {30, act::attach},
+                                       {8, act::end},
+                                       {4, act::close},
+                                       {20, act::write_all}},
+                         0.6));
+        it.conclude();
+        met.met("ends with a begun delivery", it.books.met.ending_waited);
+        met.met("has a name in both directions", it.books.met.name_in_both_directions);
+        if (!it.objection.empty())
+            RC_FAIL(it.objection);
+    });
+    met.expect_each(10);
+}
+
 }  // namespace
 }  // namespace sluice::prop::crossing_test

@@ -22,6 +22,9 @@ TEST(FlowState, IsExactBetweenTwoEnginesUnderAnyInterleaving)
         met.met("meets a shut window", it.books.met.window_shut);
         met.met("gets a flow in the middle of a frame", it.books.met.flow_in_mid_frame);
         met.met("aborts a delivery on the wire", it.books.met.aborted);
+        met.met("has a flow that crosses a delivery", it.books.model.met.transfer_crossed_flow);
+        met.met("has credit before the attach is answered",
+                it.books.model.met.flow_preceded_answer);
         met.met("has ends that cross", it.books.met.crossing());
         if (!it.objection.empty())
             RC_FAIL(it.objection);
@@ -43,6 +46,7 @@ TEST(FlowState, IsExactWhileOptionsChangeAndTimePasses)
         wire.count(it.books);
         met.met("wraps", it.books.met.transfer_id_wrapped);
         met.met("meets a shut window", it.books.met.window_shut);
+        met.met("lets frames wait for room", it.books.met.frames_waited);
         met.met("has a name in both directions", it.books.met.name_in_both_directions);
         if (!it.objection.empty())
             RC_FAIL(it.objection);

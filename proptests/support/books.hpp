@@ -3,6 +3,7 @@
 // a flow was asked for, and which hard cases a run has met.
 #pragma once
 
+#include "flow_model.hpp"
 #include "turns.hpp"
 #include "wire.hpp"
 #include "wire_fields.hpp"
@@ -33,6 +34,8 @@ struct hard_cases {
     bool staged_transfer = false;
     bool name_reused = false;
     bool name_in_both_directions = false;
+    bool ending_waited = false;  // a detach, end or close, for a delivery that had begun
+    bool frames_waited = false;  // for room in a buffer
     bool crossing_attach = false;
     bool crossing_detach = false;
     bool crossing_end = false;
@@ -50,6 +53,8 @@ public:
                 on_frame(side, channel, descriptor, body);
                 if (objection.empty())
                     objection = turns_of[side].objection;
+                if (objection.empty())
+                    objection = model.objection;
                 transcript::blame_last_frame(objection);
             };
         }
@@ -64,6 +69,7 @@ public:
 
     std::string objection;  // to a number, a late flow or a turn
     std::array<turns, 2> turns_of;
+    flow_model model;
     hard_cases met;
     wire_fields fields;
     std::size_t transfers = 0;
@@ -89,7 +95,8 @@ public:
         readers_[side].feed(octets);
     }
     /// Octets that have arrived from `side`: what is not among them is on its way.
-    void arrived(std::size_t side, std::size_t octets)
+    /// @returns whether they change the model
+    bool arrived(std::size_t side, std::size_t octets)
     {
         arrived_[side] += octets;
         if (arrived_[side] == written_[side])
@@ -100,6 +107,7 @@ public:
         while (!large.empty() && large.front().second <= arrived_[side]) large.pop_front();
         met.staged_transfer =
             met.staged_transfer || (!large.empty() && large.front().first < arrived_[side]);
+        return model.arrived(side, arrived_[side]);
     }
 
     /// A flow was asked for on a session of `side`, for a link or (no name) for the session itself.
@@ -135,6 +143,10 @@ private:
         std::string what;
     };
 
+    static bool is_sender(std::size_t side, std::string const& link)
+    {
+        return link.ends_with(side == 0 ? "->" : "<-");
+    }
     bool is_flying(std::size_t side, std::string const& what) const
     {
         for (auto const& f : flying_[side])
@@ -152,7 +164,9 @@ private:
     void on_frame(std::size_t side, std::uint16_t channel, std::uint64_t descriptor,
                   bytes_view body)
     {
+        flow_model::place const place{side, channel, readers_[side].frame_end};
         if (descriptor == 0x18) {
+            model.on_close(place);
             met.crossing_close = crosses(side, "close") || met.crossing_close;
             return;
         }
@@ -168,6 +182,7 @@ private:
         case 0x12: {
             auto const a = decoded<attach>(body);
             auto const& name = s.names[a.handle.value] = label(a.name, side, a.role);
+            model.on(place, a, name);
             met.name_reused =
                 !link_flows_[side].insert_or_assign(name, link_flows{}).second || met.name_reused;
             met.name_in_both_directions =
@@ -178,15 +193,23 @@ private:
                 turns_of[side].on_attach(name);
             return;
         }
-        case 0x13: return on_flow(side, s, decoded<flow>(body));
-        case 0x14:
+        case 0x13: {
+            auto const f = decoded<flow>(body);
+            model.on(place, f, f.handle && is_sender(side, s.names[f.handle->value]));
+            return on_flow(side, s, f);
+        }
+        case 0x14: {
             if (auto const end = readers_[side].frame_end; body.size() > unstaged_frame_max) {
                 met.large_transfer = true;
                 large_payloads_[side].emplace_back(end - body.size(), end);
             }
-            return on_a_transfer(side, channel, s, decoded<transfer>(body));
+            auto const t = decoded<transfer>(body);
+            model.on(place, t);
+            return on_a_transfer(side, channel, s, t);
+        }
         case 0x15: {
             auto const d = decoded<disposition>(body);
+            model.on(place, d);
             auto const last = d.last.value_or(d.first);
             met.disposition_over_the_wrap =
                 met.disposition_over_the_wrap || last.value() < d.first.value();
@@ -194,6 +217,7 @@ private:
         }
         case 0x16: {
             auto const d = decoded<detach>(body);
+            model.on(place, d);
             auto const name = s.names[d.handle.value];
             s.asked.erase(name);
             met.crossing_detach =
@@ -201,6 +225,7 @@ private:
             return;
         }
         case 0x17:
+            model.on(place, decoded<end>(body));
             met.crossing_end = crosses(side, "end " + std::to_string(s.key)) || met.crossing_end;
             sessions_[side].erase(channel);
             return;
@@ -214,7 +239,7 @@ private:
         T out;
         if (decode(body, out) && objection.empty())
             objection = "a frame that cannot be decoded";
-        if constexpr (!std::is_same_v<T, begin>)
+        if constexpr (!std::is_same_v<T, begin> && !std::is_same_v<T, end>)
             fields.count(out);
         return out;
     }
@@ -222,6 +247,7 @@ private:
     void on_begin(std::size_t side, std::uint16_t channel, bytes_view body)
     {
         auto const b = decoded<begin>(body);
+        model.on({side, channel, readers_[side].frame_end}, b);
         session s{.key = next_key_, .next_outgoing_id = b.next_outgoing_id};
         if (b.remote_channel && keys_[1 - side].contains(*b.remote_channel))
             s.key = keys_[1 - side][*b.remote_channel];
@@ -241,7 +267,7 @@ private:
         if (f.handle) {
             auto const& name = s.names[f.handle->value];
             s.asked.erase(name);
-            if (name.ends_with(side == 0 ? "->" : "<-"))
+            if (is_sender(side, name))
                 turns_of[side].on_flow(name);
             else if (f.link_credit && f.delivery_count)
                 turns_of[1 - side].on_limit(name, *f.delivery_count + *f.link_credit);

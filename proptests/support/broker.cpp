@@ -238,6 +238,8 @@ void simulated_broker::on_event(client& c, engine::event const& e)
 void simulated_broker::on_attach(client& c, engine::link& link)
 {
     auto const sends = link.role() == role::sender;
+    if (sends && is_null(link.remote_attach().source))
+        return answer_lookup(link);
     auto asked = sends ? sluice::client::detail::source_of(link.remote_attach())
                        : sluice::client::detail::target_of(link.remote_attach());
     if (constexpr std::string_view prefix = "topic://"; asked.address.starts_with(prefix))
@@ -262,6 +264,16 @@ void simulated_broker::on_attach(client& c, engine::link& link)
           : attach_receiver(c, static_cast<engine::receiver&>(link));
 }
 
+/// A receiver without a source asks for the subscription that has its name.
+void simulated_broker::answer_lookup(engine::link& link) const
+{
+    auto options = echo_of_attach(link.remote_attach());
+    options.source = encoded(source{});
+    std::ignore = has_subscription(std::string{link.name()})
+                      ? link.attach(std::move(options))
+                      : link.refuse({.condition = condition::not_found});
+}
+
 void simulated_broker::on_detach(client& c, engine::link const& link, bool locks)
 {
     auto const at = std::ranges::find(c.links, &link, &attachment::link);
@@ -283,7 +295,7 @@ void simulated_broker::on_detach(client& c, engine::link const& link, bool locks
     auto const is_used = std::ranges::any_of(clients_, [&](client const& other) {
         return std::ranges::count(other.links, gone.queue_name, &attachment::queue_name) > 0;
     });
-    if (!is_used && (!gone.is_durable || link.closed_by_peer())
+    if (!is_used && !from.is_undeletable && (!gone.is_durable || link.closed_by_peer())
         && queues_[gone.address].subscriptions.erase(&from) > 0)
         from.ready.clear();
 }
@@ -526,8 +538,12 @@ void simulated_broker::answer_drain(attachment const& at)
     auto& link = static_cast<engine::sender&>(*at.link);
     auto const gives_up =
         manners_.ends_drain_at_closed_window && link.session().remote_incoming_window() == 0;
-    if (link.draining()
-        && (gives_up || link.free_credit() == 0 || queues_[at.queue_name].ready.empty()))
+    if (!link.draining())
+        return;
+    auto const is_empty = queues_[at.queue_name].ready.empty();
+    if (is_empty)
+        found_empty_[std::string{link.name()}] = now_;
+    if (gives_up || link.free_credit() == 0 || is_empty)
         link.drained();
 }
 
@@ -613,6 +629,20 @@ void simulated_broker::abort_next_delivery(std::size_t connection, std::string c
 {
     if (auto* const at = find(connection, link))
         at->aborts_next = true;
+}
+
+bool simulated_broker::has_subscription(std::string const& link) const
+{
+    auto const own = queues_.find(link.substr(0, link.find('|')));
+    return own != queues_.end() && std::ranges::any_of(queues_, [&](auto const& topic) {
+               return std::ranges::count(topic.second.subscriptions, &own->second) > 0;
+           });
+}
+
+std::optional<engine::time_point> simulated_broker::found_empty(std::string const& link) const
+{
+    auto const at = found_empty_.find(link);
+    return at == found_empty_.end() ? std::nullopt : std::optional{at->second};
 }
 
 std::size_t simulated_broker::open_transactions() const

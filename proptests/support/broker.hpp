@@ -67,6 +67,12 @@ public:
     /// The receiver's next message is aborted, and then sent again.
     void abort_next_delivery(std::size_t connection, std::string const& link);
 
+    /// It confirms the unsubscribe of that link, but keeps the subscription, as Artemis can.
+    void keep_subscription(std::string const& link) { queues_[link].is_undeletable = true; }
+
+    bool has_subscription(std::string const& link) const;
+    /// When a drain of that link has last met an empty queue.
+    std::optional<engine::time_point> found_empty(std::string const& link) const;
     std::size_t open_transactions() const;
     numbers const& stored(std::string const& queue_name) { return queues_[queue_name].stored; }
     numbers const& consumed(std::string const& queue_name) { return queues_[queue_name].consumed; }
@@ -107,6 +113,7 @@ private:
     void handle_events(client& c);
     void on_event(client& c, engine::event const& e);
     void on_attach(client& c, engine::link& link);
+    void answer_lookup(engine::link& link) const;
     void on_detach(client& c, engine::link const& link, bool locks = false);
     void on_session_end(client& c, engine::session const& session);
     static attachment* find(client& c, engine::link const& link);
@@ -133,6 +140,7 @@ private:
     std::map<std::size_t, stored_message> messages_;
     std::map<std::string, queue> queues_;
     std::map<std::size_t, bytes> refusals_;
+    std::map<std::string, engine::time_point> found_empty_;  // by link
     std::deque<aborting_source> aborted_;
     broker_history history_;
     std::deque<client> clients_;

@@ -25,6 +25,7 @@ struct broker_queue {
     std::multiset<std::size_t> stored;
     std::multiset<std::size_t> consumed;
     bool is_topic = false;
+    bool is_undeletable = false;
     std::set<broker_queue*> subscriptions;
 };
 

@@ -16,12 +16,24 @@ struct user_notes {
     bool is_forgotten = false;
     std::optional<amqp_error> peer_ends_with{};
     bool peer_closes = false;
+    bool is_hurried = false;  // its user has ended it with an error, or at once
+    // a session
+    flow_model::session_end* session_model = nullptr;  // once it has begun
+    e::session_options given{};
+    unsigned receivers_made = 0;
+    // a link
+    flow_model::link_end const* model = nullptr;  // once it is attached
     // a sender
     std::uint32_t credit = 0;  // when its user last looked
     bool was_told_of_credit = false;
     // a receiver
     std::uint32_t last_parcel = 0;
     bool is_draining = false;
+    bool has_drained = false;
+    bool has_reserved = false;
+    std::uint32_t reserved = 0;  // messages
+    std::size_t aborts_heard = 0;
+    std::size_t halves_settled = 0;  // whose abort is not reported
 };
 
 struct expectation {
@@ -126,6 +138,62 @@ inline std::string check_complete(parcel const& p, e::incoming_delivery const& d
          {e::receiver::outlasts_settle(d) == needs_answer, "has another settle mode"}});
 }
 
+// ---- credit, windows and buffers, at any time
+
+inline std::string check_credit(e::sender const& s, flow_model::link_end const& model)
+{
+    auto const count = s.delivery_count();
+    return first_unmet(
+        "a sender",
+        {{count == model.count || (model.may_have_returned_credit && precedes(model.count, count)),
+          "has another delivery-count than its transfers and drains give"},
+         {s.credit() == model.credit_at(count),
+          "has another credit than its peer's latest flow leaves"}});
+}
+
+/// A window that a begin or flow has just opened.
+/// @param reserved the messages that the session's receivers have reserved room for
+inline std::string check_renewal(std::uint32_t window, e::session const& s,
+                                 e::session_options const& given, std::uint32_t reserved)
+{
+    constexpr std::uint32_t frames_each_max =
+        3;  // of a reserved message, which nearly fits a frame
+    auto const may_be_narrow =
+        s.waiting_frames() > 0 || given.line_window_bytes != 0 || given.stream_window_bytes != 0;
+    return first_unmet("a session",
+                       {{window <= given.incoming_window + frames_each_max * reserved,
+                         "opens a wider window than its options and reservations give"},
+                        {window >= given.incoming_window + reserved || may_be_narrow,
+                         "opens a narrower window than its options and reservations give"}});
+}
+
+/// A drain, a reservation and the begun delivery of another link each let more in.
+inline std::string check_buffers(e::receiver const& r, user_notes const& notes,
+                                 user_notes const& session, std::size_t frame_size)
+{
+    std::size_t deliveries = 0;
+    std::size_t before_last = 0;  // unread bytes
+    std::size_t last = 0;
+    auto is_complete = true;
+    r.for_each_delivery([&](e::incoming_delivery const& d) {
+        ++deliveries;
+        before_last += std::exchange(last, d.body().size());
+        is_complete = d.complete();
+    });
+    auto const limit = session.given.buffered_bytes_max;
+    if (r.options().streamed)
+        return first_unmet("a stream",
+                           {{deliveries != 1 || is_complete || notes.has_drained
+                                 || r.unread_bytes() <= r.options().stream_buffer_max + frame_size,
+                             "is buffered beyond stream_buffer_max"}});
+    auto const is_bound = session.receivers_made == 1 && !notes.has_drained && !notes.has_reserved;
+    return first_unmet(
+        "a receiver",
+        {{r.waiting_frames() == 0 || (r.unread_bytes() > 0 && r.session().buffered_bytes() > limit),
+          "lets frames wait although its session has room"},
+         {before_last <= limit || !is_bound, "takes a delivery beyond buffered_bytes_max"}});
+}
+
 // ---- at rest: everything has arrived, and has been read and settled
 
 inline std::string check_at_rest(e::sender const& s, user_notes const& notes,
@@ -148,6 +216,9 @@ inline std::string check_at_rest(e::receiver const& r, user_notes const& notes,
         "at rest, receiver " + r.name(),
         {{r.attached() && notes.opened_events == 1, "was not reported as attached once"},
          {!has_deliveries && r.unread_bytes() == 0 && r.waiting_frames() == 0, "has deliveries"},
+         {notes.model && notes.aborts_heard <= notes.model->aborts_heard
+              && notes.aborts_heard + notes.halves_settled >= notes.model->aborts_heard,
+          "was not told of each aborted delivery once"},
          {!notes.is_draining, "waits for the end of a drain"},
          {r.available() == from_peer.available, "has another `available` than its peer stated"},
          {same_bytes(r.flow_properties().encoded, from_peer.properties),
@@ -169,11 +240,14 @@ inline std::string check_at_rest(e::session const& s, user_notes const& notes,
 {
     auto const& ours = s.counters();
     auto const& theirs = peer.counters();
-    auto const first = s.options().next_outgoing_id.value();
+    auto const first = notes.given.next_outgoing_id.value();
     return first_unmet(
         "at rest, a session",
         {{notes.opened_events == 1, "was not reported as begun once"},
          {has_capabilities(s.remote_begin()), "has other capabilities than its peer stated"},
+         {peer.remote_begin().outgoing_window == notes.given.outgoing_window
+              && peer.remote_begin().handle_max.value == notes.given.handle_max,
+          "has begun with other options than it was given"},
          {s.buffered_bytes() == 0 && s.waiting_frames() == 0, "holds input"},
          {s.remote_incoming_window() > 0, "has no window"},
          {ours.transfers_written == theirs.transfers_received

@@ -63,6 +63,7 @@ struct parcel {
     bytes state{};  // of its transfers
     bool resumes = false;
     // at the sender
+    std::size_t side = 0;
     user_notes const* sender = nullptr;
     bool is_cancelled = false;
     unsigned ends = 0;  // final words about it: exactly one in the end

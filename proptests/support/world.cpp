@@ -174,6 +174,8 @@ bool world::write(std::size_t side, std::size_t room, bool all)
         auto const out = pull_output(side, room);
         audit(side, side, out);
         books.written(side, out);
+        if (!out.empty())
+            ends[side]->check_renewals();
         pipes_[1 - side].insert(pipes_[1 - side].end(), out.begin(), out.end());
         if (options.keep_octets)
             octets[side].insert(octets[side].end(), out.begin(), out.end());
@@ -211,7 +213,7 @@ bool world::deliver(std::size_t to, std::size_t count)
     taken_[to] += count;
     while (!in.empty()) {
         auto const piece = std::min(in.size(), next_piece_size());
-        books.arrived(1 - to, piece);
+        auto const changes_model = books.arrived(1 - to, piece);
         audit(to, 1 - to, in.first(piece));
         for (auto left = in.first(piece); !left.empty();) {
             auto const n = ends[to]->engine.receive(left, now);
@@ -220,6 +222,8 @@ bool world::deliver(std::size_t to, std::size_t count)
                 ends[to]->poll();
         }
         in = in.subspan(piece);
+        if (changes_model || in.empty())
+            ends[to]->check_allowances();
     }
     if (options.forgets_early)
         ends[to]->forget_ended_links();
@@ -403,6 +407,9 @@ void world::judge()
             object(name + " has another outcome than its receiver stated");
         if (told && p.arrived == 0 && !p.refused_half)
             object(name + " was answered and never arrived");
+        if (p.was_told_of_sending && !p.was_told_of_end && p.arrived == 0 && !p.refused_half
+            && !options.faults && !ends[1 - p.side]->abandoned_.contains(p.link))
+            object(name + " was sent whole, and its receiver was not told of it");
         if (p.how == "aborted" && p.arrived > 0)
             object(name + " was aborted and arrived");
     }

@@ -153,6 +153,11 @@ private:
         return wire_books::label(l.name(), side_, l.role());
     }
     void note_who_can_send();
+    void note_ending(e::session& s, bool is_hurried);
+    void note_ending(e::link& l, bool is_hurried);
+    void note_if_abandoned(e::link const& l);
+    void check_allowances();
+    void check_renewals();
 
     void on_event(e::event const& ev);
     void accept(e::event const& ev);
@@ -184,6 +189,8 @@ private:
     world& world_;
     std::size_t side_;
     bool polling_ = false;
+    bool hurries_close_ = false;
+    std::set<std::string> abandoned_;  // names of receivers that this user has ended or forgotten
     std::optional<amqp_error> peer_closes_with_;
     unsigned challenges_left_ = 0;
 };

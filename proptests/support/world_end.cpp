@@ -144,7 +144,7 @@ void world_end::act_on(act what, choices& c)
         return;
     case act::drain:
         if (auto* const r = pick(receivers, c)) {
-            world_.notes_of(*r).is_draining = true;
+            world_.notes_of(*r).is_draining = world_.notes_of(*r).has_drained = true;
             r->drain();
         }
         return poll();
@@ -211,6 +211,48 @@ void world_end::note_who_can_send()
     }
 }
 
+/// Holds credit and windows against the model, and buffers against their options.
+void world_end::check_allowances()
+{
+    if (!engine.opened())
+        return;
+    for (auto* s : sessions)
+        if (auto const* const model = world_.notes_of(*s).session_model)
+            expect(s->state() != e::session_state::mapped
+                       || s->remote_incoming_window() == model->window(),
+                   "a session has another window than its peer's latest flow leaves");
+    for (auto* s : senders)
+        if (auto const* const model = world_.notes_of(*s).model;
+            model && s->attached() && !s->over()
+            && s->session().state() == e::session_state::mapped)
+            world_.object_if(check_credit(*s, *model));
+    for (auto* r : receivers) {
+        if (r->over() || (r->unread_bytes() == 0 && r->waiting_frames() == 0))
+            continue;
+        world_.books.met.frames_waited = world_.books.met.frames_waited || r->waiting_frames() > 0;
+        world_.object_if(check_buffers(*r, world_.notes_of(*r), world_.notes_of(r->session()),
+                                       engine.options().max_frame_size));
+    }
+}
+
+/// Call after each write, before anything can change the room.
+void world_end::check_renewals()
+{
+    for (auto* s : sessions) {
+        if (s->state() != e::session_state::mapped && s->state() != e::session_state::begin_sent)
+            continue;
+        auto& renewals = world_.books.model.session_at(side_, s->local_channel()).renewals;
+        if (renewals.empty())
+            continue;
+        std::uint32_t reserved = 0;
+        s->for_each_link(
+            [&](e::link& l) { reserved += l.over() ? 0 : world_.notes_of(l).reserved; });
+        for (auto const window : renewals)
+            world_.object_if(check_renewal(window, *s, world_.notes_of(*s).given, reserved));
+        renewals.clear();
+    }
+}
+
 void world_end::change_credit(choices& c)
 {
     auto* const r = pick(receivers, c);
@@ -238,8 +280,12 @@ void world_end::send(choices& c, bool settled)
         return;
     auto const number = world_.next_parcel_++;
     transcript::detail("parcel ", number);
-    std::size_t const size =
-        c.number("bytes", parcel_size_min, c.one_in(3) ? 2500 * world_.drawn.scale : 63);
+    auto const size_max = 2500 * world_.drawn.scale;
+    auto const limit = s->remote_attach().max_message_size.value_or(UINT64_MAX);
+    auto const least = limit < size_max && c.one_in(6) ? static_cast<unsigned>(limit) : 0;
+    std::size_t const size = least != 0
+                                 ? c.number("bytes", least, least + 1)
+                                 : c.number("bytes", parcel_size_min, c.one_in(3) ? size_max : 63);
     auto& p = world_.parcels[number] = {
         .number = number, .body = bytes(size), .size = size, .settled = settled};
     write_parcel(number, 0, p.body);
@@ -250,6 +296,7 @@ void world_end::send(choices& c, bool settled)
 void world_end::enqueue(e::sender& s, parcel& p, choices& c)
 {
     p.link = s.name();
+    p.side = side_;
     p.sender = &world_.notes_of(s);
     if (c.flag("with a format"))
         p.message_format = p.number << 8;
@@ -398,8 +445,13 @@ void world_end::settle_one(e::incoming_delivery& d, bytes const& state)
 {
     auto const whole = d.complete();
     note_outcome(d, state, whole);
-    if (!whole)
+    if (!whole) {
         d.context = done_with;
+        ++world_.notes_of(d.link()).halves_settled;
+    }
+    auto* const model = world_.notes_of(d.link().session()).session_model;
+    if (model && d.state() == e::incoming_state::complete && !d.settled())
+        model->owed_outcomes.insert(d.id().value());
     std::ignore = d.link().settle(d, {state});
 }
 
@@ -526,7 +578,10 @@ void world_end::tune(choices& c)
     if (!r)
         return;
     if (c.one_in(6)) {
-        r->reserve(c.number("reserve", 0, 4), std::size_t{600} * world_.drawn.scale);
+        auto& notes = world_.notes_of(*r);
+        notes.has_reserved = true;
+        notes.reserved = c.number("reserve", 0, 4);
+        r->reserve(notes.reserved, std::size_t{600} * world_.drawn.scale);
     } else if (c.flag("stop_drain", 5)) {
         world_.notes_of(*r).is_draining = false;
         r->stop_drain();
@@ -552,7 +607,7 @@ e::session_options world_end::some_session_options(choices& c)
                          .next_delivery_id =
                              delivery_number{world_.some_start("next_delivery_id", c)},
                          .incoming_window = c.number("incoming_window", 1, 9),
-                         .handle_max = 31,
+                         .handle_max = 31 + c.below(3),
                          .policy = e::flow_policy::strict,
                          .offered_capabilities = {"offered"},
                          .desired_capabilities = {"desired"}};
@@ -567,8 +622,11 @@ void world_end::begin_one(choices& c)
     engine.for_each_session([&](auto&) { ++known; });
     if (sessions.size() >= 3 || known >= 5 || closing)
         return;
-    if (auto const made = engine.begin(some_session_options(c)))
+    auto const o = some_session_options(c);
+    if (auto const made = engine.begin(o)) {
+        world_.notes_of(**made).given = o;
         sessions.push_back(*made);
+    }
 }
 
 void world_end::attach_one(choices& c)
@@ -621,6 +679,7 @@ void world_end::attach(e::session& s, role as, e::link_options o)
     auto const name = o.name;
     o = completed(std::move(o), name, as);
     if (as == role::receiver) {
+        ++world_.notes_of(s).receivers_made;
         if (auto const made = s.attach_receiver(std::move(o)))
             receivers.push_back(*made);
     } else if (auto const made = s.attach_sender(std::move(o))) {
@@ -663,7 +722,13 @@ void world_end::detach_one(choices& c)
     auto* const other = peer_of(*l);
     auto const closes = c.flag("closed");
     auto const why = some_error(c);
-    if (!l->detach(closes, why, c.flag("at once", 5))) {
+    auto const at_once = c.flag("at once", 5);
+    if (!l->detach(closes, why, at_once)) {
+        note_ending(*l, at_once || !why.empty());
+        if (c.flag("and attach its name before the answer", 4))
+            expect(of_sender ? !l->session().attach_sender({.name = l->name()})
+                             : !l->session().attach_receiver({.name = l->name()}),
+                   "the name of a link that is still detaching can be attached");
         if (other) {
             world_.notes_of(*other).peer_ends_with = why;
             world_.notes_of(*other).peer_closes = closes;
@@ -678,6 +743,29 @@ void world_end::detach_one(choices& c)
     poll();
 }
 
+/// What has not begun is withdrawn now. What has begun is finished, unless the end is hurried.
+void world_end::note_ending(e::link& l, bool is_hurried)
+{
+    auto& notes = world_.notes_of(l);
+    notes.is_hurried = notes.is_hurried || is_hurried;
+    if (l.role() == role::receiver) {
+        abandoned_.insert(l.name());
+        return;
+    }
+    auto const& s = static_cast<e::sender const&>(l);
+    expect(s.unbegun() == 0 || s.over(),
+           "a link that is ending keeps deliveries that have not begun");
+    auto& met = world_.books.met;
+    met.ending_waited = met.ending_waited || (!is_hurried && s.queued() > 0);
+}
+
+void world_end::note_ending(e::session& s, bool is_hurried)
+{
+    auto& notes = world_.notes_of(s);
+    notes.is_hurried = notes.is_hurried || is_hurried;
+    s.for_each_link([&](e::link& l) { note_ending(l, false); });
+}
+
 void world_end::end_one(choices& c)
 {
     auto* const s = pick_session(c);
@@ -686,7 +774,9 @@ void world_end::end_one(choices& c)
     auto const why = some_error(c);
     auto* const other = peer_of(*s);
     drop(*s);
-    if (!s->end(why, c.flag("at once", 5))) {
+    auto const at_once = c.flag("at once", 5);
+    if (!s->end(why, at_once)) {
+        note_ending(*s, at_once || !why.empty());
         if (other)
             world_.notes_of(*other).peer_ends_with = why;
         ending.push_back(s);
@@ -699,10 +789,16 @@ void world_end::close_one(choices& c)
     if (closing)
         return;
     closing = true;
+    auto const open = sessions;
     while (!sessions.empty()) drop(*sessions.back());
     auto const why = some_error(c);
-    if (!engine.close(why, c.flag("at once", 5)))
+    auto const at_once = c.flag("at once", 5);
+    hurries_close_ = at_once || !why.empty() || !engine.opened();
+    if (!engine.close(why, at_once)) {
         peer().peer_closes_with_ = why;
+        if (!hurries_close_)
+            for (auto* s : open) note_ending(*s, false);
+    }
     poll();
 }
 
@@ -713,6 +809,7 @@ void world_end::hurry(choices& c)
     auto const why = some_error(c);
     if (closing) {
         auto const is_written = engine.output_done();
+        hurries_close_ = true;
         expect(engine.close() == error::invalid_state, "a second close is accepted");
         expect(!engine.close(why, why.empty()) != is_written,
                "a close cannot be hurried until it is written");
@@ -735,6 +832,7 @@ void world_end::hurry(e::session& s, amqp_error const& why)
         return;
     expect(s.end() == error::invalid_state, "a second end is accepted");
     expect(!s.end(why, why.empty()), "an end cannot be hurried");
+    world_.notes_of(s).is_hurried = true;
     if (auto* const other = peer_of(s))
         if (auto& told = world_.notes_of(*other).peer_ends_with; told && told->empty())
             told = why;
@@ -749,6 +847,7 @@ void world_end::hurry(e::link& l, amqp_error const& why)
     if (!l.attached() || std::ranges::count(sessions, &l.session()) == 0)
         return;
     expect(!l.detach(true, why, why.empty()), "a detach cannot be hurried");
+    world_.notes_of(l).is_hurried = true;
     if (auto* const other = peer_of(l))
         if (auto& told = world_.notes_of(*other).peer_ends_with; told && told->empty())
             told = why;
@@ -883,7 +982,12 @@ void world_end::on_event(e::event const& ev)
                    "a close is reported otherwise than it was made");
         closed = closing = true;
         return;
-    case e::event_kind::session_begun: ++world_.notes_of(*ev.session).opened_events; return;
+    case e::event_kind::session_begun: {
+        auto& notes = world_.notes_of(*ev.session);
+        ++notes.opened_events;
+        notes.session_model = &world_.books.model.session_at(side_, ev.session->local_channel());
+        return;
+    }
     case e::event_kind::session_ended: return on_ended(ev);
     case e::event_kind::link_attached: return on_attached(*ev.link);
     case e::event_kind::link_detached: return on_detached(ev);
@@ -899,6 +1003,7 @@ void world_end::on_event(e::event const& ev)
     case e::event_kind::drain_requested: return static_cast<e::sender*>(ev.link)->drained();
     case e::event_kind::delivery_aborted:
         expect(ev.incoming->settled(), "an aborted delivery is not settled");
+        ++world_.notes_of(*ev.link).aborts_heard;
         if (!ev.final)
             std::ignore = ev.incoming->link().settle(*ev.incoming);
         return;
@@ -946,7 +1051,9 @@ void world_end::authenticate(e::event const& ev)
 
 void world_end::on_attached(e::link& l)
 {
-    ++world_.notes_of(l).opened_events;
+    auto& notes = world_.notes_of(l);
+    ++notes.opened_events;
+    notes.model = &world_.books.model.link_at(side_, l.session().local_channel(), label(l));
     world_.object_if(check_remote_attach(l));
     auto const needed = engine.options().applies_workarounds
                             ? e::workarounds_for(world_.tuned.peer())
@@ -988,8 +1095,16 @@ void world_end::on_detached(e::event const& ev)
         expect(ev.code == error::link_detached_by_peer && l.closed_by_peer() == notes.peer_closes
                    && is_heard_as(*notes.peer_ends_with, l.error(), world_.options.max_frame_size),
                "a detach is reported otherwise than it was made");
+    note_if_abandoned(l);
     attach_again(l);
     forget(l);
+}
+
+/// The peer can attach a link after this user has ended its session.
+void world_end::note_if_abandoned(e::link const& l)
+{
+    if (l.role() == role::receiver && (closing || world_.notes_of(l.session()).is_ending))
+        abandoned_.insert(l.name());
 }
 
 void world_end::forget(e::link& l)
@@ -1015,6 +1130,8 @@ void world_end::forget_ended_links()
         });
     for (auto* l : ended) {
         auto const* const notes = &world_.notes_of(*l);
+        if (l->role() == role::receiver)
+            abandoned_.insert(l->name());
         forget(*l);
         for (auto& [number, p] : world_.parcels)
             if (p.sender == notes && p.ends == 0) {
@@ -1033,6 +1150,7 @@ void world_end::on_ended(e::event const& ev)
         expect(ev.code == error::session_ended_by_peer && s.ended_by_peer()
                    && is_heard_as(*notes.peer_ends_with, s.error(), world_.options.max_frame_size),
                "an end is reported otherwise than it was made");
+    s.for_each_link([&](e::link& l) { note_if_abandoned(l); });
     drop(s);
     auto const is_of_it = [&](auto* l) { return &l->session() == &s; };
     std::erase_if(leaving, is_of_it);
@@ -1064,11 +1182,14 @@ void world_end::on_aborted(e::event const& ev)
     auto const& p = world_.parcels.at(static_cast<std::uint32_t>(number_of(*ev.outgoing)));
     auto const* const source = p.size ? nullptr : world_.sources.at(p.number).get();
     auto const size = source ? source->size() : p.body.size();
+    auto const is_given_up = ev.outgoing->state() == e::outgoing_state::aborted
+                                 ? p.sender->is_hurried
+                                 : p.sender->is_ending || ev.link->over() || closing;
     expect((source && source->failed && ev.code == error::body_source_failed)
                || (size > ev.link->remote_attach().max_message_size.value_or(UINT64_MAX)
                    && ev.code == error::message_size_exceeded)
                || (p.is_cancelled && ev.code == error::operation_aborted)
-               || (ev.code && (p.sender->is_ending || ev.link->over() || closing)),
+               || (ev.code && is_given_up),
            "a delivery was aborted without a cause, or with another one");
     finish(*ev.outgoing, "aborted");
     if (ev.outgoing->link().needs_detach() && !ev.link->detach()) {
@@ -1109,7 +1230,9 @@ void world_end::accept(e::event const& ev)
             return;
         }
         auto c = world_.some_choices();
-        std::ignore = ev.session->begin(some_session_options(c));
+        auto& given = world_.notes_of(*ev.session).given;
+        given = some_session_options(c);
+        std::ignore = ev.session->begin(given);
         sessions.push_back(ev.session);
     } else if (refuse) {
         world_.say(side_, "refuse ", label(*ev.link));
@@ -1121,10 +1244,12 @@ void world_end::accept(e::event const& ev)
         if (!world_.some_choices().flag("mode first", 5))
             o.rcv_settle_mode = theirs.rcv_settle_mode;
         std::ignore = ev.link->attach(completed(std::move(o), ev.link->name(), ev.link->role()));
-        if (ev.link->role() == role::sender)
+        if (ev.link->role() == role::sender) {
             senders.push_back(static_cast<e::sender*>(ev.link));
-        else
+        } else {
             receivers.push_back(static_cast<e::receiver*>(ev.link));
+            ++world_.notes_of(ev.link->session()).receivers_made;
+        }
     }
 }
 
@@ -1148,7 +1273,15 @@ void world_end::lose(e::link& l)
     notes.is_ending = notes.is_forgotten = true;
     if (l.role() != role::sender)
         return;
+    auto const is_hurried = notes.is_hurried || world_.notes_of(l.session()).is_hurried
+                            || hurries_close_ || world_.options.faults;
     static_cast<e::sender&>(l).for_each_delivery([&](e::outgoing_delivery& d) {
+        if (d.state() == e::outgoing_state::aborted && notes.model) {
+            expect(is_hurried || !notes.model->cut_delivery_off,
+                   "a detach, end or close that nobody hurried has cut a begun delivery off");
+            expect(!notes.model->could_have_aborted,
+                   "a detach leaves a delivery without its abort");
+        }
         if (d.state() != e::outgoing_state::settled && d.state() != e::outgoing_state::aborted
             && d.state() != e::outgoing_state::withdrawn)
             world_.object("a delivery goes on without its link");

@@ -191,6 +191,19 @@ TEST(Link, ThatIsClosedByItsPeerIsAnsweredInKind)
     EXPECT_EQ(l.error().to_string(), "amqp:link:stolen");
 }
 
+TEST(Link, WithAnUnwrittenDetachClosesIfEitherSideAsksForThat)
+{
+    for (auto const ours : {false, true})
+        for (auto const theirs : {false, true}) {
+            engine_peer peer;
+            peer.open_session();
+            EXPECT_FALSE(peer.open_receiver(link_named("L")).detach(ours));
+            peer.send(detach{.closed = theirs});
+            EXPECT_EQ(peer.wire(), ours || theirs ? "detach(h0 closed)" : "detach(h0)")
+                << "ours " << ours << ", theirs " << theirs;
+        }
+}
+
 TEST(Link, MayShareItsNameWithOneOfTheOppositeRoleOnly)
 {
     engine_peer peer;

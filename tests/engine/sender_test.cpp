@@ -280,6 +280,24 @@ TEST_F(Sender, ReportsWhatTheReceiverHasReceivedAsNoOutcome)
     EXPECT_EQ(s.unsettled(), 1u);
 }
 
+TEST_F(Sender, KeepsOnlyTheLatestStateOfADelivery)
+{
+    auto options = link_named("manual");
+    options.auto_settle = false;
+    auto& manual = peer.open_sender(options);
+    peer.grant(10, manual);
+    auto const progress = encoded(delivery_state{received{.section_number = 1}});
+    std::uint32_t id = 0;
+    for (auto const& last : {delivery_state{accepted{}}, delivery_state{released{}}}) {
+        auto& sent = **manual.send({body});
+        std::ignore = peer.wire();
+        auto const outcome = encoded(last);
+        disposed(id, std::nullopt, false, {progress});
+        disposed(id++, std::nullopt, false, {outcome});
+        EXPECT_TRUE(same_bytes(sent.remote_state().encoded, outcome)) << id;
+    }
+}
+
 TEST_F(Sender, ForgetsAPresettledDeliveryOnceItIsWritten)
 {
     peer.grant(10, s);
