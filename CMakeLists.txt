@@ -11,7 +11,7 @@ project(sluice
     LANGUAGES CXX)
 
 # The number in the soname. Increment it when the ABI changes; the test compat.interface checks this.
-set(SLUICE_ABI_VERSION 14)
+set(SLUICE_ABI_VERSION 15)
 
 # version.hpp is not generated, so that include/ is complete without a build.
 math(EXPR version_number "${PROJECT_VERSION_MAJOR} * 10000 + ${PROJECT_VERSION_MINOR} * 100 + ${PROJECT_VERSION_PATCH}")

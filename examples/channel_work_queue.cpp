@@ -60,7 +60,6 @@ sluice::channel<job> open_jobs(sluice::channels::store const& connection)
     // [open]
     sluice::channels::options const options{.capacity = 16,
                                             .visibility_timeout = 5s,
-                                            .tries_max = 5,
                                             .dead_letter = "bad-jobs",
                                             .keep_closed = 1h,
                                             .renews = true};
@@ -79,6 +78,10 @@ void serve(sluice::channel<job> const& jobs, std::function<void(job const&)> con
             if (!j)
                 break;  // The channel is closed, and every job is done or a dead letter.
             has_job = true;
+            if ((*j)->what.empty()) {
+                j->reject("it does not say what to do");  // Another try would not help.
+                continue;
+            }
             work(**j);  // An exception counts as a failed try.
             j->ack();   // If this throws, for example errc::expired, the job may run again.
         } catch (sluice::channels::undecodable_value const& e) {
@@ -95,8 +98,6 @@ void serve(sluice::channel<job> const& jobs, std::function<void(job const&)> con
 /// Idempotent, because a job may run twice. The folder stands for a database.
 void store_result(job const& j, std::string const& folder)
 {
-    if (j.what.empty())
-        throw std::invalid_argument{"job " + std::to_string(j.id) + " does not say what to do"};
     std::this_thread::sleep_for(std::chrono::milliseconds{j.effort_ms});
     std::ofstream result{folder + "/" + std::to_string(j.id)};
     if (!(result << j.what << std::endl))

@@ -48,6 +48,20 @@ std::string page_of(client::connection const& connection)
     counter(page, "reconnects_total", c.reconnects);
     return page;
 }
+
+void gauge(std::string& page, std::string const& name, std::uint64_t value)
+{
+    page += "# TYPE sluice_" + name + " gauge\nsluice_" + name + ' ' + std::to_string(value) + '\n';
+}
+
+/// Alert on `stalled`. A receiver's counters() have it too, also under a dispatcher.
+void add_consumer(std::string& page, client::consumer const& consumer)
+{
+    auto const status = consumer.status();
+    gauge(page, "consumer_stalled", status.stalled ? 1 : 0);
+    gauge(page, "consumer_set_aside", status.set_aside);
+    counter(page, "consumer_failed_tries_total", status.failed_tries);
+}
 // [page]
 
 /// Send latency as the sum and count of a Prometheus summary.
@@ -107,6 +121,8 @@ try {
     session.open_sender(queue).send("hello");
     auto const receiver = session.open_receiver(queue);
     receiver.receive().accept();
+    auto const consumer = connection.consume(queue, [](client::delivery const& d) { d.release(); });
+    consumer.pause();  // It stands for your service's consumer, and leaves the queue alone.
 
     auto const port = static_cast<std::uint16_t>(argc > 2 ? std::stoi(argv[2]) : 0);
     asio::io_context io;
@@ -116,6 +132,7 @@ try {
     do {
         serve_one(acceptor, [&] {
             auto page = page_of(connection);
+            add_consumer(page, consumer);
             times->add_to(page);
             return page;
         });

@@ -6,7 +6,8 @@
     run.py renewal CLIENT SECONDS a consumer's locks of that duration, in real time
     run.py tokens CLIENT SECONDS  5-second tokens across a reconnect
     run.py example PROGRAM
-    run.py command SLUICE         `sluice recv` and `sluice move`, with an output that pauses for longer than a lock lasts
+    run.py command SLUICE         `sluice recv` and `sluice move`, with an output that pauses for longer than a lock lasts,
+                                  and with accepts that the service refuses
 
 A client prints what it observes on lines that start with "=". Any other line is a command for the peer.
 """
@@ -266,6 +267,7 @@ def command(sluice):
         with service.changed:
             await_census(service, 'gone=3', 'deliveries=3')
     move_to_a_full_queue(sluice)
+    refused_accepts(sluice)
 
 
 def move_to_a_full_queue(sluice):
@@ -289,6 +291,34 @@ def move_to_a_full_queue(sluice):
             node.communicate()
     with service.changed:
         await_census(service, 'gone=3', 'deliveries=3')
+
+
+def refused_accepts(sluice: str) -> None:
+    with subprocess.Popen([sluice, 'node', '--listen', '127.0.0.1:0', '--json'], stdout=subprocess.PIPE) as node:
+        try:
+            target = f"127.0.0.1:{json.loads(node.stdout.readline())['port']}/out"
+            for verb, *rest in ['move', target], ['recv']:
+                service = Service(grace=1e12, lock_seconds=300)
+                with service.changed:
+                    obey(service, 'fill', 'q', 30)
+                    obey(service, 'throttle', 20)
+                subprocess.run([sluice, verb, f'amqp://{service.endpoint}/q', *rest, '-c', '30'], check=True,
+                               stdout=subprocess.DEVNULL, timeout=PATIENCE)
+                with service.changed:
+                    assert census(service)['gone'] == 30 == census(service)['deliveries'], (verb, census(service))
+        finally:
+            node.terminate()
+            node.communicate()
+    service = Service(grace=1e12, lock_seconds=300)
+    with service.changed:
+        obey(service, 'fill', 'q', 1)
+    with subprocess.Popen([sluice, 'recv', f'amqp://{service.endpoint}/q', '-c', '1', '-t', '60'],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE) as receiver:
+        with service.changed:
+            await_census(service, 'locked=1')
+            obey(service, 'lose_locks')
+        errors = receiver.communicate(timeout=PATIENCE)[1]
+    assert receiver.returncode == 1 and b'did not confirm' in errors, errors
 
 
 {'command': command, 'sdk': sdk, 'recovery': recovery, 'locks': locks, 'renewal': renewal, 'tokens': tokens,

@@ -78,6 +78,21 @@ class Gateway(socketserver.BaseRequestHandler):
                 (broker if ready[0] is client else client).sendall(data)
 
 
+class OtherNode(socketserver.BaseRequestHandler):
+    """Forwards a connection to `server.target`, and changes the container id in that broker's open."""
+
+    def handle(self) -> None:
+        client = self.request
+        with socket.create_connection(("127.0.0.1", self.server.target)) as broker, contextlib.suppress(OSError):
+            while ready := select.select([client, broker], [], [], PATIENCE)[0]:
+                if not (data := ready[0].recv(65536)):
+                    break
+                if ready[0] is client:
+                    broker.sendall(data)
+                else:
+                    client.sendall(re.sub(rb"(?s)(\x00S\x10(?:\xc0..|\xd0.{8})\xa1.).", rb"\1_", data))
+
+
 class RawSender:
     """Sends on the link 'l' to the address 'q' what the library would refuse to encode."""
 
@@ -160,6 +175,13 @@ class Shell(unittest.TestCase):
         relay = self.enterContext(moving.Relay(int(port), delay))
         self.environment[name] = self.environment["Q"].replace(port, str(relay.port), 1)
         return relay
+
+    def declare_subscription(self) -> None:
+        """Gives the Artemis topic $Q.news the queue $NAME.sub."""
+        name = self.environment["NAME"] = self.environment["Q"].split("/")[1]
+        queue = {"name": f"{name}.sub", "address": f"{name}.news", "routing-type": "MULTICAST"}
+        self.environment["BODY"] = json.dumps([json.dumps(queue)])
+        self.sh('sluice send $H/activemq.management -b "$BODY" -P _AMQ_ResourceName=broker -P _AMQ_OperationName=createQueue')
 
     def move_across_a_cut(self, options=""):
         """Moves from $Q.from to $Q. The cut loses acceptances on their way to the source."""
@@ -673,6 +695,78 @@ class Embedded(Shell):
                 self.assertEqual(receiver.wait(PATIENCE), 1)
                 self.assertEqual(len(self.drain()), 3)
 
+    def receivers(self, name: str = "jobs") -> list[tuple[str, str]]:
+        """The two commands that print what they receive, each after a command that sends it lines."""
+        return [(f"sluice send $H/{name} -", f"sluice recv $H/{name}"),
+                (f"sluice channel send {name}.channel $H --capacity 10", f"sluice channel recv {name}.channel $H")]
+
+    def test_a_signal_repeats_no_job_of_a_worker_that_is_still_reading(self) -> None:
+        self.sh("seq 100 199 | sluice send $Q -")
+        receiver = self.start("exec sluice recv $Q")
+        done = [receiver.stdout.read(4) for _ in range(20)]
+        time.sleep(0.5)  # The command writes up to as many lines ahead.
+        receiver.terminate()
+        while job := receiver.stdout.read(4):
+            done.append(job)
+            time.sleep(0.15)
+        self.finish(receiver)
+        self.assertEqual([int(job) for job in done + self.values()], list(range(100, 200)))
+
+    def test_a_reader_that_waits_for_the_exit_does_not_hang(self) -> None:
+        runs = []
+        for size in 10, 200_000:  # The larger one blocks the write.
+            for send, receive in self.receivers(f"jobs{size}"):
+                self.sh(f"printf '%0{size}d\\n' 0 | {send}")
+                runs.append((self.start(f"exec {receive} -c 1 -t 2"), receive, size))
+        self.sh("sluice send $Q -b 1")
+        with_notes = self.start("exec sluice recv $Q -c 1 -t 6 2>&1")
+        self.assertEqual(with_notes.wait(PATIENCE), 1)
+        for receiver, receive, size in runs:
+            receiver.wait(PATIENCE)
+            self.finish(receiver, 1, "read it before you wait")
+            self.assertEqual(len(self.sh(f"{receive} -c 1")), size + 1)
+
+    def test_a_late_reader_is_waited_for_if_ending_would_lose_messages(self) -> None:
+        topic = "$H/news --capability topic"
+        channel = "once $H --capacity 10 --at-most-once"
+        self.sh(f"seq 2 | sluice channel send {channel}")
+        late = [self.start(f"sluice {receive} -c 2 -t 2 | (sleep 5; cat)")
+                for receive in (f"recv {topic}", f"channel recv {channel}")]
+        while late[0].poll() is None:
+            self.sh(f"sluice send {topic} -b 1; sleep 0.2")
+        self.assertEqual([self.finish(receiver) for receiver in late], [b"1\n1\n", b"1\n2\n"])
+
+    def test_a_pipe_that_another_writer_keeps_full_does_not_count_as_unread(self) -> None:
+        self.sh("sluice send $Q -b 1")
+        ours, theirs = os.pipe()
+        with open(ours, "rb", buffering=0) as pipe:
+            self.start("exec yes", stdout=theirs)
+            pipe.read(1)
+            receiver = self.start("exec sluice recv $Q -c 1 -t 2", stdout=theirs)
+            os.close(theirs)
+            shown, began = b"", time.monotonic()
+            while receiver.poll() is None and (spent := time.monotonic() - began) < PATIENCE:
+                shown += pipe.read(4096 if spent < 4 else 1000).translate(None, b"y\n")
+                time.sleep(0.4 if spent < 4 else 0.001)
+            self.finish(receiver)
+        self.assertEqual((shown, self.values()), (b"1", []))
+
+    def test_a_reader_that_has_begun_may_pause_for_longer_than_the_timeout(self) -> None:
+        self.assertEqual(self.sh("seq 3 | sluice send $Q -; sluice recv $Q -t 0.5 | (read; sleep 3.5; cat)"), b"2\n3\n")
+
+    def test_a_full_pipe_that_does_not_block_is_waited_for(self) -> None:
+        for send, receive in self.receivers():
+            self.sh(f"printf '%0300000d\\n' 0 | {send}")
+            ours, theirs = os.pipe()
+            os.set_blocking(theirs, False)
+            receiver = self.start(f"exec {receive} -c 1", stdout=theirs)
+            os.close(theirs)
+            with open(ours, "rb") as pipe:
+                first = pipe.read(1)
+                time.sleep(0.2)
+                self.assertEqual(len(first + pipe.read()), 300_001)
+            self.finish(receiver)
+
     def test_another_writer_to_the_pipe_does_not_hold_up_a_run(self) -> None:
         for block in 1000, 4096:
             self.sh("seq 5 | sluice send $Q -")
@@ -1024,7 +1118,8 @@ class Embedded(Shell):
             self.sh(f"sluice move $H/dead $Q {option}")
             [moved] = self.drain()
             self.assertEqual((moved["value"], moved["header"].get("delivery_count", 0)), (body, expected))
-            self.assertEqual(moved["application_properties"]["_AMQ_DUPL_ID"] == "old", not option)
+            self.assertNotEqual(moved.get("application_properties", {}).get("_AMQ_DUPL_ID"), "old")
+            self.assertEqual("application_properties" in moved, bool(option))
 
     def test_help_fits_a_terminal_and_describes_every_option(self):
         listed = self.sh("sluice help").decode().split("Subcommands:\n")[1].split("\n\n")[0]
@@ -1118,20 +1213,30 @@ class RabbitMQ4(Shell):
         self.assertEqual(self.sh("sluice recv $Q --ack release -t 3", says="delivery limit"), b"1\n2\n3\n")
         self.assertEqual(sorted(self.sh("sluice recv $Q -c 3").split()), [b"1", b"2", b"3"])
 
-    def test_move_leaves_expired_messages_unless_their_expiry_is_reset(self):
+    def test_move_passes_expired_messages_unless_their_expiry_is_reset(self):
         node = Node()
         self.addCleanup(node.kill)
         self.environment["Q"] = self.environment["Q"].replace("/", "/queues/")
-        self.sh("sluice rabbitmq declare $Q --type quorum")
+        self.sh("sluice rabbitmq declare $Q --type quorum; sluice rabbitmq declare $Q.many --type quorum")
         soon = int(time.time() + 8)
         lines = (json.dumps({"value": 1, "properties": {"absolute_expiry_time": {"@timestamp": at}}})
                  for at in [soon * 1000] * 20 + [0, 4_000_000_000_000])
         self.sh("sluice send $Q --input json -", stdin="\n".join(lines).encode())
+        old = json.dumps({"value": 1, "properties": {"absolute_expiry_time": {"@timestamp": soon * 1000}}})
+        self.sh("sluice send $Q.many --input json -; seq 9 | sluice send $Q.many -", stdin=f"{old}\n".encode() * 100)
         time.sleep(max(soon - time.time(), 0))
-        summary = json.loads(self.sh(f"sluice move $Q {node.url('q')} --json", 1))["summary"]
-        self.assertEqual((summary["moved"], summary["expired"], summary["remaining"]), (0, 1, 22))
-        self.sh(f"sluice move $Q {node.url('q')} --reset-delivery-count", says="moved 22")
-        self.assertEqual(len(self.sh(f"sluice recv {node.url('q')} --drain").split()), 22)
+        batch = self.sh(f"sluice move $Q.many {node.url('batch')} --count 4 --json", 1)
+        self.assertEqual(json.loads(batch)["summary"]["expired"], 21)
+        self.assertIn(b"repeating this command deletes", batch)
+        target = node.url("q")
+        summary = json.loads(self.sh(f"sluice move $Q {target} --json", 1, "--reset-delivery-count"))["summary"]
+        self.assertEqual((summary["moved"], summary["expired"], summary["remaining"]), (2, 20, 20))
+        bridge = self.start(f"exec sluice move $Q {target} --follow --reconnect")
+        self.assertEqual(self.sh(f"sluice send $Q -b later; sluice recv {target} -c 3 -t 20"), b"1\n1\nlater\n")
+        bridge.terminate()
+        self.finish(bridge, 1, "moved 1 to the target, 20 expired")
+        self.sh(f"sluice move $Q {target} --reset-delivery-count", says="moved 20")
+        self.assertEqual(len(self.sh(f"sluice recv {target} --drain").split()), 20)
 
     def test_sending_during_an_alarm_says_so_and_times_out(self):
         script = Path(__file__).resolve().parents[1] / "brokers/rabbitmq4/rabbitmq4"
@@ -1243,6 +1348,14 @@ class StockArtemis(Shell):
         self.sh("seq 20 | sluice send $Q - --capability queue")
         self.check_hostnames_name_one_queue()
 
+    def test_move_warns_that_a_cluster_may_route_messages_back(self) -> None:
+        node = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), OtherNode))
+        node.target = int(os.environ["BROKER_PORT"])
+        threading.Thread(target=node.serve_forever, daemon=True).start()
+        self.addCleanup(node.shutdown)
+        other = self.environment["Q"].replace(f":{node.target}/", f":{node.server_address[1]}/")
+        self.sh(f"sluice send $Q -b x; sluice move $Q {other} -c 1", says="one cluster")
+
     def test_move_creates_a_queue_and_refuses_an_alias_of_its_source(self):
         self.sh("seq 20 | sluice send $Q.from - --capability queue; sluice move $Q.from $Q", says="moved 20")
         self.sh("sluice move $Q ${Q/127.0.0.1/localhost}", 2, "same queue")
@@ -1263,6 +1376,15 @@ class StockArtemis(Shell):
         self.sh(f"sluice recv $Q::{name}.sub --capability topic --trace > /dev/full", 1, "return to the broker")
         self.assertEqual(self.errors.count("transfer"), 1)
 
+    def test_messages_of_a_topic_are_moved_and_restored_to_a_queue(self) -> None:
+        self.declare_subscription()
+        restore = "sluice recv $Q.news::$NAME.sub -c 2 --format json > dump; sluice send $Q --input json dump"
+        for line in "sluice move $Q.news::$NAME.sub $Q -c 2", restore:
+            for annotation in "x-opt-routing-type:byte=0", "x-opt-jms-dest:byte=1":
+                self.sh(f"sluice send $Q.news -b tea --capability topic --annotation {annotation}")
+            self.sh(line)
+            self.assertEqual(self.values(), ["tea", "tea"], line)
+
     def send_with_ids(self, url, ids):
         lines = (json.dumps({"value": n, "application_properties": {"_AMQ_DUPL_ID": f"id{n}"} if n else {}}) for n in ids)
         self.sh(f"sluice send {url} --input json - --capability queue", stdin="\n".join(lines).encode())
@@ -1271,14 +1393,15 @@ class StockArtemis(Shell):
         self.environment["S"] = f"\"m.x-opt-ORIG-ADDRESS\" = '{self.environment['Q'].split('/')[1]}'"
         self.send_with_ids("$Q", range(1, 6))
         self.sh("sluice recv $Q -c 5 --ack reject --capability queue")
-        self.sh('sluice move $H/DLQ $Q --selector "$S"', 1, "_AMQ_DUPL_ID")
-        self.sh('sluice move $H/DLQ $Q --selector "$S" --duplicate-ids renew --reset-delivery-count', says="moved 5")
+        self.sh('sluice move $H/DLQ $Q --selector "$S" --duplicate-ids check', 1, "_AMQ_DUPL_ID")
+        self.sh('sluice move $H/DLQ $Q --selector "$S" -c 2 --duplicate-ids renew --reset-delivery-count', says="moved 2")
+        self.sh('sluice move $H/DLQ $Q --selector "$S"', says="moved 3")
         self.assertEqual(sorted(self.values("--capability queue")), [1, 2, 3, 4, 5])
 
     def test_move_keeps_new_duplicate_ids_and_stops_at_a_known_one(self):
         self.send_with_ids("$Q", [9])
         self.send_with_ids("$Q.from", [0, 1, 2, 0, 3, 4, 9, 5])
-        self.sh("sluice move $Q.from $Q", 1, "moved 6")
+        self.sh("sluice move $Q.from $Q --duplicate-ids check", 1, "moved 6")
         self.sh("sluice move $Q.from $Q --duplicate-ids drop", says="moved 2")
         messages = self.drain("--capability queue")
         self.assertEqual([m["value"] for m in messages], [9, 0, 1, 2, 0, 3, 4, 5])
@@ -1296,7 +1419,7 @@ class StockArtemis(Shell):
 
     def test_move_does_not_take_its_own_redeliveries_for_duplicates(self):
         self.send_with_ids("$Q.from", range(1, 1001))
-        self.move_across_a_cut("-c 1000")
+        self.move_across_a_cut("-c 1000 --duplicate-ids check")
         self.assertEqual(sorted(self.values("--capability queue")), list(range(1, 1001)))
 
     def test_move_fails_if_messages_wait_for_the_consumer_of_their_group(self):
@@ -1304,6 +1427,12 @@ class StockArtemis(Shell):
 
     def test_small_parts_of_a_pipe_are_joined(self):
         self.check_small_parts_are_joined()
+
+    def test_the_advice_for_an_address_of_the_wrong_kind_names_the_option(self) -> None:
+        self.declare_subscription()
+        self.sh("sluice send $Q -b x")
+        for line in "send $Q -b x --capability topic", "recv $Q -c 1 --capability topic", "recv $Q.news -c 1 --capability queue":
+            self.sh(f"sluice {line}", 2, "with --capability topic")
 
     def test_a_new_address_keeps_what_is_sent_to_it(self):
         self.assertEqual(self.sh("sluice send $Q -b hello; sluice recv $Q --drain"), b"hello\n")
@@ -1405,6 +1534,9 @@ class ActiveMQ(Shell):
     def test_move_with_a_selector_succeeds_if_less_than_a_page_remains(self):
         self.sh("sluice send $Q -c 199 -P k=2; sluice send $Q -c 5 -P k=1")
         self.sh("sluice move $Q $Q.to --selector k=1", says="moved 5")
+
+    def test_sending_warns_of_openwire_consumers(self) -> None:
+        self.sh("sluice send $Q -b x", says="transport.transformer=jms")
 
     def test_move_refuses_a_topic(self):
         self.sh("sluice send $Q -b x; sluice move $Q $H --to-address topic://nobody -c 1", 2, "no subscriber")
@@ -1598,10 +1730,9 @@ class BrokerJ(Shell):
         self.assertNotIn("move: warning", self.errors)
 
     def delayed(self, *annotations):
-        """Declares $Q, and $Q.from and $Q.held, which hold messages until their time. Returns a dump."""
+        """Declares $Q, and $Q.from, which holds messages until their time. Returns a dump."""
         self.declare()
-        for suffix in ".from", ".held":
-            self.declare(suffix, holdOnPublishEnabled=True)
+        self.declare(".from", holdOnPublishEnabled=True)
         return "\n".join(json.dumps({"message_annotations": {"x-other": 1, **more}, "value": n})
                          for n, more in enumerate(annotations)).encode()
 
@@ -1609,27 +1740,16 @@ class BrokerJ(Shell):
         messages = map(json.loads, self.sh(f"sluice recv {queue} --drain --format json").splitlines())
         return [(m["value"], m["message_annotations"]) for m in messages]
 
-    def test_a_delivery_time_that_has_passed_is_removed_only_for_a_queue_that_refuses_it(self):
-        passed = {}, {"x-opt-delivery-time": 1000}, {}, {"x-qpid-not-valid-before": 1000}, {}
-        dump = self.delayed(*passed)
-        for line in "sluice send $Q{} --input json -", "sluice send $Q.from --input json -; sluice move $Q.from $Q{}":
-            self.sh(line.format(""), says="delivery time", stdin=dump)
-            self.assertEqual(self.annotations_in("$Q"), [(n, {"x-other": 1}) for n in range(5)])
-            self.sh(line.format(".held"), stdin=dump)
-            self.assertNotIn("warning", self.errors)
-            self.assertEqual(self.annotations_in("$Q.held"), [(n, {"x-other": 1, **a}) for n, a in enumerate(passed)])
+    def test_a_delivery_time_that_has_passed_is_removed(self):
+        dump = self.delayed({}, {"x-opt-delivery-time": 1000}, {"x-qpid-not-valid-before": 1000})
+        self.sh("sluice send $Q --input json -", stdin=dump)
+        self.sh("sluice send $Q.from --input json - --annotation x-opt-delivery-time:long=5; sluice move $Q.from $Q", stdin=dump)
+        self.assertEqual(self.annotations_in("$Q"), [(n, {"x-other": 1}) for n in range(3)] * 2)
 
     def test_a_delivery_time_that_is_still_to_come_or_was_asked_for_is_not_removed(self):
         dump = self.delayed({"x-opt-delivery-time": 1000}, {"x-opt-delivery-time": 4_000_000_000_000})
         self.sh("sluice send $Q --input json -", 1, "1 accepted, 1 rejected", stdin=dump)
         self.sh("sluice send $Q --input json - --annotation x-opt-delivery-time=5", 1, "2 rejected", stdin=dump)
-
-    def test_messages_behind_a_refused_one_with_a_delivery_time_stay_in_the_source(self):
-        dump = self.delayed({}, {"x-opt-delivery-time": 1000}, {}, {})
-        self.declare(".full", holdOnPublishEnabled=True, overflowPolicy="REJECT", maximumQueueDepthMessages=1)
-        self.sh("sluice send $Q.from --input json -; sluice move $Q.from $Q.full", 1, "moved 1 to", stdin=dump)
-        self.assertNotIn("perhaps", self.errors)
-        self.assertEqual([value for value, _ in self.annotations_in("$Q.from")], [1, 2, 3])
 
     def test_small_parts_of_a_pipe_are_joined(self):
         self.declare()

@@ -6,6 +6,7 @@
 #include <sluice/client/client.hpp>
 #include <sluice/client/requester.hpp>
 #include <sluice/client/responder.hpp>
+#include <sluice/client/send_pipeline.hpp>
 #include <sluice/client/source_filters.hpp>
 
 #include <boost/asio/use_future.hpp>
@@ -129,6 +130,46 @@ TEST_F(ActiveMqClassic, AppliesASelectorAndNamesABadOne)
     options.source.filter = client::source_filters{.selector = "colour ="}.encoded();
     EXPECT_THAT([&] { connection.open_receiver(queue, options); },
                 testing::ThrowsMessage<std::exception>(testing::HasSubstr("colour =")));
+}
+
+TEST_F(ActiveMqClassic, AQueueIsNotCalledEmptyWhileItsFirstPageHidesMessages)
+{
+    client::sender_options quick;
+    quick.durable = false;
+    auto const paged = "kinds.plain." + queue;  // Only a queue with a policy limits its browsers.
+    client::send_pipeline const to{connection.open_sender(paged, quick)};
+    auto const fill = [&](int first, int end) {
+        for (auto i = first; i < end; ++i) {
+            message m{std::to_string(i)};
+            m.application_properties["number"] = i;
+            to.push(m);
+        }
+        to.flush().or_throw();
+    };
+    // Returns how many messages came before "empty", or -1 if the call refused to say so.
+    auto const count = [&](client::receiver_options const& options) {
+        auto const from = connection.open_receiver(paged, options);
+        int taken = 0;
+        try {
+            for (; auto const d = from.receive_unless_empty(); ++taken) d.accept();
+        } catch (boost::system::system_error const& e) {
+            EXPECT_EQ(e.code(), make_error_code(error::precondition_failed)) << e.what();
+            taken = -1;
+        }
+        from.close();
+        return taken;
+    };
+    client::receiver_options browser, selective;
+    browser.source.distribution_mode = "copy";
+    selective.source.filter =
+        client::source_filters{.selector = "number = 1 OR number = 899"}.encoded();
+
+    fill(0, 10);
+    EXPECT_EQ(count(browser), 10);
+    fill(10, 900);
+    EXPECT_THAT(count(browser), testing::AnyOf(900, -1));
+    EXPECT_THAT(count(selective), testing::AnyOf(2, -1));
+    EXPECT_GE(count({}), 898);
 }
 
 TEST_F(ActiveMqClassic, CarriesTwentyMebibytes)

@@ -35,6 +35,14 @@ struct BrokerJFullTarget : topic_rig {
     client::sender to;
 };
 
+TEST_F(BrokerJFullTarget, ItsErrorAdvisesALaterRetry)
+{
+    auto const failure = failure_of([&] { to.send("second").or_throw(); });
+    EXPECT_THAT(failure, HasSubstr("resource-limit-exceeded"));
+    EXPECT_THAT(failure, HasSubstr("retry later"));
+    EXPECT_THAT(failure, testing::Not(HasSubstr("do not resend")));
+}
+
 TEST_F(BrokerJFullTarget, CostsATransactionsInputNoDeliveryAttempt)
 {
     auto const from = session.open_receiver(in);

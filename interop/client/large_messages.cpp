@@ -116,6 +116,22 @@ TEST_F(BrokerJSlowLine, HeartbeatsGetThroughAndEachMessageComesOnce)
     slow_line->reset_all();
 }
 
+TEST_F(BrokerJSlowLine, QuickHandlersRenewTheirPrefetchOnlyByHalves)
+{
+    constexpr unsigned count = 8'000;
+    fill(count, 10);
+    auto const session = connection.begin();
+    client::receiver_options wide;
+    wide.credit_window = 1'000;
+    auto const from = session.open_receiver(name, wide);
+    from.on_message([](client::delivery const& d) { d.accept(); });
+    for (int i = 0; i < 3'000 && from.counters().accepted < count; ++i)
+        std::this_thread::sleep_for(10ms);
+    ASSERT_EQ(from.counters().accepted, count);
+    // The first credit, one flow for each half, and a few for the session's window.
+    EXPECT_LE(session.counters().flows_written, 1U + count / 500 + 8);
+}
+
 TEST_F(BrokerJSlowLine, ADrainBringsMoreMessagesThanTheWindowHolds)
 {
     fill(3'100, 5'000);

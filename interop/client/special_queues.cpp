@@ -849,6 +849,27 @@ TEST_F(RabbitMq4Queue, ShortRunsLeaveTheOtherMessagesInAQuorumQueue)
     EXPECT_EQ(rest.size(), 28U);
 }
 
+TEST_F(RabbitMq4Queue, ShortRunsThatChooseOneOfSeveralMessagesLoseNone)
+{
+    rabbitmq::management::open(connection)
+        .declare_queue({.name = name, .type = rabbitmq::queue_type::quorum});
+    auto const address = "/queues/" + name;
+    client::send_pipeline const to{connection.open_sender(address)};
+    for (int i = 0; i < 100; ++i) to.push("order");
+    to.flush().or_throw();
+    for (int run = 0; run < 30; ++run) {
+        auto const from = connection.open_receiver(address);
+        std::vector<client::delivery> batch;
+        while (batch.size() < 14) batch.push_back(from.receive(10s));
+        batch.front().accept();
+        from.close();
+    }
+    auto const from = connection.open_receiver(address);
+    int left = 0;
+    for (; auto const d = from.receive_unless_empty(); ++left) d.accept();
+    EXPECT_EQ(left, 70);
+}
+
 TEST_F(RabbitMq4Queue, AConsumerThatSlowsDownOrFailsLosesNothingToALengthLimit)
 {
     rabbitmq::management::open(connection)

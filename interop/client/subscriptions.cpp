@@ -114,9 +114,26 @@ TEST_F(BrokerJSubscription, ASecondInstanceIsRefusedAndTheBacklogStays)
     unprotected.close();
     auto const from = connect_as(name).open_receiver(topic, audit());
     client::container second{client::container_options{.id = name}};
-    EXPECT_NE(failure_of([&] { second.connect(url).open_receiver(topic, audit()); }), "");
+    EXPECT_NE(failure_of([&] { second.connect(url).open_receiver(topic, audit()); }), "no error");
     expect_numbers(from, 0, 5);
     from.unsubscribe();
+}
+
+TEST_F(BrokerJSubscription, TwoColonsInARoutingKeyDoNotLiftTheProtectionOfTheBacklog)
+{
+    auto const address = topic_named(name + "::orders");
+    EXPECT_THAT(failure_of([&] { connection.open_receiver(address, audit()); }),
+                HasSubstr("container_options::id"));
+    auto const from = connect_as(name).open_receiver(address, without_prefetch(audit()));
+    send_numbers(publisher(address), 0, 5);
+    client::container second{client::container_options{.id = name}};
+    EXPECT_NE(failure_of([&] { second.connect(url).open_receiver(address, audit()); }), "no error");
+    from.add_credit(5);
+    expect_numbers(from, 0, 5);
+    from.unsubscribe();
+    auto const unprotected = container.connect(url, {.container_id = name + "-other"});
+    EXPECT_THAT(failure_of([&] { unprotected.open_receiver(address, audit()); }),
+                HasSubstr("sole-connection-for-container"));
 }
 
 TEST_F(BrokerJSubscription, ANewInstanceWithTheGuidesOptionsWaitsForTheOldOne)
@@ -356,6 +373,42 @@ TEST_F(AnyBrokerSubscription, AnUnsubscribeFailsForAReceiverThatHasOnlyItsName)
     auto const from = own.open_receiver(topic, client::subscribe({.name = "audit"}));
     EXPECT_THAT(failure_of([&] { from.unsubscribe(); }),  // Broker-J refuses it itself.
                 HasSubstr(broker == "broker-j" ? "may still collect" : ".durable = true"));
+    own.open_receiver(topic, audit()).unsubscribe();
+}
+
+TEST_F(AnyBrokerSubscription, AnUnsubscribeOfANameWithABarDeletesOnlyThatOneOrFails)
+{
+    if (broker.starts_with("rabbitmq"))
+        return;  // It has no durable subscriptions.
+    auto const own = connect_as(name);
+    auto const with_bar = client::subscribe({.name = "audit|eu", .durable = true});
+    own.open_receiver(topic, audit()).close();
+    auto const from = own.open_receiver(topic, without_prefetch(with_bar));
+    auto const to = publisher(topic);
+    send_numbers(to, 0, 1);
+    auto const failure = failure_of([&] { from.unsubscribe(); });
+    if (broker == "artemis")
+        EXPECT_THAT(failure, HasSubstr("'|'"));
+    else
+        EXPECT_EQ(failure, "no error");
+
+    auto const again = own.open_receiver(topic, with_bar);
+    auto const neighbour = own.open_receiver(topic, audit());
+    send_numbers(to, 1, 2);
+    EXPECT_EQ(take(again), failure == "no error" ? "1" : "0");
+    expect_numbers(neighbour, 0, 2);
+    neighbour.unsubscribe();
+    std::ignore = failure_of([&] { again.unsubscribe(); });
+}
+
+TEST_F(ArtemisSubscription, AQueueThatTheAddressNamesNeedsNoFixedContainerId)
+{
+    auto const own = connect_as(name);
+    own.open_receiver(topic, audit()).close();
+    send_numbers(publisher(topic), 0, 3);
+    auto const from = connection.open_receiver(topic + "::" + name + ".audit", audit());
+    expect_numbers(from, 0, 3);
+    from.close();
     own.open_receiver(topic, audit()).unsubscribe();
 }
 

@@ -197,7 +197,8 @@ TEST_F(RabbitMq4Consumer, LeavesAQuorumQueueInOrderWhenItStops)
         down.wait(true);
         fail_if(true);
     };
-    client::consumer_options const options{.concurrency = 4};
+    client::consumer_options options{.concurrency = 4};
+    options.receiver.credit_window = 40;  // so that it looks ahead that far at once
     auto const first = connection.consume(address, fail_at_the_end, options);
     EXPECT_TRUE(eventually([&] { return first.status().waiting_for_group == 39; }));
     auto stopped = first.async_stop(60s, boost::asio::use_future);
@@ -269,18 +270,49 @@ TEST_F(AnyBrokerConsumer, KeepsTheOrderOfEachGroupAcrossAReconnectInAnOutage)
     for (int n = 3; n < 24; ++n) EXPECT_LT(first_time(n - 3), first_time(n)) << n;
 }
 
-// RabbitMQ itself ignores an absolute expiry time.
-TEST_F(RabbitMq4Consumer, SkipsAnExpiredMessageWithoutGettingItAgain)
+// RabbitMQ itself ignores an absolute expiry time, and leaves it on a dead letter.
+TEST_F(RabbitMq4Consumer, HandlesAMessageWhoseProducerHasASlowClock)
 {
-    auto const address = orders(3, queue_type::classic, [](message& m, int n) {
-        if (n == 1)
-            m.properties.absolute_expiry_time = timestamp{1};
+    auto const address = orders(3, queue_type::classic, [](message& m, int) {
+        m.header.ttl = 300'000;
+        m.properties.absolute_expiry_time =
+            timestamp::from(std::chrono::system_clock::now() - 5min);
     });
     auto const consuming = connection.consume(address, [&](delivery const& d) { record(d); });
-    EXPECT_TRUE(handles(2));
+    EXPECT_TRUE(handles(3));
     consuming.stop();
-    EXPECT_THAT(handled, testing::ElementsAre(0, 2));
-    EXPECT_EQ(consuming.status().messages, 3u);
+}
+
+TEST_F(RabbitMq4Consumer, ShortRunsLoseNoMessageOfAFewGroups)
+{
+    for (auto const jobs : {1U, 20U}) {
+        auto const address = orders(700, queue_type::quorum, [](message& m, int n) {
+            m.properties.group_id = std::to_string(n % 2);
+        });
+        distinct.clear();
+        for (int run = 0; run < 24; ++run) {
+            std::atomic<unsigned> started{0};
+            std::atomic<bool> stops{false};
+            auto const handle = [&](delivery const& d) {
+                if (++started >= jobs)
+                    stops.wait(false);
+                record(d);
+            };
+            auto const consuming = connection.consume(address, handle, {.concurrency = 32});
+            EXPECT_TRUE(eventually([&] { return started >= jobs; }));
+            for (std::uint64_t seen = 0; seen != consuming.status().messages;) {
+                seen = consuming.status().messages;
+                std::this_thread::sleep_for(100ms);  // until it looks no further ahead
+            }
+            consuming.pause();
+            stops = true;
+            stops.notify_all();
+            consuming.stop();
+        }
+        auto const consuming = connection.consume(address, [&](delivery const& d) { record(d); });
+        EXPECT_TRUE(handles(700)) << distinct.size();
+        consuming.stop();
+    }
 }
 
 TEST_F(RabbitMq4Consumer, PassesNoEventOfAStreamInAnOutage)

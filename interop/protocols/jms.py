@@ -93,13 +93,31 @@ class OpenWire(NativeJms):
 
 
 class Core(NativeJms):
-    def test_move_leaves_a_compressed_message_in_the_source(self) -> None:
-        self.produce("text", "large", "map")
-        self.sh("sluice move $Q $Q.to", 1, "compressed")
-        self.assertIn("moved 1 to", self.errors)
-        self.sh("sluice move $Q $Q.to --selector '_AMQ_LARGE_COMPRESSED IS NULL'", says="moved 1 to")
-        self.assertEqual([self.java("receive $NAME.to") for _ in range(2)], ["text tea n=5", "map tea n=5"])
-        self.assertTrue(self.java("receive $NAME") == f"text {'tea' * 100_000} n=5")
+    def test_a_compressed_message_stays_readable_when_it_is_moved_or_forwarded(self) -> None:
+        for line in "sluice move $Q $Q.to -c 1", '"$PEER" forward $H $NAME $NAME.to 1':
+            self.produce("large")
+            self.sh(line)
+            self.assertTrue(self.java("receive $NAME.to") == f"text {'tea' * 100_000} n=5", line)
+
+    def test_their_messages_are_forwarded_and_moved_between_queues_and_topics(self) -> None:
+        self.declare_subscription()
+        for line in '"$PEER" forward $H $NAME $NAME.news 1 topic', "sluice move $Q $Q.news -c 1 --to-capability topic":
+            self.produce("text")
+            self.sh(line)
+            self.assertEqual(self.sh("sluice recv $Q.news::$NAME.sub --drain"), b"tea\n", line)
+        for line in '"$PEER" forward $H $NAME.news::$NAME.sub $NAME 1 queue', "sluice move $Q.news::$NAME.sub $Q -c 1":
+            self.assertEqual(self.java("publish $NAME.news text"), "sent")
+            self.sh(line)
+            self.assertEqual(self.values(), ["tea"], line)
+        # From 2.44 on, only this annotation on a link without a capability causes a loss.
+        self.sh("sluice send $Q.news -b tea --capability topic --annotation x-opt-routing-type:byte=0")
+        self.sh('"$PEER" forward $H $NAME.news::$NAME.sub $NAME 1')
+        self.assertEqual(self.values(), ["tea"])
+
+    def test_a_message_with_a_duplicate_id_is_forwarded_back_to_its_queue(self) -> None:
+        self.sh("sluice send $Q -b tea -c 2 -P _AMQ_DUPL_ID=order-1")
+        self.sh('"$PEER" forward $H $NAME $NAME.retry 1; "$PEER" forward $H $NAME.retry $NAME 1')
+        self.assertEqual(self.values(), ["tea"])
 
     def test_a_compressed_message_can_move_to_another_broker_and_be_restored_from_a_dump(self) -> None:
         node = everyday.Node()

@@ -2,6 +2,7 @@
 // usage: library_peer request URL QUEUE [REPLY_QUEUE [CAPABILITY]]   prints the reply to "tea"
 //        library_peer respond URL QUEUE                              until standard input ends
 //        library_peer subscribe URL TOPIC BACKUP_URL                 prints each message
+//        library_peer forward URL SOURCE TARGET COUNT [CAPABILITY]   the capability is the target's
 #include <sluice/client/client.hpp>
 #include <sluice/client/requester.hpp>
 #include <sluice/client/responder.hpp>
@@ -44,6 +45,22 @@ void respond(client::container& container, words const& arguments)
     connection.close();
 }
 
+void forward(client::container& container, words const& arguments)
+{
+    auto const connection = container.connect(arguments.at(1));
+    client::sender_options options;
+    if (arguments.size() > 5)
+        options.target.capabilities = {arguments[5]};
+    auto const to = connection.open_sender(arguments.at(3), options);
+    auto const from = connection.open_receiver(arguments[2]);
+    for (auto left = std::stoi(arguments.at(4)); left > 0; --left) {
+        auto const d = from.receive(std::chrono::seconds{20});
+        to.send(d.for_next_hop());
+        d.accept();
+    }
+    connection.close();
+}
+
 [[noreturn]] void subscribe(client::container& container, words const& arguments)
 {
     client::connection_options options;
@@ -70,6 +87,8 @@ try {
         request(container, arguments);
     else if (arguments[0] == "respond")
         respond(container, arguments);
+    else if (arguments[0] == "forward")
+        forward(container, arguments);
     else if (arguments[0] == "subscribe")
         subscribe(container, arguments);
     else

@@ -74,10 +74,17 @@ class Pika(Shell):
         self.sh("sluice recv $Q.cc -c 1 --format json > dump; sluice send $Q.to --input json dump")
         self.assertEqual(self.lengths(), [1, 0, 1])
 
-    def test_a_move_to_an_exchange_warns_of_cc(self) -> None:
-        self.channel.queue_bind(f"{self.name}.to", "amq.direct", self.name)
+    def test_a_message_with_cc_is_forwarded_to_the_target_alone(self) -> None:
         self.publish(headers={"CC": [f"{self.name}.cc"]})
-        self.sh("sluice move $Q.cc $H/exchanges/amq.direct/$NAME", says="CC header")
+        self.sh('"$PEER" forward $H /queues/$NAME.cc /queues/$NAME.to 1')
+        self.assertEqual(self.lengths(), [1, 0, 1])
+
+    def test_a_message_with_cc_moves_to_an_exchange_by_the_key_of_the_target_alone(self) -> None:
+        self.channel.queue_bind(f"{self.name}.to", "amq.direct", self.name)
+        self.channel.queue_bind(f"{self.name}.cc", "amq.direct", f"{self.name}.cc")
+        self.publish(headers={"CC": [f"{self.name}.cc"]})
+        self.sh("sluice move $Q.cc $H/exchanges/amq.direct/$NAME -c 1")
+        self.assertEqual(self.lengths(), [1, 0, 1])
 
     def test_draining_warns_if_it_is_the_single_active_consumer(self) -> None:
         self.channel.queue_delete(self.name)

@@ -19,8 +19,7 @@ from channels import Rig, start_cluster, until
 PIPE = subprocess.PIPE
 JOBS = 2000
 # The options of the example.
-OPTIONS = ('--capacity', '16', '--codec', 'json', '--visibility-timeout', '5', '--tries-max', '5',
-           '--dead-letter', 'bad-jobs')
+OPTIONS = ('--capacity', '16', '--codec', 'json', '--visibility-timeout', '5', '--dead-letter', 'bad-jobs')
 
 
 def start_node(rig: Rig) -> str:
@@ -45,7 +44,8 @@ def only_the_bad_job_is_a_dead_letter(rig: Rig, url: str, example: str) -> None:
     jobs[0]['what'] = ''
     jobs[JOBS // 2]['effort_ms'] = 6500  # It outlasts the visibility timeout.
     lines = [json.dumps(j).encode() + b'\n' for j in jobs]
-    workers = [rig.spawn(example, url, str(database), stderr=PIPE) for _ in range(4)]
+    errors = rig.enter_context((rig.folder / 'errors').open('ab'))
+    workers = [rig.spawn(example, url, str(database), stderr=errors) for _ in range(4)]
     until('the workers wait', lambda: stat(rig, 'jobs', url, *OPTIONS)['waiting receivers'] == '4')
     producer = rig.spawn(rig.sluice, 'channel', 'send', 'jobs', url, *OPTIONS, stdin=PIPE, pipesize=1 << 18,
                          stderr=subprocess.DEVNULL)
@@ -62,15 +62,17 @@ def only_the_bad_job_is_a_dead_letter(rig: Rig, url: str, example: str) -> None:
     away.rename(database)
     assert producer.wait(120) == 0
     rig.channel('close', 'jobs', url, '--keep-closed', '1h')
-    said = b''.join(w.communicate(timeout=120)[1] for w in workers[1:])
+    for worker in workers[1:]:
+        worker.wait(120)
     workers[0].send_signal(signal.SIGCONT)
-    said += workers[0].communicate(timeout=120)[1]
+    workers[0].wait(120)
+    said = (rig.folder / 'errors').read_bytes()
     assert [w.returncode for w in workers] == [0] * 3, said
     assert b'cannot write' in said
     assert {int(p.name) for p in database.iterdir()} == set(range(1, JOBS))
 
     shown = stat(rig, 'jobs', url)
-    expected = {'size': '0', 'dead letters': '1', 'visibility': '5 s', 'tries max': '5', 'codec': 'json',
+    expected = {'size': '0', 'dead letters': '1', 'visibility': '5 s', 'tries max': '10', 'codec': 'json',
                 'dead-letter queue': 'bad-jobs'}
     assert expected.items() <= shown.items() and 3000 < int(shown['keep closed'][:-2]) <= 3600, shown
     assert rig.channel('requeue', 'jobs', url) == 'requeued 1 of 1 dead letters\n'
@@ -82,7 +84,9 @@ def dead_letters_return_in_order_as_room_allows(rig: Rig, url: str, example: str
     worker = rig.spawn(example, url, str(rig.folder), stderr=PIPE)
     rig.channel('send', 'jobs', url, *OPTIONS, stdin=numbers(30))  # These are not jobs.
     rig.channel('close', 'jobs', url)
-    assert worker.communicate(timeout=120)[1].count(b"channel 'jobs'") == 30
+    said = worker.communicate(timeout=120)[1]
+    logged = said.count(b"a value goes to the dead-letter queue 'bad-jobs'")
+    assert logged > 0 and said.count(b"channel 'jobs'") == 30 + logged, said
     if url.startswith('amqp'):  # The worker's close can pass the end of its handle, which the node then keeps for 60 s.
         rig.channel('destroy', 'jobs', url, *OPTIONS)
     shared = ('--dead-letter', 'bad-jobs', '--capacity')
@@ -188,6 +192,14 @@ def a_reader_that_reads_nothing_takes_nothing(rig: Rig, url: str) -> None:
     assert rig.channel('recv', *where) == numbers(3).decode()
 
 
+def busy_readers_do_not_fill_the_channel(rig: Rig, url: str) -> None:
+    where = ('workers', url, '--capacity', '1')
+    receivers = [rig.spawn(rig.sluice, 'channel', 'recv', *where, '--count', '1', stdout=PIPE) for _ in range(4)]
+    rig.channel('send', *where, '--timeout', '20', stdin=numbers(4))
+    until('each has a value', lambda: stat(rig, *where)['unacknowledged'] == '4')
+    assert b''.join(sorted(r.communicate(timeout=120)[0] for r in receivers)) == numbers(4)
+
+
 def recv_adopts_options_and_refuses_another_codec(rig: Rig, url: str) -> None:
     rig.channel('send', 'text', url, '--capacity', '1', '--body', 'v')
     assert "codec is 'text'" in rig.channel('recv', 'text', url, '--codec', 'json', '--now', succeeds=False)
@@ -229,6 +241,7 @@ def main() -> int:
         an_interrupted_recv_leaves_nothing_behind(rig, url)
         a_slow_reader_gets_each_value_once(rig, url)
         a_reader_that_reads_nothing_takes_nothing(rig, url)
+        busy_readers_do_not_fill_the_channel(rig, url)
         recv_adopts_options_and_refuses_another_codec(rig, url)
         dead_letters_return_in_order_as_room_allows(rig, url, example)
         only_the_bad_job_is_a_dead_letter(rig, url, example)

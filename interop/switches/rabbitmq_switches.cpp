@@ -11,6 +11,7 @@
 #include <future>
 #include <stdexcept>
 #include <string_view>
+#include <thread>
 #include <vector>
 
 namespace sluice::test::topics::switch_cases::rabbitmq_switches {
@@ -44,6 +45,32 @@ TEST_F(RabbitMq3Switch, TheSessionOutlastsACloseInTheMiddleOfAStream)
     EXPECT_TRUE(session.open_sender(name + ".other").send("x").accepted());
     session.end();  // Only now does the broker return the message.
     connection.open_receiver(name).receive(30s).accept();
+}
+
+TEST_F(RabbitMq3Switch, AFailingMessageDoesNotRunIntoTheConsumerTimeout)
+{
+    // A channel reads the timeout when it opens, so the broker's other users keep the defaults.
+    auto const set_times = [&](char const* timeout, char const* tick) {
+        return evaluate(std::string{"application:set_env(rabbit, consumer_timeout, "} + timeout
+                        + "), application:set_env(rabbit, channel_tick_interval, " + tick + ")");
+    };
+    auto const to = connection.open_sender(name);
+    ASSERT_TRUE(set_times("6000", "500"));
+    auto const handle = [](client::delivery const& d) {
+        if (d.message().body_text() == "poison")
+            throw std::runtime_error{"not possible"};
+    };
+    auto const consuming =
+        connection.consume(name, handle, {.retry_for = 200ms, .backoff_max = 100ms});
+    EXPECT_TRUE(evaluate("application:set_env(rabbit, consumer_timeout, 1800000)"));
+    to.send("poison").or_throw();
+    std::this_thread::sleep_for(8s);
+    EXPECT_TRUE(set_times("1800000", "60000"));
+    to.send("good").or_throw();
+    EXPECT_TRUE(eventually([&] { return consuming.status().accepted == 1 || consuming.error(); }));
+    EXPECT_EQ(consuming.error(), nullptr);
+    consuming.stop();
+    EXPECT_EQ(take(connection.open_receiver(name)), "poison");
 }
 
 TEST_F(RabbitMq3Switch, AStreamIsFinishedAfterItsLastBytesWereWritten)

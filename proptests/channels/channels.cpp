@@ -57,6 +57,7 @@ TEST(Channels, AnyInterleavingIsOneOfGos)
         usual.met("five values were delivered", w.delivered() >= 5);
         usual.met("a value was requeued", w.returned > 0);
         hard.one_case();
+        hard.met("more values were held than the capacity", w.more_workers_than_slots > 0);
         hard.met("a rendezvous", w.rendezvous > 0);
         hard.met("two selects met", w.selects_met > 0);
         hard.met("a cancel crossed the reply", w.crossed_cancels > 0);

@@ -265,14 +265,22 @@ TEST_F(ChannelsModel, RefusesAnotherOrderThanThatOfTheSends)
     EXPECT_EQ(verdict(), linear::yes);
 }
 
-TEST_F(ChannelsModel, RefusesASlotThatIsFreeBeforeTheAcknowledgement)
+TEST_F(ChannelsModel, RefusesASlotThatIsFreeBeforeTheReceive)
 {
-    auto const s = sends(0);
-    end(s, outcome::done);
-    auto const r = receives(1);
-    end(r, {{s, 0, 0, false}});
     end(sends(0), outcome::done);
-    acknowledges(r);
+    end(sends(0), outcome::done);
+    EXPECT_EQ(verdict(), linear::no);
+}
+
+TEST_F(ChannelsModel, RefusesACapacityThatLimitsTheWorkingReceivers)
+{
+    for (unsigned worker = 0; worker != channel_history::clients; ++worker) {
+        auto const s = sends(0);
+        end(s, outcome::done);
+        end(receives(worker), {{s, 0, 0, false}});
+    }
+    EXPECT_EQ(verdict(), linear::yes);
+    sends(0);  // It waits, although the buffer is empty.
     EXPECT_EQ(verdict(), linear::no);
 }
 

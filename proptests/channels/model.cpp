@@ -73,7 +73,7 @@ bool channel_model::is_first(std::size_t i, unsigned handle, call_set done, std:
     return true;
 }
 
-std::size_t channel_model::used(channel const& c) const
+std::size_t channel_model::size_of(channel const& c) const
 {
     auto const held = std::ranges::count(c.held, false, &in_hand::unpicked);
     return c.ready.size() + static_cast<std::size_t>(held);
@@ -99,7 +99,7 @@ bool channel_model::is_ready(std::size_t i, call::one_case const& c, call_set do
     auto const& ch = of(c.handle);
     auto const capacity = options(c.handle).capacity;
     if (c.sends)
-        return ch.closed || (capacity == 0 ? faces(i, c, done) : used(ch) < capacity);
+        return ch.closed || (capacity == 0 ? faces(i, c, done) : ch.ready.size() < capacity);
     return !ch.ready.empty() || (ch.closed && ch.held.empty())
            || (capacity == 0 && faces(i, c, done));
 }
@@ -134,7 +134,7 @@ bool channel_model::step(std::size_t i, call_set done, call_set open, call_set& 
     case kind::stop: return end(c, arrives);
     case kind::size: {
         auto const& ch = of(c.handle);
-        return c.came == outcome::destroyed ? ch.destroyed : !ch.destroyed && used(ch) == c.number;
+        return c.came == outcome::destroyed ? ch.destroyed : !ch.destroyed && size_of(ch) == c.number;
     }
     case kind::pass:
         now_ = std::max(now_, c.number);
@@ -182,7 +182,7 @@ bool channel_model::send(std::size_t i, std::size_t of_case, call_set done)
 {
     auto const handle = at(i).cases[of_case].handle;
     auto& ch = of(handle);
-    if (ch.closed || ch.destroyed || used(ch) >= options(handle).capacity
+    if (ch.closed || ch.destroyed || ch.ready.size() >= options(handle).capacity
         || !is_first(i, handle, done, i))
         return false;
     ch.ready.push_back({.by = i, .of_case = of_case, .order = ++last_order_});
@@ -238,7 +238,7 @@ bool channel_model::otherwise(std::size_t i) const
     return std::ranges::none_of(at(i).cases, [this](call::one_case const& c) {
         auto const& ch = of(c.handle);
         auto const capacity = options(c.handle).capacity;
-        return c.sends ? ch.closed || (capacity != 0 && used(ch) < capacity)
+        return c.sends ? ch.closed || (capacity != 0 && ch.ready.size() < capacity)
                        : !ch.ready.empty() || (ch.closed && ch.held.empty());
     });
 }

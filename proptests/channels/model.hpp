@@ -151,7 +151,7 @@ private:
     bool is_out(std::size_t i) const;
     bool is_alive(call const& c) const;
     bool is_first(std::size_t i, unsigned handle, call_set done, std::size_t but) const;
-    std::size_t used(channel const& c) const;
+    std::size_t size_of(channel const& c) const;
     bool is_ready(std::size_t i, call::one_case const& c, call_set done) const;
     bool faces(std::size_t i, call::one_case const& c, call_set done) const;
 

@@ -254,12 +254,14 @@ TEST(ConsumerPromise, AGroupRunsOneAtATimeAndInOrder)
         s.rules.attempts_max = any_of({0u, 0u, 3u});
         s.consumers = 1;  // A broker gives a group to one consumer.
         s.rolls_back = s.rules.held_max > 100 && one_in(3);
+        s.rules.returns_to_head = !s.returns_to_tail;
         s.delivery_limit = 0;
         auto const bad_max = s.rolls_back ? 0 : below(3);
         add_jobs(s, bad_max);
         add_outages(s, below(3));
         auto const seen = play(s);
-        RC_ASSERT(seen.passed_in_group == 0u);
+        // A consumer at its limit cannot reach the message that it has returned.
+        RC_ASSERT(seen.passed_in_group == 0u || (!s.rules.keep_failed && seen.was_full));
         if (bad_max == 0 || s.rules.attempts_max != 0)
             RC_ASSERT(count_good(s, seen, is_pending) == 0u);
         met.met("a message is retried", std::ranges::any_of(seen.jobs, was_retried));
@@ -341,25 +343,23 @@ TEST(ConsumerDefaults, TakeFewMessagesInSearchOfRollbacksThatGoElsewhere)
     EXPECT_LE(seen.taken_most, 20u);
 }
 
-TEST(ConsumerDefaults, ReturnARejectedMessageThatComesAgainWithABackoffAndWithoutATry)
+TEST(ConsumerDefaults, ReturnARejectedMessageWithoutATryAtOnceAndLaterWithAPause)
 {
     using action = consumer_policy::action;
-    for (auto const attempts : {0u, 3u}) {
-        consumer_policy policy{{.attempts_max = 3}};
-        policy.expect_rejected({.fingerprint = 1}, attempts);
-        client::detail::message_identity again{.fingerprint = 1};
-        auto now = 0ms;
-        auto last = action::give_back;
-        while (last == action::give_back && again.delivery_count++ < 100) {
-            ASSERT_EQ(policy.next(now).what, action::take);
-            ASSERT_EQ(policy.on_arrival({.identity = again}, now).what, action::wait);
-            while ((last = policy.next(now).what) == action::take)
-                now = policy.deadline(now).value();
-        }
-        EXPECT_EQ(again.delivery_count, 6u);
-        EXPECT_EQ(now, 30s);
-        EXPECT_EQ(last, attempts == 0 ? action::run : action::reject);
+    consumer_policy policy{{.attempts_max = 3}};
+    policy.expect_rejected({.fingerprint = 1});
+    client::detail::message_identity again{.fingerprint = 1};
+    auto now = 0ms;
+    while (++again.delivery_count <= 138) {
+        ASSERT_EQ(policy.next(now).what, action::take);
+        auto step = policy.on_arrival({.identity = again}, now);
+        EXPECT_FALSE(policy.count().oldest_failed);
+        while (step.what == action::wait || step.what == action::take)
+            step = policy.next(now = policy.deadline(now).value());
+        ASSERT_EQ(step.what, action::give_back);
+        ASSERT_TRUE(again.delivery_count > 100 || now == 0ms);
     }
+    EXPECT_EQ(now, 5min);
 }
 
 /// The waits before the next eight tries of a lone message that always fails.
@@ -440,7 +440,7 @@ TEST(ConsumerDefaults, ReportASilentBrokerAsAStallOnlyNearItsLimit)
                               consumer_policy::custody::here, 0s);
             ASSERT_EQ(policy.next(0s).what, consumer_policy::action::take);
             EXPECT_FALSE(policy.is_starved(29s) || policy.is_stalled(29s));
-            EXPECT_TRUE(policy.is_starved(30s));
+            EXPECT_EQ(policy.is_starved(30s), has_limit && size > 1'000);
             EXPECT_EQ(policy.is_stalled(30s), has_limit && size > 1'000);
             policy.on_arrival({}, 31s);
             EXPECT_FALSE(policy.is_starved(31s) || policy.is_stalled(31s));
@@ -452,7 +452,7 @@ using client::detail::outage_detector;
 
 TEST(OutageDetector, SlowsDownAfterTwoNewFailuresUntilOneSuccess)
 {
-    outage_detector detector{{}};
+    outage_detector detector{consumer_rules{}.pause()};
     detector.on_failure({.is_first = true}, 0s);
     detector.on_failure({}, 1s);
     EXPECT_EQ(detector.state(false, 1h), outage_detector::health::healthy);
@@ -467,29 +467,79 @@ TEST(OutageDetector, SlowsDownAfterTwoNewFailuresUntilOneSuccess)
 
 TEST(OutageDetector, IgnoresAPredecessorsMessagesUnlessTriesAreCostly)
 {
-    auto const slows_down = [](consumer_rules const& rules, outage_detector::failed_try what,
-                               clock_time lasts = 20s) {
-        outage_detector detector{rules};
+    auto const slows_down = [](outage_detector::failed_try what) {
+        outage_detector detector{consumer_rules{}.pause()};
         what.is_first = true;
-        for (clock_time now{}; now < lasts; now += 1s) detector.on_failure(what, now);
+        for (clock_time now{}; now < 1h; now += 1s) detector.on_failure(what, now);
         return detector.is_probing();
     };
-    EXPECT_FALSE(slows_down({}, {.came_before = true}, 1h));
-    EXPECT_FALSE(slows_down({.attempts_max = 14}, {.came_before = true}));
-    EXPECT_TRUE(slows_down({.attempts_max = 13}, {.came_before = true}));
-    EXPECT_TRUE(slows_down({}, {.came_before = true, .is_rollback = true}));
-    EXPECT_TRUE(slows_down({}, {.came_before = true, .is_final = true}));
+    EXPECT_FALSE(slows_down({.came_before = true}));
+    EXPECT_TRUE(slows_down({.came_before = true, .is_rollback = true}));
+    EXPECT_TRUE(slows_down({.came_before = true, .is_final = true}));
 }
 
-TEST(ConsumerDefaults, RejectARunOfFailuresOnlyAtThePaceOfAnOutage)
+TEST(ConsumerPromise, AnOutageOfAMinuteRejectsAtMostThirtyMessages)
 {
-    scenario s{.rules = {.concurrency = 8, .attempts_max = 3, .probe_interval = 5s},
-               .has_ids = true};
-    s.jobs.resize(100);
-    s.outages = {{0s, 60s}};
-    auto const seen = world{s}.run(1min, [](observations const&) { return false; });
-    EXPECT_LE(count_good(s, seen, is_undone), 26u);
-    EXPECT_EQ(count_good(s, seen, is_pending), 0u);
+    prop::check_with_shares(10, [](prop::shares& met) {
+        scenario s{.rules = {.concurrency = any_of({1u, 2u, 8u, 16u})},
+                   .fixed_window = any_of({0u, 100u}),
+                   .has_ids = true};
+        (one_in(2) ? s.rules.attempts_max : s.rejects_at_try) = any_of({2u, 3u, 5u, 10u, 14u});
+        auto const groups = any_of({0u, 8u, 50u});
+        auto const takes = any_of({0ms, 1ms, 100ms, 3'000ms});
+        for (std::size_t n = 0; n < 200; ++n)
+            s.jobs.push_back({.group = groups == 0 ? 0 : 1 + n % groups, .takes = takes});
+        auto const from = any_of({0ms, 3 * takes});
+        s.outages = {{from, from + 1min}};
+        auto const seen = world{s}.run(1min, [](observations const&) { return false; });
+        RC_ASSERT(count_good(s, seen, is_undone) <= 30u);
+        RC_ASSERT(count_good(s, seen, is_pending) == 0u);
+        met.met("a message is rejected", count_good(s, seen, is_undone) > 0);
+    });
+}
+
+TEST(ConsumerDefaults, RejectBadMessagesPromptlyIfGoodOnesHavePassedThem)
+{
+    scenario s{.rules = {.concurrency = 8, .attempts_max = 5}, .has_ids = true};
+    for (std::size_t n = 0; n < 2'000; ++n) s.jobs.push_back({.is_bad = n % 10 == 5});
+    auto const seen = world{s}.run(1s, [](observations const&) { return false; });
+    EXPECT_TRUE(std::ranges::none_of(seen.jobs, is_pending));
+}
+
+TEST(ConsumerPromise, FewMessagesWaitUnseenForTheirGroup)
+{
+    prop::check_with_shares(10, [](prop::shares& met) {
+        scenario s{.rules = {.concurrency = any_of({2u, 4u, 8u}), .ramps = one_in(2)},
+                   .fixed_window = any_of({0u, 100u}),
+                   .round_trip = any_of({1ms, 60ms})};
+        auto const groups = any_of({1u, 2u, 3u, 50u});
+        auto const run = any_of({1u, 20u, 200u});
+        for (std::size_t n = 0; n < 300; ++n)
+            s.jobs.push_back({.group = 1 + n / run % groups, .content = n, .takes = 10ms});
+        auto const handled = 1 + below(300);
+        auto const seen = world{s}.run(10s, [&](observations const& now) {
+            return count_good(s, now, is_undone) <= 300 - handled;
+        });
+        RC_ASSERT(count_good(s, seen, is_undone) <= 300 - handled);
+        auto const workers = s.rules.concurrency;
+        RC_ASSERT(seen.taken_most <= 17 * workers);
+        RC_ASSERT(!s.rules.ramps || seen.taken_most <= handled + 2 * workers + 1);
+        met.met("the limit is reached", seen.taken_most > 16 * workers);
+    });
+}
+
+/// The redelivery is behind the prefetch, which a consumer at its limit would never take.
+TEST(ConsumerDefaults, KeepTheOrderOfALongGroupThroughRollbacksAtTheLimit)
+{
+    for (auto const window : {0u, 100u}) {
+        scenario s{.rules = {.concurrency = 4}, .fixed_window = window, .rolls_back = true};
+        for (std::size_t n = 0; n < 2'500; ++n) s.jobs.push_back({.group = 1, .content = n});
+        s.jobs.front().fails = 7;
+        auto const seen = world{s}.run(5min, [](observations const&) { return false; });
+        EXPECT_EQ(seen.passed_in_group, 0u);
+        EXPECT_EQ(count_good(s, seen, is_undone), 0u);
+        EXPECT_TRUE(window == 0 || seen.taken_most <= 1'024u + 8 * window) << seen.taken_most;
+    }
 }
 
 }  // namespace

@@ -51,6 +51,7 @@ struct scenario {
     std::vector<clock_time> restarts{};       ///< of the first consumer, as by a crash
     bool may_release = false;                 ///< a first delivery
     bool counts_release = false;
+    std::uint32_t rejects_at_try = 0;  ///< the handler gives up by itself; 0: never
 };
 
 struct job_record {
@@ -331,6 +332,11 @@ private:
     void fail(consumer& c, slot message, delivery const& d)
     {
         using verdict = consumer_policy::verdict;
+        if (seen_.jobs[d.job].tries == plan_.rejects_at_try) {
+            leave(seen_.jobs[d.job].rejected);
+            c.taken.erase(message);
+            return c.policy.on_declined(message, now_);
+        }
         auto const where = d.stale            ? custody::lost
                            : plan_.is_stream  ? custody::only_here
                            : plan_.rolls_back ? custody::rolled_back

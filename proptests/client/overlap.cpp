@@ -3,6 +3,7 @@
 #include "overlap_rare_excuses.hpp"
 #include "overlap_regressions.hpp"
 #include "overlap_simulation.hpp"
+#include "overlap_waits.hpp"
 #include "support/overlap/generator.hpp"
 #include "support/seed_range.hpp"
 
@@ -29,12 +30,30 @@ TEST(OverlappingCalls, MakeProgressHarmNoOtherAndReportTheTruth)
     for (std::uint64_t i = 0; i < seeds.count; ++i) {
         auto const seed = static_cast<unsigned>(seeds.first + i);
         auto const failure =
-            smallest_failure(overlap::generator{seed, true}.next(), seed, counts, hashes, &races);
+            smallest_failure(overlap::generator{seed, true}.next(), seed, counts, hashes,
+                             [&](overlap::record const& r) { count_races(r, races); });
         ASSERT_TRUE(failure.empty()) << failure << "SLUICE_SEED=" << seed << " replays this.";
     }
     counts.print(std::cout);
     EXPECT_EQ(counts.above_ceilings(seeds.count), "") << "A rare exception has become common.";
     races.expect_each(1);
+}
+
+TEST(OverlappingCalls, KeepTheirPromisesWhateverHappensDuringAWait)
+{
+    auto const seeds = test::seeds_from_environment(programs_in_ci);
+    overlap::excuse_counts counts;
+    history_hashes hashes;
+    shares hits;
+    for (std::uint64_t i = 0; i < std::max<std::uint64_t>(seeds.count * 2 / 5, 1); ++i) {
+        auto const seed = static_cast<unsigned>(seeds.first + i);
+        auto const failure = smallest_failure(overlap::generator{seed, true}.next_with_wait(), seed,
+                                              counts, hashes, [&](overlap::record const& r) {
+                                                  overlap::wait_counter{r, hits}.run();
+                                              });
+        ASSERT_TRUE(failure.empty()) << failure << "SLUICE_SEED=" << seed << " replays this.";
+    }
+    hits.expect_each(0.1);
 }
 
 TEST(OverlappingCalls, BehaveAfterAFailoverAsOnNewLinks)

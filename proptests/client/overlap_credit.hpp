@@ -13,7 +13,8 @@ public:
     {
         for (auto const* const incarnation : wire_links_of(r_, link_))
             for (auto const& change : incarnation->credits)
-                if (change.is_grant && !has(operation::add_credit, change.at))
+                if (change.is_grant && !has(operation::add_credit, change.at)
+                    && (largest_window(change.at) > 0 || !is_asked(link_.open->started, change.at)))
                     check_grant(*incarnation, change);
         for (auto const* const c : link_.calls)
             if (c->what == operation::drain && c->succeeded())
@@ -44,13 +45,33 @@ private:
             found = is_order(c) && c->started < before ? c : found;
         return found;
     }
-    /// 0: manual credit
+    /// Whether a receive_unless_empty() was pending at some time in that span.
+    bool is_asked(moment from, moment to) const
+    {
+        return std::ranges::any_of(link_.calls, [&](call const* c) {
+            return c->how == form::unless_empty && c->started < to && c->ended > from;
+        });
+    }
+    /// The prefetch, also if a drain has turned it off. 0: manual credit
+    int chosen_window(moment at) const
+    {
+        auto window = link_.plan->prefetch;
+        for (auto const* const c : link_.calls)
+            if (is_order(c) && c->what != operation::drain && c->started < at)
+                window = c->what == operation::set_prefetch ? c->amount : 0;
+        return static_cast<int>(window);
+    }
+    /// 0 unless the prefetch is surely on. After a drain, the question for an empty source turns it
+    /// on.
     int window_at(moment at) const
     {
         auto const* const order = last_order(at);
-        return static_cast<int>(!order                                   ? link_.plan->prefetch
-                                : order->what == operation::set_prefetch ? order->amount
-                                                                         : 0);
+        auto const is_on =
+            !order || order->what != operation::drain
+            || std::ranges::any_of(link_.calls, [&](call const* c) {
+                   return has_found_empty(*c) && c->started > order->started && c->ended < at;
+               });
+        return is_on ? chosen_window(at) : 0;
     }
     int largest_window(moment before) const
     {
@@ -106,10 +127,47 @@ private:
         }));
     }
 
+    /// The most manual credit that receive_unless_empty() has added by calls that ended after
+    /// `since`. An empty result leaves none, unless its link was lost or other calls took some.
+    int requested_after(moment since) const
+    {
+        auto sum = 0;
+        for (auto const* const c : link_.calls) {
+            if (c->what != operation::receive || c->ended < since
+                || !is_asked(c->started, c->ended))
+                continue;
+            auto const may_leave_one =
+                c->how == form::unless_empty
+                && (c->code || !steady_link(r_, link_, c->started, c->ended));
+            sum += static_cast<int>(c->received) + (may_leave_one ? 1 : 0);
+        }
+        return sum;
+    }
+    /// Those lost_failures() whose pause is over, if nothing but add_credit() has set the credit.
+    int refunded_failures(wire_link const& wire) const
+    {
+        auto const at = r_.checkpoint;
+        auto const failures = std::ranges::count(link_.calls, form::thrown, &call::how);
+        if (link_.plan->prefetch > 0 || has(operation::set_prefetch, at)
+            || has(operation::drain, at) || link_.plan->reads_streams || failures > 3)
+            return 0;
+        return static_cast<int>(std::ranges::count_if(all_, [&](arrivals::entry const& e) {
+            return e.use && e.use->settlement->how == form::thrown && e.wire->on != &wire
+                   && !e.wire->is_presettled
+                   && e.use->settlement->started.time + 20 * r_.peer.tick < at.time;
+        }));
+    }
+
     void check_grant(wire_link const& on, wire_link::credit_change const& grant)
     {
         auto const first = std::ranges::find(on.credits, true, &wire_link::credit_change::is_grant);
-        auto const restored = link_.plan->adapts && &grant == &*first ? lost_failures(on) : 0;
+        // A failure that is still pausing at the attach gets its credit when that pause ends.
+        auto const ends_pause = std::ranges::any_of(link_.calls, [&](call const* c) {
+            return c->how == form::thrown && c->started < grant.at
+                   && grant.at.time < std::max(c->started, on.open_read).time + 20 * r_.peer.tick;
+        });
+        auto const restored =
+            link_.plan->adapts && (&grant == &*first || ends_pause) ? lost_failures(on) : 0;
         auto const excess = grant.credit + held(on, grant.at) - largest_window(grant.at) - restored;
         if (excess > 1
             || (excess == 1
@@ -138,9 +196,11 @@ private:
             return;
         auto next_grant = moment{};
         for (auto const* const other : link_.calls)
-            if (is_order(other) && other->started > c.started
-                && (other->what != operation::drain || refetched_by(*other) > 0))
+            if ((is_order(other) && other->started > c.started
+                 && (other->what != operation::drain || refetched_by(*other) > 0))
+                || (other->how == form::unless_empty && other->ended > c.started))
                 next_grant = std::min(next_grant, other->started);
+        check_fetch(c);
         auto owed = 0;
         for (auto const* const wire : wire_links_of(r_, link_)) {
             if (wire->open_read > c.ended)
@@ -155,6 +215,19 @@ private:
                 owed = std::max(owed, credit_lost_with(*wire, c));
         }
         t_.require(owed <= 0, "truth", c, "succeeds without the credit that was left at a loss");
+    }
+    /// A further drain fetches up to the prefetch again.
+    void check_fetch(call const& c)
+    {
+        auto const* const previous = last_order(c.started);
+        auto const* const wire = steady_link(r_, link_, link_.open->ended, c.ended);
+        if (!wire || !previous || previous->what != operation::drain || !previous->succeeded()
+            || previous->ended > c.started || last_order(c.ended) != &c
+            || is_asked(previous->started, c.ended))
+            return;
+        t_.require(wire->credit_between(c.started.time, c.ended).second
+                       >= chosen_window(c.started) - possibly_held(*wire, c.started),
+                   "prefetch", c, "does not fetch up to the prefetch");
     }
     /// The least credit for which `drain` still needs the peer's answer.
     int credit_lost_with(wire_link const& lost, call const& drain) const
@@ -198,6 +271,11 @@ private:
                        *link_.open, "does not renew its credit");
             return;
         }
+        if (chosen_window(at) > 0 && is_asked(last_order(at)->started, at)) {
+            t_.require(credit <= largest_window(at), "prefetch", *link_.open,
+                       "keeps too much credit");
+            return;
+        }
         auto [since, added, before] = manual_credit();
         auto const used = std::ranges::count_if(all_, [&, from = since](arrivals::entry const& e) {
             return e.wire->begun > from && e.wire->begun < at && !e.wire->aborted
@@ -208,7 +286,8 @@ private:
         auto const aborted = std::ranges::count_if(all_, [&](arrivals::entry const& e) {
             return e.wire->aborted && link_.plan->reads_streams;
         });
-        t_.require(total + aborted >= added && total <= added + before + lost_failures(wire),
+        t_.require(total + aborted >= added + refunded_failures(wire)
+                       && total <= added + before + lost_failures(wire),
                    "prefetch", *link_.open,
                    "has granted " + std::to_string(total) + " for " + std::to_string(added));
     }
@@ -235,7 +314,8 @@ private:
         if (auto const* const order = last_order(r_.checkpoint);
             order && order->what == operation::drain && order->succeeded()
             && !is_lost_before(r_, &link_, r_.checkpoint))
-            return {order->ended, 0, 0};
+            return {order->ended, 0, requested_after(order->started)};
+        m.before += requested_after(link_.open->started);
         return m;
     }
 

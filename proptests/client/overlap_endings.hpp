@@ -20,7 +20,9 @@ inline void check_end(trial& t, endpoint_use const& of, call const& end)
         || is_lost_before(t.r, &of, end.ended))
         return;
     t.require(wire.end_read < end.ended, "truth", end, "succeeds before the peer's answer");
-    t.require(!t.is_late(end, wire.end_read), "progress", end, "completes late");
+    auto const looks_up =
+        end.how == form::unsubscribing && t.r.peer.kind == engine::known_peer::artemis;
+    t.require(looks_up || !t.is_late(end, wire.end_read), "progress", end, "completes late");
     if (end.how == form::with_error)
         t.require(wire.own_condition == own_condition, "truth", end,
                   "does not tell the peer its error");
@@ -47,7 +49,8 @@ inline void check_link(trial& t, link_use const& link)
         if (!link.receives || link.plan->source != source_kind::durable
             || !(wire->end_written < wire->over()))
             continue;
-        t.require(!wire->is_closed, "truth", open, "has its durable subscription deleted");
+        t.require(!wire->is_closed || is_unsubscribed_before(link, wire->end_written), "truth",
+                  open, "has its durable subscription deleted");
     }
 }
 

@@ -79,7 +79,8 @@ private:
         if (c.code == error::invalid_state || c.cancelled || handler_at(link_, c.ended))
             return;
         auto const until = moment{c.ended.order, c.ended.time + r_.lag()};
-        if (c.how == form::polled ? c.received == 0 : c.how == form::batch && c.received == 1)
+        if (has_found_empty(c) || (c.how == form::polled && c.received == 0)
+            || (c.how == form::batch && c.received == 1))
             t_.require(!has_missed(before_end_of(c), until), "truth", c,
                        "leaves a message that has arrived");
         else if (c.code)

@@ -69,12 +69,10 @@ public:
         old.receives_presettled = young.receives_presettled = false;
         // A timeout that is shorter than a round trip could never let the link come back.
         old.has_hasty_sender = young.has_hasty_sender = false;
-        // An adaptive prefetch follows times, which differ between the two runs.
-        old.adapts = young.adapts = false;
         old.steps = {{open_receiver}};
         young.steps = {{fail_over}, {open_receiver}};
         for (auto const& s : std::span{steps.begin(), middle})
-            if (fits_before_failover(s))
+            if (fits_before_failover(s) && fits_prefetch(s, old))
                 add(old, without_lasting_effect(s));
         take_settings(old, young);
         old.steps.insert(old.steps.end(), {rest, {fail_over}});
@@ -82,7 +80,8 @@ public:
         for (auto* const t : {&old, &young}) {
             t->steps.push_back(rest);
             for (auto const& s : std::span{middle, steps.end()})
-                if (s.what != fail_over && (s.what != open_receiver || has_same_options))
+                if (s.what != fail_over && (s.what != open_receiver || has_same_options)
+                    && fits_prefetch(s, old))
                     add(*t, s);
         }
     }
@@ -100,6 +99,15 @@ private:
         return s.what > open_sender && (s.what < stop_receiver || s.what > close_connection)
                && s.what != drop_receiver && s.what != drop_sender && s.what != abort_delivery;
     }
+    /// An adaptive prefetch follows times, which differ between the two runs. So does the number of
+    /// messages that a drain or a handler gets, and add() lets a receive take just one.
+    static bool fits_prefetch(step const& s, task const& t)
+    {
+        using enum operation;
+        return !t.adapts
+               || (s.what != drain && s.what != set_handler && s.what != add_credit
+                   && s.what != set_prefetch);
+    }
     /// The backoff after the application's failures rightly goes on. A handler that accepts would
     /// start its work at different times in the two runs.
     static step without_lasting_effect(step s)
@@ -115,6 +123,8 @@ private:
     static void add(task& to, step s)
     {
         s.awaits = true;
+        if (to.adapts && s.what == operation::receive)
+            s.how = form::plain;
         s.gives_up = giving_up::never;
         // The other client stays with the first broker, whose limits can slow it down.
         auto const ticks = s.what == operation::publish ? 24U : 6U;
@@ -157,6 +167,17 @@ inline std::string conduct_of(wire_link const& l)
     return text + (l.is_closed ? "    closed " : "    ") + l.own_condition + '\n';
 }
 
+/// Its credit decides which messages it has unseen, and which of them a returned one overtakes.
+/// That leaves the outcomes of those that the task has settled.
+inline std::string conduct_of_adaptive(record const& r, wire_link const& l)
+{
+    auto text = announcement_of(l) + '\n';
+    for (auto const& use : r.deliveries)
+        if (auto const& d = *r.wire.received.at(use.tag); d.on == &l)
+            text += "    " + text_of(d.answer) + (d.answered_in ? ", in a transaction\n" : "\n");
+    return text + (l.is_closed ? "    closed " : "    ") + l.own_condition + '\n';
+}
+
 /// All that the program and its last broker have seen since the failover, without times and ids.
 /// @returns nothing if a broker has refused one of the first links
 inline std::optional<std::string> conduct_after_failover(record const& r)
@@ -165,15 +186,21 @@ inline std::optional<std::string> conduct_after_failover(record const& r)
     if (start == r.calls.end() || r.links.size() < 2 || r.links[0].open->code
         || r.links[1].open->code)
         return std::nullopt;
+    // After a close, a stream can be read only if its frames happened to arrive together.
+    auto const is_late_read = [](call const& c) {
+        return c.what == operation::read && is_closed_before(c.link, c.started);
+    };
+    auto const adapts = r.plan.tasks.front().adapts;
     std::string text;
     for (auto c = start; c != r.calls.end(); ++c)
-        if (step const& made = *c; has_result(c->what) && &*c != r.links[1].open)
+        if (step const& made = *c;
+            has_result(c->what) && &*c != r.links[1].open && !is_late_read(*c))
             text += clauses_of(made) + " -> " + c->code.message() + ", " + text_of(c->outcome)
                     + (c->is_possible_duplicate ? ", possible duplicate\n" : "\n");
     for (auto const& d : r.deliveries)
         if (d.got > start->started)
-            text += "has " + message_text(d.number) + ", " + std::to_string(d.retries.size())
-                    + " retries\n";
+            text += "has " + message_text(adapts ? std::nullopt : d.number) + ", "
+                    + std::to_string(d.retries.size()) + " retries\n";
     auto const& connection = r.wire.connections.back();
     text += announcement_of(connection) + '\n';
     std::multiset<std::string> parts;  // A reconnect may restore them in another order.
@@ -182,7 +209,7 @@ inline std::optional<std::string> conduct_after_failover(record const& r)
             parts.insert(announcement_of(s) + '\n');
     for (auto const& l : r.wire.links)
         if (l.parent->parent == &connection)
-            parts.insert(conduct_of(l));
+            parts.insert(adapts && l.receives ? conduct_of_adaptive(r, l) : conduct_of(l));
     for (auto const& part : parts) text += part;
     return text;
 }

@@ -1012,6 +1012,27 @@ task 0: own session, from a plain name with a link name, to its source, adaptive
     receive
     (the peer closes the connection)
 )steps", 1588420117},
+regression{"AMessageThatBeginsBeforeTheQuestionForAnEmptySourceUsesOneCredit", R"steps(
+long messages
+task 0: from a durable subscription, prefetch 0
+    open the receiver
+    (another client publishes)
+    add credit, 3
+    receive, unless empty
+    pause, 2
+    receive, unless empty
+)steps", 1271},
+regression{"ALostFailureGetsItsManualCreditDuringTheQuestionForAnEmptySource", R"steps(
+reconnects
+task 0: from a plain name with a link name, to its source, prefetch 0
+    open the receiver
+    add credit, 2
+    receive
+    (the peer closes the connection)
+    pause, 3
+    settle, thrown
+    receive, unless empty
+)steps", 140},
 };
 // clang-format on
 

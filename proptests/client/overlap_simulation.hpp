@@ -2,6 +2,7 @@
 #pragma once
 
 #include "overlap_credit.hpp"
+#include "overlap_emptying.hpp"
 #include "overlap_endings.hpp"
 #include "overlap_races.hpp"
 #include "overlap_reconnects.hpp"
@@ -157,6 +158,7 @@ private:
                 overlap::arrivals const arrived{t.r, link};
                 overlap::receive_checks{t, arrived}.run();
                 overlap::credit_checks{t, arrived}.run();
+                overlap::emptying_checks{t, arrived}.run();
             }
         check_transactions(t);
         check_endings(t);
@@ -187,6 +189,16 @@ private:
         broker_.stall(cables_.at(connection), time_->elapsed() + duration);
     }
     std::size_t open_transactions() const override { return broker_.open_transactions(); }
+    std::optional<overlap::milliseconds> time_since_empty(
+        overlap::link_use const& link) const override
+    {
+        auto const at = broker_.found_empty(name_on_wire(&link));
+        return at ? std::optional<overlap::milliseconds>{time_->elapsed() - *at} : std::nullopt;
+    }
+    bool has_subscription(overlap::link_use const& link) const override
+    {
+        return broker_.has_subscription(name_on_wire(&link));
+    }
     void prepare(unsigned connection, client::connection_options& options) override
     {
         options.connector = [this, connection](auto const& on, auto const& host, std::uint16_t port,
@@ -236,6 +248,8 @@ private:
             return broker_.transactions_of(on).answer_commit(c.transaction->id, outcome_for(c),
                                                              c.peer == overlap::reply::modifies
                                                                  && below(2) == 0);
+        case close_receiver:
+            return kind_ == engine::known_peer::artemis ? broker_.keep_subscription(link) : void();
         case withhold_credit: return broker_.withhold_credit(on, link, time_->elapsed() + duration);
         case abort_delivery: return broker_.abort_next_delivery(on, link);
         case close_control_link:
@@ -277,7 +291,7 @@ private:
 /// @returns a report on the smallest program that breaks the same promise; empty if none is broken
 inline std::string smallest_failure(overlap::program const& program, unsigned seed,
                                     overlap::excuse_counts& counts, history_hashes& hashes,
-                                    shares* races = nullptr)
+                                    std::function<void(overlap::record const&)> const& count = {})
 {
     auto const promise_of = [](std::string const& faults) {
         return faults.substr(0, faults.find(':'));
@@ -286,8 +300,8 @@ inline std::string smallest_failure(overlap::program const& program, unsigned se
         overlap_simulation const first{seed, program, counts};
         if (hashes.is_wanted())
             hashes.add(seed, std::hash<std::string>{}(first.history()));
-        if (races)
-            count_races(first.log(), *races);
+        if (count)
+            count(first.log());
         return promise_of(first.faults());
     }();
     if (broken.empty())

@@ -25,7 +25,8 @@ dispatch_model::consumer consumer_of(unsigned variant)
             .browser = variant % 7 == 1,
             .modified_offered = variant % 2 == 0,
             .settled = variant % 11 == 1,
-            .waits = variant % 13 == 1};
+            .waits = variant % 13 == 1,
+ .local = variant / 2 % 3 != 0};
 }
 
 // Steps that are always possible have small weights, because they would crowd out the deliveries.
@@ -83,7 +84,7 @@ dispatch_setting any_setting()
             .messages = 30,
             .delivered_max = any_below(3) == 0 ? 1 + any_below(6) : 100,
             .reconnects = any_below(2) == 0,
-            .rollback_on_exception = any_below(3) == 0,
+            .rollback_on_exception = any_below(2) == 0,
             .drain_timeout = std::chrono::seconds{1 + any_below(3)},
             .ignores_drain = any_below(4) == 0};
 }
@@ -99,7 +100,8 @@ void check(unsigned consumers)
         for (unsigned i = 0; i < consumers; ++i)
             w.add({.prefetch = 1 + any_below(6),
                    .listens = any_below(4) != 0,
-                   .modified_offered = any_below(4) != 0});
+                   .modified_offered = any_below(4) != 0,
+ .local = any_below(3) != 0});
         w.change(lifecycle_event::start);
         prop::take_possible_steps(w, steps, 400,
                                   [&] { return !w.fault().empty() || w.core().closed(); });
@@ -112,6 +114,7 @@ void check(unsigned consumers)
         usual.met("five deliveries finished", met.finished >= 5);
         usual.met("a message was delivered again", met.redeliveries > 0);
         hard.one_case();
+        hard.met("a message was redelivered locally", met.local_redeliveries > 0);
         hard.met("a commit followed a failure in its batch", met.commits_after_failure > 0);
         hard.met("a commit of messages was refused", met.refused_commits > 0);
         hard.met("an exception caused a rollback", met.rollbacks_by_exception > 0);

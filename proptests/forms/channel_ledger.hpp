@@ -34,6 +34,12 @@ struct channel_ledger {
         return found;
     }
     std::size_t size() const { return values.size() - count(stage::gone); }
+    /// A delayed value beyond the first 16 may take a slot.
+    bool must_have_room() const
+    {
+        auto const delayed = count(stage::delayed);
+        return count(stage::ready) + (delayed > 16 ? delayed - 16 : 0) < options.capacity;
+    }
     bool is_drained() const { return is_closed && size() == 0; }
 
     /// Sends of different handles that succeed in one step have no known order.
@@ -102,8 +108,11 @@ struct channel_ledger {
                 "A channel holds the values that are sent and not acknowledged", name, " has ",
                 is.size, " with ", is.unacknowledged, " held, instead of ", size(), " with ",
                 count(stage::held));
-        require(options.capacity == 0 || size() <= options.capacity,
-                "The capacity is not exceeded");
+        auto const is_new = [](auto const& each) {
+            return each.second.at == stage::ready && each.second.deliveries == 0;
+        };
+        require(std::ranges::count_if(values, is_new) <= options.capacity,
+                "Only requeued values exceed the capacity");
         for (auto const& [id, v] : values)
             require(options.capacity > 0 || v.deliveries > 0,
                     "A rendezvous send returns when a receiver has the value");

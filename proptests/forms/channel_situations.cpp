@@ -162,7 +162,7 @@ void fill_the_dead_letter_queue(scene& s)
                    [&] { jobs.recv(); });
     jobs.recv_ack()->fail();
     require(jobs.size() == 1 && jobs.recv(1s) == 1U,
-            "If the dead-letter queue is full, only an undecodable value frees its slot");
+            "If the dead-letter queue is full, only an undecodable value leaves its channel");
 }
 
 void exceed_the_sends_in_flight()
@@ -398,6 +398,56 @@ void outlast_the_channel(scene& s)
             "A reconnecting client creates its channel again");
 }
 
+/// A worker with the default options fails one value until it is a dead letter.
+void retry_with_doubling_delays(scene& s)
+{
+    channels::options o{.capacity = 1};
+    if (chance("fewer tries", 70))
+        o.tries_max = number("tries_max", 2, 6);
+    auto const owner = id_channel::open(s.local, "retried", o);
+    auto worker = id_channel::open(s.remote, "retried", o);
+    owner.send(0);
+    auto held = worker.recv_ack(1s);
+    auto is_closed = false;
+    for (unsigned tries = 1;; ++tries) {
+        auto const name = text("try ", tries);
+        stopwatch const failed;
+        chance(name + " throws", 50) ? destroy_by_exception(*held) : held->fail();
+        s.w.rest();
+        if (tries == o.tries_max)
+            break;
+        auto const event = pick(name + " meets", {"a timeout", "a cut", "a stop", "a close"});
+        met(text("a retry delay meets ", event));
+        if (event == "a timeout") {
+            require_result(error::timed_out, "A delayed value is not delivered",
+                           [&] { worker.recv(100ms); });
+        } else if (event == "a cut") {
+            s.w.cut(50ms);
+        } else if (event == "a stop") {
+            worker.stop();
+            worker = id_channel::open(s.remote, "retried", o);
+        } else if (!std::exchange(is_closed, true)) {
+            owner.close();
+        }
+        milliseconds const delay = 1s * (1 << (tries - 1));
+        held = worker.recv_ack(delay + 1s);
+        require(held.has_value(), "A closed channel still delivers its delayed values");
+        require(failed.elapsed() >= delay - 1ms && failed.idle() <= delay + 500ms,
+                "The default retry delay doubles from 1 s", failed.elapsed());
+    }
+    require(dead_letters(s.w, "retried", o).size() == 1 && owner.size() == 0,
+            "A value that has used up its tries is a dead letter");
+}
+
+void fail_more_values_than_fit(scene& s)
+{
+    channels::options const o{.capacity = pick("capacity", {1U, 3U}), .retry_delay = 60s};
+    auto const jobs = id_channel::open(s.remote, "failing", o);
+    unsigned failed = 0;
+    for (; failed < 30 && jobs.try_send(failed); ++failed) jobs.recv_ack(1s)->fail();
+    require(failed == 16 + o.capacity, "16 values that wait for a retry take no slot", failed);
+}
+
 TEST(FormsChannels, HandlesOpenAcknowledgeAndLeave)
 {
     check_programs(12, {}, [] {
@@ -409,6 +459,20 @@ TEST(FormsChannels, HandlesOpenAcknowledgeAndLeave)
         select_fairly(s);
         fill_the_dead_letter_queue(s);
     });
+}
+
+TEST(FormsChannels, FailedValuesWaitForTheirRetry)
+{
+    check_programs(20,
+                   {{"a retry delay meets a timeout", 20},
+                    {"a retry delay meets a cut", 20},
+                    {"a retry delay meets a stop", 20},
+                    {"a retry delay meets a close", 20}},
+                   [] {
+                       scene s;
+                       retry_with_doubling_delays(s);
+                       fail_more_values_than_fit(s);
+                   });
 }
 
 TEST(FormsChannels, SendsBeyondTheLimitWaitInOrder)

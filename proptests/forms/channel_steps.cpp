@@ -391,7 +391,7 @@ private:
         for (std::size_t i = 0; i < c.on.size(); ++i) {
             auto const& book = *c.on[i]->book;
             auto const sends = c.cases[i].sends.has_value();
-            auto const is_ready = sends ? book.is_closed || book.size() < book.options.capacity
+            auto const is_ready = sends ? book.is_closed || book.must_have_room()
                                         : book.is_drained() || book.count(stage::ready) > 0;
             auto const has_partner = book.options.capacity == 0 && waiting(book, !sends) > 0;
             require(!is_ready && !has_partner && !book.is_destroyed,

@@ -28,7 +28,7 @@ public:
         line.join();
         // The growing waits after seven counted returns of one message add up to 273 s.
         if (!chance("it ends early", 40))
-            require(eventually([this] { return is_done(); }, 900s), "Every message is handled");
+            require(eventually([this] { return is_done(); }, 400s), "Every message is handled");
         end();
     }
 

@@ -44,11 +44,11 @@ public:
         m.header.delivery_count = added.prior_deliveries;
         if (!added.group.empty())
             m.properties.group_id = added.group;
-        if (added.lifetime > 0ms && chance("expiry times are absolute", 50))
+        if (added.lifetime > 0ms)
+            m.header.ttl = static_cast<std::uint32_t>(added.lifetime.count());
+        if (added.lifetime > 0ms && chance("messages also have an expiry time", 50))
             m.properties.absolute_expiry_time =
                 timestamp::from(std::chrono::system_clock::now() + added.lifetime);
-        else if (added.lifetime > 0ms)
-            m.header.ttl = static_cast<std::uint32_t>(added.lifetime.count());
         auto& stored = jobs.emplace_back(added);
         require(!world_.broker().put("q", m), "The broker takes a message");
         stored.is_stored = true;

@@ -153,6 +153,7 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
         has_failed_slowly_ |= began.elapsed() > 25ms;
     } else if (result != "rejects") {
         ++successes_;
+        given_up_in_a_row_ = 0;
         std::erase_if(outage_,
                       [this](auto const& each) { return each.second.idle() > world_.patience(); });
         if (latest_failure_.idle() > 0ms)  // Otherwise the consumer may see them in another order.
@@ -191,6 +192,8 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
                        && std::max(d.message().header.prior_deliveries() + 1, j.tries)
                               >= options_.attempts_max;
     }
+    may_have_set_aside_ |=
+        (j.is_rejected || j.is_doomed || result.ends_with("throws")) && ++given_up_in_a_row_ >= 5;
     if (queue_.is_exact())
         failed_.erase(j.id);
     has_free_worker_ = {};

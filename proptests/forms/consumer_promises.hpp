@@ -77,6 +77,7 @@ private:
     unsigned successes_ = 0;
     unsigned returns_ = 0;            // and rollbacks, of all messages
     unsigned failures_in_a_row_ = 0;  // of different messages, at most
+    unsigned given_up_in_a_row_ = 0;
     stopwatch latest_failure_;
     stopwatch has_free_worker_;
     std::optional<stopwatch> halted_;

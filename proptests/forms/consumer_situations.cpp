@@ -143,12 +143,13 @@ void bad_message()
         s.store(others_succeed ? 1 : 0);
     }
     auto const status = consumer.handle.status();
-    auto const is_poison = !o.keep_failed && !o.ordered_groups;
+    auto const is_poison = !o.keep_failed;
     met("a poison message is returned", is_poison);
     require((status.modified > 0) == is_poison
                 && std::cmp_less_equal(status.modified, 4s / o.backoff_max + 1),
             "Only without keep_failed, a message that keeps failing is returned", status.modified);
-    require(!others_succeed || !status.stalled, "One bad message does not stall a consumer");
+    require(o.ordered_groups ? status.stalled : !others_succeed || !status.stalled,
+            "One bad message stalls a consumer only if its group waits");
     require(status.waiting_for_group == (o.ordered_groups ? 2U : 0U),
             "A failed message holds up its group", status.waiting_for_group);
     if (others_succeed && !is_poison)

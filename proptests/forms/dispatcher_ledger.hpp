@@ -39,6 +39,8 @@ struct entry {
     source* from = nullptr;
     stage at = stage::due;
     unsigned failures = 0;
+    milliseconds pause{};  ///< after its latest failure; 0 if the dispatcher may have lost count
+    bool has_failed = false;
     bool has_exact_count = true;
     bool is_overtaken = false;
     bool is_seen = false;
@@ -49,6 +51,7 @@ struct entry {
 struct listener_call {
     source* of = nullptr;
     entry* message = nullptr;  ///< null once it is settled, returned or lost
+    entry* delivered = nullptr;
     bool is_settled = false;
     bool is_unfinished = false;  ///< no request has covered its message
     bool has_posted = false;
@@ -70,6 +73,8 @@ struct ledger {
     bool lost_outside_work = false;  ///< by a listener's exception, since that code's last request
     /// The guide does not say whether a settled or stale message counts as work of a transaction.
     bool has_remains = false;
+    bool has_failed_retry = false;
+    microseconds last_listener_end{};
 
     bool transacted() const { return options.mode == dispatch::acknowledge::transacted; }
     std::size_t count(stage at, source const* of = nullptr) const
@@ -125,6 +130,7 @@ struct ledger {
         if (to.listens)
             call = {.of = &to,
                     .message = to.presettled ? nullptr : &m,
+                    .delivered = &m,
                     .is_settled = to.presettled,
                     .is_unfinished = true};
     }
@@ -140,10 +146,18 @@ struct ledger {
     void on_listener_end(bool threw)
     {
         auto& s = *call.of;
-        auto const pauses =
-            s.is_registered && (call.has_rolled_back || (threw && !call.is_settled));
-        s.pause = pauses ? std::min(std::max(2 * s.pause, 10ms), options.failure_backoff_max) : 0ms;
-        s.paused_until = now() + s.pause;
+        auto& m = *call.delivered;
+        auto const rolls_back = call.has_rolled_back || (threw && options.rollback_on_exception);
+        auto const pauses = s.is_registered
+                            && (call.has_rolled_back || (threw && !call.is_settled)
+                                || (rolls_back && m.at == stage::enlisted));
+        s.pause = pauses ? doubled(s.pause) : 0ms;
+        auto const is_retried = pauses && rolls_back && m.at != stage::gone && !s.may_pause_less;
+        m.pause = is_retried ? doubled(m.pause) : 0ms;
+        has_failed_retry |= pauses && m.has_failed;
+        m.has_failed |= threw || call.has_rolled_back;
+        last_listener_end = now();
+        s.paused_until = now() + std::max(s.pause, m.pause);
         s.may_pause_less &= pauses;
         met("three failures in a row", s.pause > 20ms);
         if (threw)
@@ -153,6 +167,13 @@ struct ledger {
         has_remains |= call.is_unfinished && !call.message;
         others_have_posted |= call.has_posted;
         call = {};
+    }
+
+    /// Failed retries have a share of the time, which can lengthen every pause.
+    microseconds resumes_by(source const& s) const
+    {
+        return s.pause > 0ms && has_failed_retry ? last_listener_end + options.failure_backoff_max
+                                                 : s.paused_until;
     }
 
     /// A commit or rollback from outside the listeners begins.
@@ -184,6 +205,7 @@ struct ledger {
             if (m.at == stage::enlisted) {
                 m.at = stage::due;
                 m.has_exact_count = false;
+                m.pause = {};
                 m.from->has_returned = true;
             } else if (m.at == stage::delivered || m.at == stage::failed) {
                 return_seen(m);
@@ -213,6 +235,7 @@ struct ledger {
         for (auto& m : messages)
             if (m.from == &s) {
                 m.has_exact_count &= !s.is_local();
+                m.pause = {};
                 m.behind = 0;
             }
     }
@@ -220,6 +243,7 @@ struct ledger {
     void on_cut(bool keeps_links)
     {
         is_lost |= transacted() && has_work();
+        for (auto& m : messages) m.pause = {};
         met("a cut with unacknowledged messages", unacknowledged() > 0);
         if (keeps_links)
             return;
@@ -227,10 +251,17 @@ struct ledger {
         call.message = nullptr;
         for (auto& m : messages)
             if (m.at != stage::gone)
-                m = {.from = m.from, .failures = m.failures, .has_exact_count = false};
+                m = {.from = m.from,
+                     .failures = m.failures,
+                     .has_failed = m.has_failed,
+                     .has_exact_count = false};
     }
 
 private:
+    milliseconds doubled(milliseconds pause) const
+    {
+        return std::min(std::max(2 * pause, 10ms), options.failure_backoff_max);
+    }
     /// The table of "Failing listeners".
     void on_exception()
     {

@@ -27,7 +27,9 @@ inline dispatch::dispatcher_options drawn_dispatcher(bool transacted)
 inline dispatch::consumer_options drawn_consumer(std::string const& name)
 {
     using dispatch::redelivery;
-    return {.prefetch = pick(name + " prefetch", {100U, 0U, 1U, 2U, 3U, 4U, 7U}),
+    auto const prefetch = pick(name + " prefetch", {100U, 0U, 1U, 2U, 3U, 4U, 7U});
+    auto const is_default = prefetch == 100 && chance(name + " has the default prefetch", 50);
+    return {.prefetch = is_default ? std::nullopt : std::optional{prefetch},
             .modified_offered = !chance(name + " lacks modified", 20),
             .redeliver = chance(name + " by_peer", 50) ? redelivery::by_peer : redelivery::local};
 }

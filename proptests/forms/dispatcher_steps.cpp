@@ -518,8 +518,8 @@ private:
                 break;
             auto resumes = microseconds::max();
             for (auto const& at : seats_) {
-                if (at.of->paused_until > began)
-                    resumes = std::min(resumes, at.of->paused_until);
+                if (auto const end = book_.resumes_by(*at.of); end > began)
+                    resumes = std::min({resumes, end, now() + 20ms});
                 else
                     require(!is_running_ || !at.of->listens || at.consumer.waiting() == 0,
                             "A listener gets a waiting message as soon as its pause is over",

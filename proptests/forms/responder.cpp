@@ -143,12 +143,12 @@ private:
             r.sent.message_annotations[symbol{"x-opt-jms-reply-to"}] =
                 static_cast<std::int8_t>(number(name + " reply type", 0, 3));
         if (chance(name + " is unusual", 25))
-            r.flaw = pick(name + " is", {"one-way", "malformed", "expired", "long-lived"});
+            r.flaw = pick(name + " is", {"one-way", "malformed", "overdue", "long-lived"});
         if (r.flaw == "one-way")
             p.reply_to.reset();
-        if (r.flaw == "expired" || r.flaw == "long-lived")
+        if (r.flaw == "overdue" || r.flaw == "long-lived")
             p.absolute_expiry_time = timestamp::from(std::chrono::system_clock::now()
-                                                     + (r.flaw == "expired" ? -1s : 900s));
+                                                     + (r.flaw == "overdue" ? -1s : 900s));
         if (chance(name + " has an unusual handler", 45))
             r.action = takes_function_
                            ? pick(name + " handler", {"throws", "throws a number"})
@@ -337,7 +337,9 @@ private:
     std::string_view documented_outcome(request const& r) const
     {
         if (is_skipped(r))
-            return r.flaw == "malformed" ? "rejected amqp:decode-error" : "undeliverable";
+            return r.flaw == "malformed" ? "rejected amqp:decode-error" : "released";
+        if (r.flaw == "expires in its first try" && skips_expired_)
+            return "released";
         if (r.action == "throws")
             return takes_function_ ? "rejected amqp:internal-error no tea"
                                    : "rejected amqp:not-allowed";
@@ -403,6 +405,12 @@ private:
         met("a request expires in the prefetch", skips_expired_);
         auto& slow = add_request();
         slow.blocks = true;
+        if (!takes_function_ && chance(name_ + " fails slowly", 60)) {
+            met("a request expires before its retry", skips_expired_);
+            slow.action = "throws";
+            slow.flaw = "expires in its first try";
+            slow.sent.header.ttl = 100;
+        }
         send(slow);
         for (auto const ttl : {100U, 60'000U}) {
             auto& r = add_request();
@@ -455,13 +463,18 @@ private:
         auto const is_awaited = how == "stop" || how == "async_close" || how == "session";
         auto const is_graceful = !how.ends_with("link") && how != "short stop";
         met("its own reply link ends", how == "reply link");
-        met("a stop waits for a reply", is_awaited);
         auto& running = add_request();
         running.blocks = true;
         running.fate = "delayed";
         if (!takes_function_ && is_graceful && how != "session"
             && chance(name_ + " keeps the last request", 50))
             running.action = "replies later";
+        auto const throws = !takes_function_ && how != "handler" && how != "reply link"
+                            && chance(name_ + " fails its last request", 25);
+        met("a stop waits for a reply", is_awaited && !throws);
+        met("a request fails during the end", throws);
+        if (throws)
+            running.action = "throws";
         send(running);
         auto& prefetched = add_request();
         send(prefetched);
@@ -476,7 +489,8 @@ private:
         come_to_rest();
         if (answer_kept(running))
             come_to_rest();
-        require(!is_awaited || !stop_result_, "A stop waits for the requests in progress");
+        require(!is_awaited || throws || !stop_result_,
+                "A stop waits for the requests in progress");
         accept_delayed(running);
         come_to_rest();
         require(!is_awaited || stop_result_ == std::error_code{},
@@ -487,7 +501,7 @@ private:
         auto const returns = [](request const& r) {
             return r.outcome == "released" || r.outcome == "unsettled";
         };
-        require((is_graceful ? running.outcome == "accepted" : returns(running))
+        require((is_graceful && !throws ? running.outcome == "accepted" : returns(running))
                     && returns(prefetched),
                 "An end finishes the replies that it can, and returns the other requests");
         check_cause(how, ended);
@@ -530,6 +544,8 @@ TEST(FormsRequests, AResponderGivesEachRequestItsDocumentedOutcome)
                    {{"a reply is repeated after another's detach", 3},
                     {"a reply queue is full", 25},
                     {"a request expires in the prefetch", 8},
+                    {"a request expires before its retry", 2},
+                    {"a request fails during the end", 5},
                     {"its own reply link ends", 8},
                     {"a stop waits for a reply", 25}},
                    [] {

@@ -22,6 +22,8 @@ public:
     virtual client::executor get_executor() const = 0;
     /// Closes the underlying connection and waits until it is closed.
     virtual void close() = 0;
+    /// Writes a warning to the container's log.
+    virtual void warn(std::string_view text) const noexcept = 0;
 
     /// Completes a call on its handler's executor. Calls that finish together share one wake-up.
     void complete(raw_reply r) { client::detail::complete_reply(*completions_, *r.release()); }

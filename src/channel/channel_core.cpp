@@ -1,5 +1,6 @@
 // Calls on a channel, on their way to its port and back.
 #include "channel/backend.hpp"
+#include "channel/retry_delay.hpp"
 #include "channel/unfit.hpp"
 
 #include <sluice/channel/detail/channel_core.hpp>
@@ -187,7 +188,6 @@ std::shared_ptr<channel_core> channel_core::open(store const& on, std::string na
     h.async_ack = opt.async_ack;
     h.ack_delay = opt.async_ack_delay;
     h.keep_closed_ms = static_cast<std::uint64_t>(opt.keep_closed.count());
-    h.retry_delay_ms = static_cast<std::uint32_t>(opt.retry_delay.count());
     h.renews = opt.renews;
     auto const id = prepare(p, r);
     auto to = std::make_unique<call_sink>(*p, std::move(r), made);
@@ -246,12 +246,11 @@ void channel_core::receive(std::uint32_t max, bool now, bool by_hand, millisecon
     std::vector<part> parts(1);
     parts.front().handle = key_;
     parts.front().max = max;
-    auto const blocks = r->blocks();
     auto const id = prepare(port_, r);
     auto to = std::make_unique<call_sink>(*port_, std::move(r), shared_from_this());
     port_->with([&](port_core& core, time_point at) {
         core.select(id, std::move(parts), now, by_hand, std::move(to), due_after(at, timeout));
-        core.note_caller(id, std::this_thread::get_id(), blocks, at);
+        core.note_caller(id, std::this_thread::get_id(), at);
     });
 }
 
@@ -297,8 +296,7 @@ void channel_core::settle(lease held, channel_protocol::verdict what, std::strin
         answer_at_once(*port_, std::move(r), {}, {});
         return;
     }
-    protocol::settle s{
-        .token = values.front().token, .verdict = what, .reason = valid_reason(std::move(why))};
+    auto s = settlement(values.front(), what, std::move(why));
     auto const id = prepare(port_, r);
     auto to = std::make_unique<call_sink>(*port_, std::move(r), shared_from_this());
     port_->with([&](port_core& core, time_point now) {
@@ -337,30 +335,45 @@ void channel_core::select(std::vector<case_request> cases, std::optional<std::si
                          .octets = std::move(c.octets)});
         owners.push_back(std::move(c.channel));
     }
-    auto const blocks = r->blocks();
     auto const id = prepare(p, r);
     auto to = std::make_unique<call_sink>(*p, std::move(r), std::move(owners));
     p->with([&](port_core& core, time_point now) {
         core.select(id, std::move(parts), otherwise.has_value(), by_hand, std::move(to),
                     due_after(now, timeout));
-        core.note_caller(id, std::this_thread::get_id(), blocks, now);
+        core.note_caller(id, std::this_thread::get_id(), now);
     });
 }
 
 // ---- values
 
+protocol::settle channel_core::settlement(arrival const& value, protocol::verdict what,
+                                          std::string why) const
+{
+    using protocol::verdict;
+    protocol::settle out{
+        .token = value.token, .verdict = what, .reason = valid_reason(std::move(why))};
+    if (what == verdict::accepted || what == verdict::released)
+        return out;
+    auto const channel = in_force();
+    if (what == verdict::failed) {
+        auto const delay = delay_after_failure(options_.retry_delay, value.tries);
+        out.delay_ms = static_cast<std::uint32_t>(delay.count());
+        if (channel.tries_max == 0 || value.tries < channel.tries_max - 1)
+            return out;
+    }
+    port_->warn("channel '" + name_ + "': a value goes to the dead-letter queue '"
+                + protocol::dead_letter_queue(name_, channel) + "', because it "
+                + (what == verdict::failed ? "has used up its tries" : "is rejected: " + out.reason));
+    return out;
+}
+
 void channel_core::give_back(std::uint64_t generation, std::vector<arrival> const& values)
 {
-    auto const has_failed = options_.counts_exceptions && std::uncaught_exceptions() > 0;
-    port_->with([&](port_core& core, time_point) {
-        if (!has_failed)
-            return core.give_back(generation, values);
-        for (auto const& v : values)
-            if (v.token != 0)
-                core.settle(0, key_, generation,
-                            {.token = v.token, .verdict = protocol::verdict::failed}, nullptr,
-                            never);
-    });
+    if (!options_.counts_exceptions || std::uncaught_exceptions() == 0)
+        return port_->with(
+            [&](port_core& core, time_point) { core.give_back(generation, values); });
+    for (auto const& v : values)
+        settle_unanswered(generation, v, protocol::verdict::failed, {});
 }
 
 void channel_core::acknowledge(std::uint64_t generation, std::vector<arrival> const& values)
@@ -375,16 +388,14 @@ bool channel_core::begin_body(std::uint64_t generation, arrival const& value)
     });
 }
 
-void channel_core::dead(std::uint64_t generation, arrival const& value, std::string why)
+void channel_core::settle_unanswered(std::uint64_t generation, arrival const& value,
+                                     protocol::verdict what, std::string why)
 {
     if (value.token == 0)
         return;
+    auto s = settlement(value, what, std::move(why));
     port_->with([&](port_core& core, time_point) {
-        core.settle(0, key_, generation,
-                    {.token = value.token,
-                     .verdict = protocol::verdict::undecodable,
-                     .reason = valid_reason(std::move(why))},
-                    nullptr, never);
+        core.settle(0, key_, generation, std::move(s), nullptr, never);
     });
 }
 
@@ -448,7 +459,7 @@ void lease::acknowledge()
 
 void lease::reject(std::size_t i, std::string const& why)
 {
-    of_->dead(generation_, values_.at(i), why);
+    of_->settle_unanswered(generation_, values_.at(i), protocol::verdict::undecodable, why);
     values_[i].token = 0;
 }
 

@@ -116,6 +116,11 @@ port::port(client::connection c)
 {
 }
 
+void port::warn(std::string_view text) const noexcept
+{
+    core_of(connection_).container().log()->write(client::log_level::warning, "channels", text);
+}
+
 port::~port()
 {
     auto& all = all_ports();

@@ -23,6 +23,7 @@ public:
 
     client::executor get_executor() const override { return connection_.get_executor(); }
     void close() override { connection_.close(); }
+    void warn(std::string_view text) const noexcept override;
 
 private:
     void on_time() override;

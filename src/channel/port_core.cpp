@@ -116,7 +116,7 @@ void port_core::finish(operation& o, answer a)
 }
 
 void port_core::fail(operation& o, std::error_code code, std::uint32_t index,
-                     std::string const& text)
+                     std::string const& text, bool in_doubt)
 {
     if (o.drained_case && code == o.given_up)
         return finish(o, {.what = came::drained, .index = *o.drained_case});
@@ -130,6 +130,7 @@ void port_core::fail(operation& o, std::error_code code, std::uint32_t index,
         doubt = "the server may have taken the value before the handle was stopped";
     finish(o, {.code = code,
                .text = text_of(o, index, code, text.empty() ? doubt : text),
+               .what = in_doubt || *doubt != '\0' ? came::in_doubt : came::nothing,
                .index = index});
 }
 
@@ -235,9 +236,6 @@ void port_core::settle(operation_id id, handle_key k, std::uint64_t generation,
         o.parts.push_back({.handle = k});
         return fail(o, make_error_code(errc::expired), 0);
     }
-    auto const& h = handles_.at(k);
-    if (what.verdict == protocol::verdict::failed)
-        what.delay_ms = h.retry_delay_ms;
     renewals_.remove(what.token, what.token);
     send(what);
     end_body(what.token);
@@ -288,10 +286,10 @@ void port_core::cancel(operation& o, std::error_code why, time_point now)
         send(protocol::cancel{.id = o.id});
 }
 
-void port_core::refuse(operation_id id, std::error_code why, std::string const& text)
+void port_core::refuse(operation_id id, std::error_code why, std::string const& text, bool in_doubt)
 {
     if (auto* const o = find(id))
-        fail(*o, why, 0, text);
+        fail(*o, why, 0, text, in_doubt);
 }
 
 /// The node does not say in time whether it was done.

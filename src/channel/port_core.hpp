@@ -88,7 +88,8 @@ public:
     void settle(operation_id id, handle_key k, std::uint64_t generation, protocol::settle what,
                 std::unique_ptr<sink> to, time_point due);
     /// Its request could not be sent, and never can: so that it does not wait for ever.
-    void refuse(operation_id id, std::error_code why, std::string const& text = {});
+    void refuse(operation_id id, std::error_code why, std::string const& text = {},
+                bool in_doubt = false);
     /// Unknown ones are ignored.
     void cancel(operation_id id, std::error_code why, time_point now);
 
@@ -105,7 +106,7 @@ public:
     bool begin_body(handle_key k, std::uint64_t generation, arrival const& value,
                     std::thread::id thread);
     /// Follows a select() that receives, which may have been started inside a body.
-    void note_caller(operation_id id, std::thread::id thread, bool blocks, time_point now);
+    void note_caller(operation_id id, std::thread::id thread, time_point now);
 
 private:
     using ranges = std::vector<std::pair<protocol::token, protocol::token>>;
@@ -116,7 +117,7 @@ private:
     void arm(operation& o, time_point due);
     void finish(operation& o, answer a);
     void fail(operation& o, std::error_code code, std::uint32_t index,
-              std::string const& text = {});
+              std::string const& text = {}, bool in_doubt = false);
     std::string text_of(operation const& o, std::uint32_t index, std::error_code code,
                         std::string const& text) const;
     void cancel(operation& o, std::error_code why, time_point now);
@@ -145,7 +146,7 @@ private:
 
     void end_body(protocol::token token);
     void defer_stop(operation const& stop, handle_record& h);
-    std::optional<running_bodies::body> body_around(operation const& o, part const& p) const;
+    bool is_inside_body(operation const& o, part const& p) const;
     bool ask_for_states(operation& o);
     void on_state_for(operation_id id, std::uint32_t index, answer const& a);
 

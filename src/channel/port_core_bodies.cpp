@@ -46,21 +46,19 @@ void port_core::defer_stop(operation const& stop, handle_record& h)
 
 // ---- receives from inside a body
 
-std::optional<running_bodies::body> port_core::body_around(operation const& o, part const& p) const
+bool port_core::is_inside_body(operation const& o, part const& p) const
 {
-    if (p.send)
-        return std::nullopt;
-    return bodies_.innermost(
-        o.caller, [&](handle_key k) { return handles_.at(k).name == handles_.at(p.handle).name; });
+    return !p.send && bodies_.runs_on(o.caller, [&](handle_key k) {
+        return handles_.at(k).name == handles_.at(p.handle).name;
+    });
 }
 
-void port_core::note_caller(operation_id id, std::thread::id thread, bool blocks, time_point now)
+void port_core::note_caller(operation_id id, std::thread::id thread, time_point now)
 {
     auto* const o = bodies_.empty() ? nullptr : find(id);
     if (!o)
         return;
     o->caller = thread;
-    o->blocks = blocks;
     if (!o->otherwise && ask_for_states(*o))
         looks_.add(now + look_interval, id);
 }
@@ -72,12 +70,11 @@ bool port_core::ask_for_states(operation& o)
     auto is_nested = false;
     auto const may_ask = o.sent && o.states_awaited == 0;
     for (std::uint32_t i = 0; i < o.parts.size() && !o.given_up; ++i) {
-        if (!body_around(o, o.parts[i]))
+        if (!is_inside_body(o, o.parts[i]))
             continue;
         is_nested = true;
         if (!may_ask)
             continue;
-        flush_acks();  // They may free a slot.
         auto& question = add(next_id(), operation_kind::stat, nullptr, never);
         question.parts.push_back({.handle = o.parts[i].handle});
         question.asks_for = o.id;
@@ -91,28 +88,21 @@ bool port_core::ask_for_states(operation& o)
 /// @param a has no state if the question has failed
 void port_core::on_state_for(operation_id id, std::uint32_t index, answer const& a)
 {
-    using remedy = running_bodies::remedy;
     auto* const o = find(id);
     if (!o)
         return;
     --o->states_awaited;
-    auto const& p = o->parts[index];
-    auto const body = a.what == came::done && !o->given_up ? body_around(*o, p) : std::nullopt;
-    auto const what =
-        body ? running_bodies::remedy_for(a.state, handles_.at(p.handle).in_force.capacity)
-             : remedy::wait;
+    // Only held values are left. If one of them returns, its holder or the loop gets it.
+    auto const is_drained = a.what == came::done && a.state.closed && a.state.buffered == 0
+                            && !o->given_up && is_inside_body(*o, o->parts[index]);
     if (o->otherwise) {  // The server has answered it already.
-        if (what == remedy::drained)
+        if (is_drained)
             finish(*o, {.what = came::drained, .index = index});
         else if (o->states_awaited == 0)
             finish(*o, {.what = came::otherwise});
-    } else if (what == remedy::drained) {
+    } else if (is_drained) {
         o->drained_case = index;
         arm(*o, time_point{});  // It is withdrawn as at a timeout, unless it has got a value.
-    } else if (what == remedy::make_room && o->blocks && o->values.empty()) {
-        arrival const held{.token = body->token};
-        ack(body->handle, generation_, {&held, 1}, time_point{});
-        flush_acks();
     }
 }
 

@@ -308,7 +308,7 @@ void port_core::ack(handle_key k, std::uint64_t generation, std::span<arrival co
     if (acks_waiting_ == 0)
         return;
     auto const* const h = find_handle(k);
-    // A sender waits for the slots of a small channel.
+    // On a node of version 2.0, unacknowledged values take slots, for which a sender waits.
     auto const together =
         h && h->async_ack ? std::clamp<std::size_t>(h->in_force.capacity / 2, 1, acks_together) : 1;
     if (acks_waiting_ < together) {

@@ -135,7 +135,7 @@ void port_core::on_ended(std::error_code code, std::string text)
         auto* const o = find(id);
         auto const unknown = o->sends() && (o->sent || o->was_sent);
         fail(*o, code, 0,
-             unknown ? end_text_ + "; the server may have taken the value" : end_text_);
+             unknown ? end_text_ + "; the server may have taken the value" : end_text_, unknown);
     }
 }
 

@@ -20,22 +20,6 @@ public:
         std::thread::id thread{};
     };
 
-    /// What a receive inside a body has to do about the state of its channel.
-    enum class remedy : std::uint8_t {
-        wait,       ///< a value can still come
-        drained,    ///< only held values are left; if one returns, its holder or the loop gets it
-        make_room,  ///< held values fill the channel, so nothing can be sent
-    };
-
-    static remedy remedy_for(channel_state const& is, std::uint32_t capacity) noexcept
-    {
-        if (is.buffered != 0)
-            return remedy::wait;
-        if (is.closed)
-            return remedy::drained;
-        return capacity != 0 && is.size >= capacity ? remedy::make_room : remedy::wait;
-    }
-
     void begin(body b) { bodies_.push_back(b); }
     /// @returns the handle of the body that had this value, if one had it
     std::optional<handle_key> end(protocol::token token)
@@ -53,18 +37,16 @@ public:
     {
         return std::ranges::find(bodies_, handle, &body::handle) != bodies_.end();
     }
-    /// The innermost body of `thread` whose handle `is_wanted` accepts.
+    /// Whether `thread` is in a body whose handle `is_wanted` accepts.
     template <class Predicate>
-    std::optional<body> innermost(std::thread::id thread, Predicate is_wanted) const
+    bool runs_on(std::thread::id thread, Predicate is_wanted) const
     {
-        for (auto b = bodies_.rbegin(); b != bodies_.rend(); ++b)
-            if (b->thread == thread && is_wanted(b->handle))
-                return *b;
-        return std::nullopt;
+        return std::ranges::any_of(
+            bodies_, [&](body const& b) { return b.thread == thread && is_wanted(b.handle); });
     }
 
 private:
-    std::vector<body> bodies_;  // in the order of their beginning
+    std::vector<body> bodies_;
 };
 
 }  // namespace sluice::channels::detail

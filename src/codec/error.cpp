@@ -173,8 +173,8 @@ char const* upper_text(error e) noexcept
                "resend if duplicates do no harm";
     case error::closed_locally: return "closed by this side; open a new one";
     case error::rejected:
-        return "the peer rejected the message; see the error condition, and do not resend it "
-               "unchanged";
+        return "the peer rejected the message; see the error condition, and retry later if it "
+               "names a resource limit, such as a full queue";
     case error::released: return "the peer released the message unprocessed; it may be sent again";
     case error::modified: return "the peer did not accept the message; it may be sent again";
     case error::stale_delivery:

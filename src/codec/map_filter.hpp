@@ -3,21 +3,26 @@
 
 #include <sluice/codec/reader.hpp>
 
-#include <algorithm>
-#include <span>
-#include <string_view>
-
 namespace sluice {
 
-/// Appends `map` without the keys `names`. The other entries stay byte for byte as they are, even
-/// with invalid text. @returns the number of those entries
-inline std::size_t append_map_without(bytes& to, raw_value map,
-                                      std::span<std::string_view const> names)
+template <class Predicate>
+bool has_entry(raw_value map, Predicate matches)
+{
+    for (map_reader entries{map}; auto const entry = entries.next();)
+        if (matches(*entry))
+            return true;
+    return false;
+}
+
+/// Appends `map` without the entries that match. The others stay byte for byte as they are, even
+/// with invalid text. @returns the number of those
+template <class Predicate>
+std::size_t append_map_without(bytes& to, raw_value map, Predicate matches)
 {
     bytes kept;
     std::size_t count = 0;
     for (map_reader entries{map}; auto const entry = entries.next();) {
-        if (std::ranges::find(names, entry->name()) != names.end())
+        if (matches(*entry))
             continue;
         for (auto const part : {entry->key.encoded, entry->value.encoded})
             kept.insert(kept.end(), part.begin(), part.end());

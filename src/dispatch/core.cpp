@@ -50,12 +50,15 @@ void core::change(lifecycle_event e)
         lifecycle_ = *to;
 }
 
+using client::detail::renewal_step;
+
 // ---- consumers
 
 void core::add(consumer_id id, settings how)
 {
     assert(!closed() && !knows(id));
-    how.prefetch = std::clamp(how.prefetch, 1u, engine::receiver::credit_max);
+    if (!how.prefetch.is_ramping())
+        how.prefetch = std::clamp(how.prefetch.target(), 1U, engine::receiver::credit_max);
     auto& s = seats_[id];
     s.id = id;
     s.how = how;
@@ -63,8 +66,7 @@ void core::add(consumer_id id, settings how)
         return;
     if (service_ != service::idle)  // it gets its credit with the others
         return world_.set_credit(id, 0);
-    s.on_its_way = how.prefetch - std::min(how.prefetch, how.held);
-    world_.set_credit(id, s.on_its_way);
+    world_.set_credit(id, s.credit.renew({how.prefetch.target(), how.held}, renewal_step::any));
 }
 
 /// Between the drain and the release: what is not wanted goes back in its place, not before.
@@ -99,20 +101,38 @@ std::vector<consumer_id> core::clear()
     return out;
 }
 
+bool core::returns_by_detach(seat const& s) const
+{
+    return s.how.local && !s.how.browser && world_.returns_by_detach(s.id);
+}
+
+bool core::must_acknowledge_first(consumer_id id) const
+{
+    if (how_.automatic || how_.transacted || !knows(id) || !returns_by_detach(seats_.at(id)))
+        return false;
+    for (auto const* it = first_; it; it = it->after)
+        if (it->to == id && it->at == item::stage::delivered && !world_.answered(*it)
+            && world_.validity_of(*it) == validity::valid)
+            return true;
+    return false;
+}
+
+/// A peer that sends after a drain would buffer a released message for the same link again, and
+/// keep it from other receivers. So there the prefetch stays until the link is quiet.
 void core::drop(seat& s)
 {
     s.removed = true;
     s.how.listens = false;
-    s.detaches = s.how.local && !s.how.browser && world_.returns_by_detach(s.id);
+    s.detaches = returns_by_detach(s);
     stop_link(s);
-    if (s.detaches) {  // Its line stays, for the next consumer or to show that a detach is due.
-        for (auto* const it : s.waiting) awaited_no_more(*it);
-    } else {
+    if (!s.detaches) {  // Else its line stays, for the next consumer or to show that one is due.
         s.order.give_up();
         advance_line(s);
-        if (!goes_back())
-            give_back_waiting(s);
     }
+    if (s.detaches || s.how.sends_after_drain)
+        for (auto* const it : s.waiting) awaited_no_more(*it);
+    else if (!goes_back())
+        give_back_waiting(s);
     review(s);
 }
 
@@ -129,9 +149,12 @@ void core::adopt(consumer_id id, consumer_id removed)
 {
     auto* const old = seat_of(removed);
     auto const detaches = old && old->detaches;
-    if (!knows(id) || (detaches && !old->handed_back)
-        || (goes_back() && serving_ == request_kind::close))
+    if (!knows(id) || (goes_back() && serving_ == request_kind::close))
         return;
+    if (detaches && !old->handed_back) {
+        old->successor = id;
+        return;
+    }
     auto& s = seats_.at(id);
     if (detaches && !s.order.is_active()) {
         std::swap(s.order, old->order);
@@ -159,7 +182,7 @@ void core::adopt(consumer_id id, consumer_id removed)
     seats_.erase(removed);
     world_.forget(removed);
     if (s.order.held() > 0)
-        grant(s, false);
+        grant(s);
     quiet();
 }
 
@@ -169,7 +192,7 @@ void core::ready(consumer_id id)
     if (at == seats_.end())
         return;
     at->second.how.waits = false;
-    grant(at->second, true);
+    grant(at->second, renewal_step::any);
 }
 
 void core::list(seat& s)
@@ -180,26 +203,18 @@ void core::list(seat& s)
     ready_.push_back(s.id);
 }
 
-std::size_t core::room(seat const& s) const noexcept
-{
-    auto const taken = std::size_t{s.on_its_way} + s.how.held + s.waiting.size()
-                       + std::min<std::size_t>(s.order.held(), s.how.prefetch - 1);
-    return s.how.prefetch - std::min<std::size_t>(taken, s.how.prefetch);
-}
-
-/// Credit is renewed in halves, which saves flows. If all messages wait for a returned one, a drain
-/// finds out whether the peer still has it.
-void core::grant(seat& s, bool all)
+/// If all messages wait for a returned one, a drain finds out whether the peer still has it.
+void core::grant(seat& s, renewal_step step)
 {
     if (s.how.waits || !s.stop.is_running() || service_ != service::idle
         || (how_.transacted && delivered_ >= how_.delivered_max))
         return;
     auto const seeks = s.order.held() > 0 && s.waiting.empty();
-    auto const more = static_cast<std::uint32_t>(room(s));
-    if (more > 0 && (all || seeks || more >= (s.how.prefetch + 1) / 2)) {
-        s.on_its_way += more;
+    auto const target = s.how.prefetch.target();
+    auto const counted =
+        s.how.held + s.waiting.size() + std::min<std::size_t>(s.order.held(), target - 1);
+    if (auto const more = s.credit.renew({target, counted}, seeks ? renewal_step::any : step))
         world_.add_credit(s.id, more);
-    }
     if (seeks)
         stop_link(s);
 }
@@ -209,7 +224,8 @@ void core::grant(seat& s, bool all)
 void core::arrived(std::unique_ptr<item> owned, consumer_id to)
 {
     auto* const s = seat_of(to);
-    auto const is_wanted = s && (!s->removed || s->detaches);
+    auto const is_wanted =
+        s && (!s->removed || s->detaches || (s->how.sends_after_drain && s->stop.is_stopping()));
     if (closed() || (!is_wanted && !goes_back())) {
         world_.tell(*owned, answer::release);
         return;
@@ -231,12 +247,12 @@ void core::arrived(std::unique_ptr<item> owned, consumer_id to)
     auto const used_credit = s->how.held == 0;
     if (!used_credit)
         --s->how.held;
-    else if (s->on_its_way > 0)
-        --s->on_its_way;
+    else
+        s->credit.on_arrival();
     if (s->order.is_active() && used_credit) [[unlikely]] {
         line_up(it, *s);
         advance_line(*s);
-        return grant(*s, false);
+        return grant(*s);
     }
     await(it, *s);
     s->waiting.push_back(&it);
@@ -303,11 +319,12 @@ bool core::skip_obsolete(seat& s)
     while (!s.waiting.empty()) {
         auto& it = *s.waiting.front();
         auto const is = world_.validity_of(it);
-        if (is != validity::stale && !(it.repeated && world_.answered(it)))
+        if (is != validity::stale && !(it.repeated && world_.answered(it))
+            && (is == validity::away || world_.screen(it)))
             return is == validity::valid;
         finish(it);
         s.waiting.pop_front();
-        grant(s, false);
+        grant(s);
     }
     return false;
 }
@@ -343,7 +360,7 @@ item* core::next()
         hand_ = &pop_for_delivery(s);
         hand_->at = item::stage::in_hand;
         list(s);  // behind the others
-        grant(s, false);
+        grant(s);
         return hand_;
     }
     return nullptr;
@@ -353,8 +370,8 @@ item& core::pop_for_delivery(seat& s)
 {
     auto& it = *s.waiting.front();
     s.waiting.pop_front();
-    if (s.how.prefetch < s.how.prefetch_grows_to && !it.repeated)
-        ++s.how.prefetch;
+    if (s.how.prefetch.is_ramping() && !it.repeated)
+        s.how.prefetch.on_taken();
     return it;
 }
 
@@ -417,7 +434,7 @@ void core::take(consumer_id id)
     auto& s = seats_.find(id)->second;
     transaction_.on_receive();
     hand_over(pop_for_delivery(s));
-    grant(s, false);
+    grant(s);
 }
 
 /// The user has it now.
@@ -550,7 +567,7 @@ std::size_t core::waiting(consumer_id id) const
 std::uint32_t core::credit(consumer_id id) const
 {
     auto const at = seats_.find(id);
-    return at == seats_.end() || at->second.removed ? 0 : at->second.on_its_way;
+    return at == seats_.end() || at->second.removed ? 0 : at->second.credit.requested();
 }
 
 }  // namespace sluice::dispatch::detail

@@ -393,7 +393,7 @@ void core::restart(seat& s)
             finish(*it);
         }
     }
-    s.order.begin(kept.size() + s.how.prefetch);
+    s.order.begin(kept.size() + s.how.prefetch.target());
     for (auto* const it : kept) line_up(*it, s);
     if (!s.how.sends_after_drain)
         s.order.drop_second_places();
@@ -476,7 +476,7 @@ void core::link_restored(consumer_id id)
     if (!s)
         return;
     if (s->stop.is_stopping())  // The credit was lost, so this drain proves no empty source.
-        s->on_its_way = 0;
+        s->credit.on_drained();
     carry_out(*s, s->stop.on_restored(world_.now() + how_.drain_timeout));
     review_order(*s);
     for (auto* const it : s->order.take_all())
@@ -485,7 +485,7 @@ void core::link_restored(consumer_id id)
         s->order.give_up();
     skip_obsolete(*s);
     list(*s);
-    grant(*s, false);
+    grant(*s);
 }
 
 void core::delivery_resumed(consumer_id id)
@@ -518,7 +518,9 @@ void core::review(seat& s)
 {
     if (!s.stop.is_quiet())
         return;
-    auto const unused_credit = std::exchange(s.on_its_way, 0);
+    auto const had_credit = s.credit.on_drained();
+    if (awaits_detach(s))
+        retire_for_detach(s);
     if (needs_stand_in(s) && s.stop.ask_for_stand_in()) {
         if (world_.open_stand_in(s.id))
             return;
@@ -529,24 +531,59 @@ void core::review(seat& s)
     if (goes_back())
         return;
     // An echo after the drain's timeout counts too, or the wait would not end on such a peer.
-    if (unused_credit > 0)
+    if (had_credit)
         s.order.on_source_empty();
     advance_line(s);
     s.stop.resume();
-    grant(s, true);
+    grant(s, client::detail::renewal_step::any);
 }
 
-/// A detach would also return the delivered messages, so it waits until they are settled.
+bool core::awaits_detach(seat const& s) const
+{
+    return s.detaches && (!s.waiting.empty() || s.order.is_active());
+}
+
+/// A detach would also return the delivered messages, so they join the transaction before it.
+void core::retire_for_detach(seat& s)
+{
+    if (!how_.transacted || service_ != service::idle || !transaction_.is_open()
+        || knows(s.successor) || (hand_ && hand_->to == s.id && is_work(*hand_)))
+        return;
+    for (auto* it = oldest(); it;) {
+        auto& current = *std::exchange(it, it->after);
+        if (current.to != s.id || current.at != item::stage::delivered)
+            continue;
+        if (current.failed)
+            return_failed(current);
+        else if (is_work(current) && world_.validity_of(current) == validity::valid
+                 && world_.retire(current))
+            current.retired = s.has_retired = true;
+    }
+}
+
+bool core::may_detach(seat const& s) const
+{
+    if (knows(s.successor) || (service_ == service::committing && has_delivered(s)))
+        return false;
+    for (auto const* it = first_; it; it = it->after)
+        if (it->to == s.id && it->at != item::stage::waiting && !world_.outlasts_detach(*it)
+            && world_.validity_of(*it) != validity::stale)
+            return false;
+    return true;
+}
+
 void core::review_removed(seat& s)
 {
     auto const id = s.id;
-    auto const stays = goes_back() || (s.detaches && has_delivered(s));
+    auto const stays =
+        goes_back() || (awaits_detach(s) ? !may_detach(s) : s.detaches && has_delivered(s));
     if (!stays) {
         s.order.give_up();
         advance_line(s);
         give_back_waiting(s);
         if (s.stop.take_stand_in())
             world_.reattach(id);
+        s.detaches = false;
     }
     if (!std::exchange(s.handed_back, true))
         world_.hand_back(id);
@@ -566,7 +603,7 @@ bool core::needs_stand_in(seat const& s) const
         return false;
     auto const has_unseen = !s.waiting.empty() || s.order.held() > 0;
     if (!goes_back())
-        return s.detaches && (has_unseen || s.order.is_active()) && !has_delivered(s);
+        return awaits_detach(s) && may_detach(s);
     if (service_ != service::draining || (s.removed && !s.detaches))
         return false;
     if (serving_ == request_kind::close)
@@ -659,7 +696,7 @@ void core::complete(std::error_code why)
 {
     advance(service_event::declared);
     review_all();
-    for (auto& [id, s] : seats_) grant(s, !s.how.renews_only_halves || s.on_its_way == 0);
+    for (auto& [id, s] : seats_) grant(s, s.how.renewal.step_after_batch(s.credit.requested() > 0));
     if (running_)
         done(*std::exchange(running_, nullptr), why);
 }

@@ -4,8 +4,6 @@
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/receiving/give_back.hpp"
 
-#include <algorithm>
-
 namespace sluice::dispatch::detail {
 
 bool is_from_log(client::delivery const& d)
@@ -30,7 +28,7 @@ bool is_last_copy(client::delivery const& d)
         return !held.position;  // Without one, the receiver cannot resume here.
     auto const source = held.link->remote().source;
     auto const is_subscription =
-        client::detail::is_exchange(source) || std::ranges::count(source.capabilities, "topic") > 0;
+        client::detail::is_exchange(source) || client::detail::is_topic(source);
     return source.dynamic || (is_subscription && source.durable == terminus_durability::none);
 }
 
@@ -40,17 +38,20 @@ bool needs_repeated_drains(client::receiver const& link)
     return client::detail::profile_of(peer).answers_drain_early;
 }
 
-std::uint32_t first_prefetch(client::receiver const& link)
+client::detail::prefetch_size prefetch_for(client::receiver const& link,
+                                           std::optional<std::uint32_t> asked)
 {
     auto& receiver = client::detail::receiver_core::of(link);
     auto const peer = client::detail::profile_of(receiver.core().remote());
-    return receiver.credit().starts_small_on(peer) ? 1 : client::detail::default_prefetch;
+    return !asked && receiver.credit().starts_small_on(peer)
+               ? client::detail::prefetch_size::ramp()
+               : asked.value_or(client::detail::default_prefetch);
 }
 
-bool needs_half_renewals(client::receiver const& link)
+client::detail::credit_renewal renewal_for(client::receiver const& link)
 {
     auto const peer = client::detail::receiver_core::of(link).core().remote();
-    return client::detail::rounds_renewals_up(client::detail::profile_of(peer));
+    return client::detail::renewal_for(client::detail::profile_of(peer));
 }
 
 }  // namespace sluice::dispatch::detail

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <sluice/client/delivery.hpp>
+#include <sluice/client/detail/credit_renewal.hpp>
+#include <sluice/client/detail/prefetch_size.hpp>
 #include <sluice/client/receiver.hpp>
 #include <sluice/dispatch/options.hpp>
 
@@ -20,10 +22,10 @@ bool is_last_copy(client::delivery const& d);
 /// Whether the peer can answer a drain while it still has messages for the link.
 bool needs_repeated_drains(client::receiver const& link);
 
-/// Whether the peer miscounts credit that is renewed in steps of less than half of the prefetch.
-bool needs_half_renewals(client::receiver const& link);
+client::detail::credit_renewal renewal_for(client::receiver const& link);
 
-/// The size at which a prefetch begins that the application has not set.
-std::uint32_t first_prefetch(client::receiver const& link);
+/// @param asked what the application has set
+client::detail::prefetch_size prefetch_for(client::receiver const& link,
+                                           std::optional<std::uint32_t> asked);
 
 }  // namespace sluice::dispatch::detail

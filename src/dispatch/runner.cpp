@@ -3,6 +3,7 @@
 #include "dispatch/link_register.hpp"
 #include "dispatch/redelivery_policy.hpp"
 
+#include <sluice/codec/printable.hpp>
 #include <sluice/net/detail/thread.hpp>
 #include <sluice/net/never.hpp>
 
@@ -33,17 +34,28 @@ dispatcher_options countable(dispatcher_options o)
     return o;
 }
 
-void log_exception(client::session const& session, std::exception_ptr what)
+/// Ends the sentence "the listener threw". @pre an exception is being handled
+std::string describe_exception()
 {
-    std::string text = "a dispatcher's listener threw an exception";
+    constexpr std::size_t text_max = 1'000;
     try {
-        std::rethrow_exception(what);
+        throw;
     } catch (std::exception const& e) {
-        text.append(": ").append(e.what());
+        return ": " + printable(e.what(), text_max);
     } catch (...) {
-        text += " of an unknown type";
+        return " an exception of an unknown type";
     }
-    session.log(client::log_level::warning, "listener exception", text);
+}
+
+std::string describe_late_receive(client::receiver const& from, milliseconds timeout)
+{
+    auto& link = client::detail::receiver_core::of(from);
+    std::string const outage = link.core().away() ? "the connection is lost and is reconnecting"
+                               : link.away()      ? "the link is lost and is attaching again"
+                                                  : "";
+    return link.refers_to() + ": no message arrived"
+           + (outage.empty() ? "" : ": " + outage + ", so the queue may still have messages")
+           + link.core().why_late(error::timed_out, timeout);
 }
 
 runner::clock::time_point deadline_after(milliseconds timeout)
@@ -115,6 +127,7 @@ runner::runner(client::session session, dispatcher_options options, client::tran
           connection_of(session_).container().make_library_completions())},
       core_{*this, core_options(options_, session_)},
       backoff_{options_.failure_backoff_max},
+      returns_{options_.failure_backoff_max + std::chrono::minutes{1}},
       transaction_{std::move(first)}
 {
 }
@@ -232,7 +245,7 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
         if (!waits)
             while (auto d = p->receiver.try_receive()) here.push_back(std::move(d));
         places_[p->id] = p;
-        core_.add(p->id, {.prefetch = p->options.prefetch.value_or(first_prefetch(p->receiver)),
+        core_.add(p->id, {.prefetch = prefetch_for(p->receiver, p->options.prefetch),
                           .held = static_cast<std::uint32_t>(here.size()),
                           .listens = static_cast<bool>(p->on_message),
                           .browser = p->options.browser,
@@ -240,9 +253,7 @@ std::shared_ptr<place> runner::add(std::shared_ptr<place> p, client::receiver fr
                           .waits = waits,
                           .local = p->options.redeliver == redelivery::local,
                           .sends_after_drain = needs_repeated_drains(p->receiver),
-                          .renews_only_halves = needs_half_renewals(p->receiver),
-                          .prefetch_grows_to =
-                              p->options.prefetch ? 0 : client::detail::default_prefetch});
+                          .renewal = renewal_for(p->receiver)});
         for (auto& d : here) {
             client::detail::delivery_core::of(d).set_unseen(true);
             take_in(p->id, std::move(d));
@@ -283,6 +294,7 @@ void runner::dismiss(place& p, bool now)
 /// The core has ended.
 void runner::dismiss_all()
 {
+    while (!failing_.empty()) end_stall(*failing_.begin());
     for (auto& [id, p] : std::exchange(places_, {})) {
         dismiss(*p, true);
         gone_.push_back(std::move(p));
@@ -295,12 +307,23 @@ void runner::dismiss_all()
     stand_ins_.clear();
 }
 
+void runner::check_removable(consumer_id id) const
+{
+    if (core_.must_acknowledge_first(id))
+        net::throw_error(make_error_code(error::invalid_state),
+                         client::detail::receiver_core::of(link_of(id)).refers_to()
+                             + ": this broker cannot take the consumer's prefetch back while it "
+                               "has unacknowledged messages; call acknowledge() or recover() "
+                               "before you unregister it");
+}
+
 /// The consumer gets no credit again, on any link or dispatcher, until hand_back().
 void runner::take_leave(consumer_id id)
 {
     auto const p = places_.at(id);
     removed_.emplace(id, removed_consumer{p, link_register::of_all().leave(*p)});
-    backoff_.reset(id);
+    backoff_.forget(id);
+    end_stall(id);
     dismiss(*p, false);
     places_.erase(id);
 }
@@ -313,6 +336,7 @@ void runner::remove(std::shared_ptr<place> const& p)
         net::throw_error(make_error_code(error::not_found),
                          "the consumer is not registered with this dispatcher");
     auto const id = at->first;
+    check_removable(id);
     if (!guarded([&] {
             take_leave(id);
             core_.remove(id);
@@ -326,6 +350,7 @@ std::vector<std::shared_ptr<place>> runner::clear()
 {
     auto const l = hold();
     check_open();
+    for (auto const& [id, p] : places_) check_removable(id);
     std::vector<std::shared_ptr<place>> out;
     guarded([&] {
         for (auto const& [id, p] :
@@ -388,6 +413,7 @@ void runner::look_around()
             next_tick_ = time + shortest_look;
             core_.tick();
         }
+        review_stalls();
     });
 }
 
@@ -429,9 +455,8 @@ void runner::run(request_kind kind, milliseconds timeout)
     auto is_withdrawn = false;
     ++callers_;
     close_requested_ = close_requested_ || kind == request_kind::close;
-    if (kind == request_kind::rollback && on_own_thread())
-        listener_rolled_back_ = true;
     guarded([&] {
+        before_request(kind);
         // A request with nothing to wait for would otherwise succeed on a session that has ended.
         if (kind != request_kind::close)
             look_around();
@@ -489,10 +514,16 @@ client::delivery runner::receive(place const& p, consumer_id id, milliseconds ti
                              p.on_message
                                  ? "receive() cannot be used on a consumer that has a listener"
                                  : "the consumer is not registered");
-        if (!guarded([&] { core_.skip_obsolete(id); }))
+        if (!guarded([&] {
+                if (last_received_)
+                    note_rejection(*last_received_);
+                core_.skip_obsolete(id);
+            }))
             fail(core_.reason());
         if (auto* const it = core_.peek(id)) {
-            auto out = static_cast<message*>(it)->what;
+            last_received_ = static_cast<message*>(it);
+            last_received_->is_seen = true;
+            auto out = last_received_->what;
             client::detail::delivery_core::of(out).set_unseen(false);
             guarded([&] { core_.take(id); });  // it may be accepted already, so it is returned
             return out;
@@ -507,8 +538,7 @@ client::delivery runner::receive(place const& p, consumer_id id, milliseconds ti
         --callers_;
         if (!in_time && !core_.peek(id))
             net::throw_error(make_error_code(error::timed_out),
-                             "no message arrived"
-                                 + connection_of(session_).why_late(error::timed_out, timeout));
+                             describe_late_receive(p.receiver, timeout));
     }
 }
 
@@ -555,37 +585,33 @@ void runner::deliver_until_closed(lock& l)
 
 void runner::call_listener(message& m, lock& l)
 {
-    auto threw = false;
+    std::optional<std::string> thrown;
     ++listener_turns_;
+    m.is_seen = true;
     client::detail::delivery_core::of(m.what).set_unseen(false);
     auto const& on_message = m.from->on_message;
+    auto const started = has_failed_ ? clock::now() : clock::time_point{};
     l.unlock();
     try {
         on_message(m.what);
     } catch (...) {
-        threw = true;
+        try {
+            thrown.emplace();
+            *thrown = describe_exception();
+        } catch (std::bad_alloc const&) {  // The log line lacks the text.
+        }
         try {
             if (options_.on_exception)
                 options_.on_exception(std::current_exception());
-            else
-                log_exception(session_, std::current_exception());
         } catch (...) {  // it has been told
         }
     }
     l.lock();
     ++listener_turns_;
+    if (has_failed_)
+        m.took = clock::now() - started;
     take_in_all();
-    auto const comes_again =
-        std::exchange(listener_rolled_back_, false) || (threw && !m.settled && !m.what.answered());
-    if (comes_again && core_.knows(m.to)) {
-        backoff_.on_failure(m.to, clock::now());
-        core_.set_paused(m.to, true);
-    } else {
-        backoff_.reset(m.to);
-    }
-    if (threw)
-        observe_connection();
-    core_.returned(threw);
+    after_listener(m, thrown);
     if (callers_ > 0)
         changed_.notify_all();
 }

@@ -5,6 +5,7 @@
 #include "client/driver/receiving/give_back.hpp"
 #include "dispatch/arrival_queue.hpp"
 #include "dispatch/failure_backoff.hpp"
+#include "dispatch/return_records.hpp"
 
 #include <sluice/client/session.hpp>
 #include <sluice/dispatch/detail/core.hpp>
@@ -16,6 +17,7 @@
 #include <mutex>
 #include <new>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <unordered_map>
@@ -50,6 +52,11 @@ struct message final : item {
     client::delivery what{};
     std::shared_ptr<place> from{};
     std::shared_ptr<place> called{};  // a former `from`, whose listener may be running
+    std::uint64_t failures = 0;       // in this dispatcher, also of its earlier deliveries
+    time_point::duration took{};      // by its listener's latest call; see runner::has_failed_
+    bool is_seen = false;
+    bool is_returned = false;  // to the peer, by the dispatcher or by a rollback
+    bool is_rejection_noted = false;
 };
 
 class runner final : public std::enable_shared_from_this<runner>, private links {
@@ -122,6 +129,8 @@ private:
     void tell(item& it, answer a) override;
     bool answered(item const& it) const override;
     bool answered_in_transaction(item const& it) const override;
+    bool outlasts_detach(item const& it) const override;
+    bool screen(item& it) override;
     validity validity_of(item const& it) const override;
     std::uint64_t fingerprint(item const& it) const override;
     void reassign(item& it) override;
@@ -129,6 +138,19 @@ private:
     void end_session() override;
     void dispose(item& it) override;
     bool keeps(item const& it) const override;
+
+    // failures
+    bool returns_at_rollback(message const& m) const;
+    clock::duration work_at_risk() const;
+    void count_failure(message& m, std::string_view cause);
+    void before_request(request_kind kind);
+    /// @param thrown the end of the sentence "the listener threw", if it did
+    void after_listener(message& m, std::optional<std::string> const& thrown);
+    void note_rejection(message& m);
+    void remember(message const& m, bool as_rejected);
+    void on_leaving(message& m) noexcept;
+    void review_stalls();
+    void end_stall(consumer_id id);
 
     /// Runs a step of the core, with the mutex held. A step that runs out of memory is left half
     /// done, so the dispatcher and its session end, and the peer redelivers what is unsettled.
@@ -181,6 +203,7 @@ private:
     void watch(consumer_id id);
     void collect(consumer_id id);
     void take_unseen(consumer_id id);
+    void check_removable(consumer_id id) const;
     void take_leave(consumer_id id);
     static void dismiss(place& p, bool now);
     void dismiss_all();
@@ -211,8 +234,13 @@ private:
     std::vector<std::unique_ptr<message>> spare_;
     std::condition_variable work_;
     std::condition_variable changed_;
+    message* last_received_ = nullptr;  // a rollback from outside the listeners is its failure
     core core_;
     failure_backoff backoff_;
+    return_records returns_;
+    std::set<consumer_id> failing_;  // registered, and without progress since a failure
+    bool has_failed_ = false;        // Before a listener's first failure, no call is timed.
+    clock::duration discarded_{};    // work_at_risk() before the running listener's requests
     bool listener_rolled_back_ = false;
     bool has_unread_ = false;  // a place has got some since the last take_in_all()
     bool close_requested_ = false;

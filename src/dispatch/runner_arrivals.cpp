@@ -90,6 +90,7 @@ void runner::take_in(consumer_id to, client::delivery d)
 void runner::dispose(item& it)
 {
     auto& m = static_cast<message&>(it);
+    on_leaving(m);
     if (spare_.size() >= spare_max)
         return delete &m;
     std::destroy_at(&m);

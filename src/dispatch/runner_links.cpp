@@ -320,8 +320,10 @@ void runner::discharge(current_transaction::ending how)
 
 void runner::tell(item& it, answer a)
 {
-    auto const& m = static_cast<message&>(it);
+    auto& m = static_cast<message&>(it);
     auto const& d = m.what;
+    m.is_returned |=
+        a != answer::accept && (!d.answered() || delivery_core::of(d).has_transaction);
     if (d.settled() || d.answered())
         return;
     if (a == answer::accept) {
@@ -383,6 +385,14 @@ bool runner::answered_in_transaction(item const& it) const
     auto const& held = delivery_core::of(static_cast<message const&>(it).what);
     return held.has_transaction.load(std::memory_order_acquire) && transaction_
            && held.transaction == transaction_core::of(transaction_).posts();
+}
+
+/// The client may hold the other outcomes of a transaction back until its commit.
+bool runner::outlasts_detach(item const& it) const
+{
+    auto const& held = delivery_core::of(static_cast<message const&>(it).what);
+    return answered_in_transaction(it) ? held.stated == client::outcome_kind::accepted
+                                       : answered(it);
 }
 
 void runner::end_session()

@@ -63,7 +63,8 @@ public:
         : backend{container.next_io_thread(),
                   completions,
                   {.parks_sends = false, .ack_linger = ack_linger}},
-          executor_{completions->get_executor()}
+          executor_{completions->get_executor()},
+          log_{container.log()}
     {
         core_.on_open();  // the driver hides lost connections
     }
@@ -73,13 +74,14 @@ public:
             io_->post([d = driver_] { d->close([] {}); });
     }
 
-    void prepare(client::detail::container_core& container, settings config)
+    void prepare(settings config)
     {
-        auto warn = [log = container.log()](std::string const& text) {
+        auto to_log = [log = log_](std::string const& text) {
             log->write(client::log_level::warning, "redis", text);
         };
         driver_ = std::make_shared<driver>(
-            std::make_shared<context>(context{io_->executor(), std::move(config), std::move(warn)}),
+            std::make_shared<context>(
+                context{io_->executor(), std::move(config), std::move(to_log)}),
             [weak = weak_from_this()](std::vector<request_result> const& results) {
                 if (auto const self = weak.lock())
                     self->on_results(results);
@@ -94,6 +96,10 @@ public:
     }
 
     client::executor get_executor() const override { return executor_; }
+    void warn(std::string_view text) const noexcept override
+    {
+        log_->write(client::log_level::warning, "channels", text);
+    }
     void cancel() noexcept
     {
         end(error::operation_aborted, [] {});
@@ -147,7 +153,8 @@ private:
                     delivered_ = delivered_ || std::holds_alternative<protocol::delivered>(answer);
                     core.on_reply(answer);
                 } else if (failed->id != 0) {
-                    core.refuse(failed->id, failed->why.code, failed->why.text);
+                    core.refuse(failed->id, failed->why.code, failed->why.text,
+                                failed->why.in_doubt);
                 } else {
                     core.on_ended(failed->why.code, failed->why.text);
                 }
@@ -171,6 +178,7 @@ private:
     }
 
     client::executor const executor_;
+    std::shared_ptr<client::detail::logger> const log_;
     std::shared_ptr<request_mailbox> const mailbox_ = std::make_shared<request_mailbox>();
     std::shared_ptr<driver> driver_;
     std::function<void()> on_container_stop_;
@@ -218,7 +226,7 @@ void connection::start(std::shared_ptr<client::detail::container_core> const& co
     detail::settings config;
     if (auto const why = detail::read_settings(url, std::move(o), config))
         return done(why);
-    made->prepare(*container, std::move(config));
+    made->prepare(std::move(config));
     if ((*waiter)->cancellable())
         (*waiter)->connect(cancelling);
     made->start(*container, done);

@@ -347,17 +347,17 @@ void driver::on_exchanged(std::shared_ptr<exchange> const& work, reply const& r)
 
 void driver::on_notification(handle_ptr const& h, std::string_view message)
 {
+    if (message == "kept")
+        return context_->warn("channel '" + printable(h->request.name)
+                              + "': a value has used up its tries without an acknowledgement, and "
+                                "is kept in the stream '"
+                              + printable(h->keys.dead) + "'");
     if (h->gone)
         return;
     if (message.empty()) {
         h->route.attached = false;
         return ledger_.enqueue(h);
     }
-    if (message == "kept")
-        return context_->warn("channel '" + printable(h->request.name)
-                              + "': a value was rejected, has used up its tries or cannot be "
-                                "decoded, and is kept in the stream '"
-                              + printable(h->keys.dead) + "'");
     if (message == "ready") {
         h->send_quota = std::max<std::size_t>(h->send_quota, 1);
     } else {

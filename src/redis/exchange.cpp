@@ -283,9 +283,11 @@ std::size_t exchange::finish_settlements(element result)
                 ++at;
                 continue;
             }
-            if (s.request.delay_ms != 0)  // The server rounds times to milliseconds.
-                group_[i]->retries.push_back(clock::now() + milliseconds{s.request.delay_ms}
-                                             + milliseconds{2});
+            if (s.request.delay_ms != 0) {  // The server rounds times to milliseconds.
+                auto const due = clock::now() + milliseconds{s.request.delay_ms} + milliseconds{2};
+                auto& retries = group_[i]->retries;
+                retries.insert(std::ranges::upper_bound(retries, due), due);
+            }
             group_[i]->held.erase(s.entry);
             if (result[at++].number() != 0)
                 ledger_.answer(protocol::done{.id = s.request.id});

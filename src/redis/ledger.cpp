@@ -308,6 +308,7 @@ void ledger::fail_call(call_ptr const& call, fault why)
     if (call->has(call_case::exposure::offered) || call->has(call_case::exposure::in_doubt)) {
         why.text += why.text.empty() ? "" : ", and ";
         why.text += "Redis may have taken the value";
+        why.in_doubt = true;
         if (why.code != channels::errc::channel_destroyed)
             why.code = make_error_code(error::outcome_unknown);
     }

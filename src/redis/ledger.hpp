@@ -131,7 +131,7 @@ struct channel_handle {
     std::string picked_up;        ///< the sequence number in the latest pickup notification
     clock::time_point due = clock::time_point::max();
     clock::time_point swept{};
-    std::deque<clock::time_point> retries;  ///< when the values that it has delayed are due
+    std::deque<clock::time_point> retries;  ///< when its delayed values are due, in order
 };
 
 struct failed_request {

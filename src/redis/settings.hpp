@@ -19,6 +19,7 @@ using std::chrono::milliseconds;
 struct fault {
     std::error_code code{};
     std::string text{};
+    bool in_doubt = false;  ///< Redis may have taken the value of a send
     explicit operator bool() const noexcept { return static_cast<bool>(code); }
 };
 

@@ -114,7 +114,7 @@ TEST_P(Bodies, AReceiveOnAnotherThreadStillWaitsForTheLoopsValue)
     EXPECT_EQ(other.get(), 1);
 }
 
-TEST_P(Bodies, ALoopTakesPairsFromAChannelWithoutASpareSlot)
+TEST_P(Bodies, ALoopTakesPairsFromTheSmallestChannels)
 {
     for (auto const capacity : {0U, 1U}) {
         auto const c = numbers::open(left, "c", {.capacity = capacity});

@@ -135,6 +135,8 @@ TEST_F(PortRecovery, ASendThatMeetsTheEndOfItsChannelWhenItIsRepeatedMayHaveBeen
     EXPECT_NE(got.at(s).text.find("may have taken the value"), std::string::npos) << got.at(s).text;
     EXPECT_EQ(got.at(t).code, errc::channel_destroyed);
     EXPECT_EQ(got.at(t).text.find("may have taken"), std::string::npos) << "it was asked once";
+    EXPECT_EQ(got.at(s).what, came::in_doubt);
+    EXPECT_EQ(got.at(t).what, came::nothing);
 }
 
 TEST_F(PortRecovery, ASendAtMostOnceIsNotRepeated)
@@ -235,6 +237,7 @@ TEST_F(PortRecovery, WithoutRecoveryEverythingEndsWithTheReason)
     EXPECT_EQ(got.at(s).code, sluice::error::connection_lost);
     EXPECT_EQ(got.at(s).text,
               "channel 'jobs': the connection was lost; the server may have taken the value");
+    EXPECT_EQ(got.at(s).what, came::in_doubt);
     EXPECT_EQ(got.at(r).text, "channel 'jobs': the connection was lost");
     core.forget_handle(k);
     EXPECT_EQ(said(), "");

@@ -169,6 +169,20 @@ TEST_F(AdaptivePrefetch, PausesAfterADrainUntilTheNextReceiveWaits)
     EXPECT_TRUE(from.receive(10s));
 }
 
+TEST_F(AdaptivePrefetch, KeepsToItsLimitAcrossDrainsWhileNothingIsRead)
+{
+    load("q", 40);
+    for (auto const limit : {1U, 4U}) {
+        auto options = adaptive();
+        options.prefetch_max = limit;
+        options.release_surplus = client::surplus_release::never;
+        auto const from = session.open_receiver("q", options);
+        for (int i = 0; i < 6; ++i) from.drain();
+        EXPECT_LE(from.counters().messages, limit);
+        EXPECT_TRUE(from.try_receive());
+    }
+}
+
 TEST_F(AdaptivePrefetch, GoesOnAfterAReconnect)
 {
     load("q", 400);

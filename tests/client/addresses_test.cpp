@@ -229,6 +229,31 @@ TEST_F(PlainAddressOnArtemis, ThatIsAQueueRefusesAPublisherBeforeItsAttach)
     EXPECT_EQ(first_attach_after_reconnect(), role::receiver);
 }
 
+TEST_F(PlainAddressOnArtemis, ThatIsAQueueRefusesAPublisherWhoseBrowserMeetsALoss)
+{
+    rig.emplace(from_zero(), recovering(), greeting);
+    opening =
+        in_background([&] { return rig->session.open_sender(client::topic_address("news")); });
+    EXPECT_EQ(rig->peer.expect<attach>()->role, role::receiver);
+    rig->peer.reset();
+    rig->peer.open_connection(greeting);
+    rig->peer.begin_session();
+    refuse_browser("amqp:illegal-state");
+    EXPECT_THAT(get(opening).what, HasSubstr("the address is a queue"));
+}
+
+TEST_F(PlainAddressOnArtemis, APublisherThatWaitsForItsBrowserTimesOutAndNeverAttaches)
+{
+    rig.emplace(from_zero(), recovering(), greeting);
+    opening = in_background(
+        [&] { return rig->session.open_sender(client::topic_address("news"), answered_soon()); });
+    rig->peer.attach_link();
+    EXPECT_EQ(get(opening).code, error::timed_out);
+    rig->peer.send(rig->peer.expect<detach>().value);
+    rig->session.async_end(asio::detached);
+    rig->peer.expect<end>();
+}
+
 TEST_F(PlainAddressOnArtemis, OpensWithTheSessionsLastHandle)
 {
     begin(0);

@@ -119,7 +119,7 @@ void expect_short_answers(std::uint32_t frame_max, std::size_t octets)
         ASSERT_TRUE(std::holds_alternative<rejected>(outcome));
         EXPECT_EQ(condition_of(std::get<rejected>(outcome)), condition);
     }
-    EXPECT_EQ(rig.from.counters().rejected, 6u);
+    EXPECT_EQ(rig.from.counters().rejected, 12u);  // half of them in a transaction
     rig.peer.shut();
 }
 

@@ -121,6 +121,19 @@ TEST_F(StoppingReceiver, DetachesEvenIfThePeerIgnoresTheEcho)
     EXPECT_THAT(rig.log.wait_for("has not confirmed"), HasSubstr("'q'"));
 }
 
+TEST_F(StoppingReceiver, EndsAnUnansweredDrainWhenItAsksForTheEcho)
+{
+    rig.peer.expect<flow>();
+    from.async_drain([](auto&&...) {});
+    while (!rig.peer.expect<flow>()->drain) {}
+    from.async_close([](auto&&...) {});
+    auto asked = rig.peer.expect<flow>();
+    while (!asked->echo) asked = rig.peer.expect<flow>();
+    EXPECT_FALSE(asked->drain);
+    EXPECT_EQ(asked->link_credit, 0u);
+    rig.peer.reset();
+}
+
 TEST_F(StoppingReceiver, DelaysNoOpenOfAnotherAddress)
 {
     auto closing = in_background([&] { from.close(); });

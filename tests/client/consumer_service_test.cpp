@@ -216,7 +216,7 @@ TEST_F(ConsumerService, AGroupGoesOnIfItsHandlerThrowsAfterTheCommit)
     auto const consuming = connection.consume("q", handle, {.retry_for = 1h});
     EXPECT_TRUE(eventually([&] { return length("q") == 0; }));
     consuming.stop();
-    EXPECT_THAT(log.wait_for("message a:"), HasSubstr("it had settled the message"));
+    EXPECT_THAT(log.wait_for("message a,"), HasSubstr("it had settled the message"));
 }
 
 TEST_F(ConsumerService, AGroupKeepsItsOrderIfTheRedeliveryOvertakesItsHandler)

@@ -183,21 +183,29 @@ TEST_F(ConsumerOnTheWire, RejectsWithTheReasonAfterTheLastAttempt)
     EXPECT_EQ(calls, 3);
 }
 
-TEST_F(ConsumerOnTheWire, DoesNotMakeServiceBusDeferAMessageThatExpiredWhilePrefetched)
+TEST_F(ConsumerOnTheWire, ReleasesAMessageThatExpiredWhilePrefetched)
 {
     message brief{"b"};
     brief.header.ttl = 1;
-    brief.message_annotations["x-opt-locked-until"] = timestamp{1};
     deliver(
         encoded(brief), [&](delivery const&) { ++calls; }, {.adaptive_prefetch = false}, true);
     EXPECT_TRUE(eventually([&] { return consuming.status().messages == 1; }));
     sleep_for(5ms);  // Any longer time has the same result.
     consuming.resume();
-    auto const settled = rig.peer.skip_to<disposition>();
-    delivery_state state;
-    ASSERT_FALSE(decode(settled->state, state));
-    EXPECT_FALSE(std::get<modified>(state).undeliverable_here.value_or(false));
+    EXPECT_EQ(engine::kind_of(rig.peer.skip_to<disposition>()->state),
+              engine::outcome_kind::released);
     EXPECT_EQ(calls, 0);
+}
+
+TEST_F(ConsumerOnTheWire, HandlesAMessageWhoseExpiryTimeHadPassedOnArrival)
+{
+    message dead_letter{"d"};
+    dead_letter.header.ttl = 300'000;
+    dead_letter.properties.absolute_expiry_time = timestamp{1};
+    deliver(encoded(dead_letter), [&](delivery const&) { ++calls; }, {.adaptive_prefetch = false});
+    EXPECT_EQ(engine::kind_of(rig.peer.skip_to<disposition>()->state),
+              engine::outcome_kind::accepted);
+    EXPECT_EQ(calls, 1);
 }
 
 TEST_F(Consumer, LogsAMessageThatItSkipsAsExpired)

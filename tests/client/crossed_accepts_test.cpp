@@ -70,6 +70,17 @@ TEST_F(CrossedAccept, RollsTheCommitBackAlthoughAnEarlierAcceptHasArrived)
     expect_commit(make_error_code(error::transaction_rolled_back), 0);
 }
 
+TEST_F(CrossedAccept, RollsTheCommitBackIfTheClientEndsTheSessionWithAnError)
+{
+    from.close();
+    auto const other = remote.begin();
+    from = other.open_receiver("in");
+    send();
+    tx.accept(from.receive(20s));
+    other.end({.condition = "amqp:internal-error"});
+    expect_commit(make_error_code(error::transaction_rolled_back), 0);
+}
+
 TEST_F(CrossedAccept, IsRuledOutByTheOutcomeOfALaterSend)
 {
     tx.accept(from.receive(20s));

@@ -18,19 +18,19 @@ TEST(EmptyCheck, FindsASourceEmptyExactlyAfterEnoughUndisturbedDrains)
     for (int run = 0; run < 500; ++run) {
         empty_check::time_point now;
         auto needs_second = run % 2 == 0;
-        empty_check check{{.drains_early = needs_second}, now};
+        empty_check check{{.drains_early = needs_second}};
         std::vector<empty_check::time_point> answers;  // since the last disturbance
         auto const may_disturb = [&] {
             auto const event = random() % 8;
             if (event > 1)
                 return false;
-            event == 0 ? check.on_traffic(now) : check.on_lost();
+            event == 0 ? check.on_traffic() : check.on_lost();
             needs_second = needs_second || event == 1;
             answers.clear();
             return true;
         };
         while (!check.is_empty()) {
-            ASSERT_TRUE(check.begin(now));
+            ASSERT_TRUE(check.begin());
             auto const is_disturbed = may_disturb();
             auto const answered = random() % 5 != 0;
             now += 1ms * static_cast<int>(random() % 900);
@@ -43,17 +43,6 @@ TEST(EmptyCheck, FindsASourceEmptyExactlyAfterEnoughUndisturbedDrains)
                       !answers.empty() && (!needs_second || answers.back() - answers.front() > 1s));
         }
     }
-}
-
-TEST(EmptyCheck, WaitsForSilenceIfTheBrokerCannotDrain)
-{
-    empty_check::time_point const start;
-    empty_check check{{.cannot_drain = true, .silence = 1s}, start};
-    check.on_traffic(start + 500ms);
-    EXPECT_FALSE(check.begin(start + 1s));
-    EXPECT_FALSE(check.is_empty());
-    EXPECT_FALSE(check.begin(start + 2s));
-    EXPECT_TRUE(check.is_empty());
 }
 
 }  // namespace

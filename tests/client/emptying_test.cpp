@@ -1,5 +1,5 @@
 // Reading a queue to its end: nothing looks empty while it has messages or is out of reach.
-#include "client/state/credit_plan.hpp"
+#include "client/state/credit_ledger.hpp"
 #include "support/node_rig.hpp"
 #include "support/recovery_rig.hpp"
 #include "support/relay.hpp"
@@ -87,6 +87,17 @@ TEST_F(Emptying, LeavesManualCreditAsItWas)
         from.drain();
         EXPECT_EQ(from.counters().messages, credit);
     }
+}
+
+TEST_F(Emptying, DoesNotDrainAfterEachPrefetchOnASlowLine)
+{
+    fill("q", 2'000);
+    relay const distant{{.port = broker.listen("127.0.0.1", 0).value(), .round_trip = 60ms}};
+    auto const remote = container->connect("amqp://127.0.0.1:" + std::to_string(distant.port()));
+    auto const from = remote.open_receiver("q");
+    auto const before = remote.counters().sessions.flows_received;
+    EXPECT_EQ(accept_until_empty(from), 2'000);
+    EXPECT_LE(remote.counters().sessions.flows_received - before, 6U);  // Each answers a drain.
 }
 
 TEST_F(Emptying, GoesOnAfterADrain)
@@ -190,15 +201,15 @@ TEST_F(Emptying, ATimeoutAfterADrainNamesTheMissingCredit)
     EXPECT_THAT(get(in_background([&] { from.receive(1ms); })).what, HasSubstr("has no credit"));
 }
 
+using client::detail::credit_ledger;
 using client::detail::credit_order;
-using client::detail::credit_plan;
 using client::detail::drain_purpose;
 
 credit_order window_of(std::uint32_t size) { return {credit_order::kind::window, size}; }
 
-credit_plan started_small(std::optional<std::uint32_t> window)
+credit_ledger started_small(std::optional<std::uint32_t> window)
 {
-    credit_plan plan{window};
+    credit_ledger plan{window};
     plan.start_small();
     plan.on_attached(0, 0);
     return plan;
@@ -223,10 +234,10 @@ TEST(RampingPrefetch, APrefetchThatTheApplicationSetsIsFixed)
 TEST(RampingPrefetch, OutlastsACheckAndALossButADrainFetchesTheWhole)
 {
     auto plan = started_small({});
-    plan.on_drain(drain_purpose::check);
+    plan.on_drain(drain_purpose::check, {});
     EXPECT_EQ(plan.on_handed_out(), credit_order{});
-    EXPECT_EQ(plan.on_drain_end(), window_of(2));
-    plan.on_lost(1, 0);
+    EXPECT_EQ(plan.on_drain_end({}, true), window_of(2));
+    plan.on_lost(1);
     plan.start_small();
     EXPECT_EQ(plan.on_attached(0, 0), window_of(2));
     EXPECT_EQ(plan.before_fetch(), window_of(100));

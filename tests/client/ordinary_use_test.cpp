@@ -78,7 +78,7 @@ TEST_F(OrdinaryUse, AHandlerThatThrowsGetsTheMessageAgainAfterABackoff)
     to.send("x").or_throw();
     get(finished);
     EXPECT_GE(std::chrono::steady_clock::now() - begin, 300ms);  // 10 + 20 + 40 + 80 + 160
-    EXPECT_THAT(log.wait_for("a handler threw"),
+    EXPECT_THAT(log.wait_for("the handler threw"),
                 testing::AllOf(HasSubstr("json"), testing::Not(HasSubstr("\x1b"))));
 }
 

@@ -101,6 +101,24 @@ TEST(Requester, DoesNotTakeTheReplyToAPrefixedIdForThatOfAPlainOne)
     EXPECT_EQ(get(plain).what, "");
 }
 
+TEST(Requester, TakesOnlyTheExactTextAndTypeOfAGeneratedId)
+{
+    requester_rig rig;
+    auto asking = rig.ask({}, 9s);
+    auto const id = message_in(rig.peer.skip_to<transfer>()).properties.message_id;
+    std::string const text{id.text().value()};
+    auto const prefix = text.substr(0, text.rfind('-') + 1);
+    for (auto const* const rest : {"00", "+0", "0 ", "", "18446744073709551616"})
+        rig.reply(prefix + rest);
+    rig.reply(std::uint64_t{0});
+    ASSERT_TRUE(eventually([&] { return rig.service.counters().unrelated == 1; }));
+    EXPECT_EQ(rig.service.counters().replies, 0u);
+    EXPECT_EQ(get(rig.ask(id, 9s)).code, error::invalid_argument);
+    rig.reply(id);
+    EXPECT_EQ(get(asking).what, "");
+    EXPECT_EQ(rig.connection.counters().sent.failed, 0u);
+}
+
 TEST(Requester, SaysAtATimeoutWhichReplyMatchedNoRequest)
 {
     EXPECT_THAT(requester_rig{}.timeout_after("42"),

@@ -1,5 +1,4 @@
 // Request-reply in a service that runs for long: restarts, stalls, outages and ends.
-#include "client/state/expired_request.hpp"
 #include "support/node_rig.hpp"
 
 #include <sluice/client/requester.hpp>
@@ -108,6 +107,45 @@ TEST_F(RequestService, ARestartedRequesterDoesNotTakeTheReplyToItsPredecessor)
     EXPECT_EQ(service.counters().unrelated, 1U);
 }
 
+TEST_F(RequestService, ARequestHasNoFieldOfAnEarlierOne)
+{
+    auto const service = requester::open(session, "q");
+    auto const requests = session.open_receiver("q");
+    auto const as_sent = [&](message const& m) {
+        service.async_request(m, [](client::error_code, message const&) {});
+        auto const request = requests.receive(20s);
+        request.accept();
+        return request.message();
+    };
+    message marked{"x"};
+    marked.message_annotations[symbol{"x-opt-mine"}] = 1;
+    marked.properties.correlation_id = "mine";
+    auto const first = as_sent(message{"x"});
+    auto const second = as_sent(marked);
+    auto const third = as_sent(message{"x"});
+    EXPECT_TRUE(second.message_annotations.contains("x-opt-jms-reply-to"));
+    EXPECT_EQ(second.properties.correlation_id, value{"mine"});
+    EXPECT_EQ(third.message_annotations, first.message_annotations);
+    EXPECT_EQ(third.properties.correlation_id, third.properties.message_id);
+    EXPECT_NE(third.properties.message_id, first.properties.message_id);
+    EXPECT_EQ(third.properties.reply_to, service.reply_address());
+}
+
+TEST_F(RequestService, LargeBodiesOfEachKindArriveInBothDirections)
+{
+    auto const serving = responder::open(session, "q", [](message const& m) {
+        message reply;
+        reply.body = m.body;
+        return reply;
+    });
+    auto const service = requester::open(session, "q");
+    for (std::size_t const size : {4'096U, 4'097U, 300'000U}) {
+        bytes const data(size, std::byte{7});
+        for (auto const& m : {message{data}, message{value{data}}, message{std::string(size, 'x')}})
+            EXPECT_TRUE(service.request(m, 20s).body == m.body) << size;
+    }
+}
+
 TEST_F(RequestService, GeneratedIdsStartWithTheNameOfTheReplyLink)
 {
     client::requester_options options{.reply_to = "replies"};
@@ -141,16 +179,6 @@ TEST_F(RequestService, SkipsAnExpiredRequestIfAsked)
 TEST_F(RequestService, ServesAnExpiredRequestByDefault)
 {
     EXPECT_EQ(handled_after_a_stall(false), 3);
-}
-
-TEST(ExpiredRequest, GetsAnOutcomeAfterWhichItDoesNotKeepComingBack)
-{
-    using namespace client::detail;
-    EXPECT_EQ(plan_expired_request({}, {}, false), expired_outcome::undeliverable_here);
-    EXPECT_EQ(plan_expired_request({}, {}, true), expired_outcome::fail);
-    EXPECT_EQ(plan_expired_request({.takes_modified = false}, {}, false), expired_outcome::reject);
-    EXPECT_EQ(plan_expired_request({.kind = source_kind::log}, {}, false),
-              expired_outcome::release);
 }
 
 TEST_F(RequestService, AResponderReportsThatItsQueueWasDeleted)

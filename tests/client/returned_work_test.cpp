@@ -126,7 +126,8 @@ TEST_F(ReturnedWork, AnExcludedDeliveryFreesItsPlaceInTheWindowOnce)
     one.credit_window = 1;
     auto const from = session.open_receiver("q", one);
     auto const first = from.receive(20s);
-    client::detail::delivery_core::of(first).link->exclude_from_window(first);
+    client::detail::delivery_core::of(first).link->exempt(first, client::detail::exemption::retried,
+                                                          0);
     auto const second = from.receive(20s);
     first.accept();
     EXPECT_TRUE(eventually([&] { return length("q") == 4; }));

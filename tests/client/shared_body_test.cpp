@@ -219,6 +219,7 @@ TEST_F(Forwarding, RemovesOnlyWhatAppliedToTheLastQueue)
                 expected.header.priority = 7;
                 expected.message_annotations[symbol{"x-opt-origin"}] = "terrace";
                 expected.properties.subject = "tea";
+                expected.application_properties["table"] = 4;
                 expected.footer[symbol{"x-opt-sum"}] = 1;
             }
             auto m = expected;
@@ -227,8 +228,14 @@ TEST_F(Forwarding, RemovesOnlyWhatAppliedToTheLastQueue)
             m.delivery_annotations["x-opt-lock-token"] = 1;
             for (auto const* const name :
                  {"x-opt-delivery-time", "x-opt-delivery-delay", "x-qpid-not-valid-before",
-                  "x-delivery-count", "x-acquired-count"})
+                  "x-delivery-count", "x-acquired-count", "x-cc", "x-opt-jms-dest",
+                  "x-opt-routing-type", "x-opt-delivery-period", "x-opt-delivery-repeat",
+                  "x-opt-delivery-cron", "x-opt-scheduled-enqueue-time", "x-deduplication-header"})
                 m.message_annotations[name] = 1;
+            for (auto const* const name :
+                 {"_AMQ_DUPL_ID", "_AMQ_LARGE_COMPRESSED", "AMQ_SCHEDULED_DELAY",
+                  "AMQ_SCHEDULED_PERIOD", "AMQ_SCHEDULED_REPEAT", "AMQ_SCHEDULED_CRON"})
+                m.application_properties[name] = 1;
             auto const d = received(encoded(m));
             auto const next = d.for_next_hop();
             EXPECT_TRUE(decoded(next.octets, next.shared) == expected);
@@ -239,11 +246,15 @@ TEST_F(Forwarding, RemovesOnlyWhatAppliedToTheLastQueue)
 
 TEST_F(Forwarding, RefersToTheReceivedBody)
 {
-    auto const d = received(encoded(as_durable(message{pattern(20'000)})));
-    for (auto const how : {client::last_hop::remove, client::last_hop::keep}) {
-        auto const next = d.for_next_hop(how);
-        ASSERT_GT(next.shared.size(), 20'000U);
-        EXPECT_EQ(&next.shared.back(), &d.body().back());
+    for (auto const* const property : {"table", "_AMQ_DUPL_ID"}) {
+        auto m = as_durable(message{pattern(20'000)});
+        m.application_properties[property] = "4";
+        auto const d = received(encoded(m));
+        for (auto const how : {client::last_hop::remove, client::last_hop::keep}) {
+            auto const next = d.for_next_hop(how);
+            ASSERT_GT(next.shared.size(), 20'000U);
+            EXPECT_EQ(&next.shared.back(), &d.body().back());
+        }
     }
 }
 

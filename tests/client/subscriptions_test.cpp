@@ -46,6 +46,16 @@ TEST_F(DurableSubscription, OutlastsACloseSoThatALaterUnsubscribeFails)
     EXPECT_THAT(get(unsubscribe()).what, HasSubstr("open it again"));
 }
 
+TEST_F(DurableSubscription, AnUnsubscribeIsNotConfirmedByTheAnswerToAnEarlierClose)
+{
+    from.async_close(asio::detached);
+    EXPECT_FALSE(peer.skip_to<detach>()->closed);
+    auto overlapping = from.async_unsubscribe(asio::use_future);
+    get(connection.async_sleep(milliseconds{1}, asio::use_future));  // That call has begun.
+    peer.send(detach{.closed = true});
+    EXPECT_EQ(get(in_background([&] { overlapping.get(); })).code, error::link_not_attached);
+}
+
 TEST_F(DurableSubscription, OutlastsACloseWithAnError)
 {
     from.async_close({.condition = "amqp:internal-error"}, asio::detached);

@@ -238,6 +238,13 @@ TEST(UserValues, ASendsStateAndTagAreLookedAt)
     EXPECT_TRUE(has(said({.state = encoded(delivery_state{transactional_state{
                               .txn_id = bytes_view{encoded_accepted}, .outcome = {inner}}})}),
                     "send_options::state has an outcome that is not a described value"));
+    auto const posting =
+        encoded(delivery_state{transactional_state{.txn_id = bytes_view{encoded_accepted}}});
+    for (std::size_t const length_at : {4u, 5u, 7u}) {  // of the list, its count, and of the id
+        auto overlong = posting;
+        overlong.at(length_at) |= std::byte{0x10};
+        EXPECT_TRUE(has(said({.state = overlong}), "state is not an encoded value"));
+    }
     EXPECT_TRUE(has(said({.tag = bytes(33)}), "send_options::tag has 33 bytes; 32 at most"));
     EXPECT_TRUE(has(said({.timeout = milliseconds{-1}}), "send_options::timeout is negative"));
     EXPECT_TRUE(has(refused([&] { return sender.stream({.state = junk()}); }), "state"));

@@ -75,7 +75,9 @@ TEST(DispatcherCredit, IsRenewedOnlyInHalvesForAPeerThatMiscountsSmallerSteps)
     for (auto const listens : {false, true})
         for (auto const prefetch : {1U, 2U, 3U, 5U, 10U}) {
             recorded_core c;
-            c.add(1, {.prefetch = prefetch, .listens = listens, .renews_only_halves = true});
+            c.add(1, {.prefetch = prefetch,
+                      .listens = listens,
+                      .renewal = {.miscounts_small_steps = true}});
             EXPECT_EQ(c.said(), "credit 1=" + std::to_string(prefetch));
             auto const half = (prefetch + 1) / 2;
             for (auto n = 1U; n <= 2 * prefetch; ++n) {
@@ -94,7 +96,7 @@ TEST(DispatcherCredit, IsRenewedOnlyInHalvesForAPeerThatMiscountsSmallerSteps)
 TEST(DispatcherCredit, IsWholeAgainAfterACommitForAPeerThatMiscountsButHasNoneLeft)
 {
     recorded_core c;
-    c.add(1, {.prefetch = 3, .listens = false, .renews_only_halves = true});
+    c.add(1, {.prefetch = 3, .listens = false, .renewal = {.miscounts_small_steps = true}});
     c.arrive("abc");
     EXPECT_EQ(c.receive(1, 1), "a");
     EXPECT_FALSE(c.run(commit));
@@ -345,7 +347,7 @@ TEST(DispatcherDelivery, HoldsNoMessageThatIsSettledWhenItsListenerReturns)
 TEST(DispatcherDelivery, GrowsASmallPrefetchOnlyWithNewMessages)
 {
     recorded_core c{by_user};
-    c.add(1, {.prefetch = 1, .listens = false, .local = true, .prefetch_grows_to = 3});
+    c.add(1, {.prefetch = client::detail::prefetch_size::ramp(), .listens = false, .local = true});
     auto const window = [&] { return c->credit(1) + c->waiting(1); };
     EXPECT_EQ(window(), 1U);
     c.arrive("a");
@@ -354,7 +356,7 @@ TEST(DispatcherDelivery, GrowsASmallPrefetchOnlyWithNewMessages)
         EXPECT_EQ(window(), 2U);
         EXPECT_FALSE(c.run(rollback));
     }
-    for (auto i = 0; i < 5; ++i) {
+    for (auto i = 0; i < 105; ++i) {
         c.arrive("b");
         c.receive();
     }
@@ -362,7 +364,7 @@ TEST(DispatcherDelivery, GrowsASmallPrefetchOnlyWithNewMessages)
     c.receive();
     c->acknowledge();
     EXPECT_FALSE(c.run(rollback));
-    EXPECT_EQ(window(), 3U);
+    EXPECT_EQ(window(), 100U);
 }
 
 // ---- failing listeners
@@ -876,7 +878,8 @@ TEST(DispatcherOrder, HeldBackMessagesGoBackWithTheirConsumerOrAtAClose)
         c.arrive("b");
         c.said();
         EXPECT_TRUE(closes ? !c.run(close) : c->remove(1));
-        EXPECT_EQ(c.said(), "release b");
+        c.complete_drains();
+        EXPECT_EQ(c.said(), closes ? "release b" : "release b; hand back 1; forget 1");
     }
 }
 
@@ -1077,6 +1080,59 @@ TEST(DispatcherDetach, OfARemovedConsumerWaitsForTheCommitOfItsMessages)
     EXPECT_EQ(c.said(), "stand-in 1");
 }
 
+TEST(DispatcherDetach, OfARemovedConsumerFollowsTheAcceptsOfItsMessagesInTheTransaction)
+{
+    for (auto const kind : {commit, rollback}) {
+        recorded_core c;
+        c.can_detach = true;
+        prepare(c, receives_locally, "ab", 1);
+        EXPECT_FALSE(c->must_acknowledge_first(1));
+        c->remove(1);
+        c.complete_drains();
+        c->stand_in_opened(1, true);
+        EXPECT_EQ(c.said(), "drain 1; retire a; stand-in 1; leave b; reattach 1; hand back 1");
+        EXPECT_FALSE(c.run(kind));
+        EXPECT_EQ(c.said(), kind == commit ? "commit; forget 1" : "roll back; forget 1");
+    }
+}
+
+TEST(DispatcherDetach, InATransactionIsNeedlessIfTheConsumerIsRegisteredAgainAtOnce)
+{
+    recorded_core c;
+    c.can_detach = true;
+    prepare(c, receives_locally, "ab", 1);
+    c->remove(1);
+    c.add(2, {.listens = false, .waits = true, .local = true});
+    c->adopt(2, 1);
+    c.complete_drains();
+    c->adopt(2, 1);
+    EXPECT_EQ(c.said(), "drain 1; hand back 1; forget 1");
+    EXPECT_FALSE(c.run(rollback));
+    EXPECT_EQ(c.receive(2), "ab");
+}
+
+TEST(DispatcherDetach, WithoutATransactionNeedsTheAcknowledgementFirst)
+{
+    recorded_core c{by_user};
+    prepare(c, receives_locally, "ab", 1);
+    EXPECT_FALSE(c->must_acknowledge_first(1));
+    c.can_detach = true;
+    EXPECT_TRUE(c->must_acknowledge_first(1));
+    c->acknowledge();
+    EXPECT_FALSE(c->must_acknowledge_first(1));
+}
+
+TEST(DispatcherRemoval, ReleasesNothingBeforeTheDrainOfAPeerThatWouldBufferItAgain)
+{
+    recorded_core c{by_user};
+    prepare(c, {.listens = false, .sends_after_drain = true}, "a");
+    c->remove(1);
+    c.arrive("b");
+    EXPECT_EQ(c.said(), "drain 1");
+    c.complete_drains();
+    EXPECT_EQ(c.said(), "release a; release b; hand back 1; forget 1");
+}
+
 TEST(DispatcherDetach, AlsoReturnsAMessageThatFailsAfterItsConsumerWasRemoved)
 {
     recorded_core c{by_user};
@@ -1173,8 +1229,9 @@ TEST(DispatcherAdoption, RemembersThatARollbackReturnsARetiredMessage)
     c.retire('a');
     c->sweep();
     c->remove(1);
-    c.complete_drains();
     c.add(2, receives_locally);
+    c->adopt(2, 1);
+    c.complete_drains();
     c->adopt(2, 1);
     c.said();
     EXPECT_FALSE(c.run(rollback));

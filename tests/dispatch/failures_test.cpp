@@ -1,5 +1,4 @@
 // Local redelivery, failing listeners, signals, and running out of threads or memory.
-#include "dispatch/failure_backoff.hpp"
 #include "support/chaos_proxy.hpp"
 #include "support/client_rig.hpp"
 #include "support/heap.hpp"
@@ -190,20 +189,6 @@ TEST(LocalRedelivery, AMessageThatAlwaysFailsLetsTheOthersPassOnRequest)
     EXPECT_EQ(last_seen.get_future().wait_for(patience), std::future_status::ready);
     d.barrier();
     EXPECT_EQ(d.held(), 1U);
-}
-
-TEST(FailureBackoff, DoublesToItsMaximumAndStartsOverAfterASuccess)
-{
-    dispatch::detail::failure_backoff backoff{50ms};
-    dispatch::detail::failure_backoff::time_point const now{};
-    for (auto const pause : {10ms, 20ms, 40ms, 50ms, 50ms}) {
-        backoff.on_failure(1, now);
-        EXPECT_FALSE(backoff.take_due(now + pause - 1ms));
-        EXPECT_EQ(backoff.take_due(now + pause), 1U);
-    }
-    backoff.reset(1);
-    backoff.on_failure(1, now);
-    EXPECT_EQ(backoff.next_due(), now + 10ms);
 }
 
 /// How long a listener needs to fail five times and then succeed. Load only makes it longer.

@@ -290,7 +290,7 @@ TEST_F(DispatcherHandles, TheLogTellsWhatAListenerThrew)
             throw 3;
     });
     d.start();
-    for (auto const* const part : {"threw an exception: no database", "of an unknown type"})
+    for (auto const* const part : {"threw: no database", "of an unknown type"})
         EXPECT_NE(log.wait_for(part), "") << part;
 }
 

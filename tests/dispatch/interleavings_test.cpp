@@ -24,6 +24,7 @@ constexpr step alphabet[] = {
      }},
     {"the thread's turn", [](dispatch_model& m) { return m.turn(); }},
     {"the listener returns", [](dispatch_model& m) { return m.returns(); }},
+    {"the listener throws", [](dispatch_model& m) { return m.returns(true); }},
     {"the listener rolls back",
      [](dispatch_model& m) { return m.ask_inline(request_kind::rollback); }},
     {"the listener closes", [](dispatch_model& m) { return m.ask_inline(request_kind::close); }},
@@ -47,10 +48,10 @@ constexpr step alphabet[] = {
 
 /// One message is in the listener's hand, one waits for it, one for the other, two are on their
 /// way.
-bool prepare(dispatch_model& m)
+bool prepare(dispatch_model& m, bool local)
 {
-    m.add({.prefetch = 3});
-    m.add({.prefetch = 2, .listens = false});
+    m.add({.prefetch = 3, .local = local});
+    m.add({.prefetch = 2, .listens = false, .local = local});
     m.change(lifecycle_event::start);
     auto good = m.peer_reads() && m.peer_reads();
     for (auto const to : {0u, 0u, 1u})
@@ -61,7 +62,7 @@ bool prepare(dispatch_model& m)
 /// Goes on with each step that is possible after `path`. Counts what was looked at.
 class search {
 public:
-    search(dispatch_setting s, std::size_t depth) : setting_{s}, depth_{depth} {}
+    search(dispatch_setting s, std::size_t depth, bool local = true) : setting_{s}, depth_{depth}, local_{local} {}
 
     void run() { descend(); }
     std::size_t looked_at() const noexcept { return looked_at_; }
@@ -70,7 +71,7 @@ public:
 private:
     bool replay(dispatch_model& m) const
     {
-        if (!prepare(m))
+        if (!prepare(m, local_))
             return false;
         for (auto const s : path_)
             if (!alphabet[s].go(m))
@@ -101,6 +102,7 @@ private:
 
     dispatch_setting const setting_;
     std::size_t const depth_;
+    bool const local_;
     std::vector<std::size_t> path_;
     std::size_t looked_at_ = 0;
     std::string fault_;
@@ -120,6 +122,18 @@ TEST(DispatcherInterleavings, AllOfFiveStepsWithoutATransactionComeToAGoodEnd)
     s.run();
     EXPECT_EQ(s.fault(), "");
     EXPECT_GT(s.looked_at(), 30'000u);
+}
+
+TEST(DispatcherInterleavings, AllOfFourStepsWithRedeliveryByThePeerComeToAGoodEnd)
+{
+    for (auto const transacted : {true, false})
+        for (auto const rolls_back : {true, false}) {
+            search s{{.transacted = transacted, .messages = 6, .rollback_on_exception = rolls_back},
+                     4, false};
+            s.run();
+            EXPECT_EQ(s.fault(), "");
+            EXPECT_GT(s.looked_at(), 3'000u);
+        }
 }
 
 /// The walk through the table that a rollback and a commit take, and no other.

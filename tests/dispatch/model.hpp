@@ -33,7 +33,7 @@ struct dispatch_setting {
     std::uint32_t messages = 12;
     std::size_t delivered_max = 100;
     bool reconnects = false;
-    bool rollback_on_exception = false;
+    bool rollback_on_exception = true;
     std::chrono::seconds drain_timeout{10};
     bool ignores_drain = false;  // the peer
 };
@@ -42,6 +42,7 @@ struct dispatch_setting {
 struct dispatch_counts {
     unsigned finished = 0;
     unsigned redeliveries = 0;
+    unsigned local_redeliveries = 0;
     unsigned commits_after_failure = 0;
     unsigned refused_commits = 0;
     unsigned rollbacks_by_exception = 0;
@@ -59,6 +60,7 @@ public:
         bool modified_offered = true;
         bool settled = false;  // its messages come settled
         bool waits = false;
+        bool local = true;
     };
 
     explicit dispatch_model(dispatch_setting s)
@@ -102,7 +104,8 @@ public:
                        .browser = c.browser,
                        .modified_offered = c.modified_offered,
                        .waits = c.waits,
-                       .renews_only_halves = renews_only_halves(id)});
+                       .local = c.local,
+                       .renewal = {.miscounts_small_steps = renews_only_halves(id)}});
         return checked();
     }
     bool remove(std::size_t which)
@@ -144,23 +147,7 @@ public:
             return false;
         auto at = links_.begin();
         std::advance(at, static_cast<std::ptrdiff_t>(which % links_.size()));
-        auto& [id, l] = *at;
-        if (l.sent >= l.limit_at_peer)
-            return false;
-        auto const copies = l.how.browser && !l.how.settled;
-        auto const next = copies ? queue_.upper_bound(l.browsed) : queue_.begin();
-        if (next == queue_.end())
-            return false;
-        auto const n = *next;
-        ++l.sent;
-        if (copies) {
-            l.browsed = n;
-        } else {
-            queue_.erase(next);
-            ++(l.how.settled ? settled_sent_ : lent_);
-        }
-        to_us_.push_back([this, &l = l, n] { l.inbox.push_back({n, ++arrived_}); });
-        return true;
+        return send_on(at->second);
     }
     /// The peer reads what we have written first.
     bool peer_reads()
@@ -219,8 +206,10 @@ public:
     {
         if (!core_.in_hand() || inline_running())
             return false;
-        if (threw && !setting_.rollback_on_exception)
+        if (threw && !setting_.rollback_on_exception) {
             in_order_ = false;
+            links_[hand_->to].has_overtaken = true;
+        }
         auto const rolls_back =
             threw && setting_.rollback_on_exception && !hand_->over && core_.at() == service::idle;
         hand_->threw = threw;
@@ -371,7 +360,10 @@ public:
             && (!setting_.transacted || core_.delivered() < setting_.delivered_max))
             expect(queue_.empty() || (setting_.transacted && !declared_),
                    "messages are left that nobody gets");
-        expect(calls_.empty(), "a call does not return");
+        // At delivered_max, no credit fetches the returned message that the kept ones wait for.
+        auto const is_held_up = is_full() && std::ranges::any_of(live_, &message::lined_up);
+        for (auto const& c : calls_)
+            expect(is_held_up && c.r.kind == request_kind::barrier, "a call does not return");
         balance();
     }
 
@@ -386,6 +378,7 @@ private:
         bool told = false;
         bool seen = false;
         bool threw = false;
+        bool was_held_back = false;
     };
     struct parcel {
         std::uint32_t n = 0;
@@ -401,6 +394,8 @@ private:
         std::uint32_t browsed = 0;       // the last message copied
         std::uint64_t last_arrival = 0;  // delivered to its consumer
         std::optional<dispatch::detail::time_point> drain_due{};
+        bool has_overtaken = false;
+        bool has_returned = false;  // by a refused commit, so kept messages wait for those
     };
     struct call {
         explicit call(request_kind k) : r{k} {}
@@ -433,12 +428,14 @@ private:
     {
         expect(!is_full(), "credit is issued beyond delivered_max");
         expect(gets_ready_ || !renews_only_halves(of) || 2 * more >= links_[of].how.prefetch
-                   || links_[of].limit <= links_[of].received,
+                   || links_[of].limit <= links_[of].received || holds_back(of),
                "credit is left, and is renewed before half of the prefetch is free");
         limit(of, links_[of].limit + more);
     }
     void drain(consumer_id of, std::uint64_t round) override
     {
+        if (core_.at() == service::idle && core_.knows(of))  // It looks for returned messages.
+            to_peer_.push_back([this, of] { while (send_on(links_[of])) {} });
         if (setting_.ignores_drain) {
             links_[of].drain_due = now_ + setting_.drain_timeout;
             return;
@@ -486,13 +483,18 @@ private:
     {
         return static_cast<message const&>(it).n;
     }
+    bool keeps(dispatch::detail::item const& it) const override
+    {
+        return links_.at(it.to).how.local;
+    }
     dispatch::detail::time_point now() const override { return now_; }
 
     bool retire(dispatch::detail::item& it) override
     {
         auto& m = static_cast<message&>(it);
         expect(!std::exchange(m.told, true), "a message is answered twice");
-        expect(m.seen && !m.threw, "a commit accepts a message that has failed or is unseen");
+        expect(m.seen && !m.threw && !is_waiting(m),
+               "a commit accepts a message that has failed, is unseen or was rolled back");
         if (!m.copy)
             to_peer_.push_back([this, n = m.n] { provisional_.push_back(n); });
         return true;
@@ -506,6 +508,8 @@ private:
         auto const refused = !fail && (is_doomed || std::exchange(refuse_, false));
         if (!fail && !is_doomed)
             check_commit();
+        for (auto const* const m : live_)
+            links_[m->to].has_returned |= refused && m->retired && links_[m->to].how.local;
         to_peer_.push_back([this, fail, refused] {
             counts_.refused_commits += refused && !provisional_.empty();
             for (auto const n : std::exchange(provisional_, {}))
@@ -527,7 +531,7 @@ private:
     void check_commit()
     {
         for (auto const* const m : live_) {
-            if (!m->seen || m->told || m->settled)
+            if (is_waiting(*m) || m->told || m->settled)
                 continue;
             expect(m->threw, "a commit leaves out a delivered message");
             ++counts_.commits_after_failure;
@@ -548,11 +552,14 @@ private:
             expect(m.seen && !m.threw, "a message is accepted that has failed or is unseen");
         else
             due_.insert(m.n);
+        auto const& l = links_[m.to];
+        auto const counts = m.seen && l.how.modified_offered && !l.how.local;
         if (!m.copy && a != answer::accept)
-            expect(
-                a == (m.seen && links_[m.to].how.modified_offered ? answer::fail : answer::release),
-                "a message is returned with the wrong outcome");
-        if (in_rollback() && a != answer::accept) {
+            expect(a == (counts ? answer::fail : answer::release),
+                   "a message is returned with the wrong outcome");
+        expect(a == answer::accept || !l.how.local || !core_.knows(m.to) || is_closing(),
+               "a message is returned instead of being kept");
+        if (in_rollback() && a != answer::accept && !l.has_returned) {
             expect(m.arrival > last_released_, "a rollback releases out of order");
             last_released_ = m.arrival;
         }
@@ -596,6 +603,25 @@ private:
 
     // ---- what happens
 
+    bool send_on(link& l)
+    {
+        if (l.sent >= l.limit_at_peer)
+            return false;
+        auto const copies = l.how.browser && !l.how.settled;
+        auto const next = copies ? queue_.upper_bound(l.browsed) : queue_.begin();
+        if (next == queue_.end())
+            return false;
+        auto const n = *next;
+        ++l.sent;
+        if (copies) {
+            l.browsed = n;
+        } else {
+            queue_.erase(next);
+            ++(l.how.settled ? settled_sent_ : lent_);
+        }
+        to_us_.push_back([this, &l = l, n] { l.inbox.push_back({n, ++arrived_}); });
+        return true;
+    }
     bool any_handles()
     {
         for (std::size_t i = 0; i < links_.size(); ++i)
@@ -624,10 +650,16 @@ private:
                             [](call const& c) { return c.r.kind != request_kind::barrier; }),
                "a message is delivered while a call waits");
         expect(core_.state() == lifecycle::running, "a stopped dispatcher delivers");
-        m.seen = true;
+        counts_.local_redeliveries += std::exchange(m.seen, true);
+        m.threw = false;
         counts_.redeliveries += !m.copy && !seen_.insert(m.n).second;
         auto& l = links_[m.to];
-        expect(m.arrival > l.last_arrival, "a consumer's messages are out of order");
+        auto const is_older = [&](message const* other) {
+            return other->to == m.to && is_waiting(*other) && other->place < m.place;
+        };
+        expect(l.how.local ? l.has_overtaken || l.has_returned || std::ranges::none_of(live_, is_older)
+                           : m.arrival > l.last_arrival,
+               "a consumer's messages are out of order");
         l.last_arrival = m.arrival;
         // Of one queue with one consumer that never lost its place.
         if (links_.size() == 1 && in_order_ && !l.how.browser)
@@ -635,6 +667,28 @@ private:
         due_.erase(m.n);
     }
 
+    static bool is_waiting(message const& m)
+    {
+        return m.at == dispatch::detail::item::stage::waiting && !m.over;
+    }
+    bool holds_back(consumer_id id) const
+    {
+        return std::ranges::any_of(live_, [&](auto const* m) { return m->to == id && m->lined_up; });
+    }
+    /// By how many messages local redelivery may exceed the prefetch.
+    std::size_t kept_for(consumer_id id) const
+    {
+        std::size_t count = links_.at(id).has_returned ? 1 : 0;
+        for (auto const* const m : live_)
+            count += m->to == id && is_waiting(*m) && (m->seen || m->was_held_back) ? 1 : 0;
+        return count;
+    }
+    bool is_closing() const
+    {
+        return core_.closed() || std::ranges::any_of(calls_, [](call const& c) {
+                   return c.r.kind == request_kind::close && c.r.at == request::phase::running;
+               });
+    }
     bool is_full() const noexcept
     {
         return setting_.transacted && core_.delivered() >= setting_.delivered_max;
@@ -658,12 +712,18 @@ private:
 
     bool checked()
     {
+        for (auto* const m : live_) {
+            m->was_held_back |= m->lined_up;
+            if (m->seen && is_waiting(*m))
+                due_.insert(m->n);
+        }
         for (auto& c : calls_) {
             if (c.r.at != request::phase::done)
                 continue;
             if (c.r.kind == request_kind::barrier && !c.r.result)
                 for (auto* const m : live_)
-                    expect(!m->awaited || m->place > c.after,
+                    expect(!m->awaited || m->place > c.after || m->was_held_back
+ || (m->seen && links_[m->to].how.local),
                            "a barrier is through before a message that was there");
         }
         counts_.full_transactions += is_full();
@@ -674,12 +734,12 @@ private:
                 break;
             auto const& l = links_[id];
             expect(core_.credit(id) + core_.waiting(id)
-                       <= l.how.prefetch + (l.how.settled ? 99 : 0),
+                       <= l.how.prefetch + (l.how.settled ? 99 : kept_for(id)),
                    "more than the prefetch is granted");
-            if (core_.at() != service::idle)
+            if (core_.at() != service::idle || core_.is_stopping(id))
                 continue;
             expect(core_.credit(id) == l.limit - l.received, "the credit is miscounted");
-            expect(l.how.waits || is_full()
+            expect(l.how.waits || is_full() || holds_back(id)
                        || 2 * (core_.credit(id) + core_.waiting(id)) > l.how.prefetch,
                    "credit is not renewed although half of the prefetch is free");
         }

@@ -347,7 +347,10 @@ private:
         for (auto const* const m : held_)
             expect(m->told || m->is != validity::valid,
                    "a detach returns a message that is in use");
-        write([this] { take_all_back(); });
+        write([this] {
+            take_all_back();
+            for (auto const n : accepts_) lent_.insert(queue_.extract(n));
+        });
     }
     void hand_back(consumer_id) override { handed_back_ = true; }
     void forget(consumer_id) override {}

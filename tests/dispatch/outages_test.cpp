@@ -197,6 +197,23 @@ TEST(CurrentTransaction, ReportsSuccessOnlyForAConfirmedCommitOfAllItsWork)
     EXPECT_EQ(met.size(), 40U);
 }
 
+TEST(RedeliveryOrder, KeepsWaitingWhileEverySecondDrainBringsTheNextMessage)
+{
+    std::array<item, 4> returned;
+    item newer;
+    redelivery_order order;
+    for (std::size_t i = 0; i < returned.size(); ++i) order.note({.fingerprint = i, .arrival = i});
+    order.begin(10);
+    order.add(newer, 99);
+    for (std::size_t i = 0; i < returned.size(); ++i) {
+        order.on_source_empty();
+        ASSERT_EQ(order.next(), nullptr) << i;
+        order.add(returned[i], i);
+        ASSERT_EQ(order.next(), &returned[i]) << i;
+    }
+    EXPECT_EQ(order.next(), &newer);
+}
+
 TEST(RedeliveryOrder, StopsWaitingForAMessageThatWentElsewhere)
 {
     for (auto const is_source_empty : {false, true}) {

@@ -499,6 +499,22 @@ TEST(PrefetchOnArtemis, ReturnsByADetachWhereThatIsAllowedAndKeepsTheQueue)
         }
 }
 
+TEST(PrefetchOnArtemis, StaysUntilTheDeliveredMessagesAreAcknowledged)
+{
+    scene s{artemis};
+    dispatch::dispatcher d{s.session, {.mode = acknowledge::by_user, .timeout = short_close}};
+    auto const c = d.register_consumer(s.open(options_of(from::queue)));
+    s.prefetch(c, 2);
+    d.start();
+    c.receive(patience);
+    auto const is_refused =
+        testing::ThrowsMessage<boost::system::system_error>(testing::HasSubstr("acknowledge()"));
+    EXPECT_THAT([&] { d.unregister_consumer(c); }, is_refused);
+    EXPECT_THAT([&] { d.clear_consumers(); }, is_refused);
+    s.expect("accept 0", [&] { d.acknowledge(); });
+    s.expect("attach; detach 0; attach; detach 3", [&] { d.clear_consumers(); });
+}
+
 TEST(PrefetchOnArtemis, ReturnsByADetachAlsoIfTheProgramStillHasTheReceiver)
 {
     scene s{artemis};

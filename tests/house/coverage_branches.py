@@ -14,6 +14,8 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+# The files that count, below src/LAYER/. Much of the client's logic is in headers.
+PATTERNS = {'engine': ['*.cpp'], 'dispatch': ['*.cpp'], 'client': ['state/*.[ch]pp', 'driver/receiving/*.[ch]pp']}
 
 Condition = tuple[Path, int, int, int, int]  # file; line and column of its start and of its end
 Counts = dict[Condition, tuple[int, int]]  # how often it was true and false
@@ -22,7 +24,7 @@ Counts = dict[Condition, tuple[int, int]]  # how often it was true and false
 def count_outcomes(layer: str, programs: list[Path], profiles: list[Path]) -> Counts:
     merged = profiles[0].with_suffix('.profdata')
     subprocess.run([os.environ.get('LLVM_PROFDATA', 'llvm-profdata'), 'merge', '-o', merged, *profiles], check=True)
-    sources = sorted((ROOT / 'src' / layer).glob('*.cpp'))
+    sources = {path for pattern in PATTERNS[layer] for path in (ROOT / 'src' / layer).glob(pattern)}
     report = subprocess.check_output([
         os.environ.get('LLVM_COV', 'llvm-cov'), 'export', '-skip-functions', '-skip-expansions',
         f'-instr-profile={merged}', programs[0], *(f'-object={program}' for program in programs[1:])])
@@ -53,7 +55,7 @@ def describe(condition: Condition, outcome: str) -> str:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('layer')
+    parser.add_argument('layer', choices=PATTERNS)
     parser.add_argument('profiles', type=Path, help='a folder with unit-*.profraw and property-*.profraw')
     parser.add_argument('programs', type=Path, nargs='+', help='the test programs that wrote them')
     options = parser.parse_args()

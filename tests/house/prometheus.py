@@ -17,9 +17,10 @@ with subprocess.Popen([sys.argv[1], '', '0', str(PAGES)], stdout=subprocess.PIPE
     finally:
         program.kill()  # nothing, if it has ended
 values = dict(re.findall(r'^(sluice_\w+) (\d+)$', page, re.M))
-types = re.findall(r'^# TYPE (sluice_\w+) counter$', page, re.M)
+types = re.findall(r'^# TYPE (sluice_\w+) (?:counter|gauge)$', page, re.M)
 assert sorted(types) == sorted(values), page
 assert values['sluice_transfers_written_total'] == '1', page
 assert values['sluice_transfers_received_total'] == '1', page
 assert int(values['sluice_bytes_written_total']) > 100, page
+assert values['sluice_consumer_stalled'] == values['sluice_consumer_set_aside'] == '0', page
 assert values['sluice_flow_mismatches_total'] == '0', page

@@ -53,7 +53,8 @@ DRIVER_PARTS = {
 # These include senders and receivers, so that the path of a message has no indirect call.
 MESSAGE_PATH = ('command', 'command_loop', 'session_handlers')
 # Private headers that the layers above their own may include.
-SHARED_INTERNALS = {'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/cxx20.hpp', 'sluice/codec/detail/wire.hpp',
+SHARED_INTERNALS = {'sluice/client/detail/credit_renewal.hpp', 'sluice/client/detail/prefetch_size.hpp',
+                    'sluice/client/detail/spawn.hpp', 'sluice/codec/detail/cxx20.hpp', 'sluice/codec/detail/wire.hpp',
                     'sluice/net/detail/thread.hpp', 'sluice/client/detail/build_check.hpp'}
 # The layers that know no socket, thread, lock, clock, randomness, stream or log.
 PURE = ('codec', 'engine', 'audit')

@@ -43,9 +43,8 @@ TEST_F(ChannelHub, ASendIsAcceptedWhenItGetsASlot)
     EXPECT_EQ(a.take(), "2:accepted 3:accepted");
     r.recv(b, 2, 2);
     EXPECT_EQ(b.take(), "2=v#1");
-    EXPECT_EQ(a.take(), "") << "the slot is that of the value until its acknowledgement";
+    EXPECT_EQ(a.take(), "4:accepted") << "a received value frees its slot";
     r.ack(b, 1, 1);
-    EXPECT_EQ(a.take(), "4:accepted");
     EXPECT_EQ(r.state(b, 2), "size=2,buffered=2,unacknowledged=0,senders=0,receivers=0,handles=2");
     r.recv(b, 3, 2, 10);
     EXPECT_EQ(b.take(), "3=w#2+ 3=x#3");
@@ -480,10 +479,9 @@ TEST_F(ChannelHub, DestroyEndsEverythingAndNothingBringsItBack)
     auto const before = r.channels.at(1);
     r.send(a, 2, 1, "v");
     r.recv(b, 2, 2);
-    r.send(a, 3, 1, "w");
     r.recv(b, 3, 2);
     r.end(b, 4, 2, ending::destroy);
-    EXPECT_EQ(a.take(), "2:accepted 3:destroyed");
+    EXPECT_EQ(a.take(), "2:accepted");
     EXPECT_EQ(b.take(), "2=v#1 3:destroyed 4:ok");
     EXPECT_EQ(r.hub.count().channels + r.hub.count().handles + r.hub.count().values, 0u);
     r.send(a, 5, 1, "x");
@@ -499,6 +497,16 @@ TEST_F(ChannelHub, DestroyEndsEverythingAndNothingBringsItBack)
     r.channels[1] = before;
     r.send(a, 9, 1, "late");
     EXPECT_EQ(a.take(), "9:destroyed");
+    EXPECT_EQ(left(), nothing_of_channels);
+}
+
+TEST_F(ChannelHub, DestroyEndsASendThatWaitsForASlot)
+{
+    both({.capacity = 1});
+    r.send(a, 2, 1, "v");
+    r.send(a, 3, 1, "w");
+    r.end(b, 2, 2, ending::destroy);
+    EXPECT_EQ(a.take(), "2:accepted 3:destroyed");
     EXPECT_EQ(left(), nothing_of_channels);
 }
 
@@ -519,16 +527,26 @@ TEST_F(ChannelHub, DestroyEndsWhatWaitsForItsPickupToo)
     EXPECT_EQ(left(), nothing_of_channels);
 }
 
-TEST_F(ChannelHub, StopEndsThisHandleOnly)
+TEST_F(ChannelHub, StopEndsASendThatWaitsForASlot)
 {
     both({.capacity = 1});
     r.send(a, 2, 1, "v");
     r.send(a, 3, 1, "w");
+    r.end(a, 4, 1, ending::stop);
+    EXPECT_EQ(a.take(), "2:accepted 3:stopped 4:ok");
+    r.recv(b, 2, 2, 10);
+    EXPECT_EQ(b.take(), "2=v#1");
+}
+
+TEST_F(ChannelHub, StopEndsThisHandleOnly)
+{
+    both({.capacity = 1});
+    r.send(a, 2, 1, "v");
     r.recv(a, 4, 1);
     r.recv(b, 2, 2);
     r.recv(a, 5, 1);
     r.end(a, 6, 1, ending::stop);
-    EXPECT_EQ(a.take(), "2:accepted 4=v#1 3:stopped 5:stopped 6:ok");
+    EXPECT_EQ(a.take(), "2:accepted 4=v#1 5:stopped 6:ok");
     EXPECT_EQ(b.take(), "2=v#1*1") << "what it held goes back";
     r.ack(a, 1, 1);
     r.send(a, 7, 1, "x");
@@ -662,8 +680,9 @@ TEST_F(ChannelHub, PermissionsAreAskedForWhatIsDone)
 TEST_F(ChannelHub, PermissionsThatAreTakenAwayEndWhatWaits)
 {
     both({.capacity = 1});
+    ASSERT_EQ(r.open(a, 3, "y", {}), "1:opened");
     r.send(a, 2, 1, "v");
-    r.send(a, 3, 1, "w");
+    r.send(a, 3, 3, "w");
     r.recv(b, 2, 2);
     r.recv(b, 3, 2);
     r.select(b, 4, {protocol::recv_case{.channel = r.channels.at(2), .max = 1, .handle = {}}});

@@ -355,9 +355,20 @@ TEST_F(Redis, AValueThatUsesUpItsTriesIsLoggedAndOutlivesItsChannel)
     c.send(2);
     c.recv_ack()->fail();
     c.recv_ack()->reject("unwanted");
-    EXPECT_THAT(log.wait_for("used up its tries"), HasSubstr("sluice:{c}:dead:c.dead"));
+    EXPECT_THAT(log.wait_for("used up its tries"), HasSubstr("c.dead"));
     c.destroy();
     EXPECT_EQ(server->command("XLEN sluice:{c}:dead:c.dead"), ":2");
+}
+
+TEST_F(Redis, AValueWhoseLastTryExpiresIsLoggedByTheClientThatNoticesIt)
+{
+    auto const c =
+        open({.capacity = 4, .visibility_timeout = 50ms, .tries_max = 1, .dead_letter = "late"});
+    c.send(1);
+    c.close();
+    auto const held = c.recv_ack();
+    EXPECT_EQ(c.recv(20s), std::nullopt);
+    EXPECT_THAT(log.wait_for("used up its tries"), HasSubstr("sluice:{c}:dead:late"));
 }
 
 TEST_F(Redis, AMinimumOfReplicasAppliesWhenNoneIsOnline)

@@ -38,6 +38,7 @@ public:
     unsigned parked_closes = 0;
     unsigned selects_met = 0;
     unsigned returned = 0;
+    unsigned more_workers_than_slots = 0;
 
     channel_world(std::uint32_t capacity_0, std::uint32_t capacity_1, std::uint64_t seed)
         : hub_{outside_, seed, {}}
@@ -170,7 +171,7 @@ private:
         std::map<std::uint64_t, std::string> ready;  // by order
         std::set<std::string> held;                  // accepted, at a receiver
         std::set<std::string> unpicked;
-        std::uint64_t used() const { return ready.size() + held.size(); }
+        std::size_t accepted_now = 0;                // in the step that is being judged
         bool drained() const { return ready.empty() && held.empty() && unpicked.empty(); }
     };
     struct value {
@@ -179,6 +180,7 @@ private:
         std::uint32_t tries = 0;
         bool accepted = false;
         bool gone = false;
+        std::uint64_t accepted_in = 0;  // the step; 0 once a delivery has shown its order
         std::pair<unsigned, protocol::request_id> asked{};
     };
     struct wait {
@@ -257,6 +259,7 @@ private:
     void before(world_client& c, protocol::request const& r);
     void go_back(std::string const& v, bool count_try);
     void picked(std::string const& name);
+    void learn_order(value& next);
     void judge();
     void accepted(world_client& c, protocol::request_id id, std::uint32_t index);
     void on_value(world_client& c, protocol::delivered const& d, std::string const& text);
@@ -276,6 +279,7 @@ private:
     std::map<std::pair<unsigned, protocol::token>, std::string> holders_;
     std::vector<std::pair<event, std::string>> events_;
     std::uint64_t last_order_ = 0;
+    std::uint64_t step_ = 0;
 };
 
 inline void world_client::send(protocol::reply const& r)
@@ -367,6 +371,7 @@ inline void channel_world::go_back(std::string const& name, bool count_try)
 inline void channel_world::judge()
 {
     auto const all = std::exchange(events_, {});
+    ++step_;
     // Acceptances are told in batches: they come first in the order of what was decided.
     for (auto const& [e, text] : all) {
         if (auto const* const a = std::get_if<protocol::accepted>(&e.second))
@@ -382,9 +387,11 @@ inline void channel_world::judge()
         if (auto const* const d = std::get_if<protocol::done>(&e.second))
             on_done(*e.first, *d);
     }
-    for (auto const& m : model_)
-        if (m.capacity != 0 && m.used() > m.capacity)
-            wrong("more values than slots");
+    for (auto& m : model_) {
+        if (std::exchange(m.accepted_now, 0) != 0 && m.ready.size() > m.capacity)
+            wrong("a send is accepted without a slot");
+        more_workers_than_slots += m.capacity != 0 && m.held.size() > m.capacity ? 1U : 0U;
+    }
     for (auto const& [key, w] : waiting_) {
         if (w.pending)
             continue;
@@ -417,9 +424,26 @@ inline void channel_world::accepted(world_client& c, protocol::request_id id, st
         v.accepted = true;
         v.order = ++last_order_;
         m.ready.emplace(v.order, name);
+        v.accepted_in = step_;
+        ++m.accepted_now;
     }
     waiting_.erase({c.number, id});
     c.unanswered.erase(asked);
+}
+
+/// A batch frees several slots. The replies do not show in which order different clients got them.
+inline void channel_world::learn_order(value& next)
+{
+    auto& ready = model_[next.channel].ready;
+    auto const step = std::exchange(next.accepted_in, 0);
+    for (auto at = ready.find(next.order); step != 0 && at != ready.end() && at != ready.begin();
+         --at) {
+        auto& before = values_.at(std::prev(at)->second);
+        if (before.accepted_in != step || before.asked.first == next.asked.first)
+            return;
+        std::swap(before.order, next.order);
+        std::swap(std::prev(at)->second, at->second);
+    }
 }
 
 inline void channel_world::on_value(world_client& c, protocol::delivered const& d,
@@ -447,6 +471,7 @@ inline void channel_world::on_value(world_client& c, protocol::delivered const& 
         v.order = ++last_order_;
         m.unpicked.insert(text);
     } else {
+        learn_order(v);
         if (m.ready.empty() || m.ready.begin()->second != text)
             wrong(text + " is not the first");
         m.ready.erase(v.order);
@@ -503,7 +528,7 @@ inline bool channel_world::is_ready(std::pair<unsigned, protocol::request_id> co
         return false;
     };
     if (!r)
-        return m.closed || (m.capacity == 0 ? met() : m.used() < m.capacity);
+        return m.closed || (m.capacity == 0 ? met() : m.ready.size() < m.capacity);
     return !m.ready.empty() || (m.closed && m.drained()) || (m.capacity == 0 && met());
 }
 

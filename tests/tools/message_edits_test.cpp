@@ -1,6 +1,5 @@
 // The changes that `sluice move` makes to a message, and what it takes for the same message.
 #include "client/state/returned_messages.hpp"
-#include "tools/common/delivery_time_trial.hpp"
 #include "tools/move/message_edits.hpp"
 
 #include <sluice/codec/message.hpp>
@@ -60,57 +59,70 @@ TEST(MoveEdits, OnlyAnExistingPropertyIsReplaced)
     EXPECT_EQ(content, encoded(expected));
 }
 
-TEST(MoveEdits, RemovingAnAnnotationChangesNothingElse)
+/// The message after a move, which a restore must equal.
+message after_hop(message m, std::string const& product = "", bool keeps_duplicate_id = false)
+{
+    client::remote_open target;
+    target.product = product;
+    last_hop_filter const filter{target, keeps_duplicate_id};
+    auto const whole = encoded(m);
+    message_view view;
+    EXPECT_FALSE(decode(bytes_view{whole}, view));
+    auto front = whole;
+    filter.apply(front, whole, view);
+    message moved;
+    EXPECT_FALSE(decode(bytes_view{front}, moved));
+    filter.apply(m, true);
+    EXPECT_EQ(encoded(m), encoded(moved));
+    return moved;
+}
+
+message routed()
 {
     auto m = order();
-    m.message_annotations["x-cc"] = "audit";
-    auto const content = encoded(m);
-    message_view view;
-    ASSERT_FALSE(decode(bytes_view{content}, view));
-    auto const edited = without_annotation(content, view, "x-cc");
-    message result;
-    ASSERT_FALSE(decode(bytes_view{edited}, result));
-    EXPECT_EQ(encoded(result), encoded(order()));
+    for (auto const* const name : {"x-cc", "x-opt-delivery-delay", "x-opt-delivery-repeat"})
+        m.message_annotations[name] = 1;
+    for (auto const* const name : {"AMQ_SCHEDULED_CRON", "_AMQ_DUPL_ID"})
+        m.application_properties[name] = "1";
+    return m;
+}
+
+TEST(MoveEdits, WhatActedOnTheLastHopIsRemovedAndNothingElse)
+{
+    EXPECT_EQ(encoded(after_hop(routed())), encoded(order()));
+    EXPECT_EQ(encoded(after_hop(redelivered())), encoded(redelivered()));
+    EXPECT_TRUE(after_hop(routed(), "", true).application_properties.contains("_AMQ_DUPL_ID"));
+}
+
+TEST(MoveEdits, AWrittenMessageKeepsItsRouteAndSchedule)
+{
+    auto m = routed();
+    last_hop_filter{}.apply(m, false);
+    EXPECT_EQ(encoded(m), encoded(routed()));
+}
+
+TEST(MoveEdits, TheKindOfTheDestinationStaysForJmsExceptOnArtemis)
+{
+    auto m = order();
+    m.message_annotations["x-opt-jms-dest"] = std::int8_t{1};
+    EXPECT_EQ(encoded(after_hop(m)), encoded(m));
+    EXPECT_EQ(encoded(after_hop(m, "apache-activemq-artemis")), encoded(order()));
 }
 
 TEST(MoveEdits, OnlyADeliveryTimeThatHasPassedIsRemoved)
 {
-    auto const edited = [](value time, value not_before = {}) -> std::optional<message> {
+    constexpr std::int64_t far = 400'000'000'000'000;
+    for (auto const* const name : {"x-opt-delivery-time", "x-opt-scheduled-enqueue-time"}) {
         auto m = order();
-        m.message_annotations["x-opt-delivery-time"] = std::move(time);
-        if (!not_before.is_null())
-            m.message_annotations["x-qpid-not-valid-before"] = std::move(not_before);
-        auto const content = without_passed_delivery_time(encoded(m), timestamp{1000});
-        if (!content || decode(bytes_view{*content}, m))
-            return std::nullopt;
-        return m;
-    };
-    EXPECT_EQ(encoded(edited(1000).value()), encoded(order()));
-    EXPECT_EQ(encoded(edited(std::int64_t{1}, 999u).value()), encoded(order()));
-    for (auto const& time : {value{1001}, value{0}, value{timestamp{1}}, value{"1"}})
-        EXPECT_FALSE(edited(time)) << to_string(time);
-    EXPECT_FALSE(edited(1, 1001));
-}
-
-TEST(MoveEdits, ADeliveryTimeIsRemovedOnlyAfterTheTargetHasRefusedOne)
-{
-    using step = delivery_time_trial::step;
-    using result = delivery_time_trial::result;
-    for (unsigned answers = 0; answers < 3 * 3 * 3 * 3; ++answers) {
-        delivery_time_trial trial{true};
-        auto known = result::failed;
-        for (unsigned rest = answers, n = 0; n < 4; ++n, rest /= 3) {
-            auto const next = trial.on_passed_time();
-            EXPECT_EQ(next == step::remove_time, known == result::refused_time);
-            EXPECT_EQ(next == step::try_unchanged, known == result::failed);
-            ASSERT_EQ(trial.is_running(), next == step::try_unchanged);
-            if (trial.is_running()) {
-                known = static_cast<result>(rest % 3);
-                EXPECT_EQ(trial.on_result(known), known == result::refused_time);
-            }
+        for (auto const& time : {value{1000}, value{timestamp{1000}}}) {
+            m.message_annotations[name] = time;
+            EXPECT_EQ(encoded(after_hop(m)), encoded(order()));
+        }
+        for (auto const& time : {value{far}, value{timestamp{far}}}) {
+            m.message_annotations[name] = time;
+            EXPECT_EQ(encoded(after_hop(m)), encoded(m));
         }
     }
-    EXPECT_EQ(delivery_time_trial{false}.on_passed_time(), step::send);
 }
 
 TEST(MoveEdits, AMalformedMessageIsNotChangedOrTrusted)

@@ -40,6 +40,9 @@ struct scenario {
     ms notice_delay{0};               // until the broker notices a cut
     std::size_t produced = 0;         // the last messages, which arrive during the move
     ms produce_interval{0};
+    std::set<std::size_t> expired{};
+    bool expire_on_their_way = false;
+    ms round_trip{0};
 };
 
 class dice {
@@ -73,8 +76,8 @@ scenario generate(dice d)
     s.traits = {.may_loop = s.counts == counting::browsed || d.one_in(2),
                 .drains_early = d.one_in(3),
                 .reconnects = d.one_in(2),
-                .round_trip = d.pick({0ms, 60ms, 400ms}),
                 .hold_time = 8s};
+    s.round_trip = d.pick({0ms, 60ms, 400ms});
     s.identical = d.one_in(4);
     s.loops = s.traits.may_loop && s.counts != counting::none && s.limits.until_empty
               && !s.limits.count && d.one_in(3);
@@ -91,8 +94,12 @@ scenario generate(dice d)
     s.loop_delay = d.pick({0ms, 30ms, 900ms});
     // A cut duplicates messages, and loop_guard needs this hint to end a long loop of duplicates.
     s.traits.has_target_name = s.loops && (s.identical || d.one_in(2) || !s.cuts.empty());
-    s.traits.cannot_drain = !s.traits.drains_early && d.one_in(5);
     s.traits.may_route_back = s.counts == counting::browsed && s.loop_delay == 0ms && d.one_in(2);
+    auto const expiring = s.identical ? 0u : d.pick({0u, 0u, 0u, 1u, 2u, 30u});
+    for (std::size_t id = 0; id < s.sizes.size(); ++id)
+        if (expiring != 0 && d.one_in(expiring))
+            s.expired.insert(id);
+    s.traits.limits_deliveries = !s.traits.keeps_messages && d.one_in(3);
     return s;
 }
 
@@ -149,8 +156,8 @@ private:
                 what();
         });
     }
-    void to_broker(step const& what) { carry(awake(now_ + s_.traits.round_trip / 2), what); }
-    void to_client(step const& what) { carry(now_ + s_.traits.round_trip / 2, what); }
+    void to_broker(step const& what) { carry(awake(now_ + s_.round_trip / 2), what); }
+    void to_client(step const& what) { carry(now_ + s_.round_trip / 2, what); }
 
     void dispatch()
     {
@@ -161,12 +168,11 @@ private:
         }
     }
 
-    void grant(std::uint32_t more)
+    void grant(std::uint64_t more)
     {
         to_broker([this, more] {
             credit_ += more;
-            if (!s_.traits.drains_early || ++grants_ % 3 != 0 || !s_.limits.until_empty)
-                dispatch();
+            dispatch();
         });
     }
 
@@ -182,12 +188,15 @@ private:
             --lost_links_;
             dispatch();
         });
-        if (std::exchange(draining_, false))
-            drained_ = false;
+        is_connected_ = false;
         plan_.on_connection(false);
-        carry(now_ + 200ms, [this, credit = plan_.on_source_lost(false, time())] {
+        plan_.on_source_lost(false, time());
+        carry(now_ + 200ms, [this] {
+            is_connected_ = true;
             plan_.on_connection(true);
-            grant(credit);
+            grant(requested_);
+            if (is_asking_)
+                ask();
         });
     }
 
@@ -201,14 +210,20 @@ private:
 
     void take(std::size_t id)
     {
+        --requested_;
+        is_asking_ = false;
         EXPECT_LT(bytes_, move_plan::bytes_max);
         EXPECT_LT(in_flight_++, s_.limits.window);
         bytes_ += s_.sizes[id];
         plan_.loops().on_taken(fingerprint(id));
-        auto const ticket = plan_.on_delivery(s_.sizes[id], fingerprint(id), time());
-        events_.emplace(now_ + s_.target_delay, [this, id, ticket, link = link_] {
+        auto ticket = plan_.on_delivery(s_.sizes[id], fingerprint(id), time());
+        ticket.is_old = s_.expired.contains(id) && !s_.expire_on_their_way;
+        auto const on_outcome = [this, id, ticket, link = link_] {
             --in_flight_;
             bytes_ -= s_.sizes[id];
+            if (s_.expired.contains(id))
+                return plan_.on_outcome(ticket, send_result::expired, time(),
+                                        [&] { return accept(id, link); });
             auto const failure = id % 2 == 0 ? send_result::refused : send_result::unknown;
             if (id != s_.refused)
                 target_.insert(id);
@@ -219,7 +234,11 @@ private:
                     ready_.push_back(id);
                     dispatch();
                 });
-        });
+        };
+        if (s_.expired.contains(id))
+            on_outcome();
+        else
+            events_.emplace(now_ + s_.target_delay, on_outcome);
         if (std::ranges::count(s_.cuts, ticket.number) != 0)
             cut();
     }
@@ -236,30 +255,29 @@ private:
     {
         source_report report;
         auto const before = inbox_.size();
-        pass(s_.traits.round_trip / 2);
+        pass(s_.round_trip / 2);
         if (s_.counts == counting::exact && is_paused(now_))
             report = {.answered = false, .ready = 0};
         else if (s_.counts == counting::exact)
             report = {.ready = ready_.size(), .other_consumers = lost_links_};
         else if (s_.counts == counting::browsed && must_count)
             report = browse();
-        pass(s_.traits.round_trip / 2);
+        pass(s_.round_trip / 2);
         if (inbox_.size() != before)
             plan_.on_traffic(time());
         plan_.on_report(report, time());
     }
 
-    void drain()
+    /// As receive_unless_empty(): a message that is sent before the answer ends the call first.
+    void ask()
     {
-        EXPECT_FALSE(s_.traits.cannot_drain);
-        draining_ = true;
-        to_broker([this] {
-            credit_ = 0;
-            to_client([this] {
-                draining_ = false;
-                drained_ = true;
-            });
-        });
+        auto const answer = [this, question = ++questions_] {
+            if (question == questions_ && inbox_.empty() && std::exchange(is_asking_, false))
+                plan_.on_empty(true);
+        };
+        if (is_connected_)
+            carry(now_ + (s_.traits.drains_early ? 1100ms : 10ms),
+                  [=, this] { to_broker([=, this] { to_client(answer); }); });
     }
 
     void advance()
@@ -269,13 +287,14 @@ private:
             inbox_.pop_front();
             take(id);
         }
-        if (plan_.can_take() && drained_)
-            plan_.on_drained(*std::exchange(drained_, std::nullopt), time());
+        if (plan_.can_take() && !is_asking_ && plan_.begin_receive()) {
+            is_asking_ = true;
+            ask();
+        }
         auto const action = plan_.next(time());
+        requested_ += action.credit;
         if (action.what == kind::grant)
             grant(action.credit);
-        else if (action.what == kind::drain)
-            drain();
         else if (action.what != kind::none)
             inspect(action.what == kind::count);
     }
@@ -293,11 +312,12 @@ private:
     std::size_t sent_ = 0;
     std::size_t in_flight_ = 0;
     std::size_t bytes_ = 0;
-    unsigned grants_ = 0;
+    std::uint64_t requested_ = 0;  // The receiver grants it again after a loss.
+    unsigned questions_ = 0;
     unsigned link_ = 0;
     unsigned lost_links_ = 0;
-    bool draining_ = false;
-    std::optional<bool> drained_;
+    bool is_connected_ = true;
+    bool is_asking_ = false;
 };
 
 /// Whether nothing in the scenario justifies a failure.
@@ -307,8 +327,14 @@ bool must_succeed(scenario const& s)
     auto const hides_its_end =
         s.loops && s.counts == counting::browsed
         && (s.sizes.size() >= page || !s.cuts.empty() || s.traits.may_route_back);
-    return !hides_its_end && !s.refused && !s.withholds && !s.limits.timeout
-           && (!s.limits.count || (*s.limits.count <= s.sizes.size() && is_countable));
+    if (s.traits.limits_deliveries && s.expired.size() > move_plan::old_max)
+        return false;
+    std::size_t held = 0;
+    for (auto const id : s.expired) held += s.sizes[id] + move_plan::delivery_bytes;
+    return !hides_its_end && held <= move_plan::expired_bytes_max && !s.refused && !s.withholds
+           && !s.limits.timeout
+           && (!s.limits.count
+               || (*s.limits.count <= s.sizes.size() - s.expired.size() && is_countable));
 }
 
 TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
@@ -324,14 +350,19 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
         if (w.plan().verdict() == move_verdict::complete) {
             EXPECT_GE(w.stored(), s.limits.count.value_or(s.sizes.size()));
             EXPECT_FALSE(s.loops && s.traits.may_route_back && !s.sizes.empty());
+            EXPECT_FALSE(s.traits.limits_deliveries && w.plan().totals().expired != 0);
+        } else if (w.plan().verdict() == move_verdict::left_expired) {
+            EXPECT_FALSE(s.expired.empty());
+            EXPECT_GE(w.stored(), s.limits.count.value_or(s.sizes.size() - s.expired.size()));
         } else {
             EXPECT_FALSE(must_succeed(s)) << static_cast<int>(*w.plan().verdict());
         }
         if (s.limits.count && s.cuts.empty()) {
-            EXPECT_LE(w.deliveries(), *s.limits.count);
+            EXPECT_LE(w.deliveries(), *s.limits.count + s.expired.size());
         }
         if (s.loops && s.cuts.empty() && s.sizes.size() < page) {
-            EXPECT_LE(w.deliveries(), (s.traits.may_route_back ? 3u : 1u) * s.sizes.size());
+            auto const passes = s.expired.empty() ? 3u : 4u;
+            EXPECT_LE(w.deliveries(), (s.traits.may_route_back ? passes : 1u) * s.sizes.size());
         }
         if (!s.identical && !s.loops) {
             EXPECT_LE(w.plan().totals().moved, w.stored());
@@ -340,22 +371,49 @@ TEST(MovePlan, LosesNothingAndSucceedsOnlyWithEveryRequestedMessageInTheTarget)
     EXPECT_TRUE(seeds.count < 1000 || seen.size() >= 7) << "too few kinds of ending occur";
 }
 
+TEST(MovePlan, PassesExpiredMessagesInFewRoundTripsAndHoldsOnlySoMany)
+{
+    scenario s{.sizes = std::vector<std::size_t>(1001, 100), .round_trip = 400ms};
+    for (std::size_t id = 0; id < 1000; ++id) s.expired.insert(id);
+    world const small{s};
+    EXPECT_EQ(small.stored(), 1u);
+    EXPECT_EQ(small.plan().totals().expired, 1000u);
+    EXPECT_LT(small.took(), 20 * s.round_trip);
+
+    s.sizes.assign(1001, move_plan::expired_bytes_max / 100);
+    world const large{s};
+    EXPECT_EQ(large.plan().verdict(), move_verdict::too_many_expired);
+    EXPECT_EQ(large.plan().totals().expired, 100u);
+}
+
+TEST(MovePlan, HoldsFewOldExpiredMessagesWhereEachReturnCounts)
+{
+    scenario s{.traits = {.limits_deliveries = true}, .sizes = std::vector<std::size_t>(600, 100)};
+    for (std::size_t id = 0; id < 500; ++id) s.expired.insert(id);
+    world const old{s};
+    EXPECT_EQ(old.plan().verdict(), move_verdict::too_many_expired);
+    EXPECT_EQ(old.deliveries(), move_plan::old_max + 1);
+
+    s.expire_on_their_way = true;
+    world const expiring{s};
+    EXPECT_EQ(expiring.plan().verdict(), move_verdict::left_expired);
+    EXPECT_EQ(expiring.stored(), 100u);
+}
+
 TEST(MovePlan, DoesNotTakeAProducerOfIdenticalMessagesForARouteBack)
 {
     for (std::uint64_t seed = 0; seed < 300; ++seed) {
         dice d{seed};
         auto const backlog = d.pick({1u, 2u, 30u, 100u});
         auto const produced = d.below(40);
-        world const w{{.traits = {.may_loop = true,
-                                  .may_route_back = true,
-                                  .drains_early = true,
-                                  .round_trip = d.pick({0ms, 60ms, 400ms})},
+        world const w{{.traits = {.may_loop = true, .may_route_back = true, .drains_early = true},
                        .sizes = std::vector<std::size_t>(backlog + produced, 100),
                        .counts = counting::browsed,
                        .identical = true,
                        .target_delay = d.pick({0ms, 700ms, 5000ms}),
                        .produced = produced,
-                       .produce_interval = d.pick({10ms, 300ms, 700ms, 1500ms, 5000ms})}};
+                       .produce_interval = d.pick({10ms, 300ms, 700ms, 1500ms, 5000ms}),
+                       .round_trip = d.pick({0ms, 60ms, 400ms})}};
         ASSERT_EQ(w.plan().verdict(), move_verdict::complete) << "seed " << seed;
         ASSERT_GE(w.stored(), backlog) << "seed " << seed;
     }
@@ -364,8 +422,7 @@ TEST(MovePlan, DoesNotTakeAProducerOfIdenticalMessagesForARouteBack)
 TEST(MovePlan, MovesAWindowInEachRoundTripAtAnyDistance)
 {
     for (auto const distance : {60ms, 120ms, 600ms}) {
-        world const w{
-            {.traits = {.round_trip = distance}, .sizes = std::vector<std::size_t>(20'000, 100)}};
+        world const w{{.sizes = std::vector<std::size_t>(20'000, 100), .round_trip = distance}};
         EXPECT_EQ(w.stored(), 20'000u);
         EXPECT_LT(w.took(), 16 * (distance + 20ms));
     }
@@ -394,8 +451,8 @@ TEST(MovePlan, FailsIfTheSourceNeverAnswers)
     move_plan::time_point const start;
     move_plan plan{{}, {}, start};
     ASSERT_EQ(plan.next(start).what, kind::grant);
-    ASSERT_EQ(plan.next(start + 1s).what, kind::drain);
-    plan.on_drained(false, start + 31s);
+    ASSERT_TRUE(plan.begin_receive());
+    plan.on_empty(false);
     EXPECT_EQ(plan.verdict(), move_verdict::drain_unanswered);
 }
 

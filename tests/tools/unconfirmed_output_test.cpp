@@ -2,6 +2,7 @@
 #include "support/seed_range.hpp"
 #include "tools/messages/output_window.hpp"
 #include "tools/messages/pipe_progress.hpp"
+#include "tools/messages/reader_watch.hpp"
 #include "tools/messages/unconfirmed_output.hpp"
 
 #include <gtest/gtest.h>
@@ -103,6 +104,54 @@ TEST(PipeProgress, CountsNoUnreadByteAndCatchesUpBesideAnotherWriter)
         }
         EXPECT_EQ(pipe.sample(), pipe.written);
     }
+}
+
+TEST(PipeProgress, DoesNotTakeAPipeThatAnotherWriterKeepsFullForUntouched)
+{
+    pipe_progress alone;
+    pipe_progress shared;
+    for (std::uint64_t const written : {2u, 2u, 4096u}) {
+        alone.on_sample(written, written);
+        shared.on_sample(written, 4096);
+        EXPECT_TRUE(alone.is_untouched());
+        EXPECT_FALSE(shared.is_untouched());
+    }
+}
+
+TEST(ReaderWatch, GivesUpOnlyOnAReaderThatNeverReadsOrThatPausesAfterASignal)
+{
+    using verdict = reader_watch::verdict;
+    auto const seeds = test::seeds_from_environment(500);
+    for (auto seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
+        SCOPED_TRACE("SLUICE_SEED=" + std::to_string(seed));
+        std::mt19937_64 random{seed};
+        auto const ticks = [&](unsigned below) { return static_cast<int>(random() % below); };
+        // In tenths of a second. The reader takes something after each job, from `first` to `last`.
+        auto const first = ticks(100);
+        auto const last = first + ticks(600);
+        auto const job = 1 + ticks(20);
+        auto const signal = ticks(400);
+        reader_watch watch{5.0};
+        auto const keeps_waiting = ticks(4) == 0;
+        if (keeps_waiting)
+            watch.keep_waiting();
+        std::uint64_t taken = 0;
+        auto latest = 0;
+        for (auto now = 0;; ++now) {
+            if (now >= first && now <= last && (now - first) % job == 0) {
+                ++taken;
+                latest = now;
+            }
+            auto const what =
+                watch.on_wait(taken, now >= signal, reader_watch::time_point{now * 100ms});
+            ASSERT_EQ(what == verdict::never_read,
+                      !keeps_waiting && now < signal && now < first && now >= 50);
+            ASSERT_EQ(what == verdict::paused, now - std::max(signal, latest) >= 10);
+            if (what != verdict::wait)
+                break;
+        }
+    }
+    EXPECT_EQ(reader_watch{}.first_read_max(), 30s);
 }
 
 TEST(OutputWindow, NeverExceedsTheConfirmedMessagesByMoreThanOne)

@@ -26,7 +26,10 @@ public:
           stop_{std::move(stop)},
           acknowledges_{from.in_force().delivery != channels::guarantee::at_most_once}
     {
-        out_.give_up_after(stop_);
+        std::optional<double> timeout;
+        if (s.timeout)
+            timeout = std::chrono::duration<double>{*s.timeout}.count();
+        out_.limit_waits(stop_, timeout, [this] { return acknowledges_; });
     }
 
     int print_all()

@@ -34,7 +34,7 @@ line_account::result line_result(call_result const& r)
     using result = line_account::result;
     if (!r.code)
         return r.what == channels::detail::came::done ? result::sent : result::full;
-    return r.code == error::outcome_unknown || r.text.find("may have taken") != r.text.npos
+    return r.code == error::outcome_unknown || r.what == channels::detail::came::in_doubt
                ? result::unknown
                : result::not_sent;
 }

@@ -1,88 +1,30 @@
 // The texts, and the brokers to which they apply.
 #include "tools/common/broker_advice.hpp"
 
-#include "client/state/peer_profile.hpp"
 #include "tools/common/progress.hpp"
 #include "tools/common/queue_lookup.hpp"
 #include "tools/common/rabbitmq_text.hpp"
 
 #include <sluice/client/sender.hpp>
 #include <sluice/codec/printable.hpp>
-#include <sluice/engine/workarounds.hpp>
 #include <sluice/rabbitmq/address.hpp>
 
 #include <fmt/format.h>
 
 namespace sluice::tools {
 
-bool copies_to_other_queues(client::remote_open const& broker, std::string const& address)
-{
-    return rabbitmq::is_supported(broker) && !address.starts_with("/exchange")
-           && !address.starts_with("/topic/");
-}
-
-bool has_core_consumers(client::remote_open const& broker)
-{
-    return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis;
-}
-
-bool is_qualified_queue(client::remote_open const& broker, std::string const& address)
-{
-    return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis
-           && address.find("::") != std::string::npos;
-}
-
-bool may_forward_to_consumers(client::remote_open const& broker)
-{
-    return engine::identify_peer(broker.product, broker.version) == engine::known_peer::artemis;
-}
-
-bool miscounts_credit_in_flight(client::remote_open const& broker)
-{
-    auto const profile = client::detail::profile_of(broker);
-    return profile.ignores_delivery_count || profile.overruns_credit;
-}
-
-bool is_rabbitmq(client::remote_open const& broker)
-{
-    auto const kind = engine::identify_peer(broker.product, broker.version);
-    return kind == engine::known_peer::rabbitmq3 || kind == engine::known_peer::rabbitmq4;
-}
-
 std::optional<std::string_view> virtual_host_for(client::remote_open const& broker,
                                                  std::string_view hostname)
 {
-    using peer = engine::known_peer;
     constexpr std::string_view prefix = "vhost:";
-    auto const kind = engine::identify_peer(broker.product, broker.version);
-    if (kind == peer::broker_j)
+    auto const profile = profile_of(broker);
+    if (profile.names_virtual_hosts)
         return hostname;
-    if (is_rabbitmq(broker))
+    if (profile.prefixes_virtual_hosts)
         return hostname.starts_with(prefix) ? hostname.substr(prefix.size()) : "/";
-    if (kind == peer::artemis || kind == peer::activemq_classic || is_sluice_node(broker))
+    if (profile.lacks_virtual_hosts)
         return "";
     return std::nullopt;
-}
-
-bool may_refuse_delivery_time(client::remote_open const& broker)
-{
-    return engine::identify_peer(broker.product, broker.version) == engine::known_peer::broker_j;
-}
-
-delivery_time_trial::result trial_result(client::error_code code, client::outcome const& o)
-{
-    using result = delivery_time_trial::result;
-    if (code)
-        return result::failed;
-    if (o.error().description.find("Not accepted by queue") != std::string::npos)
-        return result::refused_time;
-    return o.accepted() ? result::accepted : result::failed;
-}
-
-bool stores_whole_messages(client::remote_open const& broker)
-{
-    auto const peer = engine::identify_peer(broker.product, broker.version);
-    return peer != engine::known_peer::unknown && peer != engine::known_peer::sluice;
 }
 
 std::string delivery_limit_warning(client::connection const& on, std::string const& address)
@@ -96,7 +38,7 @@ std::string delivery_limit_warning(client::connection const& on, std::string con
 
 std::string modify_warning(client::remote_open const& broker)
 {
-    if (!client::detail::profile_of(broker).may_delete_released)
+    if (!profile_of(broker).may_delete_released)
         return {};
     return "warning: on this broker, --ack modify deletes the messages of a last-value queue and "
            "doubles those of a non-destructive queue; --ack release and --browse are safe";
@@ -105,8 +47,7 @@ std::string modify_warning(client::remote_open const& broker)
 /// The open does not tell which transformer the connector has.
 std::string native_consumer_warning(client::remote_open const& broker)
 {
-    if (engine::identify_peer(broker.product, broker.version)
-        != engine::known_peer::activemq_classic)
+    if (!profile_of(broker).passes_raw_amqp)
         return {};
     return "warning: OpenWire consumers get each message as a BytesMessage of raw AMQP, unless "
            "the broker's AMQP connector has transport.transformer=jms";

@@ -1,8 +1,10 @@
 // Options of every subcommand that connects.
 #include "tools/common/peer_options.hpp"
 
+#include "client/threads/diagnostics.hpp"
 #include "codec/ascii_case.hpp"
 #include "net/tls_source.hpp"
+#include "tools/common/broker_advice.hpp"
 #include "tools/common/broker_wait.hpp"
 #include "tools/common/option_text.hpp"
 #include "tools/common/plain_text.hpp"
@@ -15,6 +17,7 @@
 #include <sluice/rabbitmq/address.hpp>
 
 #include <CLI/CLI.hpp>
+#include <boost/asio/use_future.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -94,8 +97,7 @@ net::tls_client_options with_pipes_read(net::tls_client_options tls, bool reconn
 std::string with_virtual_host_advice(std::error_code code, std::string const& text,
                                      peer_options const& o)
 {
-    if (code != make_error_code(error::connection_lost) || o.virtual_host().empty()
-        || text.find("virtual host") != std::string::npos)
+    if (code != make_error_code(error::connection_lost) || o.virtual_host().empty())
         return text;
     return fmt::format("{}; check that the virtual host '{}' exists",
                        text.substr(0, text.find("; check")), o.virtual_host());
@@ -383,16 +385,33 @@ std::unique_ptr<client::container> peer_options::container(bool reports_sends) c
         // NOLINTNEXTLINE(concurrency-mt-unsafe): the program has no other thread that looks yet
         platform::set_environment("SLUICE_TRACE", "frames");
     // Each command reports the errors that end it, so the library's lines would repeat them.
-    auto const warn = [reports_sends](client::log_level level, std::string_view text) {
-        auto const is_repeated = reports_sends
-                                 && (text.find(": sends have waited ") != text.npos
-                                     || text.find(" failed, perhaps unseen; ") != text.npos);
-        if (level == client::log_level::warning && !is_repeated)
+    auto const warn = [](client::log_level level, std::string_view text) {
+        if (level == client::log_level::warning)
             std::fprintf(stderr, "sluice: warning: %.*s\n", static_cast<int>(text.size()),
                          text.data());
     };
-    return std::make_unique<client::container>(
+    auto made = std::make_unique<client::container>(
         client::container_options{.id = container_id, .log = warn});
+    if (reports_sends)
+        client::detail::mute_send_warnings(*made);
+    return made;
+}
+
+bool is_unnamed_topic(client::connection const& on, std::string const& address)
+try {
+    if (!client::detail::profile_of(on.remote()).creates_topics_by_default)
+        return false;
+    client::receiver_options browsing;
+    browsing.credit_window = 0;
+    browsing.source.capabilities = {"queue"};
+    browsing.source.distribution_mode = "copy";
+    auto const session = on.begin();
+    session.async_open_receiver(address, browsing, boost::asio::use_future).get().close();
+    return false;
+} catch (client::detail::condition_error const& e) {
+    return e.condition() == condition::illegal_state;
+} catch (boost::system::system_error const&) {
+    return false;
 }
 
 }  // namespace sluice::tools

@@ -88,4 +88,8 @@ private:
     void add_connection_options(CLI::App& app, std::string const& group);
 };
 
+/// Artemis does not say in its attach that an address is a topic, but refuses to browse one as a
+/// queue. False on other brokers.
+bool is_unnamed_topic(client::connection const& on, std::string const& address);
+
 }  // namespace sluice::tools

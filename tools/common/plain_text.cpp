@@ -1,6 +1,7 @@
-// Leaves the number of a code out.
+// Leaves the number of a code out, and names options instead of the library's functions.
 #include "tools/common/plain_text.hpp"
 
+#include "tools/common/broker_advice.hpp"
 #include "tools/common/safe_text.hpp"
 
 #include <boost/system/system_error.hpp>
@@ -58,6 +59,9 @@ std::string plain_text(std::exception const& e)
             begin != text.npos
             && is_code(std::string_view{text}.substr(begin + 2, text.size() - begin - 3)))
             text.resize(begin);
+    using client::detail::topic_calls;
+    if (auto const at = text.find(topic_calls); at != text.npos)
+        text.replace(at, topic_calls.size(), "--capability topic");
     if (is_of_files(e))
         text = "too many open files: raise the limit (`ulimit -n N`), or use fewer connections ("
                + text + ")";

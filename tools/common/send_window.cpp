@@ -28,7 +28,7 @@ void send_totals::count(client::error_code const& why, std::string const& text)
 }
 
 void send_window::send(client::sender const& to, bytes message, client::send_options options,
-                       input_lines lines, second_try retry)
+                       input_lines lines)
 {
     auto const size = message.size();
     std::uint64_t index = 0;
@@ -61,17 +61,8 @@ void send_window::send(client::sender const& to, bytes message, client::send_opt
         if (waiting_ && (in_flight() <= wanted_ || broken_))
             changed_.notify_all();
     };
-    if (!retry)
-        return to.async_send(client::encoded_message{std::move(message)}, std::move(options),
-                             std::move(count));
-    to.async_send(client::encoded_message{std::move(message)}, options,
-                  [to, options, count, retry = std::move(retry)](client::error_code ec,
-                                                                 client::outcome const& o) {
-                      if (auto other = retry(ec, o))
-                          to.async_send(client::encoded_message{*std::move(other)}, options, count);
-                      else
-                          count(ec, o);
-                  });
+    to.async_send(client::encoded_message{std::move(message)}, std::move(options),
+                  std::move(count));
 }
 
 void send_window::add(client::outcome const& o)

@@ -8,7 +8,6 @@
 
 #include <condition_variable>
 #include <cstdint>
-#include <functional>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -62,14 +61,9 @@ public:
     {
     }
 
-    /// Gets the result of a send, on a thread of the container. It may return a message to send in
-    /// its place, and only that one's result counts.
-    using second_try =
-        std::function<std::optional<bytes>(client::error_code, client::outcome const&)>;
-
     /// @pre !full()
     void send(client::sender const& to, bytes message, client::send_options options,
-              input_lines lines, second_try retry = {});
+              input_lines lines);
     /// A message whose outcome is known already.
     void add(client::outcome const& o);
     void add(client::error_code const& why, std::string const& text, input_lines lines = {});

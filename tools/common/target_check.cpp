@@ -1,7 +1,7 @@
 // What the attach says about routing, and RabbitMQ 3's test for a queue.
 #include "tools/common/target_check.hpp"
 
-#include "client/state/peer_profile.hpp"
+#include "tools/common/broker_advice.hpp"
 #include "tools/common/plain_text.hpp"
 
 #include <sluice/codec/printable.hpp>
@@ -49,7 +49,7 @@ std::string check_routing(peer_options const& peer, client::container& in,
                                 "route; check the routing key and the bindings";
     if (std::ranges::count(to.remote().target.capabilities, "DISCARD_UNROUTABLE") != 0)
         return warning + ", or set the exchange's unroutableMessageBehaviour to REJECT";
-    if (!client::detail::profile_of(broker).accepts_unroutable)
+    if (!profile_of(broker).accepts_unroutable)
         return {};
     auto const address = to.address();
     auto const has_streams =

@@ -5,15 +5,42 @@
 #include "tools/json/text.hpp"
 #include "tools/platform/platform.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <condition_variable>
 #include <filesystem>
 #include <mutex>
+#include <stdexcept>
 #include <system_error>
 #include <utility>
 
 namespace sluice::tools {
+namespace {
+
+/// The text of its code would add nothing.
+class reader_error final : public std::system_error {
+public:
+    explicit reader_error(std::string const& text)
+        : system_error{std::make_error_code(std::errc::timed_out)}, text_{text}
+    {
+    }
+    char const* what() const noexcept override { return text_.what(); }
+
+private:
+    std::runtime_error text_;
+};
+
+/// For a descriptor that does not block. @returns false if the write failed for another reason
+bool await_room(int descriptor, int write_error) noexcept
+{
+    if (write_error == EAGAIN)
+        platform::wait_for_room(descriptor, std::chrono::milliseconds{100});
+    return write_error == EAGAIN || write_error == EINTR;
+}
+
+}  // namespace
 
 output_stream::output_stream(std::string const& file, bool overwrite)
     : name_{file.empty() ? "standard output" : file},
@@ -38,40 +65,67 @@ void output_stream::fail(int error) const
     throw std::system_error{error, std::generic_category(), "cannot write " + name_};
 }
 
-void output_stream::give_up_after(std::stop_token stop)
+void output_stream::limit_waits(std::stop_token signal, std::optional<double> timeout,
+                                std::function<bool()> can_end)
 {
-    using namespace std::chrono_literals;
     if (needs_sync())  // A file has no reader to wait for.
         return;
-    patience_ =
-        std::jthread{[this, stop = std::move(stop),
-                      interrupt = platform::write_interrupter()](std::stop_token const& end) {
-            std::mutex mutex;
-            std::condition_variable_any changed;
-            std::stop_callback const on_stop{stop, [&] {
-                                                 std::lock_guard const guard{mutex};
-                                                 changed.notify_all();
-                                             }};
-            std::unique_lock lock{mutex};
-            changed.wait(lock, end, [&] { return stop.stop_requested(); });
-            // It is repeated, because an interruption just before a write has no effect.
-            for (auto pause = 1000ms;
-                 !changed.wait_for(lock, end, pause, [&] { return end.stop_requested(); });
-                 pause = 20ms) {
-                is_out_of_patience_ = true;
-                if (is_writing_)
-                    interrupt();
-            }
+    signal_ = std::move(signal);
+    watch_ = reader_watch{timeout};
+    can_end_ = std::move(can_end);
+    may_be_unread_ = type_ == platform::file_type::pipe && platform::resumes_interrupted_writes;
+    interrupter_ =
+        std::jthread{[this, interrupt = platform::write_interrupter()](std::stop_token const& end) {
+            interrupt_blocked_writes(end, interrupt);
         }};
+}
+
+/// Lets the writing thread look at its reader, for as long as it may have to give up.
+void output_stream::interrupt_blocked_writes(std::stop_token const& end,
+                                             std::function<void()> const& interrupt)
+{
+    constexpr std::chrono::milliseconds tick{platform::resumes_interrupted_writes ? 100 : 1000};
+    std::mutex mutex;
+    std::condition_variable_any changed;
+    std::stop_callback const on_signal{signal_, [&] {
+                                           std::lock_guard const guard{mutex};
+                                           changed.notify_all();
+                                       }};
+    std::unique_lock lock{mutex};
+    for (std::uint64_t seen = 0; !end.stop_requested();) {
+        changed.wait(lock, end, [this] { return may_be_unread_ || signal_.stop_requested(); });
+        changed.wait_for(lock, end, tick, [] { return false; });
+        if (auto const write = running_write_.load();
+            std::exchange(seen, write) == write && write != 0)
+            interrupt();
+    }
 }
 
 void output_stream::check_patience()
 {
-    if (!is_out_of_patience_)
+    using verdict = reader_watch::verdict;
+    // Only a pipe tells what its reader has taken. Any other output counts as read.
+    auto const taken = type_ == platform::file_type::pipe ? pipe_.taken() + arrived_ : 1 + handed_;
+    if (!pipe_.is_untouched())
+        watch_.keep_waiting();
+    auto const what =
+        watch_.on_wait(taken, signal_.stop_requested(), std::chrono::steady_clock::now());
+    if (what == verdict::paused)
+        give_up();
+    if (what != verdict::never_read)
         return;
+    if (!can_end_())
+        return watch_.keep_waiting();
+    throw reader_error{fmt::format(
+        "nothing has read {} for {:g} s; read it before you wait for this command to end, "
+        "redirect it to a file, or give a longer --timeout",
+        name_, watch_.first_read_max().count())};
+}
+
+void output_stream::give_up()
+{
     has_given_up_ = true;
-    throw std::system_error{std::make_error_code(std::errc::interrupted),
-                            "the last output has not been read"};
+    throw reader_error{"the last output has not been read"};
 }
 
 void output_stream::append(std::string_view text)
@@ -123,19 +177,33 @@ void output_stream::write(std::string_view text)
 
 std::size_t output_stream::write_some(std::string_view text)
 {
-    check_patience();
-    is_writing_ = true;
+    if (is_behind_ && !needs_sync()) {
+        arrived();
+        check_patience();
+    }
+    running_write_.store(++writes_, std::memory_order_relaxed);
     auto const n = platform::write_file(descriptor_, text.data(), text.size());
-    is_writing_ = false;
-    if (n < 0 && errno != EINTR && !is_out_of_patience_)
-        fail(errno);
-    return static_cast<std::size_t>(std::max<std::ptrdiff_t>(n, 0));
+    auto const error = errno;
+    running_write_.store(0, std::memory_order_relaxed);
+    if (n < 0 && !await_room(descriptor_, error)) {
+        if (!platform::resumes_interrupted_writes && signal_.stop_requested())
+            give_up();
+        fail(error);
+    }
+    auto const size = static_cast<std::size_t>(std::max<std::ptrdiff_t>(n, 0));
+    is_behind_ = size != text.size();
+    handed_ += size;
+    return size;
 }
 
 std::uint64_t output_stream::arrived()
 {
-    if (type_ == platform::file_type::pipe)
-        return pipe_.on_sample(written_, platform::unread_in_pipe(descriptor_));
+    if (type_ == platform::file_type::pipe) {
+        arrived_ = pipe_.on_sample(written_, platform::unread_in_pipe(descriptor_));
+        if (!pipe_.is_untouched())
+            may_be_unread_.store(false, std::memory_order_relaxed);
+        return arrived_;
+    }
     // Linux reports a failed sync only once, so a second one would prove nothing.
     if (needs_sync() && arrived_ != written_ && sync_error_ == 0
         && (!platform::sync_file(descriptor_)
@@ -173,7 +241,7 @@ void write_all(int descriptor, bytes_view octets, std::string const& name)
 {
     while (!octets.empty()) {
         auto const n = platform::write_file(descriptor, octets.data(), octets.size());
-        if (n < 0 && errno != EINTR)
+        if (n < 0 && !await_room(descriptor, errno))
             throw std::system_error{errno, std::generic_category(), "cannot write " + name};
         if (n > 0)
             octets = octets.subspan(static_cast<std::size_t>(n));

@@ -3,12 +3,15 @@
 
 #include "net/platform/platform.hpp"
 #include "tools/messages/pipe_progress.hpp"
+#include "tools/messages/reader_watch.hpp"
 
 #include <sluice/codec/types.hpp>
 
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -26,10 +29,12 @@ public:
     /// @throws std::system_error if it cannot be created
     output_stream(std::string const& file, bool overwrite);
 
-    /// A second after a request of `stop`, every wait for the reader fails, also one in a write.
-    /// Call it on the thread that writes.
-    void give_up_after(std::stop_token stop);
-    /// Whether a call has failed for that reason.
+    /// From now on a wait for the reader, also one in a write, fails as reader_watch decides.
+    /// Call it on the thread that writes. @param timeout in seconds
+    /// @param can_end is asked before giving up without a signal: whether that would lose nothing
+    void limit_waits(std::stop_token signal, std::optional<double> timeout,
+                     std::function<bool()> can_end);
+    /// Whether a call has failed because the reader paused after the signal.
     bool has_given_up() const noexcept { return has_given_up_; }
 
     /// These write when the buffer is full. @throws std::system_error
@@ -53,6 +58,9 @@ private:
     void write(std::string_view text);
     std::size_t write_some(std::string_view text);
     void check_patience();
+    [[noreturn]] void give_up();
+    void interrupt_blocked_writes(std::stop_token const& end,
+                                  std::function<void()> const& interrupt);
     [[noreturn]] void fail(int error) const;
 
     std::string name_;
@@ -69,9 +77,15 @@ private:
     std::string buffer_;
     std::size_t whole_ = 0;  // the bytes of buffer_ up to the latest end_record()
     bool has_given_up_ = false;
-    std::atomic<bool> is_out_of_patience_{false};
-    std::atomic<bool> is_writing_{false};
-    std::jthread patience_;
+    bool is_behind_ = false;    // the latest write was incomplete
+    std::uint64_t handed_ = 0;  // to the system; on a terminal, after escaping
+    std::uint64_t writes_ = 0;
+    reader_watch watch_;
+    std::function<bool()> can_end_;
+    std::stop_token signal_;
+    std::atomic<bool> may_be_unread_{false};       // the reader has not been seen to read
+    std::atomic<std::uint64_t> running_write_{0};  // its number, or 0
+    std::jthread interrupter_;
 };
 
 /// Writes all of it. @throws std::system_error that names `name`

@@ -2,7 +2,6 @@
 // not arrived in the output.
 #include "tools/messages/receiving.hpp"
 
-#include "azure/lock_keeper.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "io/memory_limit.hpp"
 #include "tools/common/broker_advice.hpp"
@@ -84,7 +83,7 @@ public:
         peer.await_broker(s_.timeout);
         connection_ = peer.connect(*container_);
         broker_ = connection_.remote();
-        tops_up_ = !miscounts_credit_in_flight(broker_);
+        renewal_ = client::detail::renewal_for(profile_of(broker_));
         address_ = s_.peer.address_on(connection_, address);
         subscribe_to_exchange();
         receiver_ = connection_.open_receiver(address_, link());
@@ -99,7 +98,7 @@ public:
         if (!lines_file.empty())
             out_.note("writing to the file " + lines_file);
         stop_.emplace();
-        output_->give_up_after(stop_->token());
+        output_->limit_waits(stop_->token(), s_.timeout, [this] { return source_redelivers(); });
         began_ = last_ = clock::now();
         inspector_.emplace(inspected_source());
         if (streamed())
@@ -134,11 +133,23 @@ private:
 
     bool reads_topic() const
     {
-        if (is_qualified_queue(connection_.remote(), address_))
+        if (profile_of(connection_.remote()).is_qualified_queue(address_))
             return false;
         auto const granted = receiver_.remote().source;
         return is_topic(address_, s_.peer.capabilities) || is_topic({}, granted.capabilities)
                || granted.distribution_mode == "copy";
+    }
+
+    /// Whether the source outlasts this command, and has the unaccepted messages for the next.
+    bool source_redelivers() const
+    {
+        if (has_presettled_ || reads_topic() || client::detail::is_exchange({.address = address_})
+            || (s_.peer.capabilities.empty() && is_unnamed_topic(connection_, address_)))
+            return false;
+        if (!rabbitmq::is_supported(broker_))
+            return true;
+        auto const queue = find_rabbitmq_queue(connection_, address_);
+        return queue && !queue->exclusive && !queue->auto_delete && queue->type != "stream";
     }
 
     /// Refuses before the command waits for the broker, or takes a message.
@@ -161,6 +172,8 @@ private:
         o.streamed = streamed();
         o.max_message_size = s_.max_message_size;
         o.source.capabilities = s_.peer.capabilities;
+        if (s_.ack == answer::accept && !s_.selection.browse)
+            o.rcv_settle_mode = service_bus_source::settle_mode(connection_, address_);
         return s_.selection.apply(std::move(o), connection_, address_);
     }
 
@@ -317,7 +330,6 @@ private:
                 if (!d) {
                     if (watched)
                         live.show(totals_.received);
-                    restore_credit();
                     if (is_at_end())
                         break;
                     continue;
@@ -368,35 +380,17 @@ private:
         return std::min<std::uint64_t>(room, s_.credit.value_or(UINT32_MAX));
     }
 
-    /// Manual credit is topped up when half of it is used.
     /// @returns false if no message can come until the output has confirmed some
     bool grant()
     {
         if (adaptive_ || stop_->requested())
             return true;
-        granted_ = std::max(granted_, totals_.received);
-        auto const under_way = granted_ - totals_.received;
-        auto const limit = credit_max();
-        if (under_way > (tops_up_ ? limit / 2 : 0))
-            return true;
-        auto const want = std::min(limit - under_way, s_.count.value_or(UINT64_MAX) - granted_);
-        if (want != 0)
-            receiver_.add_credit(static_cast<std::uint32_t>(want));
-        granted_ += want;
-        return limit != 0;
-    }
-
-    /// Messages that were in flight when the connection was lost have used up their credit.
-    void restore_credit()
-    {
-        if (adaptive_ && !s_.count)
-            return;
-        auto const reconnects = connection_.counters().reconnects;
-        if (std::exchange(reconnects_, reconnects) == reconnects)
-            return;
-        adaptive_ = false;  // From now on, grant() counts the credit.
-        receiver_.set_credit(0);
-        granted_ = totals_.received;
+        auto const target = credit_max();
+        if (auto const more = prefetch_.renew(
+                {.target = target, .remaining = s_.count.value_or(UINT64_MAX) - totals_.received},
+                renewal_.exact_step()))
+            receiver_.add_credit(more);
+        return target != 0 || prefetch_.requested() != 0;
     }
 
     /// @pre --timeout is given
@@ -440,7 +434,14 @@ private:
             s_.timeout ? std::chrono::ceil<client::milliseconds>(
                              std::clamp<std::chrono::duration<double>>(time_left(), 1ms, 24h))
                        : client::no_timeout;
-        auto d = receiver_.async_receive_unless_empty(timeout, client::until_stopped{stop_->token()});
+        client::delivery d;
+        try {
+            d = receiver_.async_receive_unless_empty(timeout, client::until_stopped{stop_->token()});
+        } catch (boost::system::system_error const& e) {
+            // The inspector finds out whether the broker really hides messages.
+            if (e.code() != make_error_code(error::precondition_failed) || receiver_.error())
+                throw;
+        }
         found_empty_ = !d;
         return d;
     }
@@ -449,6 +450,8 @@ private:
     {
         inspector_->on_taken(d.body());
         ++totals_.received;
+        prefetch_.on_arrival();
+        has_presettled_ = has_presettled_ || d.settled();
         auto const has_file = s_.format == output_format::file || files_.numbered();
         try {
             has_file ? write_file(d) : write(d, to_output_);
@@ -459,7 +462,6 @@ private:
                 return unreadable(std::move(d),
                                   e.code().message() + "; --format raw shows its body");
             --totals_.received;
-            --granted_;  // its credit is spent, and another message is wanted
             if (stop_->requested() || e.code() != make_error_code(error::delivery_aborted))
                 throw;
             return out_.note(
@@ -511,8 +513,8 @@ private:
     /// Service Bus would deliver a message again while it waits for the reader of the output.
     void keep_locks(client::delivery const& d, bytes_view start)
     {
-        if (!locks_ && totals_.received == 1 && azure::detail::is_locked(d.tag(), start))
-            locks_ = azure::detail::keep_locks(connection_, receiver_, 30s);
+        if (totals_.received == 1 && service_bus_source::is_locked(d, start))
+            settlements_.use_service_bus(connection_, receiver_);
     }
 
     void write_file(client::delivery const& d)
@@ -551,6 +553,7 @@ private:
         });
         if (!last)
             return;
+        settlements_.await_confirmations(stop_->token());
         settled_at_ = clock::now();
         last_offset_ = stream_offset(last.body());
         window_.on_confirmed(before - unconfirmed_.size(), now);
@@ -564,7 +567,7 @@ private:
             output_->await_reader(pause);
     }
 
-    /// Waits until at most `left` messages are unconfirmed. Only a signal limits the wait.
+    /// Waits until at most `left` messages are unconfirmed, or the output gives up on its reader.
     void confirm_down_to(std::size_t left)
     {
         output_->flush();
@@ -610,8 +613,8 @@ private:
         if (unconfirmed_.empty() && !(has_failed_ && in_hand_))
             return;
         if (problem_.empty() && output_->has_given_up())
-            problem_ = "the reader had not taken all of the output a second after the signal";
-        if (problem_.empty() || !has_failed_ || !removes())
+            problem_ = "after the signal, the reader took nothing of the output for a second";
+        if (problem_.empty() || !has_failed_ || !removes() || reads_topic() || topology_)
             return;
         problem_ += "; the messages that are not accepted return to the broker";
         if (!stop_->requested() && !delivery_limit_warning(connection_, address_).empty())
@@ -644,7 +647,6 @@ private:
         settlements_.finish();
         if (problem_.empty())
             problem_ = settlements_.refusal();
-        locks_.reset();
         receiver_ = {};  // First, so that the others go back as at the end of a link.
         unconfirmed_ = {};
         in_hand_ = {};
@@ -708,26 +710,26 @@ private:
     recv_settings const& s_;
     std::uint32_t const credit_ = s_.credit.value_or(500);  // of manual credit
     /// A drain can bring messages on credit that was lowered, which could exceed a count.
-    bool adaptive_ = !removes() && !s_.credit && !streamed()
-                     && (!s_.count || (*s_.count > credit_ && !s_.drain));
-    bool tops_up_ = true;
+    bool const adaptive_ = !removes() && !s_.credit && !streamed()
+                           && (!s_.count || (*s_.count > credit_ && !s_.drain));
+    client::detail::credit_renewal renewal_;
     output_window window_;     // limits the credit of a run that removes messages
     std::jthread exit_watch_;  // outlives out_, whose destructor waits for the reader
     terminal out_{stdout, stderr, terminal::when_full::wait};
     std::optional<output_stream> output_;
     text_sink const to_output_ = [this](std::string_view part) { output_->append(part); };
     bool has_failed_ = false;  // the output
-    bool told_of_reader_ = false;
+    /// A note in the same pipe would wait unread too, and look like the output of another writer.
+    bool told_of_reader_ = platform::errors_share_output_pipe();
+    bool has_presettled_ = false;
     std::unique_ptr<client::container> container_;
     client::connection connection_;
     client::remote_open broker_;
     std::string address_;
     rabbitmq::management topology_;  // restores the temporary queue after a reconnect
     client::receiver receiver_;
-    std::shared_ptr<void> locks_;
     client::delivery in_hand_;  // outlives an exception: a full disk is not a failed delivery
     std::optional<std::int64_t> last_offset_;  // in a stream, of the last message that was written
-    std::uint64_t reconnects_ = 0;
     std::optional<interrupt> stop_;
     std::optional<body_copier> copier_;
     std::optional<source_inspector> inspector_;
@@ -737,7 +739,7 @@ private:
     clock::time_point settled_at_;
     settlements settlements_{s_.ack};
     file_names files_ = s_.files;
-    std::uint64_t granted_ = 0;
+    client::detail::owned_prefetch prefetch_;
     recv_totals totals_;
     bool found_empty_ = false;  // by the latest call of next()
     bool confirmed_ = false;  // the broker has read every settlement

@@ -184,7 +184,8 @@ void add_message_options(CLI::App& app, send_arguments& s)
            "ask the broker to keep the message across a restart. This is the default, except with "
            "--settled and for a dump; --durable=false turns it off")
         ->group(group);
-    add("--ttl", s.ttl, "time to live, with a unit: 500ms, 30s, 1h (default: no limit)");
+    add("--ttl", s.ttl,
+        "time to live, with a unit: 500ms, 30s, 1h. 0 expires at once (default: no limit)");
     add("--priority", s.priority, "0 (lowest) to 255; brokers assume 4");
     add("--subject", s.subject, "subject (JMSType in JMS)");
     add("--message-id", s.sections.message_id, "message id; {} becomes the message's number");

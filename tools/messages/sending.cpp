@@ -96,12 +96,9 @@ public:
         blocked_changes_.emplace(connection_.blocked());
         auto const address = s_.peer.address_on(connection_, target);
         note(native_consumer_warning(connection_.remote()));
-        has_core_consumers_ = has_core_consumers(connection_.remote());
-        removes_cc_ = copies_to_other_queues(connection_.remote(), address);
+        last_hop_ = {connection_.remote(), false};
         release_cause_ = cause_of_release(connection_.remote(), address);
-        joins_parts_ = stores_whole_messages(connection_.remote());
-        trial_ = delivery_time_trial{may_refuse_delivery_time(connection_.remote()) && !s_.settled
-                                     && !sets_delivery_time()};
+        joins_parts_ = profile_of(connection_.remote()).stores_whole_messages;
         client::sender_options options;
         if (s_.settled)  // A broker then refuses a message by detaching, which can be reported.
             options.source.outcomes = {"amqp:accepted:list"};
@@ -129,13 +126,6 @@ private:
     {
         auto const totals = window_.totals();
         return totals.all_good() && !cut_short_ && (!wanted() || totals.sent == *wanted());
-    }
-
-    bool sets_delivery_time() const
-    {
-        return std::ranges::any_of(s_.sections.annotations, [](auto const& annotation) {
-            return std::ranges::count(delivery_time_annotations, annotation.first) != 0;
-        });
     }
 
     std::optional<std::uint64_t> wanted() const
@@ -191,14 +181,14 @@ private:
     bool wants_more() const { return !over() && (!wanted() || number_ <= *wanted()); }
 
     /// @returns false if sending has stopped
-    bool submit(bytes encoded, std::uint32_t format = 0, send_window::second_try retry = {})
+    bool submit(bytes encoded, std::uint32_t format = 0)
     {
         if (!pace(number_++) || !room()) {
             cut_short_ = true;
             return false;
         }
         window_.send(sender_, std::move(encoded), options_for(format),
-                     {line_number_ == 0 ? 0 : lines_sent_ + 1, line_number_}, std::move(retry));
+                     {line_number_ == 0 ? 0 : lines_sent_ + 1, line_number_});
         lines_sent_ = line_number_;
         return true;
     }
@@ -241,14 +231,9 @@ private:
 
     void send_dumped(dumped_message m)
     {
-        // RabbitMQ adds the routing key, so such a message has reached its CC queues before.
-        if (auto& annotations = m.content.message_annotations;
-            removes_cc_ && annotations.contains("x-routing-key"))
-            annotations.erase(cc_annotation);
-        if (has_core_consumers_)
-            m.content.application_properties.erase(compression_property);
-        if (has_core_consumers_ && m.was_received)
-            m.content.application_properties.erase(duplicate_id_property);
+        // RabbitMQ adds the routing key, so such a message has passed through it.
+        last_hop_.apply(m.content,
+                        m.was_received || m.content.message_annotations.contains("x-routing-key"));
         encoder_.apply_to(m.content, number_);
         if (auto const violation = s_.unchecked ? std::nullopt : find_send_violation(m.content))
             throw std::invalid_argument{*violation + " (--no-validate sends it anyway)"};
@@ -260,7 +245,7 @@ private:
                 return skip_expired();
             expiry.reset();
         }
-        submit_restored(encode_sections(std::move(m.content)), m.format, now);
+        submit(encode_sections(std::move(m.content)), m.format);
     }
 
     /// The broker would accept it and drop it.
@@ -273,32 +258,6 @@ private:
                     "--ttl to send it with a new time to live",
                     {lines_sent_ + 1, line_number_});
         lines_sent_ = line_number_;
-    }
-
-    void submit_restored(bytes content, std::uint32_t format, timestamp now)
-    {
-        using step = delivery_time_trial::step;
-        auto without_time = trial_.keeps_times() || format != 0
-                                ? std::nullopt
-                                : without_passed_delivery_time(content, now);
-        auto const next = without_time ? trial_.on_passed_time() : step::send;
-        if (next != step::try_unchanged) {
-            submit(std::move(next == step::send ? content : *without_time), format);
-            return;
-        }
-        auto retry = [this, without_time = std::move(without_time)](client::error_code code,
-                                                                    client::outcome const& o) {
-            return trial_.on_result(trial_result(code, o)) ? without_time : std::nullopt;
-        };
-        if (!submit(std::move(content), format, std::move(retry)))
-            return;
-        while (!window_.wait_for_all(glance)) {
-            if (over())
-                return;
-            show_progress();
-        }
-        if (trial_.removes_times())
-            note(std::string{delivery_time_trial::warning});
     }
 
     bool next_line(line_reader& lines, std::string& text)
@@ -660,7 +619,7 @@ private:
     std::optional<body_file> file_;
     outgoing_encoder encoder_;
     send_window window_;
-    delivery_time_trial trial_;  // the container's threads use it while this one waits
+    last_hop_filter last_hop_;
     std::unique_ptr<client::container> container_;
     client::connection connection_;
     client::sender sender_;
@@ -681,8 +640,6 @@ private:
     bool block_reported_ = false;
     bool file_timed_out_ = false;
     std::optional<outage_watch> outages_;
-    bool has_core_consumers_ = false;
-    bool removes_cc_ = false;
     bool joins_parts_ = false;
     std::uint64_t expired_ = 0;
     std::string late_end_;  // of the connection, when it had done its work

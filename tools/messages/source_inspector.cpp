@@ -2,6 +2,7 @@
 #include "tools/messages/source_inspector.hpp"
 
 #include "client/state/returned_messages.hpp"
+#include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/plain_text.hpp"
 #include "tools/common/queue_lookup.hpp"
@@ -9,7 +10,6 @@
 #include "tools/messages/source_selection.hpp"
 
 #include <sluice/codec/messaging.hpp>
-#include <sluice/engine/workarounds.hpp>
 
 #include <algorithm>
 #include <limits>
@@ -30,7 +30,7 @@ constexpr std::chrono::seconds listing_time_max{10};
 
 bool reads_only_first_page(client::connection const& on)
 {
-    return client::detail::profile_of(on.remote()).reads_only_first_page;
+    return profile_of(on.remote()).reads_only_first_page;
 }
 
 bool is_refusal(boost::system::system_error const& e)
@@ -50,11 +50,6 @@ std::string older_than(std::chrono::steady_clock::duration age)
            + std::to_string(age / std::chrono::milliseconds{1});
 }
 
-bool is_broker_j(client::remote_open const& broker)
-{
-    return engine::identify_peer(broker.product, broker.version) == engine::known_peer::broker_j;
-}
-
 }  // namespace
 
 std::uint8_t priority_of(bytes_view encoded_message)
@@ -67,7 +62,7 @@ std::uint8_t priority_of(bytes_view encoded_message)
 
 bool needs_peek(client::remote_open const& broker)
 {
-    return drains_prematurely(broker) || is_broker_j(broker);
+    return drains_prematurely(broker) || profile_of(broker).hides_withheld_messages;
 }
 
 bool is_topic(std::string const& address, std::vector<std::string> const& capabilities)
@@ -83,15 +78,17 @@ std::uint64_t listing_fingerprint(bytes_view encoded_message)
 }
 
 source_inspector::source_inspector(source s)
-    : source_{std::move(s)}, is_broker_j_{is_broker_j(source_.connection.remote())}
+    : source_{std::move(s)},
+      may_rewind_{profile_of(source_.connection.remote()).rewinds_browsers},
+      may_keep_taken_{profile_of(source_.connection.remote()).hides_withheld_messages}
 {
 }
 
 void source_inspector::on_taken(bytes_view encoded_message)
 {
-    if (++taken_ == 1 && is_broker_j_)
+    if (++taken_ == 1 && may_keep_taken_)
         first_taken_ = listing_fingerprint(encoded_message);
-    if (!source_.is_browsed || !is_broker_j_)
+    if (!source_.is_browsed || !may_rewind_)
         return;
     taken_rewinds_.on_message(priority_of(encoded_message));
     refuse_rewind(taken_rewinds_);
@@ -207,7 +204,7 @@ try {
     // A non-destructive queue of Broker-J still starts with the first message that was taken.
     auto is_kept = false;
     auto const visit = [&](client::delivery const& d) {
-        is_kept = is_broker_j_ && taken_ != 0 && listing_fingerprint(d.body()) == first_taken_;
+        is_kept = may_keep_taken_ && taken_ != 0 && listing_fingerprint(d.body()) == first_taken_;
     };
     auto const rounds = drains_prematurely(source_.connection.remote()) ? 3 : 1;
     for (int round = 0; round < rounds && found == 0; ++round) {
@@ -226,7 +223,7 @@ source_report source_inspector::count(view which)
 {
     std::uint64_t length = 0;
     auto const is_rewound = [this] {
-        if (is_broker_j_)
+        if (may_rewind_)
             refuse_rewind(rewinds_);
         return false;
     };

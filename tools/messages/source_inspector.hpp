@@ -86,7 +86,8 @@ private:
                 std::function<void(client::delivery const&)> const& visit) const;
 
     source source_;
-    bool is_broker_j_;
+    bool may_rewind_;
+    bool may_keep_taken_;
     std::uint64_t taken_ = 0;
     std::uint64_t first_taken_ = 0;  // its fingerprint
     rewind_check taken_rewinds_;

@@ -1,18 +1,37 @@
 // Reading and splicing the sections of an encoded message.
 #include "tools/move/message_edits.hpp"
 
-#include "codec/lenient_decoding.hpp"
+#include "client/state/next_hop.hpp"
 #include "codec/map_filter.hpp"
+#include "tools/common/broker_advice.hpp"
 
 #include <sluice/codec/message_view.hpp>
 #include <sluice/codec/reader.hpp>
 #include <sluice/codec/value.hpp>
 
+#include <chrono>
 #include <stdexcept>
 #include <string>
 
 namespace sluice::tools {
 namespace {
+
+using client::detail::hop_use;
+using client::detail::last_hop_annotations;
+using client::detail::last_hop_properties;
+
+/// Brokers state a time as a timestamp, or as its number of milliseconds.
+std::int64_t time_in(raw_value const& content)
+{
+    auto const stamp = as<timestamp>(content);
+    return stamp ? stamp->milliseconds : as_integer(content).value_or(0);
+}
+
+std::int64_t time_in(value const& content)
+{
+    auto const* const stamp = content.get_if<timestamp>();
+    return stamp ? stamp->milliseconds : content.integer().value_or(0);
+}
 
 message_view view_to_edit(bytes const& content)
 {
@@ -69,40 +88,66 @@ bool may_have_property(bytes_view content, std::string_view name)
     return decode(content, view) || !map_reader{view.application_properties}.find(name).empty();
 }
 
-bytes without_annotation(bytes_view content, message_view const& view, std::string_view name)
+last_hop_filter::last_hop_filter(client::remote_open const& target, bool keeps_duplicate_id)
+    : removes_kind_{profile_of(target).routes_by_annotation},
+      keeps_duplicate_id_{keeps_duplicate_id}
 {
-    auto const old = view.message_annotations.encoded;
-    auto const first = content.begin() + (old.data() - content.data());
-    bytes out(content.begin(), first);
-    append_map_without(out, view.message_annotations, {&name, 1});
-    out.insert(out.end(), first + std::ssize(old), content.end());
-    return out;
 }
 
-std::optional<bytes> without_passed_delivery_time(bytes_view content, timestamp now)
+template <class Value>
+bool last_hop_filter::removes_annotation(std::string_view name, Value const& content,
+                                         bool was_received) const
 {
-    std::optional<bytes> out;
-    for (auto const name : delivery_time_annotations) {
-        auto const current = out ? bytes_view{*out} : content;
-        message_view view;
-        if (decode_leniently(current, view))
-            return std::nullopt;
-        // Broker-J takes 0, and an AMQP timestamp, for no delivery time.
-        auto const time = as_integer(map_reader{view.message_annotations}.find(name)).value_or(0);
-        if (time > now.milliseconds)
-            return std::nullopt;
-        if (time != 0)
-            out = without_annotation(current, view, name);
-    }
-    return out;
+    auto const use = use_of(name, last_hop_annotations);
+    if (use == hop_use::holds_until)
+        return time_in(content) <= timestamp::from(std::chrono::system_clock::now()).milliseconds;
+    return was_received && use && use != hop_use::counts
+           && (use != hop_use::selects_kind || removes_kind_);
+}
+
+bool last_hop_filter::removes_property(std::string_view name, bool was_received) const
+{
+    auto const use = use_of(name, last_hop_properties);
+    return use == hop_use::compresses
+           || (was_received && use && (use != hop_use::deduplicates || !keeps_duplicate_id_));
+}
+
+void last_hop_filter::apply(bytes& front, bytes_view whole, message_view const& view) const
+{
+    auto const filter = [&](raw_value map, auto removes) {
+        if (!has_entry(map, removes))
+            return;
+        bytes kept;
+        append_map_without(kept, map, removes);
+        auto const offset = static_cast<std::size_t>(map.encoded.data() - whole.data());
+        splice(front, bytes_view{front}.subspan(offset, map.encoded.size()), kept);
+    };
+    // The later section comes first, so that the offset of the earlier one stays valid.
+    filter(view.application_properties,
+           [this](auto const& entry) { return removes_property(entry.name(), true); });
+    filter(view.message_annotations, [this](auto const& entry) {
+        return removes_annotation(entry.name(), entry.value, true);
+    });
+}
+
+void last_hop_filter::apply(message& m, bool was_received) const
+{
+    for (auto const& entry : last_hop_annotations)
+        if (auto const* const found = m.message_annotations.find(entry.name);
+            found && removes_annotation(entry.name, *found, was_received))
+            m.message_annotations.erase(entry.name);
+    for (auto const& entry : last_hop_properties)
+        if (m.application_properties.contains(entry.name)
+            && removes_property(entry.name, was_received))
+            m.application_properties.erase(entry.name);
 }
 
 void reset_delivery_count(bytes& content)
 {
-    // RabbitMQ's quorum queues also count in annotations.
-    for (std::string_view const name : {"x-delivery-count", "x-acquired-count"})
-        edit_map(content, view_to_edit(content).message_annotations, name,
-                 [&](value_map& map) { map.erase(name); });
+    for (auto const& entry : last_hop_annotations)
+        if (entry.use == hop_use::counts)
+            edit_map(content, view_to_edit(content).message_annotations, entry.name,
+                     [&](value_map& map) { map.erase(entry.name); });
     reset_header_field(content, &sluice::header::delivery_count);
 }
 

@@ -1,6 +1,8 @@
 // What `sluice move` reads from an encoded message, and the changes that it makes.
 #pragma once
 
+#include <sluice/client/remote.hpp>
+#include <sluice/codec/message.hpp>
 #include <sluice/codec/message_view.hpp>
 #include <sluice/codec/types.hpp>
 
@@ -15,20 +17,32 @@ bool has_expired(std::optional<timestamp> expiry, timestamp now);
 /// Whether it has the application property `name`. True if it cannot be decoded.
 bool may_have_property(bytes_view content, std::string_view name);
 
-/// A copy in which everything else stays byte for byte as it is, even invalid text.
-/// @pre `view` is of `content`, and has the message annotation `name`
-bytes without_annotation(bytes_view content, message_view const& view, std::string_view name);
-
 /// Artemis drops a message if its address has had one with the same value.
 inline constexpr std::string_view duplicate_id_property = "_AMQ_DUPL_ID";
 
-/// Broker-J reads either as the time before which it must not deliver a message.
-inline constexpr std::string_view delivery_time_annotations[] = {"x-opt-delivery-time",
-                                                                 "x-qpid-not-valid-before"};
+/// Removes what routed, scheduled or deduplicated a message on its last hop, by the lists of
+/// delivery::for_next_hop(). Unlike that call, it keeps the delivery counts, a delivery time that
+/// is still to come, and the kind of the destination if the target ignores it.
+class last_hop_filter {
+public:
+    last_hop_filter() = default;
+    last_hop_filter(client::remote_open const& target, bool keeps_duplicate_id);
 
-/// A copy without its delivery_time_annotations.
-/// @returns nullopt unless it has one, and all of them have passed
-std::optional<bytes> without_passed_delivery_time(bytes_view content, timestamp now);
+    /// Everything else stays byte for byte as it is, even invalid text.
+    /// @pre `view` is of `whole`, and `front` is a copy of that up to the body or beyond
+    void apply(bytes& front, bytes_view whole, message_view const& view) const;
+    /// @param was_received false for a message that somebody wrote, which loses only a delivery
+    /// time that has passed and the mark of a compressed body
+    void apply(message& m, bool was_received) const;
+
+private:
+    template <class Value>
+    bool removes_annotation(std::string_view name, Value const& content, bool was_received) const;
+    bool removes_property(std::string_view name, bool was_received) const;
+
+    bool removes_kind_ = false;
+    bool keeps_duplicate_id_ = false;
+};
 
 /// These leave the other sections byte for byte as they are.
 /// @throws std::invalid_argument if the message cannot be decoded

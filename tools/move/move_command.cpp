@@ -12,7 +12,7 @@ namespace {
 struct move_arguments : move_settings {
     std::vector<std::string> capabilities;
     std::optional<double> timeout;
-    std::string ids = "check";
+    std::string ids;
     bool follow = false;
     bool reconnect = false;
     bool waits_for_broker = false;
@@ -26,9 +26,10 @@ int start_move(move_arguments& s)
     if (s.timeout)
         s.limits.timeout =
             std::chrono::ceil<std::chrono::milliseconds>(std::chrono::duration<double>{*s.timeout});
-    s.edits.ids = s.ids == "renew"  ? duplicate_ids::renew
-                  : s.ids == "drop" ? duplicate_ids::drop
-                                    : duplicate_ids::check;
+    s.edits.ids = s.ids == "renew"   ? duplicate_ids::renew
+                  : s.ids == "drop"  ? duplicate_ids::drop
+                  : s.ids == "check" ? duplicate_ids::check
+                                     : duplicate_ids::remove;
     for (auto* const peer : {&s.source, &s.target}) {
         if (peer->capabilities.empty())
             peer->capabilities = s.capabilities;
@@ -83,8 +84,9 @@ void add_move(CLI::App& program, action& chosen)
         "send each message with a delivery count of 0, and without an expiry time that has "
         "passed, as for retrying dead letters");
     app.add_option("--duplicate-ids", s->ids,
-                   "Artemis drops a message whose _AMQ_DUPL_ID it has seen: check (default) stops "
-                   "there, renew gives messages new ids, and drop lets it happen")
+                   "keep the property _AMQ_DUPL_ID, which is otherwise removed. Artemis drops a "
+                   "message whose id it has seen: check stops there, renew gives messages new ids, "
+                   "and drop lets it happen")
         ->check(CLI::IsMember({"check", "renew", "drop"}));
     app.add_flag("--json", s->json, "print the summary as JSON on standard output");
     app.add_flag("--trace", s->trace, "print every frame to standard error");

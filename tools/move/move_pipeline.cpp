@@ -1,13 +1,14 @@
 // The I/O of a move.
 #include "tools/move/move_pipeline.hpp"
 
-#include "azure/lock_keeper.hpp"
 #include "client/driver/receiving/give_back.hpp"
 #include "client/state/returned_messages.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/plain_text.hpp"
 
+#include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/bind_executor.hpp>
+#include <boost/asio/post.hpp>
 
 #include <utility>
 
@@ -34,14 +35,40 @@ move_pipeline::move_pipeline(boost::asio::io_context& context, source from,
       detaches_{from_.receiver.detached()}
 {
     to_.on_done([this](move_target::item const& sent, send_result result, std::string const& why) {
-        auto const& d = sent.delivery;
-        plan_.on_outcome(sent.ticket, result, clock::now(),
-                         [&] { return d.settled() || !d.try_accept(); });
-        if (result != send_result::stored) {
-            fail("target: " + why);
-            refused_.push_back(d);
-        }
+        on_sent(sent, result, why);
     });
+}
+
+void move_pipeline::on_sent(move_target::item const& sent, send_result result,
+                            std::string const& why)
+{
+    auto const& d = sent.delivery;
+    if (result == send_result::stored && service_bus_)
+        return accept_confirmed(sent);
+    auto const accept = [&] { return d.settled() || !d.try_accept(); };
+    plan_.on_outcome(sent.ticket, result, clock::now(), accept);
+    if (result == send_result::stored)
+        return;
+    if (result != send_result::expired)
+        fail("target: " + why);
+    if (result == send_result::expired && from_.traits.keeps_messages)
+        accept();
+    else
+        refused_.push_back(d);
+}
+
+/// The message stays in flight until the source has answered.
+void move_pipeline::accept_confirmed(move_target::item const& sent)
+{
+    auto done = [this, executor = executor_, ticket = sent.ticket](std::string const& fault) {
+        boost::asio::post(executor, [this, ticket, fault] {
+            plan_.on_outcome(ticket, send_result::stored, clock::now(),
+                             [&] { return fault.empty(); });
+            if (unconfirmed_.empty())
+                unconfirmed_ = fault;
+        });
+    };
+    service_bus_->accept(sent.delivery, std::move(done));
 }
 
 void move_pipeline::advance()
@@ -72,8 +99,8 @@ bool move_pipeline::watch_losses()
     auto const on_lost = [&](bool by_peer) {
         lost = true;
         to_.on_source_lost();
-        // A message that was cut in the middle has used up credit.
-        from_.receiver.set_credit(plan_.on_source_lost(by_peer, clock::now()));
+        std::erase_if(refused_, [](auto const& d) { return d.stale(); });
+        plan_.on_source_lost(by_peer, clock::now());
     };
     while (detaches_.try_next()) on_lost(true);
     while (auto const change = changes_.try_next()) {
@@ -109,17 +136,24 @@ void move_pipeline::receive()
     }
     if (!plan_.can_take())
         return;
-    if (auto const code = std::exchange(drained_, std::nullopt))
-        plan_.on_drained(!*code, clock::now());
     receiving_ = true;
-    auto on_received = [this](client::error_code code, client::delivery d) {
+    auto const asks = plan_.begin_receive();
+    auto on_received = [this, asks](client::error_code code, client::delivery d) {
         receiving_ = false;
-        if (!code && !plan_.verdict())
+        if (d && !plan_.verdict())
             take(std::move(d));
-        else if (!code)
+        else if (d)
             refused_.push_back(std::move(d));
+        else if (asks && (!code || code == error::timed_out || code == error::precondition_failed)
+                 && !from_.receiver.error())
+            plan_.on_empty(code != error::timed_out);  // The inspector looks for hidden messages.
     };
-    from_.receiver.async_receive(tick, boost::asio::bind_executor(executor_, on_received));
+    auto token = boost::asio::bind_cancellation_slot(
+        cancel_.slot(), boost::asio::bind_executor(executor_, on_received));
+    if (asks)
+        from_.receiver.async_receive_unless_empty(client::no_timeout, std::move(token));
+    else
+        from_.receiver.async_receive(tick, std::move(token));
 }
 
 void move_pipeline::take(client::delivery d)
@@ -131,10 +165,8 @@ void move_pipeline::take(client::delivery d)
         refused_.push_back(std::move(d));
         return fail("source: " + plain_text(e));
     }
-    // Service Bus would deliver a message again while it waits for a slow target.
-    if (!std::exchange(has_taken_, true) && azure::detail::is_locked(d.tag(), d.body()))
-        locks_ =
-            azure::detail::keep_locks(from_.connection, from_.receiver, std::chrono::seconds{30});
+    if (!std::exchange(has_taken_, true) && service_bus_source::is_locked(d, d.body()))
+        service_bus_.emplace(from_.connection, from_.receiver);
     if (plan_.watches_priorities())
         plan_.on_priority(priority_of(d.body()));
     std::uint64_t fingerprint = 0;
@@ -153,9 +185,6 @@ bool move_pipeline::carry_out(move_plan::action action)
     using kind = move_plan::action::kind;
     if (action.what == kind::grant) {
         from_.receiver.add_credit(action.credit);
-    } else if (action.what == kind::drain) {
-        from_.receiver.async_drain(boost::asio::bind_executor(
-            executor_, [this](client::error_code code) { drained_ = code; }));
     } else if (action.what != kind::none) {
         auto const report = inspector_.report(action.what == kind::count);
         if (watch_source())
@@ -177,8 +206,11 @@ void move_pipeline::fail(std::string what)
 
 void move_pipeline::withdraw_credit()
 {
-    if (!std::exchange(withdrawn_, true))
-        from_.receiver.set_credit(0);
+    if (std::exchange(withdrawn_, true))
+        return;
+    if (receiving_)
+        cancel_.emit(boost::asio::cancellation_type::terminal);
+    from_.receiver.set_credit(0);
 }
 
 void move_pipeline::confirm_end()
@@ -193,8 +225,7 @@ void move_pipeline::confirm_end()
 
 void move_pipeline::release_source()
 {
-    withdraw_credit();
-    locks_.reset();
+    service_bus_.reset();
     for (auto const& d : refused_)
         client::detail::give_back(d, client::detail::return_cause::link_end);
     refused_.clear();

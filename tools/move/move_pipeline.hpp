@@ -1,13 +1,14 @@
 // Connects a move_plan to the source's receiver and the target.
 #pragma once
 
+#include "tools/common/service_bus_source.hpp"
 #include "tools/messages/source_inspector.hpp"
 #include "tools/move/move_plan.hpp"
 #include "tools/move/move_target.hpp"
 
+#include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/io_context.hpp>
 
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -36,15 +37,20 @@ public:
     void fail(std::string what);
     /// Checks that a source which ran dry has shown all its messages. Blocks.
     void confirm_end();
-    /// Returns the deliveries that the target did not accept. Close the receiver next.
-    /// @pre !is_receiving(), or a delivery could stay unsettled and count as failed
+    /// Returns the deliveries that had expired, or that the target did not accept. Close the
+    /// receiver next.
+    /// @pre withdraw_credit() and !is_receiving(), or a delivery could stay unsettled and count as
+    /// failed
     void release_source();
-    /// Whether a receive is pending. It completes within 25 ms.
+    /// Also cancels a pending receive.
+    void withdraw_credit();
     bool is_receiving() const noexcept { return receiving_; }
 
     move_plan const& plan() const noexcept { return plan_; }
     /// The first failure, or empty.
     std::string const& problem() const noexcept { return problem_; }
+    /// Why the source did not confirm an accept, or empty. That does not stop the move.
+    std::string const& unconfirmed() const noexcept { return unconfirmed_; }
     /// The ready messages in the source, if the move ended with an exact count.
     std::optional<std::uint64_t> remaining() const noexcept { return remaining_; }
     /// Whether a browser found messages in the source when the move ended.
@@ -53,13 +59,14 @@ public:
 private:
     using clock = std::chrono::steady_clock;
 
+    void on_sent(move_target::item const& sent, send_result result, std::string const& why);
+    void accept_confirmed(move_target::item const& sent);
     bool may_be_done(client::failure_ptr const& target_end) const;
     bool watch_losses();
     bool watch_source();
     void receive();
     void take(client::delivery d);
     bool carry_out(move_plan::action action);
-    void withdraw_credit();
 
     boost::asio::io_context::executor_type executor_;
     source from_;
@@ -69,15 +76,16 @@ private:
     client::notifications<client::state_change> changes_;
     client::notifications<client::detach_notice> detaches_;
     std::vector<client::delivery> refused_;  // held, or the broker would deliver them again
-    std::shared_ptr<void> locks_;
+    std::optional<service_bus_source> service_bus_;
     std::uint64_t traffic_ = 0;
     bool has_taken_ = false;
     bool receiving_ = false;
     bool has_seen_more_ = false;
     bool withdrawn_ = false;
-    std::optional<client::error_code> drained_;  // not reported to the plan yet
+    boost::asio::cancellation_signal cancel_;  // of the pending receive
     std::optional<std::uint64_t> remaining_;
     std::string problem_;
+    std::string unconfirmed_;
 };
 
 }  // namespace sluice::tools

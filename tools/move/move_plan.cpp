@@ -10,8 +10,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr auto silence_before_drain = 50ms;
-constexpr auto silence_without_drain = 3'000ms;
 constexpr auto report_interval = 250ms;
 constexpr auto unavailable_patience = 30'000ms;
 constexpr auto withheld_patience = 3s;
@@ -23,12 +21,6 @@ move_plan::move_plan(move_limits limits, source_traits source, time_point now)
     : limits_{limits},
       source_{source},
       progress_{now},
-      empty_{{.drains_early = source.drains_early,
-              .cannot_drain = source.cannot_drain,
-              .reconnects = source.reconnects,
-              .silence = (source.cannot_drain ? silence_without_drain : silence_before_drain)
-                         + source.round_trip},
-             now},
       report_due_{now},
       redeliveries_{limits.window}
 {
@@ -45,7 +37,10 @@ move_totals move_plan::totals() const noexcept
 
 std::optional<std::uint64_t> move_plan::goal() const noexcept
 {
-    return quota_ ? std::min(*quota_, limits_.count.value_or(*quota_)) : limits_.count;
+    if (!quota_)
+        return limits_.count;
+    auto const live = *quota_ - std::min(*quota_, skipped_);
+    return std::min(live, limits_.count.value_or(live));
 }
 
 std::uint64_t move_plan::wanted() const noexcept
@@ -67,50 +62,64 @@ move_plan::action move_plan::next(time_point now)
 {
     using enum action::kind;
     check_limits(now);
-    if (source_.cannot_drain && (!connected_ || in_flight_ != 0))
-        empty_.restart_silence(now);
     if (verdict_ || !connected_)
         return {};
     if (in_flight_ == 0 && now >= report_due_) {
         if (wanted() == 0)
             return {count};
-        if (empty_.is_empty() || is_late(now))
+        if (empty_ == emptiness::confirmed || is_late(now))
             return {inspect};
     }
-    if (!empty_.is_idle() || !can_take())
-        return {};
-    if (auto const more = credit_due()) {
-        credit_ += more;
-        empty_.restart_silence(now);
-        return {grant, more};
-    }
-    return {limits_.until_empty && in_flight_ == 0 && empty_.begin(now) ? drain : none};
+    auto const more = can_take() ? renew_credit() : 0;
+    return {more != 0 ? grant : none, more};
+}
+
+bool move_plan::begin_receive() noexcept
+{
+    auto const asks = limits_.until_empty && in_flight_ == 0 && prefetch_.requested() != 0
+                      && empty_ != emptiness::confirmed;
+    if (asks)
+        empty_ = emptiness::asked;
+    return asks;
 }
 
 void move_plan::check_limits(time_point now)
 {
     if (totals_.moved == limits_.count)
         end(count_is_unsure_ ? move_verdict::count_unsure : move_verdict::complete);
-    else if (source_.keeps_messages && quota_is_current_ && totals_.moved == quota_
+    else if (source_.keeps_messages && quota_is_current_ && passed() == quota_
              && !has_mixed_priorities_)
         on_exhausted();
+    else if (prefetch_.requested() == 0 && in_flight_ == 0 && room_for_old() == 0)
+        end(move_verdict::too_many_expired);
     else if (is_late(now) && in_flight_ != 0)
         end(move_verdict::target_stalled);
     else if (is_late(now) && !connected_)
         end(move_verdict::source_unavailable);
 }
 
-/// Credit is exact, because a surplus message would count as a delivery attempt. For the same
-/// reason, only one message is requested until the target has stored one.
-std::uint32_t move_plan::credit_due() const noexcept
+std::uint64_t move_plan::room_for_old() const noexcept
 {
-    if (totals_.moved + totals_.in_both == 0)
-        return credit_ == 0 && in_flight_ == 0 ? 1 : 0;
+    auto const is_bridge = !limits_.until_empty && !limits_.count && !limits_.timeout;
+    if (!source_.limits_deliveries || old_ == 0 || is_bridge)
+        return std::numeric_limits<std::uint64_t>::max();
+    auto const allowed = totals_.moved + old_max + 1;
+    return allowed - std::min(allowed, old_);
+}
+
+/// Credit is exact, because a surplus message would count as a delivery attempt. For the same
+/// reason, only one message is requested until the target has stored one, and one more for each
+/// that had expired.
+std::uint32_t move_plan::renew_credit() noexcept
+{
+    using enum client::detail::renewal_step;
     auto const fitting = (bytes_max - bytes_) / (expected_size_ + 1) + (in_flight_ == 0 ? 1 : 0);
-    auto const target = std::min<std::uint64_t>({wanted(), limits_.window - in_flight_, fitting});
-    if (target <= credit_ || target - credit_ < credit_ / 4)
-        return 0;
-    return static_cast<std::uint32_t>(target - credit_);
+    auto const target =
+        std::min<std::uint64_t>({wanted(), limits_.window - in_flight_, fitting, room_for_old()});
+    if (totals_.moved + totals_.in_both != 0)
+        return prefetch_.renew({.target = target}, quarter);
+    return prefetch_.renew({.target = in_flight_ == 0 ? std::min(target, 1 + skipped_) : 0},
+                           all_credit);
 }
 
 void move_plan::on_priority(std::uint8_t priority) noexcept
@@ -131,7 +140,7 @@ bool move_plan::may_be_overtaken(source_report const& report) const noexcept
 
 void move_plan::on_traffic(time_point now)
 {
-    empty_.on_traffic(now);
+    empty_ = emptiness::unknown;
     if (in_flight_ == 0)
         progress_ = now;
     doubt_.reset();
@@ -141,7 +150,7 @@ move_plan::ticket move_plan::on_delivery(std::size_t size, std::uint64_t fingerp
                                          time_point now)
 {
     on_traffic(now);
-    credit_ -= std::min<std::uint32_t>(credit_, 1);
+    prefetch_.on_arrival();
     ++in_flight_;
     bytes_ += size;
     expected_size_ = std::max(size, expected_size_ - expected_size_ / 8);
@@ -166,6 +175,8 @@ void move_plan::record(ticket const& message, send_result result, bool accepted,
     --in_flight_;
     bytes_ -= message.size;
     progress_ = now;
+    if (result == send_result::expired)
+        return skip(message);
     if (result != send_result::stored) {
         ++(result == send_result::refused ? totals_.returned : totals_.unknown);
         return on_failure();
@@ -175,16 +186,27 @@ void move_plan::record(ticket const& message, send_result result, bool accepted,
         redeliveries_.on_done(message.fingerprint, message.number <= taken_before_loss_);
 }
 
-void move_plan::on_drained(bool answered, time_point now)
+void move_plan::skip(ticket const& message)
 {
-    if (answered)
-        credit_ = 0;
-    empty_.on_drained(answered, now);
-    if (empty_.is_unanswered())
-        end(move_verdict::drain_unanswered);
+    ++skipped_;
+    ++totals_.returned;
+    ++totals_.expired;
+    old_ += message.is_old ? 1 : 0;
+    if (!source_.keeps_messages)
+        expired_bytes_ += message.size + delivery_bytes;
+    if (expired_bytes_ > expired_bytes_max)
+        end(move_verdict::too_many_expired);
 }
 
-std::uint32_t move_plan::on_source_lost(bool by_peer, time_point now)
+void move_plan::on_empty(bool is_confirmed)
+{
+    if (!is_confirmed)
+        end(move_verdict::drain_unanswered);
+    else if (empty_ == emptiness::asked)
+        empty_ = emptiness::confirmed;
+}
+
+void move_plan::on_source_lost(bool by_peer, time_point now)
 {
     lost_at_ = now;
     taken_before_loss_ = taken_ + 1;  // One delivery can be on its way to on_delivery().
@@ -192,21 +214,21 @@ std::uint32_t move_plan::on_source_lost(bool by_peer, time_point now)
     doubt_.reset();
     if (!source_.keeps_messages) {
         quota_is_current_ = requeued_ = false;
-        if (!by_peer && (taken_ != 0 || credit_ != 0))  // Otherwise the link can hold nothing.
+        totals_.returned -= std::exchange(totals_.expired, 0);  // They come again.
+        expired_bytes_ = 0;
+        old_ = 0;
+        if (!by_peer && (taken_ != 0 || prefetch_.requested() != 0))  // Else it can hold nothing.
             markers_.insert(markers_.size() < markers_max ? marker_ : 0);
     }
     marker_ = 0;
-    if (!empty_.is_idle())
-        credit_ = 0;
-    empty_.on_lost();
-    return credit_;
+    empty_ = emptiness::unknown;
 }
 
 void move_plan::on_report(source_report const& report, time_point now)
 {
     auto const at_quota = wanted() == 0;
-    if (empty_.is_empty())
-        empty_.repeat();
+    if (empty_ == emptiness::confirmed)
+        empty_ = emptiness::unknown;
     else if (!at_quota && !is_late(now))
         return;  // Something has happened since the request.
     report_due_ = now + report_interval;
@@ -261,7 +283,7 @@ void move_plan::renew_quota(source_report const& report, time_point now)
     }
     quota_.reset();
     if (count)  // A count of 0 is confirmed by a drain.
-        quota_ = totals_.moved + std::max<std::uint64_t>(*count, 1);
+        quota_ = passed() + std::max<std::uint64_t>(*count, 1);
 }
 
 /// A broker that has not noticed a lost connection still holds its messages, so the source only
@@ -278,8 +300,6 @@ bool move_plan::has_requeued(source_report const& report, time_point now)
         waits_for_requeue_ = true;
     if (waits_for_requeue_ && (limits_.timeout || waited > 2 * source_.hold_time))
         end(move_verdict::held_by_lost_link);
-    if (!requeued_)
-        empty_.forget();
     return std::exchange(requeued_, !waits_for_requeue_) && requeued_;
 }
 
@@ -298,7 +318,9 @@ void move_plan::on_exhausted()
     if (lost_at_ && loops_.has_untaken())
         return end(move_verdict::held_by_lost_link);
     ran_dry_ = ran_dry_ || !verdict_;
-    end(limits_.count ? move_verdict::too_few : move_verdict::complete);
+    end(limits_.count   ? move_verdict::too_few
+        : skipped_ != 0 ? move_verdict::left_expired
+                        : move_verdict::complete);
 }
 
 /// Ctrl-C is the normal end of a move that waits for new messages.
@@ -314,6 +336,11 @@ void move_plan::on_failure()
     end(move_verdict::failed);
 }
 
-void move_plan::end(move_verdict verdict) { verdict_ = verdict_.value_or(verdict); }
+void move_plan::end(move_verdict verdict)
+{
+    if (verdict == move_verdict::complete && source_.limits_deliveries && skipped_ != 0)
+        verdict = move_verdict::left_expired;
+    verdict_ = verdict_.value_or(verdict);
+}
 
 }  // namespace sluice::tools

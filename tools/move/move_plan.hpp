@@ -1,11 +1,12 @@
 // The decisions of `sluice move`, as a state machine without I/O.
 #pragma once
 
-#include "client/state/empty_check.hpp"
 #include "tools/common/source_report.hpp"
 #include "tools/move/loop_guard.hpp"
 #include "tools/move/redelivery_watch.hpp"
 #include "tools/move/route_check.hpp"
+
+#include <sluice/client/detail/credit_renewal.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -28,12 +29,11 @@ struct source_traits {
     bool has_target_name = false;
     /// The target may be this queue on another node, so a message that is back has not moved.
     bool may_route_back = false;
-    bool keeps_messages = false;  ///< it is browsed, or is a stream
+    bool keeps_messages = false;     ///< it is browsed, or is a stream
+    bool limits_deliveries = false;  ///< by default, it deletes a message that returns too often
     bool is_filtered = false;
     bool drains_early = false;  ///< it can answer a drain while it has messages
-    bool cannot_drain = false;  ///< so only silence shows that it is empty
     bool reconnects = false;
-    std::chrono::milliseconds round_trip{0};
     /// How long the broker may take to notice a dead connection and requeue its messages.
     std::chrono::milliseconds hold_time{60'000};
 };
@@ -44,9 +44,11 @@ struct move_totals {
     std::uint64_t in_both = 0;   ///< accepted by the target, but the source delivers them again
     std::uint64_t returned = 0;  ///< only in the source
     std::uint64_t unknown = 0;   ///< in the source, and perhaps in the target
+    std::uint64_t expired = 0;   ///< of the returned ones: not sent, because they had expired
 };
 
-enum class send_result : std::uint8_t { stored, refused, unknown };
+/// `expired`: it was not sent, and is held until the end, so that it does not come again.
+enum class send_result : std::uint8_t { stored, refused, unknown, expired };
 
 enum class move_verdict : std::uint8_t {
     complete,
@@ -63,6 +65,8 @@ enum class move_verdict : std::uint8_t {
     routed_back,
     unsearched,
     overtaken,
+    left_expired,  ///< otherwise complete
+    too_many_expired,
 };
 
 /// Decides how much to request, what to accept, and when the work is complete.
@@ -74,14 +78,22 @@ enum class move_verdict : std::uint8_t {
 ///  3. No message is taken while the window is full or bytes_max are in flight.
 ///  4. A move until the source is empty ends even if the target leads back to the source, within
 ///     the limits of loop_guard and route_check. With `may_route_back` it is then not `complete`.
+///  5. Expired messages keep no other from moving, until they exceed expired_bytes_max.
+///  6. Where the source limits deliveries, each run brings the expired messages closer to deletion.
+///     A run that leaves one is not `complete`. It requests no more once the old ones exceed the
+///     moved ones by more than old_max, unless only a signal ends it: a restart would return them.
 class move_plan {
 public:
     using time_point = std::chrono::steady_clock::time_point;
     static constexpr std::size_t bytes_max = std::size_t{32} << 20;
+    static constexpr std::size_t expired_bytes_max = std::size_t{64} << 20;
+    static constexpr std::uint64_t old_max = 20;
+    /// What a held delivery occupies besides its message.
+    static constexpr std::size_t delivery_bytes = 512;
 
     struct action {
         /// `inspect` and `count` need on_report(). For `count`, browsing is worth its cost.
-        enum class kind : std::uint8_t { none, grant, drain, inspect, count };
+        enum class kind : std::uint8_t { none, grant, inspect, count };
         kind what = kind::none;
         std::uint32_t credit = 0;
     };
@@ -90,6 +102,7 @@ public:
         std::uint64_t number = 0;
         std::size_t size = 0;
         std::uint64_t fingerprint = 0;
+        bool is_old = false;  ///< it had expired before the run, so earlier ones may have held it
     };
 
     move_plan(move_limits limits, source_traits source, time_point now);
@@ -115,12 +128,13 @@ public:
     void on_priority(std::uint8_t priority) noexcept;
     /// Part of a message has arrived.
     void on_traffic(time_point now);
-    /// @pre every message that arrived before the drain's end has been taken
-    void on_drained(bool answered, time_point now);
+    /// Whether the next receive is to end if the source is empty, which on_empty() then reports.
+    bool begin_receive() noexcept;
+    /// @param is_confirmed otherwise the source has not answered
+    void on_empty(bool is_confirmed);
     void on_report(source_report const& report, time_point now);
     /// @param by_peer the broker ended the link itself, so it has requeued its messages
-    /// @returns the credit to set; 0 also cancels a drain
-    std::uint32_t on_source_lost(bool by_peer, time_point now);
+    void on_source_lost(bool by_peer, time_point now);
     void on_connection(bool is_open) noexcept { connected_ = is_open; }
     void on_interrupt();
     void on_failure();
@@ -142,10 +156,13 @@ public:
 
 private:
     std::uint64_t wanted() const noexcept;
+    std::uint64_t passed() const noexcept { return totals_.moved + skipped_; }
     bool is_late(time_point now) const noexcept;
     void check_limits(time_point now);
-    std::uint32_t credit_due() const noexcept;
+    std::uint64_t room_for_old() const noexcept;
+    std::uint32_t renew_credit() noexcept;
     void record(ticket const& message, send_result result, bool accepted, time_point now);
+    void skip(ticket const& message);
     bool has_requeued(source_report const& report, time_point now);
     void renew_quota(source_report const& report, time_point now);
     void doubt(move_verdict verdict, std::chrono::milliseconds patience, time_point now);
@@ -159,14 +176,19 @@ private:
     move_totals totals_;
 
     std::uint64_t taken_ = 0;
+    std::uint64_t skipped_ = 0;  // as expired, on all links
+    std::uint64_t old_ = 0;      // held; see ticket::is_old
+    std::size_t expired_bytes_ = 0;
     std::size_t in_flight_ = 0;
     std::size_t bytes_ = 0;          // in flight
-    std::uint32_t credit_ = 0;       // granted and not yet taken
     std::size_t expected_size_ = 0;  // of the next messages
     time_point progress_;            // for the timeout
-    client::detail::empty_check empty_;
+    client::detail::owned_prefetch prefetch_;
+    /// Traffic or a loss makes it `unknown`, so that no older answer counts.
+    enum class emptiness : std::uint8_t { unknown, asked, confirmed };
+    emptiness empty_ = emptiness::unknown;
 
-    std::optional<std::uint64_t> quota_;  // against loops: the most to move before a new count
+    std::optional<std::uint64_t> quota_;  // against loops: the most to pass before a new count
     bool quota_is_current_ = false;
     bool watches_priorities_ = false;
     std::optional<std::uint8_t> last_priority_;

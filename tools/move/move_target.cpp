@@ -1,13 +1,8 @@
 // Plain sends, and transactions for messages that the broker may drop as duplicates.
 #include "tools/move/move_target.hpp"
 
-#include "client/state/peer_profile.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/plain_text.hpp"
-#include "tools/move/message_edits.hpp"
-
-#include <sluice/codec/reader.hpp>
-#include <sluice/rabbitmq/address.hpp>
 
 #include <boost/asio/bind_executor.hpp>
 #include <fmt/format.h>
@@ -74,12 +69,9 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
       session_{on.begin()},
       changes_{on.state_changes()},
       edits_{edits},
-      drops_duplicates_{client::detail::profile_of(on.remote()).drops_duplicates_silently},
-      has_core_consumers_{has_core_consumers(on.remote())},
-      routes_by_cc_{rabbitmq::is_supported(on.remote())},
-      removes_cc_{copies_to_other_queues(on.remote(), address)},
-      release_cause_{cause_of_release(on.remote(), address)},
-      trial_{may_refuse_delivery_time(on.remote())}
+      drops_duplicates_{profile_of(on.remote()).drops_duplicates_silently},
+      last_hop_{on.remote(), edits.ids != duplicate_ids::remove},
+      release_cause_{cause_of_release(on.remote(), address)}
 {
     client::sender_options options;
     options.snd_settle_mode = sender_settle_mode::unsettled;
@@ -94,17 +86,9 @@ move_target::move_target(boost::asio::io_context& context, client::connection co
 
 client::encoded_message move_target::copy_of(item const& message, message_view const& view)
 {
-    auto const has_cc =
-        routes_by_cc_ && !map_reader{view.message_annotations}.find(cc_annotation).empty();
-    if (has_cc && !removes_cc_ && warn_)
-        std::exchange(warn_, {})(
-            "warning: a message has a CC header, so the exchange also routes it by those keys, "
-            "perhaps back to the source; a queue as the target avoids that");
     auto copy = cut_before_body(message.delivery, view);
     auto& content = copy.octets;
-    if (has_cc && removes_cc_)
-        content =
-            without_annotation(message.delivery.body().first(content.size()), view, cc_annotation);
+    last_hop_.apply(content, message.delivery.body(), view);
     auto const renews = edits_.ids == duplicate_ids::renew;
     if ((renews || edits_.reset_delivery_count) && message.delivery.message_format() != 0)
         throw std::invalid_argument{"it does not have the standard message format"};
@@ -149,21 +133,10 @@ std::string move_target::fault_of(client::error_code code, client::outcome const
 
 void move_target::send(item message)
 {
-    if (trial_.is_running())
-        return behind_trial_.push_back(std::move(message));
     auto const view = sections_of(message.delivery);
-    if (has_core_consumers_
-        && as<bool>(map_reader{view.application_properties}.find(compression_property))
-               .value_or(false))
-        return done_(message, send_result::refused,
-                     "a message was not sent, because an Artemis Core producer compressed it and "
-                     "consumers could not read its copy; move it with the broker's own tools, and "
-                     "the others with --selector '_AMQ_LARGE_COMPRESSED IS NULL'");
-    if (!edits_.reset_delivery_count && is_expired(view)) {
-        ++expired_;
-        return done_(message, send_result::refused,
-                     "a message was not sent, because its absolute-expiry-time has passed and the "
-                     "target may drop it; --reset-delivery-count removes that time");
+    if (!edits_.reset_delivery_count && is_expired(view)) {  // The target may accept and drop it.
+        message.ticket.is_old = has_expired(view.properties.absolute_expiry_time, began_);
+        return done_(message, send_result::expired, {});
     }
     client::encoded_message content;
     try {
@@ -176,43 +149,7 @@ void move_target::send(item message)
         || (drops_duplicates_ && edits_.ids == duplicate_ids::check
             && may_have_property(content.octets, duplicate_id_property)))
         return waiting_.push_back({std::move(message), std::move(content), losses_});
-    if (trial_.keeps_times() || message.delivery.message_format() != 0)
-        return send_plain(std::move(message), std::move(content));
-    auto head_without_time = without_passed_delivery_time(
-        content.octets, timestamp::from(std::chrono::system_clock::now()));
-    using step = delivery_time_trial::step;
-    auto const next = head_without_time ? trial_.on_passed_time() : step::send;
-    if (!head_without_time || next == step::send)
-        return send_plain(std::move(message), std::move(content));
-    client::encoded_message without_time{*std::move(head_without_time), content.shared,
-                                         content.owner};
-    if (next == step::try_unchanged)
-        return start_trial(std::move(message), std::move(content), std::move(without_time));
-    send_plain(std::move(message), std::move(without_time));
-}
-
-void move_target::start_trial(item message, client::encoded_message content,
-                              client::encoded_message without_time)
-{
-    auto on_outcome = [this, message = std::move(message), without_time = std::move(without_time)](
-                          client::error_code code, client::outcome const& o) {
-        auto const result = trial_result(code, o);
-        if (trial_.on_result(result)) {
-            if (warn_)
-                std::exchange(warn_, {})(std::string{delivery_time_trial::warning});
-            send_plain(message, without_time);
-        } else {
-            done_(message, result_of_send(code, o), fault_of(code, o, message.ticket.size));
-        }
-        for (auto& next : std::exchange(behind_trial_, {})) {
-            if (result == delivery_time_trial::result::failed)
-                done_(next, send_result::refused, "an earlier message was not accepted");
-            else
-                send(std::move(next));
-        }
-    };
-    sender_.async_send(std::move(content), {.timeout = client::no_timeout},
-                       boost::asio::bind_executor(executor_, std::move(on_outcome)));
+    send_plain(std::move(message), std::move(content));
 }
 
 void move_target::send_plain(item message, client::encoded_message content)

@@ -1,8 +1,8 @@
 // Sends copies of deliveries, and finds out whether the target has stored them.
 #pragma once
 
-#include "tools/common/delivery_time_trial.hpp"
 #include "tools/move/commit_plan.hpp"
+#include "tools/move/message_edits.hpp"
 #include "tools/move/move_plan.hpp"
 
 #include <sluice/client/connection.hpp>
@@ -18,16 +18,17 @@
 namespace sluice::tools {
 
 /// What to do about ids by which a broker drops messages that it has seen before.
-enum class duplicate_ids : std::uint8_t { check, renew, drop };
+enum class duplicate_ids : std::uint8_t { remove, check, renew, drop };
 
 struct move_edits {
-    duplicate_ids ids = duplicate_ids::check;
+    duplicate_ids ids = duplicate_ids::remove;
     bool reset_delivery_count = false;
     bool make_durable = false;
 };
 
-/// Artemis accepts a duplicate and drops it, but fails a transaction that contains one. A message
-/// with such an id is therefore sent in a transaction, as are those behind it, to keep the order.
+/// Artemis accepts a duplicate and drops it, but fails a transaction that contains one. With
+/// duplicate_ids::check, a message with such an id is therefore sent in a transaction, as are those
+/// behind it, to keep the order.
 ///
 /// Not thread-safe: everything happens on the thread that runs `context`, which must not run once
 /// this object is destroyed.
@@ -37,7 +38,7 @@ public:
         client::delivery delivery;
         move_plan::ticket ticket;
     };
-    /// Called once for each item, with the cause unless it was stored.
+    /// Called once for each item, with the cause unless it was stored or had expired.
     using completion = std::function<void(item const&, send_result, std::string const&)>;
 
     /// Opens the sender. @throws boost::system::system_error
@@ -46,15 +47,11 @@ public:
                 move_edits edits);
 
     void on_done(completion done) { done_ = std::move(done); }
-    /// Called at most once, before the message that it concerns is sent.
-    void on_warning(std::function<void(std::string const&)> warn) { warn_ = std::move(warn); }
     void send(item message);
     /// Begins a transaction if messages wait for one.
     void flush();
     void on_source_lost();
     client::failure_ptr error() const { return sender_.error(); }
-    /// Messages that were not sent because their expiry time had passed.
-    std::uint64_t expired() const noexcept { return expired_; }
     client::sender const& link() const noexcept { return sender_; }
 
 private:
@@ -68,8 +65,6 @@ private:
     std::string fault_of(client::error_code code, client::outcome const& o, std::size_t size) const;
     std::string latest_refusal() const;
     void send_plain(item message, client::encoded_message content);
-    void start_trial(item message, client::encoded_message content,
-                     client::encoded_message without_time);
     void choose_batch();
     void post_batch(client::transaction const& in);
     void commit(client::transaction const& in);
@@ -82,16 +77,11 @@ private:
     std::optional<client::notifications<client::detach_notice>> detaches_;
     move_edits edits_;
     bool drops_duplicates_;
-    bool has_core_consumers_;
-    bool routes_by_cc_;
-    bool removes_cc_;
+    last_hop_filter last_hop_;
     std::string release_cause_;
     std::string id_prefix_;
     completion done_;
-    std::function<void(std::string const&)> warn_;
-
-    delivery_time_trial trial_;
-    std::vector<item> behind_trial_;  // the window limits them
+    timestamp began_ = timestamp::from(std::chrono::system_clock::now());
 
     std::deque<entry> waiting_;  // for a commit; the window limits them
     std::size_t batch_ = 0;      // the first of them are in the running transaction
@@ -100,7 +90,6 @@ private:
     commit_plan commits_;
     redelivery_watch committed_{0};
     std::uint64_t losses_ = 0;
-    std::uint64_t expired_ = 0;
 };
 
 }  // namespace sluice::tools

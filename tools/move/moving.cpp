@@ -1,7 +1,7 @@
 // `sluice move`: opens both ends, runs the pipeline, and says where the messages are.
 #include "tools/move/moving.hpp"
 
-#include "client/state/peer_profile.hpp"
+#include "client/threads/diagnostics.hpp"
 #include "tools/common/broker_advice.hpp"
 #include "tools/common/closing.hpp"
 #include "tools/common/interrupt.hpp"
@@ -13,11 +13,11 @@
 #include "tools/common/write_watch.hpp"
 #include "tools/json/text.hpp"
 
-#include <sluice/engine/workarounds.hpp>
 #include <sluice/net/url.hpp>
 #include <sluice/rabbitmq/address.hpp>
 
 #include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/use_future.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -40,6 +40,7 @@ struct move_end {
     std::unique_ptr<client::container> container;
     client::connection connection;
     client::remote_open broker;
+    client::detail::peer_profile profile;
     std::string address;
     std::vector<std::string> capabilities;
     /// Empty on other brokers: on Broker-J, different names can select one virtual host.
@@ -49,9 +50,10 @@ struct move_end {
     {
         connection = peer.connect(*container);
         broker = connection.remote();
+        profile = profile_of(broker);
         address = peer.address_on(connection, peer.target());
         capabilities = peer.capabilities;
-        if (!is_rabbitmq(broker))
+        if (!profile.prefixes_virtual_hosts)
             return;
         auto const url = net::parse_url(peer.url).value();
         rabbitmq_virtual_host = peer.virtual_host();
@@ -70,11 +72,6 @@ struct move_end {
 
     bool is_topic() const { return tools::is_topic(address, capabilities); }
 
-    bool is(engine::known_peer kind) const
-    {
-        return engine::identify_peer(broker.product, broker.version) == kind;
-    }
-
     /// Equal for the spellings of one address.
     std::string_view plain_address() const
     {
@@ -83,7 +80,7 @@ struct move_end {
             if (name.starts_with(prefix))
                 name.remove_prefix(prefix.size());
         for (std::string_view const prefix : {"/amq/queue/", "/queue/"})
-            if (is_rabbitmq(broker) && name.starts_with(prefix))
+            if (profile.has_queue_aliases && name.starts_with(prefix))
                 name.remove_prefix(prefix.size());
         return name;
     }
@@ -92,9 +89,9 @@ struct move_end {
     std::pair<std::string_view, std::string_view> address_and_queue() const
     {
         auto const name = plain_address();
-        auto const at = is(engine::known_peer::artemis) ? name.find("::") : name.npos;
-        if (at == name.npos)
+        if (!profile.is_qualified_queue(name))
             return {name, name};
+        auto const at = name.find("::");
         return {name.substr(0, at), name.substr(at + 2)};
     }
 
@@ -107,19 +104,9 @@ struct move_end {
                && (address_and_queue().second == source_queue || plain_address() == source_address);
     }
 
-    /// Artemis does not say so in its attach, but refuses to browse a topic as a queue.
     bool is_topic_on_artemis() const
-    try {
-        if (!client::detail::profile_of(broker).creates_topics_by_default || !capabilities.empty())
-            return false;
-        client::receiver_options browsing;
-        browsing.credit_window = 0;
-        browsing.source.capabilities = {"queue"};
-        browsing.source.distribution_mode = "copy";
-        connection.begin().open_receiver(address, browsing).close();
-        return false;
-    } catch (boost::system::system_error const& e) {
-        return std::string_view{e.what()}.find(condition::illegal_state) != std::string_view::npos;
+    {
+        return capabilities.empty() && is_unnamed_topic(connection, address);
     }
 
     /// Without the prefix of "queue://NAME" or "ADDRESS::NAME".
@@ -154,13 +141,15 @@ try {
     options.reconnect.reset();
     client::container same_id{
         {.id = source.container->id(), .log_threshold = client::log_level::off}};
-    auto const second = same_id.connect(to.endpoint(), std::move(options));
-    second.begin().end();  // A refusal follows the broker's open.
-    second.close();
+    using boost::asio::use_future;
+    auto const second = same_id.async_connect(to.endpoint(), std::move(options), use_future).get();
+    // A refusal follows the broker's open.
+    second.async_begin(use_future).get().async_end(use_future).get();
+    second.async_close(use_future).get();
     return false;
-} catch (boost::system::system_error const& e) {
-    if (std::string_view{e.what()}.find(condition::invalid_field) != std::string_view::npos)
-        return true;
+} catch (client::detail::condition_error const& e) {
+    return e.condition() == condition::invalid_field ? std::optional{true} : std::nullopt;
+} catch (boost::system::system_error const&) {
     return std::nullopt;
 }
 
@@ -181,8 +170,7 @@ std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
         is_same = true;
     else if (selected && source.identity() != target.identity())
         is_same = false;
-    else if (virtual_host_for(source.broker, "any") == ""  // It has no virtual hosts.
-             || source.is(engine::known_peer::broker_j))
+    else if (source.profile.lacks_virtual_hosts || source.profile.names_virtual_hosts)
         is_same = is_one_broker(s.target, source, target);
     else if (selected && has_one_url)
         is_same = selected == virtual_host_for(target.broker, to);
@@ -206,9 +194,10 @@ std::string refuse_same_endpoint(move_settings const& s, move_end const& source,
         return {};
     // Two RabbitMQ clusters can have one name, so only a loop that multiplies is refused there.
     auto const& chosen = s.selection;
-    if (is_rabbitmq(source.broker) ? source.rabbitmq_virtual_host == target.rabbitmq_virtual_host
-                                         && (chosen.browse || chosen.offset || chosen.sql)
-                                   : from == to || is_default(from) || is_default(to))
+    if (source.profile.prefixes_virtual_hosts
+            ? source.rabbitmq_virtual_host == target.rabbitmq_virtual_host
+                  && (chosen.browse || chosen.offset || chosen.sql)
+            : from == to || is_default(from) || is_default(to))
         throw std::invalid_argument{"move: the source and the target may be the same queue, "
                                     "because both brokers have one identity; give --count"};
     return {};
@@ -246,10 +235,21 @@ char const* explain(move_verdict verdict)
     case move_verdict::overtaken:
         return "source: some of the counted messages may be left, because new ones are delivered "
                "ahead of them; stop the producers and other consumers, and run the command again";
+    case move_verdict::left_expired: return "the expired messages were not moved";
+    case move_verdict::too_many_expired:
+        return "stopped, because the command holds too many expired messages";
     case move_verdict::unsearched: return source_inspector::hidden_messages;
     }
     return "";
 }
+
+constexpr char expiry_warning[] =
+    "warning: messages whose absolute-expiry-time has passed stay in the source, because the "
+    "target may drop them; --reset-delivery-count moves them without that time";
+
+constexpr char deletion_warning[] =
+    "repeating this command deletes the expired messages, because each run counts towards the "
+    "queue's delivery limit (default: 20); --reset-delivery-count moves them";
 
 class move_run {
 public:
@@ -267,6 +267,11 @@ public:
         guarded([&] { finish(); });
         if (problem_.empty())
             problem_ = pipeline_->problem();
+        if (problem_.empty() && !pipeline_->unconfirmed().empty())
+            problem_ = "source: " + pipeline_->unconfirmed();
+        if (limits_deliveries_
+            && (plan().totals().expired != 0 || plan().verdict() == move_verdict::left_expired))
+            problem_.append(problem_.empty() ? "" : "; ").append(deletion_warning);
         summary();
         return problem_.empty() && plan().verdict() == move_verdict::complete ? 0 : 1;
     }
@@ -306,7 +311,7 @@ private:
                 throw std::invalid_argument{"move: the source is a stream, which is read from its "
                                             "end; use --offset first, or --follow"};
         auto edits = s_.edits;
-        if (is_rabbitmq(source_.broker)) {  // Quorum queues and streams store every message.
+        if (source_.profile.stores_transient_messages) {
             auto const queue = find_rabbitmq_queue(source_.connection, source_.address);
             edits.make_durable = !queue || queue->type != "classic";
         }
@@ -319,7 +324,6 @@ private:
         if (may_cross_cluster() && (s_.limits.count || !s_.limits.until_empty))
             note("warning: if both brokers are in one cluster, the target routes the messages "
                  "back; with --count, --follow or --timeout the command cannot detect that");
-        writer_->on_warning([this](std::string const& text) { note(text); });
         pipeline_.emplace(here_, open_source(), inspector(), *writer_, s_.limits);
     }
 
@@ -360,8 +364,7 @@ private:
     bool may_cross_cluster() const
     {
         return !may_be_one_broker() && has_one_name() && !s_.selection.browse
-               && may_forward_to_consumers(source_.broker)
-               && may_forward_to_consumers(target_.broker);
+               && source_.profile.forwards_in_cluster && target_.profile.forwards_in_cluster;
     }
 
     client::receiver_options link_for(source_selection const& selection) const
@@ -371,6 +374,9 @@ private:
         if (!selection.browse)
             o.snd_settle_mode = sender_settle_mode::unsettled;
         o.source.capabilities = source_.capabilities;
+        if (!selection.browse)
+            o.rcv_settle_mode =
+                service_bus_source::settle_mode(source_.connection, source_.address);
         return selection.apply(std::move(o), source_.connection, source_.address);
     }
 
@@ -384,21 +390,22 @@ private:
     move_pipeline::source open_source()
     {
         auto const& chosen = s_.selection;
-        auto const profile = client::detail::profile_of(source_.broker);
+        auto const& profile = source_.profile;
         source_traits traits{.may_loop = may_be_one_broker() || may_cross_cluster(),
                              .has_target_name = may_be_one_queue(),
                              .may_route_back = may_cross_cluster(),
                              .keeps_messages = chosen.browse || chosen.offset || chosen.sql,
                              .is_filtered = !chosen.selector.empty(),
                              .drains_early = profile.answers_drain_early,
-                             .cannot_drain = profile.fails_on_drain,
                              .reconnects = s_.source.reconnect};
+        if (profile.limits_deliveries_by_default && !traits.keeps_messages) {
+            auto const queue = find_rabbitmq_queue(source_.connection, source_.address);
+            traits.limits_deliveries = limits_deliveries_ = !queue || queue->type == "quorum";
+        }
         // [2.4.5] A peer announces half of its idle timeout.
         if (auto const idle = source_.broker.idle_timeout; idle > 0ms)
             traits.hold_time = std::min<std::chrono::milliseconds>(2 * idle + 5s, 5min);
-        auto const asked = clock::now();
         auto const session = begin_session();
-        traits.round_trip = std::chrono::ceil<std::chrono::milliseconds>(clock::now() - asked);
         receiver_ = session.open_receiver(source_.address, link_for(chosen));
         // Annotations tell a stream's messages apart, and a new dead letter from a redelivery.
         return {source_.connection, session, receiver_, traits,
@@ -415,7 +422,7 @@ private:
                 browsing.narrow(also);
             return begin_session().open_receiver(source_.address, link_for(browsing));
         };
-        auto const profile = client::detail::profile_of(source_.broker);
+        auto const& profile = source_.profile;
         auto const empties_queue = !source_.is_topic() && !s_.selection.browse;
         return source_inspector{{.connection = source_.connection,
                                  .address = source_.address,
@@ -441,6 +448,7 @@ private:
         auto was_idle = true;
         auto told_of_target = false;
         auto told_of_source = false;
+        auto told_of_expiry = false;
         for (; !plan().verdict(); pipeline_->advance()) {
             run_handlers();
             auto const now = clock::now();
@@ -456,11 +464,15 @@ private:
                 note("waiting for the target; it may be full, blocking publishers or away");
             if (plan().waits_for_requeue() && !std::exchange(told_of_source, true))
                 note("waiting for the source to requeue the messages of the lost connection");
+            if (plan().totals().expired != 0 && !std::exchange(told_of_expiry, true))
+                note(expiry_warning);
             live.set_status(stalled ? "waiting for the target" : "");
             live.show(moved, now);
             if (stop_->requested())
                 pipeline_->interrupt();
         }
+        if (plan().totals().expired != 0 && !told_of_expiry)
+            note(expiry_warning);
     }
 
     void await_outcomes()
@@ -483,6 +495,9 @@ private:
         problem_ = pipeline_->problem();
         if (problem_.empty())
             problem_ = explain(plan().verdict().value_or(move_verdict::failed));
+        // A browser of ActiveMQ Classic also sees the messages that this command holds.
+        if (plan().verdict() == move_verdict::withheld && plan().totals().expired != 0)
+            problem_ += ", or they may be only the expired ones";
         if (plan().in_flight() == 0)
             close(target_.connection);
         else if (problem_.empty())
@@ -491,15 +506,17 @@ private:
             source_.connection.counters().reconnects + target_.connection.counters().reconnects;
         target_.container.reset();  // completes the remaining sends
         here_.poll();
+        pipeline_->withdraw_credit();
         while (pipeline_->is_receiving()) run_handlers();
         pipeline_->release_source();
         auto const answers = close(receiver_);
         if (answers && plan().totals().returned + plan().totals().unknown != 0)
             note(delivery_limit_warning(source_.connection, source_.address));
-        remaining_ = pipeline_->remaining();
+        if (plan().totals().expired == 0)  // That count is from before their return.
+            remaining_ = pipeline_->remaining();
         if (answers && !remaining_)
             remaining_ = ready_messages(source_.connection, source_.address);
-        if (remaining_ && *remaining_ < plan().totals().returned)
+        if (remaining_ && *remaining_ < plan().totals().returned - plan().totals().expired)
             note("warning: the source has fewer messages than were returned to it; another "
                  "consumer has them, or they reached its delivery limit");
         if (plan().ran_dry() && problem_.empty() && !s_.selection.browse)
@@ -544,8 +561,8 @@ private:
             o.add("unknown", t.unknown).add("reconnects", reconnects_);
             if (remaining_)
                 o.add("remaining", *remaining_);
-            o.add("expired", writer_->expired());
-            o.add("source_confirmed", confirmed_);
+            o.add("expired", t.expired);
+            o.add("source_confirmed", confirmed_ && pipeline_->unconfirmed().empty());
             o.add("seconds", took_.count()).add("messages_per_second", rate);
             o.add("interrupted", stop_->requested());
             if (!problem_.empty())
@@ -558,7 +575,8 @@ private:
                 text += fmt::format(", {} {}", grouped(n), where);
         };
         part(t.in_both, "reached the target and were also delivered again by the source");
-        part(t.returned, "returned to the source");
+        part(t.expired, "expired and left in the source");
+        part(t.returned - t.expired, "returned to the source");
         part(t.unknown, "returned to the source and perhaps also in the target");
         if (remaining_)
             text += fmt::format("; the source has {}", grouped(*remaining_));
@@ -593,7 +611,8 @@ private:
     std::optional<move_pipeline> pipeline_;
     std::optional<std::uint64_t> remaining_;
     std::uint64_t reconnects_ = 0;
-    bool confirmed_ = false;  // the source has processed every settlement
+    bool limits_deliveries_ = false;  // the source
+    bool confirmed_ = false;          // the source has processed every settlement
     std::chrono::duration<double> took_{0};
     std::string problem_;
 };

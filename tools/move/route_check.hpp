@@ -17,7 +17,8 @@ namespace sluice::tools {
 /// third refill is taken for a route. It does no I/O.
 ///
 /// Promises, tested through move_plan:
-///  1. If the listings are whole and every message returns at once, none moves more than 3 times.
+///  1. If the listings are whole and every message returns at once, none moves more than 3 times,
+///     or 4 times if others have expired.
 ///  2. A producer with a steady rate is never taken for a route, whenever it stops.
 class route_check {
 public:

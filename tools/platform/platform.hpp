@@ -49,6 +49,16 @@ std::uint64_t unread_in_pipe(int descriptor) noexcept;
 bool wait_for_broken_pipe(int descriptor, std::chrono::milliseconds timeout) noexcept;
 /// @returns a function with which another thread ends the write that this thread is blocked in
 std::function<void()> write_interrupter();
+/// Whether such a write tells how much it has written. Otherwise it fails.
+#ifdef _WIN32
+inline constexpr bool resumes_interrupted_writes = false;
+#else
+inline constexpr bool resumes_interrupted_writes = true;
+#endif
+/// Waits at most `timeout` until a descriptor that does not block can be written, or has failed.
+void wait_for_room(int descriptor, std::chrono::milliseconds timeout) noexcept;
+/// Whether standard error and standard output are one pipe. Always false on Windows.
+bool errors_share_output_pipe() noexcept;
 
 /// Creates a file that only this user can read, and appends its unique suffix to `name`.
 /// @returns a descriptor, or -1

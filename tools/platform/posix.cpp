@@ -12,6 +12,7 @@
 #include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -94,6 +95,21 @@ bool wait_for_broken_pipe(int descriptor, std::chrono::milliseconds timeout) noe
         wait.events = 0;  // It has room already.
     return ::poll(&wait, 1, static_cast<int>(timeout.count())) > 0
            && (wait.revents & ~POLLOUT) != 0;
+}
+
+void wait_for_room(int descriptor, std::chrono::milliseconds timeout) noexcept
+{
+    pollfd wait{descriptor, POLLOUT, 0};
+    ::poll(&wait, 1, static_cast<int>(timeout.count()));
+}
+
+bool errors_share_output_pipe() noexcept
+{
+    struct stat output {};
+    struct stat errors {};
+    return ::fstat(STDOUT_FILENO, &output) == 0 && ::fstat(STDERR_FILENO, &errors) == 0
+           && S_ISFIFO(output.st_mode) && output.st_dev == errors.st_dev
+           && output.st_ino == errors.st_ino;
 }
 
 std::function<void()> write_interrupter()

@@ -138,6 +138,13 @@ std::uint64_t unread_in_pipe(int) noexcept { return 0; }
 
 bool wait_for_broken_pipe(int, std::chrono::milliseconds) noexcept { return false; }
 
+void wait_for_room(int, std::chrono::milliseconds timeout) noexcept
+{
+    ::Sleep(static_cast<DWORD>(timeout.count()));
+}
+
+bool errors_share_output_pipe() noexcept { return false; }
+
 std::function<void()> write_interrupter()
 {
     return [id = ::GetCurrentThreadId()] {

@@ -229,7 +229,8 @@ public:
     {
         return detail::call(get_executor(), std::forward<Token>(token), asking(), take_state);
     }
-    /// Values buffered, and delivered without acknowledgement. Asks the node.
+    /// Values buffered, and delivered without acknowledgement, so it can exceed capacity(). Asks the
+    /// node.
     std::uint64_t size() const { return state().size; }
     std::uint32_t capacity() const { return core_->in_force().capacity; }
     std::string const& name() const noexcept { return core_->name(); }

@@ -13,10 +13,14 @@ using channel_protocol::guarantee;
 using client::milliseconds;
 using client::no_timeout;
 
+/// As options::retry_delay: 1 s after a value's first failed try, and twice as long after each
+/// further one, up to 256 s. The odd number tells it from a fixed delay of 1 s.
+inline constexpr milliseconds doubling_delay{1'001};
+
 /// Of channel<T>::open(). The first block is the channel's own: everybody who opens it has to give
 /// the same. No time may be negative.
 struct options {
-    std::uint32_t capacity = 0;  ///< values that are sent and not acknowledged; 0: rendezvous
+    std::uint32_t capacity = 0;  ///< values that are sent and not yet received; 0: rendezvous
     guarantee delivery = guarantee::at_least_once;
     /// After which a value that was delivered and not acknowledged goes back. 0: never.
     milliseconds visibility_timeout{30'000};
@@ -40,8 +44,8 @@ struct options {
     /// A value that an exception leaves unsettled has failed one try. If false, it is released.
     bool counts_exceptions = true;
     /// A value that fails on this handle is delivered again after this time, at most 49 days.
-    /// Meanwhile it keeps its slot, and other values pass it.
-    milliseconds retry_delay{1'000};
+    /// Meanwhile other values pass it.
+    milliseconds retry_delay = doubling_delay;
     /// While the process runs, this handle keeps its values beyond the visibility timeout.
     bool renews = false;
 };

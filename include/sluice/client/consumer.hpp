@@ -26,23 +26,25 @@ struct consumer_options {
     /// Rejects a message after so many failed tries, its earlier deliveries included. 0: no limit.
     /// Tries during an outage count too, so a limit can reject good messages.
     std::uint32_t attempts_max = 0;
-    /// Gives a message that has expired back to the broker, without calling the handler.
+    /// Skips a message whose `ttl` has run out while this consumer held it, and gives it back.
     bool skip_expired = true;
     /// false: `receiver.credit_window` is the prefetch.
     bool adaptive_prefetch = true;
     receiver_options receiver{};
-    /// Runs the messages of one `group_id` one at a time and in order, also across retries.
+    /// Runs the messages of one `group_id` one at a time and in order, also across retries. To find
+    /// another group, it looks ahead by 16 messages for each worker, and behind failed messages by
+    /// 1,024. A larger `receiver.credit_window` raises both limits.
     bool ordered_groups = true;
     /// A message whose handler throws is retried until it succeeds, or until `reject()` or
     /// `attempts_max` gives it up. false: after `retry_for`, it returns to the broker as a failed
-    /// delivery, so that the broker's delivery limit applies. One that holds up its group stays.
+    /// delivery, so that the broker's delivery limit applies.
     bool keep_failed = true;
     /// While nothing succeeds, takes one new message in each interval. A short one passes a run of
     /// failing messages quickly, and lets a broken instance take more. It must be positive.
     milliseconds probe_interval{50};
 };
 
-/// The counters of a consumer's receiver, such as `accepted` and `rejected`, and its current state.
+/// The counters of a consumer's receiver, such as `accepted` and `stalled`, and its current state.
 struct consumer_counters : receiver_counters {
     std::uint64_t failed_tries = 0;  ///< tries that threw, or returned the message to the broker
     std::size_t running = 0;         ///< handlers
@@ -51,10 +53,6 @@ struct consumer_counters : receiver_counters {
     std::size_t waiting_for_group = 0;  ///< see consumer_options::ordered_groups
     std::size_t held_bytes = 0;         ///< of the messages in the three counts above
     bool paused = false;
-    /// It is full of failed messages, or nothing has succeeded for `retry_for` while failures delay
-    /// new messages. On Artemis also: it holds 10 MiB after failures, which can stop the broker's
-    /// deliveries, and no message has come for `retry_for`.
-    bool stalled = false;
     /// The id of the oldest failed message that it holds, as in the log; empty if there is none.
     std::string oldest_failed{};
     /// When a handler last returned without having rejected or returned its message.

@@ -36,7 +36,7 @@ struct receiving_counters {
     std::uint64_t messages = 0;    ///< that came into the inbox, received by somebody or not
     std::uint64_t octets = 0;      ///< of those, encoded; of streamed ones as they leave the engine
     std::uint64_t presettled = 0;  ///< of those, settled by their sender
-    std::uint64_t accepted = 0;
+    std::uint64_t accepted = 0;    ///< these four also count an outcome in a transaction
     std::uint64_t rejected = 0;
     std::uint64_t released = 0;  ///< those of handles dropped without an answer included
     std::uint64_t modified = 0;
@@ -62,6 +62,8 @@ struct receiver_counters : receiving_counters {
     std::uint32_t prefetch = 0;
     std::chrono::microseconds round_trip{0};
     std::chrono::microseconds credit_wait{0};
+    /// Now: failed messages keep other messages from running. See docs/guides/reliability.md.
+    bool stalled = false;
 };
 
 /// Of session::counters(): frames, and what its links have sent and received, those that are gone

@@ -31,7 +31,7 @@ enum class last_hop : std::uint8_t { remove, keep };
 ///
 /// A delivery whose last handle goes without an answer is released, so that the peer may give it to
 /// somebody else. If an exception destroyed the handle, the receiver hands the delivery out again
-/// after a backoff; see receiver_options::failure_backoff_max. A delivery that the sender settled
+/// after a pause; see receiver_options::failure_backoff_max. A delivery that the sender settled
 /// needs no answer.
 ///
 /// Distinct handles: safe to use concurrently. Answers to one delivery from several threads: the
@@ -57,15 +57,19 @@ public:
     /// The message for a sender that forwards it. It shares a large body with this delivery, and
     /// stays valid after the delivery and its connection have ended. It does not count as a handle.
     ///
-    /// last_hop::remove leaves out the delivery count, the delivery annotations, and the message
-    /// annotations that delay it or count its deliveries. last_hop::keep changes no byte, and
-    /// allows any message_format(), which the send must then name.
+    /// last_hop::remove leaves out the delivery count, the delivery annotations, and the entries
+    /// with which a broker has routed, scheduled, deduplicated or counted the message.
+    /// last_hop::keep changes no byte, and allows any message_format(), which the send must name.
     /// @throws boost::system::system_error with error::invalid_state on a streamed link. With
     /// last_hop::remove, as view(), or with error::invalid_argument for a format other than 0.
     encoded_message for_next_hop(last_hop how = last_hop::remove) const;
     bytes_view tag() const noexcept;
     delivery_number id() const noexcept;
     std::uint32_t message_format() const noexcept;
+    /// How many tries of this message have failed so far: the broker's delivery count, plus the
+    /// local retries. It is 0 at the first try. Tries during an outage count too, so a handler that
+    /// gives up by this number can reject good messages.
+    std::uint32_t attempts() const noexcept;
     /// Sent settled: no answer is needed.
     bool settled() const noexcept;
     /// Answered already, by whichever handle.

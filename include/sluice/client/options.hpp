@@ -34,7 +34,6 @@ struct redirection;     // <sluice/client/error.hpp>
 struct failed_attempt;  // <sluice/client/reconnect.hpp>
 struct reattach_info;
 namespace detail {
-class link_core;
 class transaction_posts;
 }  // namespace detail
 
@@ -282,9 +281,6 @@ struct sender_options {
     bytes encoded_target{};  ///< instead of `target`: a coordinator, say
     /// Sends without an outcome; one more is error::queue_full.
     std::uint32_t outstanding_max = 1u << 20;
-    /// Of a requester: where its replies come from. What is sent anew on another connection asks
-    /// for them at the address that this has then.
-    std::weak_ptr<detail::link_core> replies{};
     /// Unset: messages are sent durable, so that the broker stores them on disk. Exempt are those
     /// whose header says `durable = false`, presettled ones, other message formats, and the
     /// messages of a requester or responder. True: every message is durable, and another message
@@ -331,7 +327,7 @@ struct receiver_options {
     /// Prefetch: the maximum of unsettled deliveries plus outstanding credit. 0 selects manual
     /// credit, which you grant with receiver::add_credit(). At most 2^31 - 1; more is lowered.
     /// Unset: 100. On RabbitMQ 4, which counts a prefetched message towards its delivery limit, it
-    /// then starts at 1, and grows by one with each message that you take.
+    /// then starts at 1, and grows with each message that you take.
     std::optional<std::uint32_t> credit_window{};
     /// Deliveries that are made ready ahead of receive(), not 0. Others wait in the session.
     std::uint32_t inbox_max = 1024;
@@ -339,11 +335,11 @@ struct receiver_options {
     bool streamed = false;  ///< deliveries come at their first frame and are read in parts
     /// Octets of a streamed delivery that wait to be read. Beyond, its frames wait in the session.
     std::size_t stream_buffer_max = 1u << 20;
-    /// An unsettled delivery that an exception destroys is handed out again after a backoff,
-    /// which starts at 10 ms and doubles up to this value while failures continue. It returns to
+    /// An unsettled delivery that an exception destroys is handed out again after a pause,
+    /// which starts at 10 ms and doubles with each of its failures up to this value. It returns to
     /// the peer as failed instead if the receiver is streamed, belongs to a listener, or reads
     /// from Service Bus. At 1,024 kept messages or `prefetch_bytes_max`, it requests no more.
-    milliseconds failure_backoff_max{1'000};
+    milliseconds failure_backoff_max{5'000};
     /// For a source that is a log: the message annotation that holds each message's ascending
     /// position. After a reconnect, messages that were already settled are not delivered again.
     /// Streams on RabbitMQ are recognised without it.

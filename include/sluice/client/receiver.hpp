@@ -73,7 +73,7 @@ public:
     ///
     ///     while (auto const d = from.receive_unless_empty()) d.accept();
     ///
-    /// The confirmation takes a round trip, or a second on a peer that can answer early. Without
+    /// The confirmation takes up to three round trips, or a second on some brokers. Without
     /// it, as in an outage, the call fails with error::timed_out after `timeout`. Other errors and
     /// cancellation: as async_receive(). It turns on a prefetch that drain() has turned off. With
     /// manual credit, it requests one message if no credit is left.
@@ -121,8 +121,8 @@ public:
     ///
     /// A handler may call anything from within: set another handler, close anything, drop the last
     /// handle. What it throws goes to container_options::on_exception; the delivery, unless
-    /// settled, is handed out again after a backoff (receiver_options::failure_backoff_max).
-    /// A delivery that it drops without an outcome is released after the same backoff.
+    /// settled, is handed out again after a pause (receiver_options::failure_backoff_max).
+    /// A delivery that it drops without an outcome is released after a backoff.
     void on_message(std::function<void(delivery)> handler) const&;
     /// On a temporary that is the only handle, the link stays open until its session or connection
     /// is closed.

@@ -20,7 +20,7 @@ struct responder_options {
     sender_options sender{};
     /// Sends replies through this link instead, such as one to a peer that has no anonymous relay.
     std::optional<client::sender> replies{};
-    /// Gives a request that has expired back to the broker, without calling the handler. A
+    /// Skips a request whose `ttl` has run out while this responder held it, and gives it back. A
     /// requester sets no TTL unless its message has one.
     bool skip_expired = true;
 };

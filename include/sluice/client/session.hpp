@@ -195,7 +195,9 @@ private:
     explicit session(std::shared_ptr<detail::session_core> core) noexcept : core_{std::move(core)}
     {
     }
-    void start_sender(sender_options options, detail::reply_ptr<sender> r) const;
+    /// @param replies of a requester: the receiver of its replies
+    void start_sender(sender_options options, detail::reply_ptr<sender> r,
+                      std::weak_ptr<detail::receiver_core> replies = {}) const;
     void start_receiver(receiver_options options, detail::reply_ptr<receiver> r) const;
     void start_end(amqp_error why, detail::reply_ptr<> r) const;
     void start_transaction(detail::reply_ptr<transaction> r) const;

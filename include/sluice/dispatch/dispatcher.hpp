@@ -108,10 +108,12 @@ public:
     void register_consumer(consumer const& again, client::receiver from);
     /// What waits for it and what is still on its way is released; what was delivered to it stays
     /// until commit, rollback or recover. Its receiver stays attached, without credit. On Artemis,
-    /// local redelivery holds the waiting messages until the delivered ones are settled.
-    /// @throws error::not_found
+    /// local redelivery first accepts the delivered messages in the transaction, if there is one.
+    /// @throws error::not_found; error::invalid_state, with no change, on Artemis if it has local
+    ///     redelivery and messages that wait for acknowledge()
     consumer unregister_consumer(consumer const& c);
     /// Unregisters all, in the order in which they came: the first step of a recovery.
+    /// @throws error::invalid_state as unregister_consumer()
     std::vector<consumer> clear_consumers();
 
     /// Takes a message in as if it had come from that consumer's receiver, but for credit. Released

@@ -22,7 +22,7 @@ enum class acknowledge : std::uint8_t {
 
 /// Who delivers a message again after a rollback, or after its listener has thrown.
 enum class redelivery : std::uint8_t {
-    local,    ///< the dispatcher keeps the message unsettled; its delivery-count does not rise
+    local,    ///< the dispatcher keeps the message unsettled; only its attempts() can rise
     by_peer,  ///< the message is returned to the peer, unless that is a stream and would skip it
 };
 
@@ -37,12 +37,12 @@ struct dispatcher_options {
     milliseconds drain_timeout{10'000};
     /// Messages delivered in one transaction; beyond, no more credit is given until its end.
     std::uint32_t delivered_max = 100'000;
-    /// Called on the dispatcher's thread with what a listener throws. Default: a warning in the
-    /// container's log.
+    /// Called on the dispatcher's thread with what a listener throws. A failed try is logged with
+    /// or without it.
     std::function<void(std::exception_ptr)> on_exception{};
     /// A consumer pauses after its listener has thrown or rolled back. The pause starts at 10 ms
-    /// and doubles up to this value until the listener succeeds. 0: no pause.
-    milliseconds failure_backoff_max{1'000};
+    /// and doubles up to this value with each failure of the same message. 0: no pause.
+    milliseconds failure_backoff_max{5'000};
     /// A listener that throws is treated as if it had called rollback() or recover() first. All
     /// unacknowledged messages then come again in order, and the transaction's sends are discarded.
     /// If false, later messages overtake the failed one, unless that would commit its sends twice.

@@ -25,7 +25,7 @@ public class QueueAgent {
 
     Destination address(Session session) throws JMSException {
         var name = settings.get("address");
-        return has("subscription") ? session.createTopic(name) : session.createQueue(name);
+        return has("subscription") || has("topic") ? session.createTopic(name) : session.createQueue(name);
     }
 
     /** The application's work. Returns what to do with the message. */
@@ -89,6 +89,10 @@ public class QueueAgent {
         var message = session.createTextMessage("#" + digits + "#" + "x".repeat(number("bytes") - 6));
         if (has("key")) message.setStringProperty("k", digits);
         if (has("group")) message.setStringProperty("JMSXGroupID", String.valueOf(n % 3));
+        if (has("groups")) message.setStringProperty("JMSXGroupID", settings.get("groups").split(",")[n]);
+        if (has("duplicate_ids")) message.setStringProperty("_AMQ_DUPL_ID", digits);
+        if (has("ttl_ms")) to.setTimeToLive(number("ttl_ms"));
+        to.setDisableMessageID(has("no_ids"));
         if (has("priority")) to.setPriority(9 - 10 * n / number("count"));
         var accepted = new CompletableFuture<Boolean>();
         to.send(message, new CompletionListener() {

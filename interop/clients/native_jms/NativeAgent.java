@@ -13,7 +13,7 @@ import java.util.Scanner;
  * A JMS client that does not speak AMQP: NativeAgent openwire|core PORT.
  *
  * It answers each line of standard input with one line:
- * "send QUEUE KIND", "receive QUEUE", "serve QUEUE message-id|correlation-id" or "request QUEUE".
+ * "send QUEUE KIND", "publish TOPIC KIND", "receive QUEUE", "serve QUEUE message-id|correlation-id" or "request QUEUE".
  */
 public class NativeAgent {
     static final long PATIENCE_MS = 60_000;
@@ -46,9 +46,10 @@ public class NativeAgent {
         var queue = session.createQueue(words[1]);
         switch (words[0]) {
             case "send":
+            case "publish":
                 var message = create(words[2]);
                 message.setIntProperty("n", 5);
-                session.createProducer(queue).send(message);
+                session.createProducer(words[0].equals("send") ? queue : session.createTopic(words[1])).send(message);
                 return "sent";
             case "receive":
                 var received = session.createConsumer(queue).receive(PATIENCE_MS);

@@ -34,9 +34,16 @@ void consumer_log::on_failure(std::string const& label, std::string const& cause
     using enum failure_verdict;
     using custody = consumer_policy::custody;
     auto const write = [&](char const* topic, char const* consequence) {
-        auto const line = about(label) + "the handler " + printable(cause, consumer_text_max) + "; "
-                          + consequence;
-        if (ruling.is_first && first_failures_.try_take(now))
+        if (ruling.is_repeat && !is_reported(ruling.failures))
+            return;
+        auto const line =
+            failure_report{.source = link_,
+                           .label = label,
+                           .tries = std::max<std::uint64_t>(ruling.attempts, ruling.failures),
+                           .cause = "the handler " + cause,
+                           .consequence = consequence}
+                .line();
+        if (ruling.failures == 1 && first_failures_.try_take(now))
             to_->write(log_level::warning, "first failures", line, logger::rate::unlimited);
         else
             to_->write(log_level::warning, ruling.is_repeat ? "consumer retries" : topic, line);
@@ -97,14 +104,6 @@ void consumer_log::write_summary()
 std::optional<clock_time> consumer_log::deadline() const noexcept
 {
     return summarised_ > 0 ? std::optional{summary_due_} : std::nullopt;
-}
-
-void consumer_log::on_expired(std::string const& label)
-{
-    to_->write(log_level::warning, "expired messages",
-               about(label)
-                   + "it has expired, so it is skipped and may stay in its queue; to process such "
-                     "messages, turn skip_expired off");
 }
 
 void consumer_log::on_dropped(std::string const& label)

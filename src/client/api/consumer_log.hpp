@@ -21,7 +21,6 @@ public:
                     consumer_policy::ruling ruling, consumer_policy::custody where, clock_time now);
     void on_rejection(std::string const& label, std::string const& cause, bool is_redelivered,
                       clock_time now);
-    void on_expired(std::string const& label);
     void on_dropped(std::string const& label);
     /// Reports a full or starved consumer. @param label_of takes a slot
     void review(consumer_policy const& policy,

@@ -2,18 +2,12 @@
 #include "client/api/consumer_source.hpp"
 
 #include "client/driver/transaction_posts.hpp"
+#include "client/state/expired_message.hpp"
 #include "client/state/returned_messages.hpp"
 #include "codec/lenient_decoding.hpp"
 
-#include <sluice/codec/printable.hpp>
-
 namespace sluice::client::detail {
 namespace {
-
-raw_value annotation_of(message_view const& sections, std::string_view name)
-{
-    return map_reader{sections.message_annotations}.find(name);
-}
 
 raw_value encoded_outcome_given(delivery const& d)
 {
@@ -29,6 +23,13 @@ bool may_be_quorum_queue(receiver_core const& link, consumer_options const& opti
 {
     return link.address().starts_with("/amq/queue/")
            || options.receiver.source.durable != terminus_durability::none;
+}
+
+expiry_action expiry_action_for(delivery const& d)
+{
+    auto& from = *delivery_core::of(d).link;
+    return plan_expiry(profile_of(from.core().remote()), from.source().profile(),
+                       from.asked_source());
 }
 
 bool is_undeliverable_here(raw_value outcome)
@@ -48,19 +49,7 @@ message_view sections_of(delivery const& d) noexcept
     return out;
 }
 
-std::string message_label(delivery const& d)
-{
-    constexpr std::size_t label_max = 128;
-    auto const sections = sections_of(d);
-    auto const& id = sections.properties.message_id;
-    auto const text = as_text(id);
-    auto const label = is_null(id)
-                           ? std::string{}
-                           : printable(text ? std::string{*text} : to_string(id), label_max);
-    if (auto const offset = as_integer(annotation_of(sections, "x-stream-offset")))
-        return label + (label.empty() ? "" : " ") + "at offset " + std::to_string(*offset);
-    return label.empty() ? "without id (delivery " + std::to_string(d.id().value()) + ")" : label;
-}
+std::string message_label(delivery const& d) { return delivery_core::of(d).label(); }
 
 bool can_expire(message_view const& sections) noexcept
 {
@@ -68,15 +57,25 @@ bool can_expire(message_view const& sections) noexcept
     return sections.header.ttl || (at && at->milliseconds != 0);
 }
 
-/// The time to live counts from the delivery. [3.2.1]
+/// The time to live counts from the delivery, so it needs no common clock. [3.2.1]
 bool has_expired(delivery const& d)
 {
-    auto const m = sections_of(d);
-    auto const waited = read_clock() - delivery_core::of(d).arrived;
-    auto const& at = m.properties.absolute_expiry_time;
-    return (m.header.ttl && *m.header.ttl != 0 && waited.count() >= *m.header.ttl)
-           || (at && at->milliseconds != 0
-               && *at <= timestamp::from(std::chrono::system_clock::now()));
+    auto const ttl = sections_of(d).header.ttl.value_or(0);
+    return ttl != 0 && (read_clock() - delivery_core::of(d).arrived).count() >= ttl
+           && expiry_action_for(d) != expiry_action::handle;
+}
+
+void skip_expired(delivery const& d)
+{
+    auto& from = *delivery_core::of(d).link;
+    from.core().container().log()->write(
+        log_level::warning, "expired messages",
+        from.refers_to() + ", message " + message_label(d)
+            + ": it has expired while it waited here, so it is skipped; to process "
+              "such messages, turn skip_expired off");
+    std::ignore = expiry_action_for(d) == expiry_action::refuse
+                      ? d.try_modify({.delivery_failed = true, .undeliverable_here = true})
+                      : d.try_release();
 }
 
 handling handling_of(delivery const& d)
@@ -129,7 +128,6 @@ std::string rejection_by_handler(delivery const& d)
 consumer_source::consumer_source(receiver_core& link, consumer_options const& options)
     : link_{link},
       peer_{profile_of(link.core().remote())},
-      peer_is_anonymous_{link.core().remote().product.empty()},
       may_count_unseen_{peer_.hides_quorum_count && may_be_quorum_queue(link, options)},
       shares_{options.receiver.release_surplus != surplus_release::never && !link.streamed()}
 {
@@ -148,6 +146,13 @@ bool consumer_source::is_releasable(delivery const& d) const
            && !can_expire(sections_of(d));
 }
 
+/// Where a return costs nothing, it comes soon enough for a timeout that the operator has lowered.
+clock_time consumer_source::hold_max() const noexcept
+{
+    return peer_.times_out_unsettled && !may_count_unseen_ ? clock_time{}
+                                                           : unsettled_time_max(peer_);
+}
+
 /// Where the release itself can lose a message, `release_surplus` covers only the surplus.
 return_cause consumer_source::sharing_cause() const
 {
@@ -164,20 +169,6 @@ void consumer_source::hand_over(delivery const& d) const
         return;
     }
     give_back(d, return_cause::link_end);
-}
-
-/// Azure Service Bus takes `undeliverable-here` for "defer", and a deferred message does not
-/// expire. It annotates each message with the end of its lock.
-bool consumer_source::try_refuse(delivery const& d, bool came_back) const
-{
-    auto const source = link_.source().profile();
-    if (d.settled() || source.kind == source_kind::log || source.kind == source_kind::browsed)
-        return !d.try_release();
-    if (!source.takes_modified || (peer_is_anonymous_ && !came_back)
-        || !is_null(annotation_of(sections_of(d), "x-opt-locked-until")))
-        return false;
-    std::ignore = d.try_modify({.delivery_failed = true, .undeliverable_here = true});
-    return true;
 }
 
 }  // namespace sluice::client::detail

@@ -14,7 +14,10 @@ message_view sections_of(delivery const& d) noexcept;
 /// The message id, or else the stream offset or the delivery id, as printable text.
 std::string message_label(delivery const& d);
 bool can_expire(message_view const& sections) noexcept;
+/// Whether its `ttl` has run out while this client held it.
 bool has_expired(delivery const& d);
+/// Logs such a message, and returns it as plan_expiry() says.
+void skip_expired(delivery const& d);
 /// What a handler has done with its delivery.
 enum class handling : std::uint8_t {
     none,
@@ -44,19 +47,16 @@ public:
     /// because the broker would delete it.
     bool is_releasable(delivery const& d) const;
     peer_profile const& peer() const noexcept { return peer_; }
+    /// See consumer_rules::hold_max.
+    clock_time hold_max() const noexcept;
     /// The cause with which such a message is released.
     return_cause sharing_cause() const;
     /// Returns a failed message at the consumer's end.
     void hand_over(delivery const& d) const;
-    /// Returns an expired message so that it does not come again.
-    /// @param came_back an ordinary return has not made the broker expire it
-    /// @returns false, and does nothing, if the broker may have no outcome for that
-    bool try_refuse(delivery const& d, bool came_back) const;
 
 private:
     receiver_core& link_;
     peer_profile const peer_;
-    bool const peer_is_anonymous_;
     bool const may_count_unseen_;
     bool const shares_;
 };

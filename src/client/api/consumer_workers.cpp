@@ -11,12 +11,13 @@ namespace {
 
 constinit thread_local consumer_workers const* consuming = nullptr;
 
-/// Without a pending receive, nothing reports the end of the link.
+/// Without a pending receive, nothing reports the end of the link, or its return.
 constexpr milliseconds link_check_interval{200};
 constexpr char const* after_rollback = "returned, but its transaction was not committed";
 
 consumer_rules rules_of(consumer_options const& o, consumer_source const& source)
 {
+    auto const is_presettled = o.receiver.snd_settle_mode == sender_settle_mode::settled;
     return {.concurrency = o.concurrency,
             .retry_for = o.retry_for,
             .backoff_max = o.backoff_max,
@@ -26,7 +27,12 @@ consumer_rules rules_of(consumer_options const& o, consumer_source const& source
             .probe_interval = o.probe_interval,
             .held_bytes_max = std::min(o.receiver.prefetch_bytes_max, process_memory_limit() / 8),
             .prefetches_one = !o.adaptive_prefetch && o.receiver.credit_window == 1U,
-            .broker_limits_unsettled_bytes = source.peer().limits_unsettled_bytes};
+            .broker_limits_unsettled_bytes = source.peer().limits_unsettled_bytes,
+            .credit_window = o.receiver.credit_window.value_or(0),
+            .ramps = !o.receiver.credit_window
+                     && starts_small(source.peer(), is_presettled, o.receiver.source.dynamic),
+            .returns_to_head = source.peer().keeps_order_of_released,
+            .hold_max = source.hold_max()};
 }
 
 }  // namespace
@@ -43,6 +49,7 @@ consumer_workers::consumer_workers(receiver_core& link, consumer_handler handler
                           : options.receiver.credit_window.value_or(default_prefetch)},
       skips_expired_{options.skip_expired},
       source_{link, options},
+      unseen_max_{rules_of(options, source_).unseen_max(fixed_prefetch_)},
       policy_{rules_of(options, source_)},
       log_{link.core().container().log(), link.refers_to()}
 {
@@ -62,7 +69,7 @@ void consumer_workers::set_paused(bool paused)
     policy_.set_paused(paused);
     if (!alive)
         return;
-    update_prefetch();
+    update_prefetch(read_clock());
     wake(lock, alive);
 }
 
@@ -149,7 +156,7 @@ std::optional<message_slot> consumer_workers::next_try(guard& lock, lease const&
             return std::nullopt;
         }
         auto const step = next_step(now);
-        update_prefetch();
+        update_prefetch(now);
         log_.review(
             policy_, [this](slot message) { return messages_[message].label; }, now);
         switch (step.what) {
@@ -161,6 +168,11 @@ std::optional<message_slot> consumer_workers::next_try(guard& lock, lease const&
         case action::run:
             if (!needs_handler(lock, step.message))
                 break;
+            if (source_.peer().redelivers_rejected
+                && !std::exchange(messages_[step.message].is_watched, true))
+                watched_.push_back(step.message);
+            if (step.attempts > 0)
+                delivery_core::of(messages_[step.message].handle).raise_attempts_to(step.attempts);
             if (policy_.running() < concurrency_)
                 wake(lock, alive);
             return step.message;
@@ -189,7 +201,7 @@ consumer_policy::step consumer_workers::next_step(clock_time now)
 {
     using action = consumer_policy::action;
     while (true) {
-        drop_lost(now);
+        policy_.set_cut_off(drop_lost(now));
         if (!undecided_.empty())
             review_transactions(now);
         auto const step = policy_.next(now);
@@ -209,6 +221,8 @@ consumer_policy::step consumer_workers::admit(delivery d, clock_time now)
 {
     auto const sections = sections_of(d);
     consumer_policy::arrival facts{.size = d.body().size(), .group = sections.properties.group_id};
+    if (sections.header.prior_deliveries() > 0)
+        expect_early_rejections();
     if (policy_.needs_identity(facts.group.has_value()) && !link_.streamed())
         facts.identity = source_.identify(d, sections);
     auto const step = policy_.on_arrival(facts, now);
@@ -216,8 +230,9 @@ consumer_policy::step consumer_workers::admit(delivery d, clock_time now)
         messages_.resize(step.message + 1);
     auto& taken = messages_[step.message];
     taken.handle = std::move(d);
-    taken.is_outside_window = false;
-    taken.may_be_skipped = skips_expired_ && can_expire(sections);
+    taken.exempt = exemption::none;
+    taken.is_expected_again = false;
+    taken.may_be_skipped = skips_expired_ && sections.header.ttl;
     if (step.what != consumer_policy::action::run) {
         taken.label = message_label(taken.handle);
         delivery_core::of(taken.handle).set_unseen(true);
@@ -227,46 +242,72 @@ consumer_policy::step consumer_workers::admit(delivery d, clock_time now)
     return step;
 }
 
+/// A rejected message can come again before the handler that has rejected it returns.
+void consumer_workers::expect_early_rejections()
+{
+    std::erase_if(watched_, [this](slot message) {
+        if (!policy_.is_running(message))
+            return std::exchange(messages_[message].is_watched, false);
+        auto const& d = messages_[message].handle;
+        if (delivery_core::of(d).stated == outcome_kind::rejected
+            && !delivery_core::of(d).has_transaction)
+            expect_again(message, d);
+        return false;
+    });
+}
+
+void consumer_workers::expect_again(slot message, delivery const& d)
+{
+    if (!std::exchange(messages_[message].is_expected_again, true))
+        policy_.expect_rejected(source_.identify(d, sections_of(d)));
+}
+
 void consumer_workers::review_transactions(clock_time now)
 {
     undecided_.review([&](undecided_work::item const& each) {
         ++failed_tries_;
         policy_.on_late_rollback(each.identity, each.past, now);
         log_.on_failure(each.label, after_rollback,
-                        {.what = failure_verdict::gone, .is_first = each.past.failures == 0},
+                        {.what = failure_verdict::gone,
+                         .attempts = each.past.attempts,
+                         .failures = each.past.failures + 1},
                         consumer_policy::custody::rolled_back, now);
         redelivery_is_withheld_ = source_.peer().withholds_rolled_back;
     });
 }
 
 /// Deliveries become stale in the order of their arrival.
-void consumer_workers::drop_lost(clock_time now)
+/// @returns whether others wait for their link, which may not get them back
+bool consumer_workers::drop_lost(clock_time now)
 {
+    auto const is_cut_off = [this](delivery const& d) { return d && link_.away() && !d.settled(); };
     for (auto at = policy_.held().begin(); at != policy_.held().end();) {
         auto const message = (at++)->second;
         auto& d = messages_[message].handle;
         if (!d || policy_.is_running(message))
             continue;
         if (!is_taken_back(d))
-            return;
+            return is_cut_off(d) || is_cut_off(received_);
         policy_.on_lost(message, now);
         d = {};
     }
+    return is_cut_off(received_);
 }
 
 void consumer_workers::let_others_pass(slot message)
 {
     auto& held = messages_[message];
-    if (!policy_.blocks_others(message) && !std::exchange(held.is_outside_window, true))
-        link_.exclude_from_window(held.handle);
+    auto const reason = policy_.waits_for_group(message) ? exemption::unseen : exemption::retried;
+    if (!policy_.blocks_others(message) && std::exchange(held.exempt, reason) != reason)
+        link_.exempt(held.handle, reason, unseen_max_);
 }
 
 /// One at a time, because each credit that the redelivery does not use lengthens the line.
 void consumer_workers::make_room_for_redelivery()
 {
     for (auto const& [arrived, message] : policy_.line())
-        if (auto& held = messages_[message]; !std::exchange(held.is_outside_window, true))
-            return link_.exclude_from_window(held.handle);
+        if (auto& held = messages_[message]; held.exempt == exemption::none)
+            return link_.exempt(held.handle, held.exempt = exemption::unseen, unseen_max_);
 }
 
 /// A drain turns a fixed prefetch off, and an adaptive one until a receive waits.
@@ -291,13 +332,15 @@ std::size_t consumer_workers::prefetched() const noexcept
 
 /// A release can count towards a delivery limit, so a pause or a stall causes none. While it
 /// probes, the fault may be local, and other instances should get the untried messages.
-void consumer_workers::update_prefetch()
+void consumer_workers::update_prefetch(clock_time now)
 {
     auto const keeps = policy_.is_paused() || policy_.is_blocked();
     if (std::exchange(keeps_prefetch_, keeps) != keeps)
         link_.keep_prefetch(keeps);
-    auto const free = concurrency_ - policy_.running();
-    link_.set_free_workers(keeps || policy_.is_probing() ? 1 : static_cast<std::uint32_t>(free));
+    auto const most = policy_.prefetch_max(link_.round_trip(), now);
+    if (std::exchange(prefetch_max_, most) != most)
+        link_.limit_prefetch(most);
+    link_.set_free_workers(static_cast<std::uint32_t>(policy_.wanted()));
 }
 
 // ---- waiting and stopping
@@ -312,7 +355,7 @@ void consumer_workers::rest(guard& lock, lease const& alive, bool wants_message,
     }
     constexpr auto never = clock_time::max();
     auto due = std::min(policy_.deadline(now).value_or(never), log_.deadline().value_or(never));
-    if (!wants_message && policy_.running() == 0)
+    if (policy_.is_cut_off() || (!wants_message && policy_.running() == 0))
         due = std::min(due, now + link_check_interval);
     if (wants_message && !receiving_) {
         if (policy_.seeks_redelivery())
@@ -466,7 +509,11 @@ bool consumer_workers::needs_handler(guard& lock, slot message)
     delivery_core::of(d).set_unseen(false);
     if (!messages_[message].may_be_skipped || !has_expired(d))
         return true;
-    skip_expired(lock, message);
+    auto const expired = std::exchange(d, {});
+    policy_.on_expired(message, read_clock());
+    lock.unlock();
+    skip_expired(expired);
+    lock.lock();
     return false;
 }
 
@@ -553,7 +600,7 @@ void consumer_workers::on_result(guard& lock, slot message, delivery const& d,
     if (done != handling::none)
         watch_transaction(message, d);
     if (done == handling::rejected)
-        note_rejection(d, 0, rejection_by_handler(d));
+        note_rejection(message, d, rejection_by_handler(d));
     if (done != handling::none && done != handling::accepted)
         return policy_.on_declined(message, now);
     succeeded_at_ = now;
@@ -576,6 +623,7 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
     using custody = consumer_policy::custody;
     auto identity = source_.identify(d, sections_of(d));
     identity.is_releasable = where == custody::here && source_.is_releasable(d);
+    identity.is_counted = delivery_core::of(d).is_counted.load(std::memory_order_relaxed);
     auto const label = message_label(d);
     lock.lock();
     if (is_broken_)
@@ -589,7 +637,7 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
     if (where == custody::rolled_back && source_.peer().withholds_rolled_back)
         redelivery_is_withheld_ = true;
     if (where == custody::consumed && handling_of(d) == handling::rejected)
-        note_rejection(d, 0, rejection_by_handler(d));
+        note_rejection(message, d, rejection_by_handler(d));
     if (ruling.what == failure_verdict::reject)
         reject(lock, message, ruling.attempts, cause);
     else if (ruling.what == failure_verdict::release)
@@ -600,42 +648,20 @@ void consumer_workers::on_failure(guard& lock, slot message, delivery const& d,
         let_others_pass(message);
 }
 
-void consumer_workers::skip_expired(guard& lock, slot message)
-{
-    auto const d = messages_[message].handle;
-    log_.on_expired(message_label(d));
-    lock.unlock();
-    auto const refused = source_.try_refuse(d, false);
-    lock.lock();
-    if (is_broken_)
-        return;
-    if (refused)
-        policy_.on_declined(message, read_clock());
-    else if (!policy_.on_expired(message, source_.identify(d, sections_of(d)), read_clock()))
-        return let_others_pass(message);
-    messages_[message].handle = {};
-    lock.unlock();
-    if (!refused)
-        give_back(d, return_cause::failure);
-    lock.lock();
-}
-
 void consumer_workers::send_back(guard& lock, slot message, return_cause cause)
 {
     auto const d = std::exchange(messages_[message].handle, {});
     lock.unlock();
-    if (!skips_expired_ || !has_expired(d) || !source_.try_refuse(d, true))
-        give_back(d, cause);
+    give_back(d, cause);
     lock.lock();
 }
 
-void consumer_workers::note_rejection(delivery const& d, std::uint64_t attempts,
-                                      std::string const& cause)
+void consumer_workers::note_rejection(slot message, delivery const& d, std::string const& cause)
 {
     auto const is_redelivered = source_.peer().redelivers_rejected;
     log_.on_rejection(message_label(d), cause, is_redelivered, read_clock());
     if (is_redelivered)
-        policy_.expect_rejected(source_.identify(d, sections_of(d)), attempts);
+        expect_again(message, d);
 }
 
 void consumer_workers::reject(guard& lock, slot message, std::uint64_t attempts,
@@ -643,7 +669,7 @@ void consumer_workers::reject(guard& lock, slot message, std::uint64_t attempts,
 {
     auto const d = std::exchange(messages_[message].handle, {});
     auto const reason = "attempt " + std::to_string(attempts) + ": the handler " + cause;
-    note_rejection(d, attempts, reason);
+    note_rejection(message, d, reason);
     lock.unlock();
     std::ignore =
         d.try_reject({.condition = condition::internal_error, .description = as_utf8(reason)});

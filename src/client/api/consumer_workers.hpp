@@ -43,8 +43,10 @@ private:
     struct taken_message {
         delivery handle{};
         std::string label{};  ///< once it has failed
-        bool is_outside_window = false;
-        bool may_be_skipped = false;  ///< it can expire, and `skip_expired` is set
+        exemption exempt = exemption::none;
+        bool is_watched = false;         ///< its slot is in watched_
+        bool is_expected_again = false;  ///< the policy knows of its rejection
+        bool may_be_skipped = false;     ///< it has a `ttl`, and `skip_expired` is set
     };
     /// How long a worker has had its thread.
     struct slice {
@@ -60,13 +62,15 @@ private:
     bool must_yield(slice& used, clock_time now);
     consumer_policy::step next_step(clock_time now);
     consumer_policy::step admit(delivery d, clock_time now);
+    void expect_early_rejections();
+    void expect_again(slot message, delivery const& d);
     void review_transactions(clock_time now);
-    void drop_lost(clock_time now);
+    bool drop_lost(clock_time now);
     void let_others_pass(slot message);
     void make_room_for_redelivery();
     void request_redelivery(guard& lock);
     std::size_t prefetched() const noexcept;
-    void update_prefetch();
+    void update_prefetch(clock_time now);
     void rest(guard& lock, lease const& alive, bool wants_message, clock_time now);
     void await_message(guard& lock, lease const& alive);
     void await_time(guard& lock, lease const& alive, clock_time due, clock_time now);
@@ -79,10 +83,9 @@ private:
     void spawn_coroutine(guard& lock, lease const& alive, slot first);
     boost::asio::awaitable<void> run_coroutines(lease alive, slot first);
     void watch_transaction(slot message, delivery const& d);
-    void skip_expired(guard& lock, slot message);
     void send_back(guard& lock, slot message, return_cause cause);
     void reject(guard& lock, slot message, std::uint64_t attempts, std::string const& cause);
-    void note_rejection(delivery const& d, std::uint64_t attempts, std::string const& cause);
+    void note_rejection(slot message, delivery const& d, std::string const& cause);
     /// These two take the lock.
     void on_result(guard& lock, slot message, delivery const& d, std::exception_ptr thrown);
     void on_failure(guard& lock, slot message, delivery const& d, std::string const& cause,
@@ -96,6 +99,7 @@ private:
     std::uint32_t const fixed_prefetch_;  // 0: adaptive
     bool const skips_expired_;
     consumer_source const source_;
+    std::size_t const unseen_max_;
     std::weak_ptr<void> lease_;
 
     mutable std::mutex mutex_;  // guards the members below
@@ -103,7 +107,8 @@ private:
     consumer_log log_;
     undecided_work undecided_;
     std::vector<taken_message> messages_;  // by slot
-    delivery received_;                    // comes before the messages of the inbox
+    std::vector<slot> watched_;  // may be running, on a broker that redelivers rejected messages
+    delivery received_;          // comes before the messages of the inbox
     std::shared_ptr<step_canceller> timer_;
     clock_time timer_due_{};
     bool worker_queued_ = false;
@@ -113,6 +118,7 @@ private:
     bool is_broken_ = false;  // a step was left half done, so the policy may be inconsistent
     failure_ptr failure_;
     bool keeps_prefetch_ = false;
+    std::size_t prefetch_max_ = SIZE_MAX;
     bool redelivery_is_withheld_ = false;
     std::uint64_t failed_tries_ = 0;
     std::optional<std::chrono::system_clock::time_point> last_success_;

@@ -1,4 +1,5 @@
 // The container: URLs become connections.
+#include "client/threads/diagnostics.hpp"
 #include "client/api/connect_plan.hpp"
 #include "client/driver/connection_core.hpp"
 #include "client/driver/user_values.hpp"
@@ -64,6 +65,12 @@ container::~container() { core_->stop(); }
 std::string const& container::id() const noexcept { return core_->id(); }
 
 executor container::get_executor() const { return core_->completions().get_executor(); }
+
+void detail::mute_send_warnings(container const& of)
+{
+    for (auto const topic : {stalled_senders_topic, unseen_failures_topic})
+        of.core()->log()->mute(topic);
+}
 
 void container::start_connect(std::shared_ptr<detail::container_core> const& core, std::string url,
                               connection_options options, detail::reply_ptr<connection> r)

@@ -77,7 +77,10 @@ private:
     {
         if (!cancelled())
             wait_.report(*container_->log(), plan_.what);
-        if (!code_ && plan_.fails_if_outlasted && wait_.is_outlasted(caller_)) {
+        // The handler is also the cause if the end has timed out, because that waits for its
+        // outcome.
+        if ((!code_ || code_ == error::timed_out) && plan_.fails_if_outlasted
+            && wait_.is_outlasted(caller_)) {
             why_ = net::detail::retry_allocation([this] {
                 return make_failure(error::timed_out,
                                     "a handler of the " + plan_.what + " is still running");

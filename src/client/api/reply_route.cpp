@@ -1,9 +1,11 @@
 // Replies that are delivered, refused, or that cost their link.
 #include "client/api/reply_route.hpp"
 
+#include "client/api/library_send.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/receiving/give_back.hpp"
 #include "client/threads/library_reply.hpp"
+#include "codec/split_encoding.hpp"
 
 namespace sluice::client::detail {
 namespace {
@@ -12,6 +14,21 @@ bool was_detached(sender const& link)
 {
     auto const why = link.error();
     return why && why->code == error::link_detached_by_peer;
+}
+
+/// Without a check, because a reply may have a correlation-id that is not valid text.
+prepared_message encode_reply(message& m)
+{
+    prepared_message out{.is_request_or_reply = true};
+    auto const content = plain_content_of(m);
+    if (content.size() <= copied_body_max || !m.footer.empty()) {
+        encode(m, out.octets);
+    } else {
+        encode_before_content(m, static_cast<std::uint32_t>(content.size()), out.octets);
+        out.tail.owner = std::make_shared<decltype(m.body) const>(std::move(m.body));
+        out.tail.shared = content;  // A move leaves so much content where it is.
+    }
+    return out;
 }
 
 }  // namespace
@@ -34,11 +51,18 @@ reply_route::reply_route(sender to, std::shared_ptr<session_core> on,
 {
 }
 
-void reply_route::send(delivery request, message m)
+void reply_route::send(delivery request, message&& m)
+{
+    auto counted = gate::begin_reply(delivery_core::of(request).link->handlers());
+    auto reply = encode_reply(m);
+    send({std::move(counted), std::move(request), std::move(reply),
+          std::move(m.properties.to).value_or("")});
+}
+
+void reply_route::send(pending p)
 {
     auto const link = usable_link();
-    auto counted = gate::begin_reply(delivery_core::of(request).link->handlers());
-    send_on(link, {std::move(counted), std::move(request), std::move(m)});
+    send_on(link, std::move(p));
     if (is_retired(link))  // This send may have come too late for the retraction.
         retire(link);
 }
@@ -85,27 +109,31 @@ sender reply_route::open_link(sender_options options) const
     return sender{std::move(handle)};
 }
 
-void reply_route::send_on(sender const& link, pending p)
+/// No handler can wait for the outcome, so the replies of consecutive handlers share a write.
+void reply_route::send_on(sender const& link, pending&& p)
 {
-    prepared_message m{.octets = encoded(p.reply), .is_request_or_reply = true};
-    auto sent = [self = shared_from_this(), link, p = std::move(p)](
-                    std::error_code code, failure_ptr const& why, outcome const& o) mutable {
-        self->on_sent(link, std::move(p), code, why, o);
-    };
-    link.start_send(std::move(m), {}, false, continue_with<outcome>(std::move(sent)));
+    send_call call;
+    if (auto const why = load_message(*link.core_, prepared_message{p.reply}, call))
+        return on_sent(link, std::move(p), why->code, why, {});
+    call.reply = continue_with<outcome>(
+        [self = shared_from_this(), link,
+         p = std::move(p)](std::error_code code, failure_ptr const& why, outcome const& o) mutable {
+            self->on_sent(link, std::move(p), code, why, o);
+        });
+    link.core_->start_send_for(send_caller::batched, std::move(call));
 }
 
 /// A peer may refuse a reply to a queue that is gone by detaching the link, which fails every reply
 /// in flight. Each is tried again on a link of its own, so that only the one at fault is dropped.
 /// A request is released only if serving it again could succeed; otherwise it would spin.
-void reply_route::on_sent(sender const& link, pending p, std::error_code code,
+void reply_route::on_sent(sender const& link, pending&& p, std::error_code code,
                           failure_ptr const& why, outcome const& o)
 {
     if (!code && !o.code())
         return void(p.request.try_accept());
     auto const ended = o.code() ? nullptr : link.error();
     if (code == error::operation_aborted && !ended && !p.is_alone && is_retired(link))
-        return send(std::move(p.request), std::move(p.reply));
+        return send(std::move(p));
     if (reopen_ && o.error().condition == condition::resource_limit_exceeded && !is_retired(link))
         retire(link);
     if (ended && reopen_ && was_detached(link) && !std::exchange(p.is_alone, true)) {
@@ -116,12 +144,12 @@ void reply_route::on_sent(sender const& link, pending p, std::error_code code,
     status_->undelivered.fetch_add(1, std::memory_order_relaxed);
     if (ended && !(reopen_ && was_detached(link)))
         return stop_responder(p.request, ended);
-    session_->connection()->container().log()->write(
-        log_level::warning, "undelivered replies",
-        "the reply to '" + p.reply.properties.to.value_or("") + "' was not delivered: "
-            + (o.code() ? o.to_string()
-               : why    ? why->text
-                        : code.message()));
+    session_->connection()->container().log()->write(log_level::warning, "undelivered replies",
+                                                     "the reply to '" + p.to
+                                                         + "' was not delivered: "
+                                                         + (o.code() ? o.to_string()
+                                                            : why    ? why->text
+                                                                     : code.message()));
     auto const refused = why && !why->error.empty();  // With `reconnect`, the link outlives that.
     if (o.code() || ended || refused || code == error::link_detached_by_peer)
         std::ignore = p.request.try_accept();

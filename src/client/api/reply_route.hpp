@@ -26,22 +26,24 @@ public:
 
     std::shared_ptr<responder_status> const& status() const noexcept { return status_; }
     /// @param m has its address in `to`
-    void send(delivery request, message m);
+    void send(delivery request, message&& m);
 
 private:
     struct pending {
         gate::pending_reply delays_close;
         delivery request;
-        message reply;
+        prepared_message reply;  ///< for another try; a large body is shared with the send
+        std::string to;
         bool is_alone = false;  ///< on a link that carries no other reply
     };
 
+    void send(pending p);
     sender usable_link();
     bool is_retired(sender const& link);
     void retire(sender const& link);
     sender open_link(sender_options options) const;
-    void send_on(sender const& link, pending p);
-    void on_sent(sender const& link, pending p, std::error_code code, failure_ptr const& why,
+    void send_on(sender const& link, pending&& p);
+    void on_sent(sender const& link, pending&& p, std::error_code code, failure_ptr const& why,
                  outcome const& o);
     void stop_responder(delivery const& request, failure_ptr const& why) const;
 

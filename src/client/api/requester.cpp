@@ -1,4 +1,5 @@
 // Requests: sent, answered, given up.
+#include "client/api/library_send.hpp"
 #include "client/api/requester_core.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/sender_core.hpp"
@@ -6,12 +7,10 @@
 #include "client/threads/library_reply.hpp"
 #include "codec/lenient_decoding.hpp"
 
-#include <sluice/codec/printable.hpp>
 #include <sluice/codec/validation.hpp>
 #include <sluice/net/never.hpp>
 
 #include <algorithm>
-#include <span>
 
 namespace sluice::client {
 
@@ -28,17 +27,6 @@ executor requester::get_executor() const { return core_->get_executor(); }
 namespace detail {
 namespace {
 
-/// Ids that differ in type differ, and equal ones have the same octets.
-std::string key_of(value const& id)
-{
-    if (auto const number = id.integer(); number && *number >= 0 && !id.get_if<std::uint64_t>())
-        return key_of(static_cast<std::uint64_t>(*number));  // as it is sent
-    std::string out(encoded_size_bound(id), '\0');
-    auto* const begin = reinterpret_cast<std::byte*>(out.data());
-    out.resize(static_cast<std::size_t>(encode(id, begin) - begin));
-    return out;
-}
-
 /// This fails no open, because a server can send its replies on that link all the same.
 constexpr auto missing_reply_address =
     "the peer gave the reply link no address, so requests have an empty reply-to; have it name "
@@ -48,10 +36,16 @@ constexpr std::string_view jms_prefix = "ID:";
 
 bool has_jms_prefix(value const& id) { return id.text().value_or("").starts_with(jms_prefix); }
 
-std::string text_of_key(std::string const& key)
-{
-    return printable(to_string(raw_value{std::as_bytes(std::span{key})}));
-}
+/// reply::set() would move a message three times.
+struct reply_access : reply<message> {
+    static message& result_of(reply<message>& r) noexcept
+    {
+        return std::get<message>(r.*&reply_access::results_);
+    }
+
+protected:
+    ~reply_access() = default;
+};
 
 /// Without this annotation a JMS server takes the reply address for an ordinary queue.
 /// [AMQP JMS Mapping 5.2]
@@ -65,6 +59,49 @@ void mark_reply_queue_as_temporary(message& m)
 
 }  // namespace
 
+/// The reply of a request's send. It also carries the request to the strand, so that a request
+/// takes the same ways as any send, and waits for its reply before the peer can see it.
+class requester_core::request_send final : public reply<outcome>, public send_admission {
+public:
+    request_send(std::shared_ptr<requester_core> of, request_call&& c, milliseconds timeout)
+        : reply{false}, of_{std::move(of)}, call_{std::move(c)}, key_{call_.key}, timeout_{timeout}
+    {
+    }
+    ~request_send() = default;
+    static void* operator new(std::size_t size) { return recycle_allocate(size); }
+    static void operator delete(void* p, std::size_t size) noexcept { recycle_free(p, size); }
+
+    bool admit(std::uint64_t send) override
+    {
+        send_ = send;
+        return of_->add(std::move(call_), send, timeout_);
+    }
+    void run() override { deliver(); }
+    void deliver() noexcept override
+    try {
+        std::unique_ptr<request_send> const owned{this};
+        if (send_)
+            of_->on_sent(key_, *send_, code_, why_, std::get<outcome>(results_));
+        else  // on any thread
+            of_->answer(std::move(call_.reply), why_ ? why_ : make_failure(code_, "the request"));
+    } catch (std::bad_alloc const&) {
+        if (!io::turn_loop::fail_current_turn())
+            net::detail::terminate_without_memory("failing a request");
+    }
+    void discard() noexcept override
+    {
+        code_ = make_error_code(error::operation_aborted);
+        deliver();
+    }
+
+private:
+    std::shared_ptr<requester_core> const of_;
+    request_call call_;  // until admit()
+    request_key const key_;
+    milliseconds const timeout_;
+    std::optional<std::uint64_t> send_;
+};
+
 requester_core::requester_core(session on, receiver from, sender to,
                                requester_options const& options)
     : session_{on.core_->shared_from_this()},
@@ -74,9 +111,9 @@ requester_core::requester_core(session on, receiver from, sender to,
       waiting_max_{options.waiting_max},
       timeout_{options.timeout.count() == 0 ? session_->timeout() : options.timeout},
       matches_uncorrelated_{options.match_uncorrelated},
-      id_prefix_{core().container().unique_name(
-                     options.receiver.name.empty() ? "receiver" : options.receiver.name)
-                 + '-'}
+      ids_{core().container().unique_name(options.receiver.name.empty() ? "receiver"
+                                                                        : options.receiver.name)
+           + '-'}
 {
     if (reply_address().empty())
         core().container().log()->write(log_level::warning, "missing reply addresses",
@@ -86,31 +123,74 @@ requester_core::requester_core(session on, receiver from, sender to,
 
 // ---- any thread
 
-void requester_core::start(message m, milliseconds timeout, reply_ptr<message> r)
+prepared_message requester_core::encode_request(message& m, request_call& c)
 {
-    if (m.properties.message_id.is_null())
-        m.properties.message_id = id_prefix_ + std::to_string(next_id_++);
-    auto const has_own_correlation = !m.properties.correlation_id.is_null();
-    if (!has_own_correlation)  // Some servers copy only this id into the reply.
-        m.properties.correlation_id = m.properties.message_id;
-    if (has_jms_prefix(m.properties.message_id) || has_jms_prefix(m.properties.correlation_id))
+    if (std::unique_lock const lock{spare_mutex_, std::try_to_lock}; lock)
+        return encode_request(m, c, spare_);
+    spare_fields fresh;
+    return encode_request(m, c, fresh);
+}
+
+/// Sets the keys of `c`, and leaves `m` unspecified.
+prepared_message requester_core::encode_request(message& m, request_call& c, spare_fields& spare)
+{
+    auto& p = m.properties;
+    auto const has_own_id = !p.message_id.is_null();
+    c.key = has_own_id ? ids_.key_of(p.message_id) : ids_.generate();
+    if (!has_own_id) {
+        ids_.write_id(c.key, spare.message_id);
+        p.message_id = std::move(spare.message_id);
+    }
+    if (!p.correlation_id.is_null())
+        c.correlation = ids_.key_of(p.correlation_id);
+    else if (has_own_id)  // Some servers copy only the correlation-id into the reply.
+        p.correlation_id = p.message_id;
+    else
+        p.correlation_id = std::move(spare.correlation_id.assign(*p.message_id.get_if<std::string>()));
+    if (has_jms_prefix(p.message_id) || has_jms_prefix(p.correlation_id))
         sent_jms_prefix_ = true;
-    m.properties.reply_to = reply_address();
-    if (reply_to_.empty())
+
+    p.reply_to = std::move(spare.reply_to);
+    auto const lends_annotations = reply_to_.empty() && m.message_annotations.empty();
+    if (lends_annotations)
+        m.message_annotations = std::move(spare.annotations);
+    if (reply_to_.empty()) {
+        from_.core_->copy_address(*p.reply_to);
         mark_reply_queue_as_temporary(m);
-    auto prepared = sender::encode(m);
-    if (prepared.refusal)
-        return answer(std::move(r), prepared.refusal);
-    request_call c{core().make_call(std::move(r)), key_of(m.properties.message_id)};
-    if (has_own_correlation)
-        c.correlation = key_of(m.properties.correlation_id);
-    auto const self = shared_from_this();
-    core().submit(
-        std::pair{std::move(c), std::move(prepared.octets)},
-        [self, timeout = timeout.count() == 0 ? timeout_ : timeout](connection_core&, auto given) {
-            self->add(std::move(given.first), std::move(given.second), timeout);
-        },
-        [self](auto given) { self->answer(std::move(given.first.reply), self->core().failure()); });
+    } else {
+        *p.reply_to = reply_to_;
+    }
+
+    auto out = sender::encode(std::move(m));
+    out.is_request_or_reply = true;
+    // NOLINTBEGIN(bugprone-use-after-move): only the body was moved
+    spare.reply_to = std::move(*p.reply_to);
+    if (lends_annotations)
+        spare.annotations = std::move(m.message_annotations);
+    // NOLINTEND(bugprone-use-after-move)
+    if (!has_own_id)
+        spare.message_id = std::move(*p.message_id.get_if<std::string>());
+    if (!has_own_id && !c.correlation)
+        spare.correlation_id = std::move(*p.correlation_id.get_if<std::string>());
+    return out;
+}
+
+void requester_core::start(message&& m, milliseconds timeout, reply_ptr<message> r)
+{
+    auto const caller = caller_of(r.get());
+    request_call c{core().make_call_of_loop(std::move(r))};
+    send_call send;
+    if (auto const why = load_message(*to_.core_, encode_request(m, c), send))
+        return answer(std::move(c.reply), why);
+    if (timeout.count() == 0)
+        timeout = timeout_;
+    auto& extras = send.make_extras();
+    // A responder may settle only when it has replied: the usual time comes on top.
+    extras.timeout = std::clamp<milliseconds>(timeout, {}, net::never) + default_timeout;
+    auto* const carrier = new request_send{shared_from_this(), std::move(c), timeout};
+    send.reply.reset(carrier);
+    extras.admission = carrier;
+    to_.core_->start_send_for(caller, std::move(send));
 }
 
 void requester_core::start_close(reply_ptr<> r)
@@ -152,15 +232,14 @@ requester_counters requester_core::counters() const noexcept
             .waiting = waiting_.load(relaxed)};
 }
 
-void requester_core::answer(reply_ptr<message> r, failure_ptr const& why, message m) const
+void requester_core::answer(reply_ptr<message> r, failure_ptr const& why) const
 {
-    core().answer(*session_->completions(), std::move(r), why ? why->code : std::error_code{}, why,
-                  std::move(m));
+    core().answer(*session_->completions(), std::move(r), why->code, why, message{});
 }
 
 // ---- strand
 
-failure_ptr requester_core::why_refused(std::string const& key) const
+failure_ptr requester_core::why_refused(request_key const& key) const
 {
     if (ended_)
         return ended_;
@@ -174,58 +253,63 @@ failure_ptr requester_core::why_refused(std::string const& key) const
     return nullptr;
 }
 
-void requester_core::add(request_call c, bytes payload, milliseconds timeout)
+/// @returns false if the request has failed, and must not be sent
+bool requester_core::add(request_call&& c, std::uint64_t send, milliseconds timeout)
 {
-    if (auto const why = why_refused(c.key))
-        return answer(std::move(c.reply), why);
-    auto const sending = c.sending = std::make_shared<step_canceller>();
+    if (auto const why = why_refused(c.key)) {
+        answer(std::move(c.reply), why);
+        return false;
+    }
     c.late_before = late_;
     c.unrelated_before = unrelated_;
     c.reconnects_before = core().reports().reconnects();
-    auto key = c.key;
-    auto const correlation = c.correlation;
     if (!calls_.add(std::move(c), timeout, core().now()))
-        return;
-    by_key_.emplace(key, calls_.last());
-    if (!correlation.empty())
-        correlations_.emplace(correlation, key);
+        return false;
+    auto& added = calls_.at(calls_.last());
+    added.send = send;
+    by_key_.emplace(added.key, calls_.last());
+    if (added.correlation)
+        correlations_.emplace(*added.correlation, added.key);
     requests_.fetch_add(1, std::memory_order_relaxed);
     waiting_.store(by_key_.size(), std::memory_order_relaxed);
-    auto sent = [self = shared_from_this(), key = std::move(key),
-                 of = sending.get()](std::error_code code, failure_ptr why, outcome const& o) {
-        self->on_sent(key, of, code, std::move(why), o);
-    };
-    // A responder may settle only when it has replied: the usual time comes on top.
-    auto const patience = std::clamp<milliseconds>(timeout, {}, net::never) + default_timeout;
-    to_.start_send({.octets = std::move(payload), .is_request_or_reply = true}, {.timeout = patience}, false,
-                   continue_with<outcome>(std::move(sent), sending));
+    return true;
 }
 
 /// The reply may be here before the outcome; then there is nothing left to say.
-void requester_core::on_sent(std::string const& key, step_canceller const* sending,
-                             std::error_code code, failure_ptr why, outcome const& o)
+void requester_core::on_sent(request_key const& key, std::uint64_t send, std::error_code code,
+                             failure_ptr const& why, outcome const& o)
 {
     auto const found = by_key_.find(key);
-    if (found == by_key_.end() || calls_.at(found->second).sending.get() != sending)
+    if (found == by_key_.end() || calls_.at(found->second).send != send)
         return;
+    auto& c = calls_.at(found->second);
+    c.send.reset();
     if (code)
-        fail(remove(key), why ? why : make_failure(code, to_.core_->refers_to()));
+        fail(remove(found), why ? why : make_failure(code, to_.core_->refers_to()));
     else if (auto const refused = o.code())
-        fail(remove(key),
+        fail(remove(found),
              make_failure(refused, "the peer did not accept the request: " + o.to_string(),
                           o.error()));
     else
-        calls_.at(found->second).awaited_at = reply_address();
+        c.awaited_at = current_reply_address();
 }
 
-void requester_core::listen()
+std::shared_ptr<std::string const> const& requester_core::current_reply_address()
 {
-    auto received = [self = shared_from_this()](std::error_code code, failure_ptr const& why,
-                                                delivery d) {
-        self->on_received(code, why, std::move(d));
-    };
-    from_.start_receive(no_timeout, continue_with<delivery>(std::move(received)));
+    if (!reply_address_ || (from_.core_->reattached() && *reply_address_ != reply_address()))
+        reply_address_ = std::make_shared<std::string const>(reply_address());
+    return reply_address_;
 }
+
+reply_ptr<delivery> requester_core::make_listener()
+{
+    return continue_with<delivery>(
+        [self = shared_from_this()](std::error_code code, failure_ptr const& why, delivery d) {
+            self->on_received(code, why, std::move(d));
+        });
+}
+
+void requester_core::listen() { from_.start_receive(no_timeout, make_listener()); }
 
 void requester_core::on_received(std::error_code code, failure_ptr const& why, delivery d)
 {
@@ -235,6 +319,8 @@ void requester_core::on_received(std::error_code code, failure_ptr const& why, d
     if (!from_)
         return;
     for (; d; d = from_.try_receive()) take(d);
+    if (from_.core_->can_receive_again())
+        return from_.core_->receive_again(make_listener());
     // Not from here: the receiver may be in the middle of serving this call.
     core().submit(
         shared_from_this(),
@@ -253,62 +339,64 @@ void requester_core::take(delivery const& d)
     }
     std::ignore = d.try_accept();
     auto const& id = m.properties.correlation_id;
-    auto c = id.is_null() ? take_only_call() : take_call(key_of(id));
+    auto r = id.is_null() ? take_only_call() : take_call(ids_.key_of(id));
     auto text = id.text().value_or(std::string_view{});
     // ActiveMQ Classic shows an OpenWire server the message-id with the prefix that JMS requires.
-    if (!c && has_jms_prefix(id) && !sent_jms_prefix_) {
+    if (!r && has_jms_prefix(id) && !sent_jms_prefix_) {
         text.remove_prefix(jms_prefix.size());
-        c = take_call(key_of(text));
+        r = take_call(ids_.key_of(text));
     }
-    if (c) {
+    if (r) {
         replies_.fetch_add(1, std::memory_order_relaxed);
-        return answer(std::move(c->reply), nullptr, std::move(m));
+        reply_access::result_of(*r) = std::move(m);
+        return core().answer(*session_->completions(), std::move(r));
     }
-    if (text.starts_with(id_prefix_))
+    if (ids_.has_prefix(text))
         return void(late_.fetch_add(1, std::memory_order_relaxed));
     last_unrelated_ = id.is_null() ? "it came without a correlation-id; have the server set one, "
                                      "or see requester_options::match_uncorrelated"
-                                   : "its correlation-id was " + text_of_key(key_of(id));
+                                   : "its correlation-id was " + ids_.describe(ids_.key_of(id));
     unrelated_.fetch_add(1, std::memory_order_relaxed);
 }
 
 /// Responders reply with the request's message-id, or with its correlation-id if it has one.
-std::optional<requester_core::request_call> requester_core::take_call(std::string const& id)
+reply_ptr<message> requester_core::take_call(request_key const& id)
 {
-    if (by_key_.contains(id))
-        return remove(id);
-    std::vector<std::string> keys;
+    if (auto const found = by_key_.find(id); found != by_key_.end())
+        return remove(found).reply;
+    std::vector<request_key> keys;
     for (auto it = correlations_.lower_bound({id, {}});
          it != correlations_.end() && it->first == id; ++it)
         keys.push_back(it->second);
     if (keys.size() == 1)
-        return remove(keys.front());
+        return remove(by_key_.find(keys.front())).reply;
     for (auto const& key : keys)
-        fail(remove(key), make_failure(error::invalid_argument,
+        fail(remove(by_key_.find(key)), make_failure(error::invalid_argument,
                                        "several pending requests have the reply's correlation_id; "
                                        "make it unique, or leave it unset. To forward a request, "
                                        "clear both its message_id and its correlation_id"));
-    return std::nullopt;
+    return nullptr;
 }
 
 /// Once a request has failed, a reply without an id could be the answer to that one.
-std::optional<requester_core::request_call> requester_core::take_only_call()
+reply_ptr<message> requester_core::take_only_call()
 {
     if (matches_uncorrelated_ && by_key_.size() == 1 && requests_ - replies_ == 1)
-        return remove(std::string{by_key_.begin()->first});
-    return std::nullopt;
+        return remove(by_key_.begin()).reply;
+    return nullptr;
 }
 
-requester_core::request_call requester_core::remove(std::string const& key)
+requester_core::request_call requester_core::remove(request_index::iterator entry)
 {
-    auto c = calls_.pop(by_key_.at(key));
+    auto c = calls_.pop(entry->second);
     forget(c);
     return c;
 }
 
 void requester_core::forget(request_call const& c)
 {
-    correlations_.erase({c.correlation, c.key});
+    if (c.correlation)
+        correlations_.erase({*c.correlation, c.key});
     by_key_.erase(c.key);
     waiting_.store(by_key_.size(), std::memory_order_relaxed);
 }
@@ -317,7 +405,7 @@ void requester_core::forget(request_call const& c)
 std::string requester_core::explain_timeout(request_call const& c) const
 {
     if (reply_to_.empty() && c.awaited_at
-        && (from_.core_->away() || c.awaited_at != reply_address()))
+        && (from_.core_->away() || *c.awaited_at != reply_address()))
         return "its temporary reply queue was lost in a reconnect. The request may have been "
                "processed; requester_options::reply_to names a queue that outlives the connection";
     std::string seen = c.awaited_at ? "" : "the peer has not accepted the request; ";
@@ -329,9 +417,8 @@ std::string requester_core::explain_timeout(request_call const& c) const
         seen += "the connection was lost for a part of that time; ";
     if (unrelated_ != c.unrelated_before)
         return seen + "a reply matched no request: " + last_unrelated_
-               + ". This request has the message-id " + text_of_key(c.key)
-               + (c.correlation.empty() ? ""
-                                        : " and the correlation-id " + text_of_key(c.correlation));
+               + ". This request has the message-id " + ids_.describe(c.key)
+               + (c.correlation ? " and the correlation-id " + ids_.describe(*c.correlation) : "");
     if (late_ != c.late_before)
         return seen
                + "a reply to an earlier request came too late, so the timeout may be too short";
@@ -354,7 +441,10 @@ void requester_core::give_up(request_call c, std::error_code why)
 /// A request that was given up must not go out when credit comes.
 void requester_core::fail(request_call c, failure_ptr const& why) const
 {
-    c.sending->cancel();
+    if (c.send)  // later, because the sender may be in the middle of its own end
+        core().post([link = to_.core_->shared_from_this(), send = *c.send](connection_core&) {
+            static_cast<sender_core&>(*link).cancel(send, make_error_code(error::operation_aborted));
+        });
     answer(std::move(c.reply), why);
 }
 

@@ -1,11 +1,13 @@
 // The requests that wait for a reply. They live on the connection's strand, like other calls.
 #pragma once
 
+#include "client/api/request_ids.hpp"
 #include "client/driver/session_core.hpp"
 
 #include <sluice/client/requester.hpp>
 
 #include <atomic>
+#include <mutex>
 #include <set>
 #include <unordered_map>
 
@@ -19,7 +21,7 @@ public:
 
     static void open(session const& on, std::string address, requester_options options,
                      reply_ptr<requester> r);
-    void start(message m, milliseconds timeout, reply_ptr<message> r);
+    void start(message&& m, milliseconds timeout, reply_ptr<message> r);
     void start_close(reply_ptr<> r);
     /// The last handle is gone.
     void abandon(std::shared_ptr<requester_core> self);
@@ -29,30 +31,46 @@ public:
 
 private:
     struct request_call : call<message> {
-        std::string key{};                          ///< its message-id, encoded
-        std::string correlation{};                  ///< its own correlation-id, encoded
-        std::shared_ptr<step_canceller> sending{};  ///< also tells it from others with this key
-        std::optional<std::string> awaited_at{};    ///< the reply address when the peer took it
+        request_key key{};                         ///< of its message-id
+        std::optional<request_key> correlation{};  ///< of its own correlation-id
+        std::optional<std::uint64_t> send{};       ///< its key in the sender, until it has a result
+        /// The reply address when the peer took it.
+        std::shared_ptr<std::string const> awaited_at{};
         std::uint64_t late_before = 0;  ///< this and the next two: the counters when it began
         std::uint64_t unrelated_before = 0;
         std::uint64_t reconnects_before = 0;
     };
     using request_list = call_list<request_call>;
+    using request_index = std::unordered_map<
+        request_key, request_list::position, request_key::hash, std::equal_to<>,
+        recycling_allocator<std::pair<request_key const, request_list::position>>>;
+    class request_send;
+    /// The fields that the requester sets. Reusing them saves five allocations for each request.
+    struct spare_fields {
+        std::string message_id;
+        std::string correlation_id;
+        std::string reply_to;
+        value_map annotations;
+    };
 
     connection_core& core() const noexcept { return *session_->connection(); }
-    void answer(reply_ptr<message> r, failure_ptr const& why, message m = {}) const;
+    void answer(reply_ptr<message> r, failure_ptr const& why) const;
+    prepared_message encode_request(message& m, request_call& c);
+    prepared_message encode_request(message& m, request_call& c, spare_fields& spare);
 
     // strand
-    void add(request_call c, bytes payload, milliseconds timeout);
-    failure_ptr why_refused(std::string const& key) const;
-    void on_sent(std::string const& key, step_canceller const* sending, std::error_code code,
-                 failure_ptr why, outcome const& o);
+    bool add(request_call&& c, std::uint64_t send, milliseconds timeout);
+    failure_ptr why_refused(request_key const& key) const;
+    void on_sent(request_key const& key, std::uint64_t send, std::error_code code,
+                 failure_ptr const& why, outcome const& o);
+    std::shared_ptr<std::string const> const& current_reply_address();
+    reply_ptr<delivery> make_listener();
     void listen();
     void on_received(std::error_code code, failure_ptr const& why, delivery d);
     void take(delivery const& d);
-    std::optional<request_call> take_call(std::string const& id);
-    std::optional<request_call> take_only_call();
-    request_call remove(std::string const& key);
+    reply_ptr<message> take_call(request_key const& id);
+    reply_ptr<message> take_only_call();
+    request_call remove(request_index::iterator entry);
     void forget(request_call const& c);
     std::string explain_timeout(request_call const& c) const;
     void give_up(request_call c, std::error_code why);
@@ -66,16 +84,18 @@ private:
     std::size_t const waiting_max_;
     milliseconds const timeout_;
     bool const matches_uncorrelated_;
-    // The reply link's name, for selectors, and a part that no earlier process has had.
-    std::string const id_prefix_;
-    std::atomic<std::uint64_t> next_id_{0};
+    // Their prefix is the reply link's name, for selectors, and a part that no earlier process had.
+    request_ids ids_;
     std::atomic<bool> sent_jms_prefix_ = false;  // A reply with that prefix may then be a late one.
+    std::mutex spare_mutex_;
+    spare_fields spare_;  // guarded
 
     // strand
     request_list calls_{core().deadlines(), retraction::impossible,
                         std::bind_front(&requester_core::give_up, this)};
-    std::unordered_map<std::string, request_list::position> by_key_;
-    std::set<std::pair<std::string, std::string>> correlations_;  // correlation-id, key
+    request_index by_key_;
+    std::set<std::pair<request_key, request_key>> correlations_;  // correlation-id, key
+    std::shared_ptr<std::string const> reply_address_;            // as last seen
     failure_ptr ended_;
     std::string last_unrelated_;  // why that reply matched no request
 

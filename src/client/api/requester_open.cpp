@@ -67,12 +67,13 @@ void requester_core::open(session const& on, std::string address, requester_opti
                         cancelling](std::error_code code, failure_ptr why, receiver from) mutable {
         if (code)
             return finish(code, std::move(why), {}, {});
-        o.replies = from.core_;
+        std::weak_ptr const replies = from.core_;
         auto opened = [finish = std::move(finish), from = std::move(from)](
                           std::error_code failed, failure_ptr cause, sender to) mutable {
             finish(failed, std::move(cause), std::move(from), std::move(to));
         };
-        on.start_sender(std::move(o), continue_with<sender>(std::move(opened), cancelling));
+        on.start_sender(std::move(o), continue_with<sender>(std::move(opened), cancelling),
+                        replies);
     };
     on.start_receiver(std::move(options.receiver),
                       continue_with<receiver>(std::move(open_sender), cancelling));

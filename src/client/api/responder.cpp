@@ -3,7 +3,6 @@
 #include "client/api/reply_route.hpp"
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/user_values.hpp"
-#include "client/state/expired_request.hpp"
 #include "client/threads/library_reply.hpp"
 #include "codec/lenient_decoding.hpp"
 #include "codec/send_check.hpp"
@@ -37,29 +36,6 @@ void log_failed_request(delivery const& request, std::string_view cause)
                                          "the responder on '" + from.address()
                                              + "' rejects a request: "
                                              + printable(cause, cause_max));
-}
-
-void return_expired_request(delivery const& request)
-{
-    auto& from = *delivery_core::of(request).link;
-    from.core().container().log()->write(
-        log_level::warning, "expired requests",
-        "the responder on '" + from.address()
-            + "' skips a request that has expired; to serve such requests, turn skip_expired off");
-    auto const facts = return_facts_of(request);
-    map_reader const annotations{sections_of(request).message_annotations};
-    auto const is_locked = !is_null(annotations.find("x-opt-locked-until"));
-    switch (plan_expired_request(facts.source, facts.message, is_locked)) {
-    case expired_outcome::release: std::ignore = request.try_release(); break;
-    case expired_outcome::fail: give_back(request, return_cause::failure); break;
-    case expired_outcome::undeliverable_here:
-        std::ignore = request.try_modify({.delivery_failed = true, .undeliverable_here = true});
-        break;
-    case expired_outcome::reject:
-        reject_request(request, {.condition = condition::precondition_failed,
-                                 .description = "the request has expired"});
-        break;
-    }
 }
 
 /// Without the type, Artemis creates a missing reply queue as a topic, which drops the reply.
@@ -109,8 +85,8 @@ void restore_request_id(delivery const& request, value& id)
 }  // namespace detail
 
 struct incoming_request::state {
-    state(client::delivery d, sluice::message m, std::shared_ptr<detail::reply_route> r)
-        : delivery{std::move(d)}, message{std::move(m)}, replies{std::move(r)}
+    state(client::delivery d, std::shared_ptr<detail::reply_route> r)
+        : delivery{std::move(d)}, replies{std::move(r)}
     {
     }
 
@@ -160,15 +136,16 @@ responder_core::responder_core(receiver requests, std::shared_ptr<reply_route> r
     std::shared_ptr<void> reports_end{nullptr, [to = status](void*) { to->on_handler_gone(); }};
     from.on_message([reports_end = std::move(reports_end), replies = std::move(replies),
                      h = std::move(h), skips_expired](delivery d) {
-        if (skips_expired && has_expired(d))
-            return return_expired_request(d);
-        sluice::message m;
-        if (auto const malformed = decode_leniently(d.body(), m)) {
-            log_failed_request(d, malformed.message());
-            return reject_request(d, {.condition = condition::decode_error});
+        auto asked = std::make_shared<incoming_request::state>(std::move(d), replies);
+        auto const malformed = decode_leniently(asked->delivery.body(), asked->message);
+        auto const may_have_ttl = malformed || asked->message.header.ttl;
+        if (skips_expired && may_have_ttl && has_expired(asked->delivery))
+            return skip_expired(asked->delivery);
+        if (malformed) {
+            log_failed_request(asked->delivery, malformed.message());
+            return reject_request(asked->delivery, {.condition = condition::decode_error});
         }
-        h(incoming_request{
-            std::make_shared<incoming_request::state>(std::move(d), std::move(m), replies)});
+        h(incoming_request{std::move(asked)});
     });
 }
 

@@ -1,4 +1,5 @@
 // Sender handles.
+#include "client/api/library_send.hpp"
 #include "client/api/unsent_reason.hpp"
 #include "client/driver/sender_core.hpp"
 #include "client/driver/transaction_posts.hpp"
@@ -104,6 +105,18 @@ try {
 constexpr char const* cannot_be_durable =
     "sender_options::durable = true needs a well-formed message of format 0";
 
+/// @returns false if `m` cannot be sent
+inline bool choose_header(detail::sender_core const& link, detail::prepared_message& m,
+                          send_options const& options, detail::leading_header& header)
+{
+    auto const wanted = detail::durability_of(
+        link.options(), options.settled || m.is_request_or_reply, options.message_format);
+    auto const is_readable =
+        options.message_format == 0
+        && detail::make_durable(m.octets, wanted, header) == detail::message_start::read;
+    return !m.refusal && (is_readable || wanted != detail::durability::always);
+}
+
 [[gnu::cold]] [[gnu::noinline]] void refuse_send(detail::sender_core& link, failure_ptr why,
                                                  send_options const& options,
                                                  detail::reply_ptr<outcome> r)
@@ -120,6 +133,19 @@ constexpr char const* cannot_be_durable =
 }
 
 }  // namespace
+
+failure_ptr detail::load_message(sender_core const& link, prepared_message&& m, send_call& call)
+{
+    send_options const defaults;
+    if (has_tail(m) || link.options().text_as_data)
+        check_and_adapt(link, m, defaults);
+    if (!choose_header(link, m, defaults, call.header))
+        return m.refusal ? m.refusal : refusal(cannot_be_durable);
+    call.payload = std::move(m.octets);
+    if (!m.tail.shared.empty())
+        call.add_tail(std::move(m.tail));
+    return nullptr;
+}
 
 detail::prepared_message sender::encode(message&& m)
 {
@@ -245,18 +271,12 @@ executor const& sender::get_executor() const noexcept
 SLUICE_FLATTEN void sender::start_send(detail::prepared_message&& m, send_options const& options,
                                        bool only_with_credit, detail::reply_ptr<outcome> r) const
 {
-    using detail::durability;
     auto const is_plain =
         !has_tail(m) && !detail::needs_extras(options) && !core_->options().text_as_data;
     if (!is_plain) [[unlikely]]
         check_and_adapt(*core_, m, options);
-    auto const wanted =
-        detail::durability_of(core_->options(), options.settled || m.is_request_or_reply, options.message_format);
     detail::leading_header header;
-    auto const is_readable =
-        options.message_format == 0
-        && detail::make_durable(m.octets, wanted, header) == detail::message_start::read;
-    if (m.refusal || (!is_readable && wanted == durability::always)) [[unlikely]]
+    if (!choose_header(*core_, m, options, header)) [[unlikely]]
         return refuse_send(*core_, std::move(m.refusal), options, std::move(r));
     if (!is_plain) [[unlikely]]
         return core_->start_send(std::move(m), header, options, only_with_credit, std::move(r));

@@ -26,7 +26,8 @@ executor const& session::get_executor() const noexcept
     return core_->completions()->get_executor();
 }
 
-void session::start_sender(sender_options options, detail::reply_ptr<sender> r) const
+void session::start_sender(sender_options options, detail::reply_ptr<sender> r,
+                           std::weak_ptr<detail::receiver_core> replies) const
 {
     if (options.target.dynamic)
         options.target.address.clear();  // the peer's to give [3.5.4]
@@ -34,6 +35,7 @@ void session::start_sender(sender_options options, detail::reply_ptr<sender> r) 
     auto made = std::make_shared<detail::sender_core>(core_->shared_from_this(), core_,
                                                       core_->user_connection(), std::move(options));
     made->set_unfit(std::move(unfit));
+    made->set_replies(std::move(replies));
     auto handle = detail::make_user_pointer(made);
     made->start_open(std::move(handle), std::move(r));
 }

@@ -48,6 +48,11 @@ void expect_azure(connection const& on)
     connection_core::of(on).post([](connection_core& core) { core.expect_azure(); });
 }
 
+bool has_azure_login(connection const& on)
+{
+    return connection_core::of(on).credentials().has_seen_azure();
+}
+
 composed<> request_on_demand(receiver link, std::uint32_t unsettled_max, milliseconds round_trip)
 {
     auto const core = core_without_handle(link);

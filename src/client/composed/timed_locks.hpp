@@ -10,6 +10,8 @@ namespace sluice::client::detail {
 
 /// Turns on the switches for Service Bus, for the links that are opened from now on.
 void expect_azure(connection const& on);
+/// Whether the peer's SASL mechanisms show that it is Azure. Its open names no product.
+bool has_azure_login(connection const& on);
 
 /// From now on `link` requests only the messages that a call or a handler waits for.
 /// @pre it has no credit, and no other thread uses it

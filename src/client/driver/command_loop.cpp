@@ -64,10 +64,8 @@ command_loop::command_loop(std::shared_ptr<container_core> container,
     return true;
 }
 
-void command_loop::push_send(sender_core& link, send_call&& call) noexcept
+void command_loop::push_send(sender_core& link, send_call&& call, bool can_wait) noexcept
 {
-    // The handler of such a send runs on a session's executor, so no handler there can wait for it.
-    auto const can_wait = call.reply && call.reply->batched();
     auto const size = call.counted_bytes;
     if (!mailbox_.push(std::in_place_type<send_command>, link, std::move(call)))
         link.refuse(std::move(call));  // NOLINT(bugprone-use-after-move): a refusal leaves it
@@ -86,7 +84,8 @@ bool command_loop::push_outcome(delivery_ref d, bool alone) noexcept
     if (alone) {
         // After its handler, a large body returns to the engine with the outcome. Now, it would
         // need a wake-up of its own.
-        if (size < connection_loan::large_message || !can_wait_for_batch(size))
+        if ((size < connection_loan::large_message || !can_wait_for_batch(size))
+            && !(in_turn() && is_guest_))
             run_here_or_wake(false);
     } else if (!can_wait_for_batch(size) && !(in_turn() && is_guest_)) {
         continue_outcomes(given);
@@ -124,7 +123,7 @@ void command_loop::hand_over_batch() noexcept
     loan_.on_written(weight);
     if (!mailbox_.has_commands())
         return;
-    writes_large_batch = weight >= receiver_credit::early_credit_min;
+    writes_large_batch = weight >= credit_renewal::early_outcomes_min;
     if (runs_handlers_of != this)
         run_here_or_wake(with_sends);
     else if (writes_large_batch)  // A small rest is left to the turn that follows.
@@ -221,11 +220,11 @@ void command_loop::answer_in_group(completion_queue& queue, owned_reply r, bool&
 
 // ---- a blocking caller as the holder of a loan
 
-/// The peer refills one half of the prefetch while the caller works on the other.
 void command_loop::note_blocking_receive(std::uint32_t prefetch) const noexcept
 {
     this_caller.has_received_from = prefetch > 0 ? this : nullptr;
-    this_caller.outcomes_per_write = std::min<unsigned>(prefetch / 2, command_batch::slice);
+    this_caller.outcomes_per_write =
+        std::min<unsigned>(credit_renewal::outcomes_per_write(prefetch), command_batch::slice);
 }
 
 /// A transaction's outcomes are never held back, and neither is the last one of a link.

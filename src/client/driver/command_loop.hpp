@@ -34,7 +34,7 @@ public:
     /// Queues `c`, or refuses it here if the connection has ended. @returns whether it was queued
     bool push(command c) noexcept;
     /// These two can wait for the end of a command_batch, and an outcome also for a caller_loop.
-    void push_send(sender_core& link, send_call&& call) noexcept;
+    void push_send(sender_core& link, send_call&& call, bool can_wait) noexcept;
     /// @param alone no other outcome is likely to follow, so this thread tries to write it
     bool push_outcome(delivery_ref d, bool alone = false) noexcept;
     void push_flow(flow_request& r) noexcept;

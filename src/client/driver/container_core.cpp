@@ -28,7 +28,7 @@ std::function<void(std::exception_ptr)> exceptions_to(std::weak_ptr<logger> to)
 {
     return [to = std::move(to)](std::exception_ptr const& what) {
         auto const log = to.lock();
-        if (!log)
+        if (set_exception_is_logged(false) || !log)
             return;
         try {
             try {

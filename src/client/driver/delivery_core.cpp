@@ -2,6 +2,9 @@
 #include "client/driver/delivery_core.hpp"
 
 #include "client/driver/receiver_core.hpp"
+#include "client/driver/receiving/failure_log.hpp"
+#include "client/state/failing_message.hpp"
+#include "codec/lenient_decoding.hpp"
 
 #include <sluice/codec/codec.hpp>
 
@@ -45,6 +48,23 @@ delivery_core::delivery_core(std::shared_ptr<receiver_core> const& of, engine::i
         });
 }
 
+std::uint32_t delivery_core::attempts() const noexcept
+{
+    message_view sections;
+    std::uint64_t const by_broker =
+        decode_leniently(visible_body(), sections) ? 0 : sections.header.prior_deliveries();
+    return static_cast<std::uint32_t>(std::min<std::uint64_t>(
+        by_broker + local_failures.load(std::memory_order_relaxed), UINT32_MAX));
+}
+
+void delivery_core::raise_attempts_to(std::uint64_t count) noexcept
+{
+    auto const wanted = static_cast<std::uint32_t>(std::min<std::uint64_t>(count, UINT32_MAX));
+    local_failures.fetch_add(wanted - std::min(wanted, attempts()), std::memory_order_relaxed);
+}
+
+std::string delivery_core::label() const { return message_label(visible_body(), id.value()); }
+
 std::error_code delivery_core::read_whole(std::span<std::byte> into, std::size_t& size)
 {
     constexpr std::size_t kept_max = 256;  // the engine reuses such a buffer with the outcome
@@ -86,6 +106,8 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
     d->outcome = outcome_kind::released;
     d->failed = !d->settled && std::uncaught_exceptions() > 0;
     d->dropped = !d->settled;
+    if (d->failed)
+        failure_log::on_failure(*d);
     d->link->core().push_outcome(last);
 }
 
@@ -101,13 +123,6 @@ void delivery_core::undo_drop() noexcept
     failed = dropped = false;
     handles_.store(1, std::memory_order_relaxed);
     answered.store(false, std::memory_order_release);
-}
-
-void delivery_core::exclude_from_window()
-{
-    excluded = true;
-    if (incoming)
-        incoming->link().exclude_from_window(*incoming);
 }
 
 std::error_code delivery_core::claim() noexcept
@@ -134,8 +149,17 @@ std::error_code delivery_core::answer(outcome_kind kind, bytes encoded_state,
     outcome = kind;
     transaction = std::move(in);
     has_transaction.store(transaction != nullptr, std::memory_order_release);
-    outcome_state.swap(encoded_state);
+    set_outcome_state(std::move(encoded_state));
     return queue_outcome();
+}
+
+void delivery_core::set_outcome_state(bytes encoded_state)
+{
+    outcome_state = std::move(encoded_state);
+    raw_value inner{outcome_state};
+    if (delivery_state state; is_transactional() && !decode(inner, state))
+        inner = std::get<transactional_state>(state).outcome;
+    stated.store(engine::kind_of(inner), std::memory_order_release);
 }
 
 std::error_code delivery_core::answer(outcome_kind kind)

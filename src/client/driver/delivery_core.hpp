@@ -1,6 +1,7 @@
 // A received message, shared by the application's handles and the receiver.
 #pragma once
 
+#include "client/state/credit_ledger.hpp"
 #include "client/state/io_names.hpp"
 #include "client/state/source_profile.hpp"
 #include "client/threads/prefetch.hpp"
@@ -69,6 +70,12 @@ public:
 
     /// What delivery::body() shows.
     bytes_view visible_body() const noexcept { return is_streamed ? bytes_view{} : body; }
+    /// See delivery::attempts(). @pre the caller has a handle, or the last one has just failed
+    std::uint32_t attempts() const noexcept;
+    /// For a count that includes the tries of earlier deliveries. @pre as attempts()
+    void raise_attempts_to(std::uint64_t count) noexcept;
+    /// How the log names the message. @pre as attempts()
+    std::string label() const;
     /// Any thread. Reads a streamed delivery that had arrived whole, and frees it at its end.
     /// @pre is_streamed && !is_in_parts
     /// @returns asio::error::eof, error::already_settled, error::invalid_state during another read
@@ -76,9 +83,6 @@ public:
 
     /// While it is set, the link's end returns the delivery like one that is still in the inbox.
     void set_unseen(bool is) noexcept { unseen.store(is, std::memory_order_relaxed); }
-
-    /// From now on it does not count against a fixed prefetch. On the strand.
-    void exclude_from_window();
 
     /// Reserves the right to give the outcome.
     /// @returns error::already_settled, error::stale_delivery
@@ -95,6 +99,8 @@ public:
     /// Whether the peer would end the session for this state.
     bool is_refused(raw_value state) const;
     raw_value encoded_outcome() const noexcept;
+    /// Takes an encoded state as its outcome. @pre the caller has claimed it
+    void set_outcome_state(bytes encoded_state);
     bool is_transactional() const noexcept
     {
         return !outcome_state.empty()
@@ -107,6 +113,7 @@ public:
     delivery_number const id;
     std::uint32_t const message_format;
     clock_time arrived{};  ///< in the session's buffer; set before it enters the inbox
+    clock_time retried_at{};  ///< when the application took it again; set before it has a handle
 
     bool const is_streamed;
     bool const is_in_parts;  ///< its body stays with the engine, and streamed_reads serves it
@@ -119,6 +126,15 @@ public:
     std::atomic<bool> has_transaction{false};  ///< then any thread may read `transaction`
     /// A transacted session has it, and accepts it when it commits.
     std::atomic<bool> awaits_commit{false};
+
+    /// The tries that have failed in this process, and that the header's count does not include.
+    std::atomic<std::uint32_t> local_failures{0};
+    /// The application has asked for them, so a return that would lose the count is avoided.
+    std::atomic<bool> is_counted{false};
+
+    /// The kind of an outcome that was given as an encoded state, also inside a transaction's. Any
+    /// thread may read it, unlike `outcome`.
+    std::atomic<outcome_kind> stated{outcome_kind::none};
 
     /// The outcome with which the sender has settled it, if that has made it stale.
     std::atomic<outcome_kind> taken_back_as{outcome_kind::none};
@@ -139,8 +155,7 @@ public:
     std::optional<std::int64_t> position;  ///< in a log
     std::unique_ptr<stream_remainder> remainder;
     bool counted = false;   ///< its outcome
-    bool excluded = false;  ///< from the credit window
-    bool kept = false;      ///< after an exception; see kept_messages
+    exemption exempt = exemption::none;
     bool awaited = false;   ///< by a settle() call
 
 private:

@@ -129,7 +129,10 @@ void link_core::start_unsubscribe(reply_ptr<> r)
     submit_close(std::move(r), true, [this](call<> c) {
         if (!unsubscribing_.add(std::move(c), timeout_, core().now()))
             return;
-        unsubscribes_ = true;
+        if (auto const* const obstacle = obstacle_to_unsubscribe())
+            unsubscribe_obstacle_ = obstacle;
+        else
+            unsubscribes_ = true;
         end_for(end_cause::close);
     });
 }
@@ -237,9 +240,7 @@ try {
         return on_ended(closed_locally());
     auto made = attach(*session_->engine());
     // If the session is not open, the event that says why comes next.
-    if (!made
-        && (made.error() == error::session_not_open
-            || session_->awaits_handle(*this, made.error()))) {
+    if (session_->awaits_detach(*this, made) || (!made && made.error() == error::session_not_open)) {
         on_step(link_step::unattached);
         advance(life_event::lost);
         return session_->add(shared_from_this());
@@ -845,14 +846,14 @@ void link_core::attach_if_waiting()
     auto* const on = session_for_reattach(wanted);
     auto const is_private = on && on != session_->engine();
     auto made = on ? attach(*on) : unexpected{sluice::error::channel_max_exceeded};
-    if (!made) {
+    if (!made || *made == awaits_browser) {
         on_step(link_step::unattached);
         if (is_private)
             std::ignore = on->end();
+        if (session_->awaits_detach(*this, made))
+            return;
         if (made.error() == sluice::error::session_not_open)
             return;  // it has ended, and the event that says so comes next
-        if (session_->awaits_handle(*this, made.error()))
-            return;
         auto const why = make_failure(made.error(), "no " + refers_to()
                                                         + core().why_too_large(made.error(), true));
         // A name is in use until the previous detach is written.

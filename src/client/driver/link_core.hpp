@@ -99,6 +99,7 @@ public:
     milliseconds timeout() const noexcept { return timeout_; }
     std::string const& name() const noexcept { return name_; }
     std::string address() const { return text(address_); }
+    void copy_address(std::string& into) const { copy_text(address_, into); }
     remote_attach remote() const { return read_attach(shared(remote_attach_)); }
     bool is_receiver() const noexcept { return side_ == role::receiver; }
     std::shared_ptr<notice_channel<detach_notice>> detaches();
@@ -274,10 +275,14 @@ protected:
     // What the two ends do differently.
     /// @returns attach_place::none if the link has ended, or waits and then calls again
     virtual attach_place prepare_attach() = 0;
+    /// A result of attach(), which is called again after the detach of a browser.
+    static constexpr engine::link* awaits_browser = nullptr;
     virtual result<engine::link*> attach(engine::session& on) = 0;
     virtual engine::link_options to_engine() = 0;
     virtual attach_answer read_answer(engine::link const& l) const = 0;
     virtual void on_step(link_step step) = 0;
+    /// Why an unsubscribe must not reach the peer; null if it may.
+    virtual char const* obstacle_to_unsubscribe() const { return nullptr; }
     /// The peer has answered the closing detach of an unsubscribe. Calls conclude_unsubscribe().
     virtual void check_unsubscribe() {}
     /// Ends the link. @param obstacle why the subscription may remain, or null

@@ -2,6 +2,7 @@
 #include "client/driver/receiver_core.hpp"
 
 #include "client/driver/management_link.hpp"
+#include "client/driver/receiving/failure_log.hpp"
 #include "client/driver/receiving/stream_probe.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "codec/flatten.hpp"
@@ -46,6 +47,7 @@ receiver_counters receiver_core::counters() const noexcept
     receiver_counters out{tally_.received(), unsettled_.count(), ended() ? 0 : credit_.published()};
     if (adaptive())
         adaptive()->read(out);
+    out.stalled = !ended() && is_stalled_.load(std::memory_order_relaxed);
     return out;
 }
 
@@ -107,7 +109,7 @@ engine::link_options receiver_core::to_engine()
     auto const source = source_for(broker(), source_.current());
     auto o = engine_options(options_, source, options_.target);
     if (has_sent_attach() && may_double_queue(source, !options_.name.empty(), peer)
-        && (source.dynamic || has_capability(comes_back() ? remote().source : source, "topic")))
+        && (source.dynamic || is_topic(comes_back() ? remote().source : source)))
         o.name = core().container().unique_name("receiver");  // A new name steals nothing.
     o.streamed = options_.streamed;
     o.streams_in_parts = options_.streamed;
@@ -124,14 +126,15 @@ result<engine::link*> receiver_core::attach(engine::session& on)
 {
     if (adaptive())
         adaptive()->on_attach_sent();
+    emptiness_.on_attach_sent();
     auto const may_subscribe = is_durable_subscription(options_, {}, broker());
     if (!may_subscribe || !has_fixed_names(options_, source_.subscriber())) {
         ask_for_queue(source_.current());
         // On a topic, this attach would leave a subscription that no later run finds. Only the
-        // browser's detach tells, so the link waits for it as it would for the browser's handle.
+        // browser's detach tells.
         if (may_subscribe && !has_sent_attach() && may_become_topic(source_.current(), broker())
             && session()->browsers().any())
-            return unexpected{sluice::error::handle_max_exceeded};
+            return awaits_browser;
     }
     auto made = on.attach_receiver(to_engine());
     if (!made)
@@ -146,6 +149,14 @@ result<engine::link*> receiver_core::attach(engine::session& on)
 attach_answer receiver_core::read_answer(engine::link const& l) const
 {
     return {.address = source_of(l.remote_attach()).address, .lacks = source_.left_out(l)};
+}
+
+char const* receiver_core::obstacle_to_unsubscribe() const
+{
+    return would_unsubscribe_another(options_, broker())
+               ? "this broker cannot unsubscribe a name that contains '|'; delete the "
+                 "subscription's queue with the broker's own tools"
+               : nullptr;
 }
 
 void receiver_core::check_unsubscribe()
@@ -183,6 +194,7 @@ void receiver_core::on_step(link_step step)
 void receiver_core::on_attached()
 {
     source_.update_profile();
+    emptiness_.on_attached();
     ending_.on_attached();
     if (ending_.resume_after_attach())
         return;
@@ -199,12 +211,14 @@ void receiver_core::on_attached()
 
 // ---- what the application's pace means for the credit
 
-void receiver_core::exclude_from_window(client::delivery const& d)
+void receiver_core::exempt(client::delivery const& d, exemption reason, std::size_t unseen_max)
 {
     if (adaptive())
         return;
-    core().post([held = delivery_ref{&delivery_core::of(d)}](connection_core&) {
-        held->exclude_from_window();
+    core().post([held = delivery_ref{&delivery_core::of(d)}, reason, unseen_max](connection_core&) {
+        held->link->credit_.allow_unseen(unseen_max);
+        if (held->link->unsettled_.find(held->key))
+            held->link->credit_.exempt(*held, reason);
     });
 }
 
@@ -254,7 +268,7 @@ void receiver_core::release_surplus()
         [&](delivery_core const& d) { return std::ranges::binary_search(keys, d.key); });
     while (!surplus.empty()) {
         unsettled_.give_back(surplus.pop(), way_back::release);
-        adaptive()->on_returned(1);
+        credit_.on_surplus_released();
     }
     request_refill();
 }
@@ -320,6 +334,7 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     }
     if (d.resumed() && !ended())
         return unsettled_.on_resumed(d);
+    credit_.on_arrival();
     if (ending_.stop().state() != stop_state::running) [[unlikely]]
         ending_.on(stop_event::arrival);
     if (abandoned() || ended() || (ending_.stop().is_stopping() && !d.settled()))
@@ -334,12 +349,16 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
 {
     tally_.add(tally::got_aborted);
     ending_.on(stop_event::arrival);
-    if (unreported)
-        return d.resumed() ? unsettled_.forget_away(d.tag()) : credit_.refund();
+    if (unreported && d.resumed())
+        return unsettled_.forget_away(d.tag());
+    if (unreported) {
+        credit_.on_arrival();
+        return credit_.on_discarded();
+    }
     if (auto const known = unsettled_.find(d))
         unsettled_.on_aborted(known);
     else
-        credit_.refund();
+        credit_.on_discarded();
     std::erase_if(backlog_, [&](arrival const& a) { return a.delivery == &d; });
     std::ignore = engine()->settle(d, {});
 }
@@ -360,7 +379,7 @@ void receiver_core::on_withdrawn(engine::incoming_delivery& d)
     auto in_use = std::exchange(withdrawn_, 0);
     auto unread = inbox_.extract_if([](delivery_core const& d) { return d.stale.load(); });
     for (; !unread.empty(); unread.pop(), in_use -= std::min<std::size_t>(in_use, 1))
-        credit_.refund();
+        credit_.on_discarded();
     warn("withdrawn deliveries", ": the peer took back unsettled deliveries, "
                                      + std::to_string(in_use)
                                      + " of them in use and now stale; check its consumer timeout");
@@ -393,7 +412,7 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
 {
     std::optional<std::int64_t> position;
     if (auto const withdrawn = is_taken_back(d); withdrawn || !source_.admit(d, position)) {
-        credit_.refund();
+        credit_.on_discarded();
         std::ignore = engine()->settle(d, {withdrawn ? encoded_released : encoded_accepted});
         return nullptr;
     }
@@ -438,7 +457,7 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
     auto const has_backlog = !backlog_.empty()
                              || (engine() && !streamed() && engine()->unread_bytes() > 0
                                  && core().engine().has_events());
-    auto const more_waits = !backlog_.empty() || credit_.is_backlogged();
+    auto const more_waits = !backlog_.empty() || credit_.ledger().is_backlogged();
     auto const unread =
         inbox_.add(moved, added, has_backlog, more_waits,
                    adaptive() && adaptive()->is_on() ? adaptive()->update_after() : 0);
@@ -481,8 +500,11 @@ client::delivery receiver_core::hand_out(inbox::taken taken)
     auto& d = taken.delivery;
     if (d && d->settled && !streamed() && !d->answered.exchange(true, std::memory_order_acq_rel))
         core().push_outcome(d);
-    if (d)
+    if (d) {
         credit_.on_handed_out();
+        if (d->local_failures.load(std::memory_order_relaxed) > 0) [[unlikely]]
+            d->retried_at = read_clock();
+    }
     if (taken.needs_refill)
         adaptive() ? refill() : request_refill();
     return delivery_core::make_handle(std::move(d));
@@ -619,7 +641,19 @@ void receiver_core::begin_receive(receive_call c)
     auto const ends_if_empty = receive_call::ends_if_empty(c);
     wait_for_message(std::move(c), plan.time);
     if (ends_if_empty && awaits_empty())
-        emptiness_.on_call();
+        emptiness_.on_call(plan.time);
+}
+
+bool receiver_core::can_receive_again() const
+{
+    return core().in_turn() && !adaptive() && phase() == detail::phase::open && !closes()
+           && !failure();
+}
+
+void receiver_core::receive_again(reply_ptr<client::delivery> r)
+{
+    receiving_.add({{std::move(r)}, no_timeout}, no_timeout, core().now());
+    inbox_.set_calls_wait(true);
 }
 
 bool receiver_core::awaits_empty() const { return receiving_.contains(receive_call::ends_if_empty); }
@@ -685,7 +719,7 @@ std::string receiver_core::why_nothing_comes() const
         return "the link is lost and is attaching again, so the queue may still have messages";
     auto const held_max = credit_.unsettled_max();
     if (auto const held = unsettled_.count();
-        held_max > 0 && held >= held_max + unsettled_.kept().excluded())
+        held_max > 0 && held >= held_max + credit_.ledger().exempted())
         return "the prefetch (credit_window) is full with " + std::to_string(held)
                + " unsettled deliveries, so waiting cannot help; settle some, or raise it";
     if (credit_.is_held_up() || held_max > 0 || engine()->credit() > 0)
@@ -745,8 +779,8 @@ void receiver_core::set_handler(std::function<void(client::delivery)> handler,
 /// @returns after how many commands a slice ends, or 0 for the usual number
 unsigned receiver_core::short_slice() const noexcept
 {
-    auto const half = credit_.engine_window() / 2;
-    auto const is_short = half >= receiver_credit::early_credit_min && half < command_batch::slice
+    auto const half = credit_.handlers_per_write();
+    auto const is_short = half < command_batch::slice
                           && core().container().loans().load(std::memory_order_relaxed) <= 1;
     return is_short ? half : 0;
 }
@@ -757,6 +791,7 @@ SLUICE_FLATTEN std::optional<delivery_number> receiver_core::dispatch(
     gate::entry const running{*gate_};
     auto const slice_commands = short_slice();
     inbox::handler handler;
+    failure_log failures{*this};
     for (auto may_take = true; !gate_->is_closed();) {
         inbox::handler replaced;
         auto got = inbox_.take_for_handler(handler, replaced, may_take, handler_entry_.lane());
@@ -776,7 +811,7 @@ SLUICE_FLATTEN std::optional<delivery_number> receiver_core::dispatch(
         if (auto const& d = got->delivery) {
             d->on_drop = delivery_core::backoff::always;
             if (!taken_back_.load(std::memory_order_relaxed) || d->settled) [[likely]]
-                (*handler)(hand_out(std::move(*got)));
+                failures.run([&] { (*handler)(hand_out(std::move(*got))); });
             slice.count();
             if (slice_commands != 0 && may_take && command_batch::end_slice_at(slice_commands))
                 slice.end();

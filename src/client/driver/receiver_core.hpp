@@ -52,10 +52,23 @@ public:
     void start_stop(milliseconds timeout, reply_ptr<> r);
     /// The last handle is gone.
     void abandon(std::shared_ptr<link_core> self);
-    /// From now on `d` does not count against a fixed prefetch.
-    void exclude_from_window(client::delivery const& d);
+    /// Takes `d` out of a fixed prefetch, within the limits of credit_ledger.
+    void exempt(client::delivery const& d, exemption reason, std::size_t unseen_max);
     /// While true, adaptive prefetch releases no surplus.
     void keep_prefetch(bool keeps);
+    /// As adaptive prefetch has measured it; 0 without that.
+    milliseconds round_trip() const noexcept
+    {
+        return adaptive() ? adaptive()->round_trip() : milliseconds{0};
+    }
+    /// Adaptive prefetch grants no credit that would bring it above `count` messages.
+    void limit_prefetch(std::size_t count) noexcept
+    {
+        if (adaptive())
+            adaptive()->limit_stock(count);
+    }
+    /// For a dispatcher, whose failed messages this receiver does not see.
+    void set_stalled(bool is) noexcept { is_stalled_.store(is, std::memory_order_relaxed); }
     /// For how many messages a pending receive stands.
     void set_free_workers(std::uint32_t count);
 
@@ -114,6 +127,10 @@ public:
     /// Queues a delivery whose last handle an exception has destroyed, behind those that wait.
     void hand_out_again(delivery_ref const& d);
     empty_watch& emptiness() noexcept { return emptiness_; }
+    /// Whether the completion of a receive, which has emptied the inbox, may call receive_again().
+    bool can_receive_again() const;
+    /// Starts a receive without a timeout, and without a command.
+    void receive_again(reply_ptr<client::delivery> r);
     /// Whether a receive with if_empty::complete waits.
     bool awaits_empty() const;
     /// Completes those receives without a delivery. @param why null if the source is empty
@@ -156,6 +173,7 @@ private:
     result<engine::link*> attach(engine::session& on) override;
     engine::link_options to_engine() override;
     attach_answer read_answer(engine::link const& l) const override;
+    char const* obstacle_to_unsubscribe() const override;
     void check_unsubscribe() override;
     void on_step(link_step step) override;
     void on_attached();
@@ -195,6 +213,7 @@ private:
     receiver_options options_;
     std::shared_ptr<gate> const gate_ = std::make_shared<gate>(completions()->handlers());
     std::atomic<bool> taken_back_{false};  // the peer has its unsettled messages again
+    std::atomic<bool> is_stalled_{false};
     receiver_credit credit_{*this, options_};
 
     [[maybe_unused]] cache_gap before_inbox_;

@@ -78,7 +78,7 @@ bool receiver_end::is_durable() const
 bool receiver_end::is_reserving() const
 {
     auto const& asked = asked_.source;
-    if (asks_to_be_kept(asked) && has_capability(link_.remote().source, "topic"))
+    if (asks_to_be_kept(asked) && is_topic(link_.remote().source))
         return true;
     auto const may_hold = link_.phase() == detail::phase::open
                               ? link_.engine()->held() > 0 || link_.engine()->may_receive()
@@ -180,7 +180,7 @@ void receiver_end::suspend_deliveries()
         return !d.settled;
     });
     for (; !untaken.empty(); ++returned) unsettled_.forget(untaken.pop());
-    credit_.on_returned(returned);
+    credit_.on_discarded(returned);
     inbox_.forget_backlog();
     unsettled_.on_lost();
     link_.link_state().set({});
@@ -325,7 +325,7 @@ std::optional<receiver_options> receiver_end::stand_in_options() const
     receiver_options out;
     out.source = asked_.source;
     out.credit_window = 0;
-    if (out.source.address.find("::") == std::string::npos)
+    if (!link_.core().profile().is_qualified_queue(out.source.address))
         out.source.capabilities = {"queue"};
     return out;
 }
@@ -334,7 +334,7 @@ bool receiver_end::reattaches_alone() const
 {
     auto const profile = link_.source().profile();
     return profile.release_can_lose && profile.returns_by_detach && !link_.handlers()->is_closed()
-           && !link_.ended() && has_own_durable_queue(asked_);
+           && !link_.ended() && has_own_durable_queue(asked_, link_.core().profile());
 }
 
 void receiver_end::reattach_beside(client::receiver stand_in)

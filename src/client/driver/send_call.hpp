@@ -14,6 +14,31 @@
 
 namespace sluice::client::detail {
 
+/// How the caller of a send waits for its result, which decides who writes it.
+enum class send_caller : std::uint8_t {
+    blocked,  ///< its thread can write the send, and read the response
+    batched,  ///< no handler can wait for the result, so the send can wait for a command_batch
+    other,
+};
+
+inline send_caller caller_of(reply_base const* reply) noexcept
+{
+    if (reply && reply->batched())
+        return send_caller::batched;
+    return reply && reply->blocks() ? send_caller::blocked : send_caller::other;
+}
+
+/// Has the last word on a send that has reached the strand. It lives as long as the send's reply.
+class send_admission {
+public:
+    /// @param send its key in the sender
+    /// @returns false to drop the send, which then has no result and is not counted
+    virtual bool admit(std::uint64_t send) = 0;
+
+protected:
+    ~send_admission() = default;
+};
+
 /// The parts that most sends do without.
 struct send_extras {
     std::shared_ptr<stream_core> stream{};  ///< instead of a payload and a reply
@@ -22,6 +47,7 @@ struct send_extras {
     bytes state{};
     std::shared_ptr<transaction_posts> posts{};  ///< the transaction that it is part of
     std::unique_ptr<control_call> control{};
+    send_admission* admission = nullptr;
     std::uint64_t follows_hold = 0;     ///< see connection_order::hold()
     std::uint64_t follows_accepts = 0;  ///< see unconfirmed_accepts
     cancellation cancel{};

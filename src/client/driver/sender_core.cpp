@@ -69,14 +69,14 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
         core().make_opening_call(client::sender{std::move(user)}, completions(), std::move(r)));
 }
 
-[[gnu::always_inline]] inline void sender_core::start(send_call&& call)
+[[gnu::always_inline]] inline void sender_core::start(send_call&& call, send_caller caller)
 {
     auto const* const reply = call.reply.get();
     if (call.extras || core().observed() || (reply && reply->cancellable()))
         connect_extras(call);
     call.count_bytes();
     auto const excess = limits_.add(call.held_bytes);
-    auto const blocks = reply && !reply->batched() && reply->blocks();
+    auto const blocks = caller == send_caller::blocked;
     // A blocked caller cannot add more, and a stream has its own bounded buffer.
     if (excess == send_limits::excess::messages
         || (excess == send_limits::excess::bytes && reply && !blocks)) [[unlikely]]
@@ -86,7 +86,18 @@ void sender_core::start_open(std::shared_ptr<sender_core> user, reply_ptr<client
     else
         core().take_input_from_callers();
     if (!(blocks || core().lone().allowed()) || !try_send_here(call, blocks))
-        core().push_send(*this, std::move(call));
+        core().push_send(*this, std::move(call), caller == send_caller::batched);
+}
+
+[[gnu::always_inline]] inline void sender_core::start(send_call&& call)
+{
+    auto const caller = caller_of(call.reply.get());
+    start(std::move(call), caller);
+}
+
+void sender_core::start_send_for(send_caller caller, send_call&& call)
+{
+    start(std::move(call), caller);
 }
 
 void sender_core::start_plain_send(send_call&& call) { start(std::move(call)); }
@@ -269,12 +280,12 @@ engine::link_options sender_core::to_engine()
 result<engine::link*> sender_core::attach(engine::session& on)
 {
     ask_for_queue(options_.target);
-    if (asks_for_topic(options_.target))  // It waits as it would for the browser's handle.
-        return unexpected{sluice::error::handle_max_exceeded};
+    if (asks_for_topic(options_.target))
+        return awaits_browser;
     auto made = on.attach_sender(to_engine());
     if (!made)
         return unexpected{made.error()};
-    if (auto const from = options_.replies.lock())
+    if (auto const from = replies())
         from->set_dependent(shared_recovery());
     return *made;
 }
@@ -339,8 +350,17 @@ void sender_core::queue(send_call&& call)
         admit(*added);
 }
 
+void sender_core::drop_unadmitted(send& s)
+{
+    limits_.on_failure(s.call.held_bytes);
+    sends_.apply(s, send_event::completed);
+    core().schedule_flush(shared_from_this());
+}
+
 void sender_core::admit(send& s)
 {
+    if (s.call.extras && s.call.extras->admission && !s.call.extras->admission->admit(s.id))
+        return drop_unadmitted(s);
     if (auto why = why_refused(s.call)) {
         if (s.call.control())
             s.call.control()->on_refused();
@@ -378,7 +398,7 @@ void sender_core::hand_over(send& s)
 {
     auto& call = s.call;
     auto& link = *engine();
-    if (!options_.replies.expired() && !s.was_whole()) [[unlikely]]
+    if (!replies_.expired() && !s.was_whole()) [[unlikely]]
         resender_.renew_reply_address(call);
     auto const has_credit = link.free_credit() > 0 && sends_.without_credit() == 0;
     std::array<std::byte, 4> made_tag{};

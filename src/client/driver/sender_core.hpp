@@ -28,6 +28,10 @@ public:
 
     // ---- any thread
 
+    /// For a requester. A request that is sent again on another connection names the address that
+    /// `replies` has then. Call it before start_open().
+    void set_replies(std::weak_ptr<link_core> replies) noexcept { replies_ = std::move(replies); }
+    std::shared_ptr<link_core> replies() const noexcept { return replies_.lock(); }
     void start_open(std::shared_ptr<sender_core> user, reply_ptr<client::sender> r);
     /// @pre arrange() has been applied to a message with a tail
     [[gnu::noinline]] void start_send(prepared_message&& m, leading_header header,
@@ -35,6 +39,8 @@ public:
                                       reply_ptr<outcome>&& r);
     /// The short way for a send without a tail, and with options that need no extras.
     void start_plain_send(send_call&& call);
+    /// For a send that the library makes for `caller`, with a reply of its own.
+    void start_send_for(send_caller caller, send_call&& call);
     /// Sends to a coordinator; the timeout (0 for the link's) runs even without credit.
     void start_command(encoded_message m, reply_ptr<outcome> r,
                        std::unique_ptr<control_call> control, milliseconds timeout);
@@ -98,7 +104,7 @@ public:
     bool is_interrupted() const
     {
         return away() || engine()->over() || !resender_.is_flowing()
-               || (!options_.replies.expired() && resender_.waits_for_replies());
+               || (!replies_.expired() && resender_.waits_for_replies());
     }
     void hand_over(send& s);
     /// Reports the result of a pending send. The ledger frees it unless the engine refers to it.
@@ -128,10 +134,12 @@ private:
         return {shared_from_this(), &resender_};
     }
     void start(send_call&& call);
+    void start(send_call&& call, send_caller caller);
     [[gnu::noinline]] void connect_extras(send_call& call);
     [[gnu::noinline]] bool try_send_here(send_call& call, bool blocks) noexcept;
     [[gnu::cold]] void refuse_as_full(send_call& call, send_limits::excess what);
     [[gnu::noinline]] void admit(send& s);
+    [[gnu::cold]] void drop_unadmitted(send& s);
     failure_ptr why_refused(send_call const& call) const;
     bool has_subscriber_ahead() const;
     bool is_paused() const;
@@ -159,6 +167,7 @@ private:
     void free_sends();
 
     sender_options options_;
+    std::weak_ptr<link_core> replies_;
     send_limits limits_{*this, options_};
     std::atomic<std::uint32_t> credit_{0};
     stopwatch blocked_;  // runs while sends wait for credit

@@ -284,8 +284,11 @@ void session_core::on_handle_freed()
     resume_close();
 }
 
-bool session_core::awaits_handle(link_core const& link, std::error_code why)
+bool session_core::awaits_detach(link_core const& link, result<engine::link*> const& attached)
 {
+    if (attached && *attached)
+        return false;
+    auto const why = attached ? std::error_code{} : attached.error();
     auto const frees_handle = [](link_core& l) { return l.is_receiver() && l.closing(); };
     auto const frees_name = [&](link_core& l) {
         return !l.is_receiver() && l.ended() && l.name() == link.name();
@@ -294,8 +297,8 @@ bool session_core::awaits_handle(link_core const& link, std::error_code why)
                            ? browsers_.any() || links_.any(frees_handle)
                            : why == error::link_name_in_use && !link.is_receiver()
                                  && links_.any(frees_name);
-    link_awaits_handle_ = link_awaits_handle_ || waits;
-    return waits;
+    link_awaits_handle_ = link_awaits_handle_ || waits || !why;
+    return waits || !why;
 }
 
 void session_core::resume_close()

@@ -73,9 +73,9 @@ public:
     /// The connection is back.
     void begin_again();
     void attach_waiting_links();
-    /// An attach has failed with `why`. @returns true if the link can have the handle of a browser
-    /// or of a receiver that is ending, or the name of a closed sender; it is then told to attach
-    bool awaits_handle(link_core const& link, std::error_code why);
+    /// Whether the link waits for a browser's answer, for the handle of a browser or of a receiver
+    /// that is ending, or for the name of a closed sender. It is then told to attach again.
+    bool awaits_detach(link_core const& link, result<engine::link*> const& attached);
     /// Whether it waits to be begun again.
     bool is_backing_off() const noexcept { return away() && !engine_; }
     bool awaits_begin() const noexcept { return recovery_.state() == session_stage::beginning; }

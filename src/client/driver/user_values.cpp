@@ -10,6 +10,7 @@
 #include <sluice/net/transport.hpp>
 
 #include <algorithm>
+#include <array>
 #include <set>
 
 namespace sluice::client::detail {
@@ -130,6 +131,26 @@ std::string fault_in_one_state(bytes_view state, delivery_state& decoded)
         found.octets("error.info", r->error->info.encoded, content::fields);
     }
     return found.take();
+}
+
+/// Recognises the state of a send or an accept in a transaction, as `transaction` encodes it. Such
+/// a state is valid, and decoding it would take a third of a send's time.
+bool is_plain_transactional(bytes_view state) noexcept
+{
+    constexpr std::size_t head_size = 8;
+    constexpr std::size_t id_most = 32;  // [4.5.4]
+    if (state.size() <= head_size)
+        return false;
+    auto const id_size = std::to_integer<std::size_t>(state[head_size - 1]);
+    if (id_size == 0 || id_size > std::min(id_most, state.size() - head_size))
+        return false;
+    auto const outcome = state.subspan(head_size + id_size);
+    // The descriptor, a short list with its size and count, and a short binary.
+    std::array<std::size_t, head_size - 1> const head{
+        0x00, 0x53, 0x34, 0xc0, state.size() - 5, outcome.empty() ? 1u : 2u, 0xa0};
+    return (outcome.empty() || same_bytes(outcome, encoded_accepted))
+           && std::ranges::equal(state.first(head.size()), head, {},
+                                 [](std::byte b) { return std::to_integer<std::size_t>(b); });
 }
 
 /// Of one in a transaction. [4.5.8]
@@ -350,7 +371,7 @@ std::string fault_in(modification const& m)
 
 std::string fault_in_state(char const* field, bytes_view state)
 {
-    if (state.empty() || same_bytes(state, encoded_accepted))
+    if (state.empty() || same_bytes(state, encoded_accepted) || is_plain_transactional(state))
         return {};
     delivery_state decoded;
     auto what = fault_in_one_state(state, decoded);

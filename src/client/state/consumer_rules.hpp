@@ -1,7 +1,8 @@
 // The settings and the vocabulary that the parts of a consumer's policy share.
 #pragma once
 
-#include "client/state/io_names.hpp"
+#include "client/state/credit_ledger.hpp"
+#include "client/state/failing_message.hpp"
 #include "io/backoff.hpp"
 
 #include <algorithm>
@@ -20,7 +21,10 @@ struct consumer_rules {
     /// Ten deliveries last 24 minutes.
     static constexpr backoff rollback_backoff{
         .first = first_retry_delay, .max = std::chrono::minutes{10}, .factor = 4};
-    static constexpr std::size_t held_in_total_max = 65'536;
+    static constexpr std::size_t held_in_total_max = credit_ledger::retried_max;
+    /// Each lost connection counts a delivery for every held message, so few are held unseen.
+    static constexpr std::size_t look_ahead_per_worker = 16;
+    static constexpr std::size_t behind_failed_default = 1'024;
     /// Half of Artemis's default `max-read-page-bytes`, which all consumers of a queue share.
     static constexpr std::size_t near_broker_limit_bytes = std::size_t{10} << 20;
 
@@ -32,17 +36,35 @@ struct consumer_rules {
     bool keep_failed = true;
     clock_time probe_interval{50};
     std::size_t held_bytes_max = std::size_t{64} << 20;
-    /// Rejected messages that the broker has delivered again count only towards the total.
     std::size_t held_max = held_in_total_max;
     /// More than it holds, so that it recognises all of them after a reconnect.
     std::size_t remembered_max = 2 * held_in_total_max;
     /// A fixed prefetch of 1 asks for order, so nothing passes a message that the handler returns.
     bool prefetches_one = false;
     bool broker_limits_unsettled_bytes = false;
+    std::size_t credit_window = 0;  ///< if the program has set it
+    /// Even an orderly stop counts a delivery, so the look-ahead grows with the messages tried.
+    bool ramps = false;
+    /// A returned message comes again before those that the broker has not delivered yet.
+    bool returns_to_head = false;
+    /// A failed message without a group goes back after it has been held for so long.
+    clock_time hold_max = clock_time::max();
 
-    backoff retry_backoff() const noexcept
+    retry_pause pause() const noexcept { return {.first = first_retry_delay, .max = backoff_max}; }
+    /// How many messages may wait behind groups whose first message has not failed.
+    std::size_t look_ahead_max() const noexcept
     {
-        return {.first = first_retry_delay, .max = backoff_max};
+        return std::max(look_ahead_per_worker * concurrency, credit_window);
+    }
+    /// The same for groups whose first message has failed.
+    std::size_t behind_failed_max() const noexcept
+    {
+        return std::max(behind_failed_default, credit_window);
+    }
+    /// Both of these, the running messages, and the search for a returned message.
+    std::size_t unseen_max(std::size_t prefetch) const noexcept
+    {
+        return 2 * (look_ahead_max() + behind_failed_max() + prefetch);
     }
     /// Most brokers put a returned message at the head of the queue, so it comes straight back.
     clock_time return_delay() const noexcept { return std::max(retry_for, backoff_max); }

@@ -5,12 +5,12 @@
 
 namespace sluice::client::detail {
 
-bool empty_check::begin(time_point now)
+bool empty_check::begin()
 {
-    if (!is_idle() || now - quiet_since_ < rules_.silence)
+    if (state_ != state::idle)
         return false;
-    state_ = rules_.cannot_drain ? state::empty : state::quiet;
-    return !rules_.cannot_drain;
+    state_ = state::quiet;
+    return true;
 }
 
 /// Only a drain that brings nothing counts. One is not enough from a broker that answers early, or
@@ -36,10 +36,9 @@ bool empty_check::is_unanswered() const noexcept
     return !was_lost_ && unanswered_ >= (rules_.reconnects ? 4u : 1u);
 }
 
-void empty_check::on_traffic(time_point now)
+void empty_check::on_traffic()
 {
     disturb();
-    quiet_since_ = now;
     unanswered_ = 0;
 }
 
@@ -49,23 +48,10 @@ void empty_check::on_lost()
     was_lost_ = true;
 }
 
-void empty_check::repeat() noexcept
-{
-    if (is_empty())
-        state_ = state::idle;
-}
-
-void empty_check::forget() noexcept
-{
-    repeat();
-    empty_since_.reset();
-}
-
 void empty_check::disturb() noexcept
 {
-    forget();
-    if (is_draining())
-        state_ = state::inconclusive;
+    empty_since_.reset();
+    state_ = state_ == state::idle || is_empty() ? state::idle : state::inconclusive;
 }
 
 }  // namespace sluice::client::detail

@@ -20,6 +20,7 @@ struct message_identity {
     bool came_before = false;           ///< by any sign, also to another consumer
     bool is_releasable = false;         ///< it can safely go to another consumer
     bool return_was_counted = false;    ///< or may have been, although not in `delivery_count`
+    bool is_counted = false;            ///< its handler has called delivery::attempts()
 };
 
 /// The part of a consumer's knowledge about a message that outlasts a delivery.
@@ -30,10 +31,9 @@ struct failure_history {
     std::uint64_t suspect_since = 0;  ///< event number of its first failure
     std::uint64_t deliveries = 0;     ///< up to its latest return or rollback, which `due` covers
     clock_time retry_until{};
-    clock_time due{};             ///< of its next try
-    clock_time rejected_until{};  ///< before that, a rejected message goes back without a try
+    clock_time due{};           ///< of its next try
+    std::uint32_t repeats = 0;  ///< how often it has come again after its rejection
     bool redeliverable = true;
-    bool expired = false;
     bool rejected = false;
     bool returned = false;  ///< it went back although its handler did not throw or roll back
     bool presumed = false;  ///< its only failure is inferred from its delivery count

@@ -17,7 +17,9 @@ message_slot held_messages::add(std::size_t size, std::optional<std::string_view
     entries_[made] = {.arrived = ++arrivals_, .size = size};
     if (group) {
         auto const joined = groups_.try_emplace(std::string{*group}).first;
-        joined->second.push_back(made);
+        auto& [members, has_failed] = joined->second;
+        followers_[has_failed] += members.empty() ? 0 : 1;
+        members.push_back(made);
         entries_[made].group = joined;
     }
     return made;
@@ -36,6 +38,8 @@ void held_messages::move_to(slot message, stage to, clock_time due)
     ++counts_[index(to)];
     e.at = to;
     e.due = due;
+    if (e.group && !follows_in_group(message))
+        mark((*e.group)->second, e.known.past.failures > 0);
     if (to >= stage::ready)
         timetables_[index(to)].emplace(due, message);
     else if (to == stage::in_line)
@@ -65,10 +69,11 @@ void held_messages::end_try(slot message) noexcept
     --running_;
 }
 
-void held_messages::exempt(slot message) noexcept
+void held_messages::mark(group_state& group, bool has_failed) noexcept
 {
-    if (!std::exchange(entries_[message].is_exempt, true))
-        ++exempt_;
+    followers_[group.has_failed] -= group.members.size() - 1;
+    group.has_failed = has_failed;
+    followers_[group.has_failed] += group.members.size() - 1;
 }
 
 std::optional<message_slot> held_messages::leave_group(slot message)
@@ -76,7 +81,10 @@ std::optional<message_slot> held_messages::leave_group(slot message)
     auto const group = std::exchange(entries_[message].group, std::nullopt);
     if (!group)
         return std::nullopt;
-    auto& members = (*group)->second;
+    auto& [members, has_failed] = (*group)->second;
+    if (members.front() == message)
+        mark((*group)->second, false);
+    followers_[has_failed] -= members.size() > 1 ? 1 : 0;
     members.erase(std::ranges::find(members, message));
     if (members.empty())
         groups_.erase(*group);
@@ -87,7 +95,7 @@ std::optional<message_slot> held_messages::leave_group(slot message)
 
 void held_messages::make_second_in_group(slot message)
 {
-    auto& members = (*entries_[message].group)->second;
+    auto& members = (*entries_[message].group)->second.members;
     members.splice(std::next(members.begin()), members, std::ranges::find(members, message));
 }
 
@@ -100,7 +108,6 @@ void held_messages::remove(slot message)
         held_.erase(e.arrived);
         bytes_ -= e.size;
         --counts_[index(e.at)];
-        exempt_ -= e.is_exempt ? 1 : 0;
     }
     free_slots_.push_back(message);
 }
@@ -108,13 +115,13 @@ void held_messages::remove(slot message)
 bool held_messages::follows_in_group(slot message) const
 {
     auto const& group = entries_[message].group;
-    return group && (*group)->second.front() != message;
+    return group && (*group)->second.members.front() != message;
 }
 
 std::optional<message_slot> held_messages::first_of_group(std::string_view group) const
 {
     auto const found = groups_.find(group);
-    return found == groups_.end() ? std::nullopt : std::optional{found->second.front()};
+    return found == groups_.end() ? std::nullopt : std::optional{found->second.members.front()};
 }
 
 clock_time held_messages::next_due(stage at) const noexcept
@@ -130,9 +137,7 @@ std::size_t held_messages::waiting() const noexcept
 
 bool held_messages::are_at_limit(consumer_rules const& of) const noexcept
 {
-    return held_.size() - exempt_ >= of.held_max
-           || held_.size() >= consumer_rules::held_in_total_max
-           || (held_.size() > 1 && bytes_ >= of.held_bytes_max);
+    return held_.size() >= of.held_max || (held_.size() > 1 && bytes_ >= of.held_bytes_max);
 }
 
 }  // namespace sluice::client::detail

@@ -29,9 +29,13 @@ public:
         retrying,
         set_aside,
         returning,
-        awaited,  ///< rolled back; it keeps its place in its group until it comes again
+        awaited,  ///< back at the broker; it keeps its place in its group until it comes again
     };
-    using group_map = std::map<std::string, std::list<slot>, std::less<>>;
+    struct group_state {
+        std::list<slot> members{};  ///< in their order; all but the first are *followers*
+        bool has_failed = false;    ///< its first member has
+    };
+    using group_map = std::map<std::string, group_state, std::less<>>;
     using by_arrival = std::map<std::uint64_t, slot>;
     /// What the policy knows about a message.
     struct record {
@@ -39,6 +43,10 @@ public:
         clock_time started_at{};
         clock_time arrived_at{};
         std::optional<failure_verdict> last_verdict{};
+        /// If it is `awaited` because `keep_failed` is off: the count of arrivals by which a prompt
+        /// redelivery has come.
+        std::optional<std::uint64_t> expected_by{};
+        bool was_sought_again = false;  ///< since it became `awaited`
         message_identity identity{};
         failure_history past{};
     };
@@ -48,8 +56,6 @@ public:
     /// It keeps its stage, but is no longer due.
     void start(slot message);
     void end_try(slot message) noexcept;
-    /// It no longer counts towards `held_max`. @pre it is held
-    void exempt(slot message) noexcept;
     /// @returns the message that has waited for it
     std::optional<slot> leave_group(slot message);
     /// Moves it directly behind the first of its group.
@@ -65,7 +71,7 @@ public:
     /// In their order. @pre has_group()
     std::list<slot> const& group_of(slot message) const
     {
-        return (*entries_[message].group)->second;
+        return (*entries_[message].group)->second.members;
     }
     bool follows_in_group(slot message) const;
     std::optional<slot> first_of_group(std::string_view group) const;
@@ -78,6 +84,8 @@ public:
     std::size_t count(stage at) const noexcept { return counts_[index(at)]; }
     /// Those that wait for another message, or for a worker after that.
     std::size_t waiting() const noexcept;
+    std::size_t followers_of_failed() const noexcept { return followers_[1]; }
+    std::size_t followers_of_others() const noexcept { return followers_[0]; }
     std::size_t running() const noexcept { return running_; }
     std::size_t bytes() const noexcept { return bytes_; }
     by_arrival const& all() const noexcept { return held_; }
@@ -90,7 +98,6 @@ private:
     struct entry {
         stage at = stage::fresh;
         bool running = false;
-        bool is_exempt = false;
         std::uint64_t arrived = 0;
         clock_time due{};
         std::size_t size = 0;
@@ -100,6 +107,7 @@ private:
 
     static std::size_t index(stage at) noexcept { return static_cast<std::size_t>(at); }
     void unlist(slot message);
+    void mark(group_state& group, bool has_failed) noexcept;
 
     /// One entry for each slot. It grows when add() finds no free slot, and never shrinks.
     std::vector<entry> entries_;
@@ -121,8 +129,8 @@ private:
     std::size_t bytes_ = 0;
     /// How many messages, held or fresh, are between start() and end_try().
     std::size_t running_ = 0;
-    /// How many held messages do not count towards `held_max`; see exempt().
-    std::size_t exempt_ = 0;
+    /// How many followers the groups have, by group_state::has_failed.
+    std::array<std::size_t, 2> followers_{};
 };
 
 }  // namespace sluice::client::detail

@@ -1,20 +1,17 @@
-// Rewrites the sections before the bare message.
+// Rewrites the sections before the body.
 #include "client/state/next_hop.hpp"
 
 #include "codec/map_filter.hpp"
 
 #include <sluice/codec/codec.hpp>
 
-#include <array>
-
 namespace sluice::client::detail {
 namespace {
 
-/// Broker-J rejects a message with a delivery time, even a past one, unless its queue can hold
-/// messages back. Artemis would apply a delay again. RabbitMQ's quorum queues add the two counts.
-constexpr std::array<std::string_view, 5> last_hop_annotations{
-    "x-opt-delivery-time", "x-qpid-not-valid-before", "x-opt-delivery-delay", "x-delivery-count",
-    "x-acquired-count"};
+constexpr auto is_listed_in(std::span<hop_entry const> list) noexcept
+{
+    return [list](auto const& entry) { return use_of(entry.name(), list).has_value(); };
+}
 
 }  // namespace
 
@@ -31,11 +28,19 @@ bytes_view write_next_hop_head(bytes_view whole, message_view const& sections, b
         auto const start = head.size();
         for (auto const code : {std::byte{0x00}, std::byte{0x53}, std::byte{annotations_section}})
             head.push_back(code);
-        if (append_map_without(head, sections.message_annotations, last_hop_annotations) == 0)
+        if (append_map_without(head, sections.message_annotations,
+                               is_listed_in(last_hop_annotations))
+            == 0)
             head.resize(start);
     }
     while (!whole.empty() && peek_descriptor(whole) <= annotations_section && !skip_value(whole)) {}
-    return whole;
+    auto const map = sections.application_properties;
+    if (!has_entry(map, is_listed_in(last_hop_properties)))
+        return whole;
+    auto const before = whole.first(static_cast<std::size_t>(map.encoded.data() - whole.data()));
+    head.insert(head.end(), before.begin(), before.end());
+    append_map_without(head, map, is_listed_in(last_hop_properties));
+    return whole.subspan(before.size() + map.encoded.size());
 }
 
 }  // namespace sluice::client::detail

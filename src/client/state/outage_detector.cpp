@@ -2,32 +2,9 @@
 #include "client/state/outage_detector.hpp"
 
 namespace sluice::client::detail {
-namespace {
 
-/// Whether `attempts_max` rejects a message before it is set aside. Each message that is taken in
-/// an outage is then lost, and a predecessor cannot have gathered many.
-bool rejects_within_retry_for(consumer_rules const& rules)
-{
-    auto left = rules.retry_for;
-    for (std::uint32_t tries = 1; tries < rules.attempts_max; ++tries) {
-        auto const delay = rules.retry_backoff().delay(tries - 1);
-        if (left <= clock_time{0})
-            return false;
-        if (delay == rules.backoff_max)
-            return rules.attempts_max - tries - 1 <= left / delay;
-        left -= delay;
-    }
-    return rules.attempts_max != 0;
-}
-
-}  // namespace
-
-outage_detector::outage_detector(consumer_rules const& rules)
-    : rollback_pause_{rules.retry_backoff().delay(0)},
-      probe_interval_{rules.probe_interval},
-      retry_for_{rules.retry_for},
-      rejects_soon_{rejects_within_retry_for(rules)},
-      run_after_success_{rules.attempts_max == 0 ? 64u : 2u}
+outage_detector::outage_detector(retry_pause pause, clock_time probe_interval, clock_time retry_for)
+    : pause_{pause}, probe_interval_{probe_interval}, retry_for_{retry_for}
 {
 }
 
@@ -52,11 +29,24 @@ void outage_detector::on_failure(failed_try const& what, clock_time now)
     run_.first_failures += what.is_first ? 1 : 0;
     if (what.is_return && run_.first_failures < returns_in_a_row_max)
         return;
-    auto const is_inherited = what.came_before && !run_.is_costly && !rejects_soon_;
+    auto const is_inherited = what.came_before && !run_.is_costly;
     if (what.is_first && !is_inherited)
         ++run_.new_failures;
     if (what.is_rollback || (what.is_first && is_probing()))
-        run_.next_take = now + (is_probing() ? probe_interval_ : rollback_pause_);
+        run_.next_take = now + (is_probing() ? probe_interval_ : pause_.after(1));
+}
+
+void outage_detector::on_last_try(clock_time now)
+{
+    if (run_.last_tries++ > 0)  // A single bad message delays nothing.
+        run_.next_last_try = now + pause_.after(run_.last_tries - 1);
+}
+
+void outage_detector::on_give_up(std::uint32_t failures, clock_time now)
+{
+    if (!is_last_try(failures))
+        on_last_try(now);
+    run_.gives_up_after = std::min(run_.gives_up_after, failures);
 }
 
 outage_detector::health outage_detector::state(bool is_blocked, clock_time now) const noexcept

@@ -1,13 +1,15 @@
-// Notices that nothing succeeds, and slows the intake of new messages.
+// Notices that nothing succeeds, and slows new messages and the tries that would give one up.
 #pragma once
 
-#include "client/state/consumer_rules.hpp"
+#include "client/state/failing_message.hpp"
 
+#include <algorithm>
 #include <optional>
 
 namespace sluice::client::detail {
 
-/// It sets only the pace, and never costs a message. Promises:
+/// The probe of receivers and consumers. It sets only the pace, and never costs a message.
+/// Promises:
 ///  1. After 64 new failures in a row, one message is taken for each `probe_interval`. A wide
 ///     partial outage has shorter runs all the time. Two failures are enough before the first
 ///     success, and if tries are costly.
@@ -16,6 +18,9 @@ namespace sluice::client::detail {
 ///  3. One success ends every delay.
 ///  4. Returns on purpose delay no other message until `returns_in_a_row_max` have failed in a row.
 ///     Programs use them to skip messages.
+///  5. A *last try* is one whose failure would give its message up. The pause between those
+///  doubles,
+///     so an outage of a minute costs about 20 messages, plus those that were running.
 class outage_detector {
 public:
     enum class health : std::uint8_t {
@@ -32,8 +37,11 @@ public:
     };
 
     static constexpr std::size_t returns_in_a_row_max = 1'024;
+    static constexpr std::size_t failures_in_a_row_max = 64;
 
-    explicit outage_detector(consumer_rules const& rules);
+    /// The defaults are those of consumer_options.
+    explicit outage_detector(retry_pause pause, clock_time probe_interval = clock_time{50},
+                             clock_time retry_for = clock_time{30'000});
 
     /// Numbers the starts and the failures of tries, because several can have the same time.
     std::uint64_t next_event() noexcept { return ++events_; }
@@ -46,6 +54,11 @@ public:
     void on_no_result() noexcept { run_.next_take = {}; }
     void on_success(std::uint64_t started) noexcept;
     void on_failure(failed_try const& what, clock_time now);
+    /// A last try starts.
+    void on_last_try(clock_time now);
+    /// A try has given its message up, and nothing has succeeded since that first failed.
+    /// @param failures of the message before this try
+    void on_give_up(std::uint32_t failures, clock_time now);
     /// A message has failed throughout its `retry_for`.
     void on_retries_over() noexcept { run_.retries_are_futile |= run_.first_failures > 0; }
     /// No message has come for `retry_for`, so the failures are out of date.
@@ -55,7 +68,7 @@ public:
     bool is_probing() const noexcept
     {
         return run_.new_failures > 1
-               && (run_.new_failures >= run_after_success_ || run_.is_costly
+               && (run_.new_failures >= failures_in_a_row_max || run_.is_costly
                    || latest_success_ == 0);
     }
     /// Whether the failures in a row include several of a predecessor's messages.
@@ -63,7 +76,19 @@ public:
     {
         return run_.first_failures > run_.new_failures + 1 && !run_.is_costly && !is_probing();
     }
-    clock_time next_take() const noexcept { return run_.next_take; }
+    clock_time next_take() const noexcept
+    {
+        return is_last_try(0) && is_probing() ? std::max(run_.next_take, run_.next_last_try)
+                                              : run_.next_take;
+    }
+    /// Whether the program has just given up another message that had failed no more often.
+    bool is_last_try(std::uint32_t failures) const noexcept
+    {
+        return failures >= run_.gives_up_after;
+    }
+    /// Whether last tries are delayed by more than a moment.
+    bool is_giving_up() const noexcept { return run_.last_tries > 5; }
+    clock_time next_last_try() const noexcept { return run_.next_last_try; }
 
     // These describe the time since the latest success.
     std::size_t first_failures() const noexcept { return run_.first_failures; }
@@ -80,6 +105,11 @@ private:
         std::size_t new_failures = 0;
         /// No new message is taken before this time. Probes and failures move it.
         clock_time next_take{};
+        /// The fewest failures after which a try has given a message up.
+        std::uint32_t gives_up_after = UINT32_MAX;
+        /// How many last tries there have been, and the earliest time of the next.
+        std::uint64_t last_tries = 0;
+        clock_time next_last_try{};
         /// Whether a failed try was rolled back or returned.
         bool rolls_back = false;
         /// Whether a failed try has used up a delivery, or the message itself.
@@ -89,15 +119,9 @@ private:
         bool retries_are_futile = false;
     };
 
-    /// The pause after a rollback, until probing begins.
-    clock_time rollback_pause_;
+    retry_pause pause_;
     clock_time probe_interval_;
     clock_time retry_for_;
-    /// Whether `attempts_max` rejects a failing message within `retry_for`.
-    bool rejects_soon_;
-    /// How many new messages must fail in a row before probing begins, once a try has succeeded and
-    /// unless tries are costly.
-    std::size_t run_after_success_;
     /// How many tries have started, plus how many have failed. It numbers those events.
     std::uint64_t events_ = 0;
     /// The highest event number of the start of a try that has succeeded; 0 before any success.

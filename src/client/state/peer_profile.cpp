@@ -201,7 +201,7 @@ std::string peer_profile::why_browsing_consumes(terminus const& asked,
         return "RabbitMQ cannot browse a queue and would delete its messages; only a stream can be "
                "browsed";
     }
-    if (granted.distribution_mode == "copy" || has_capability(granted, "topic"))
+    if (granted.distribution_mode == "copy" || is_topic(granted))
         return {};
     return "the peer did not grant distribution-mode copy; browsing would delete the messages";
 }
@@ -210,8 +210,8 @@ bool peer_profile::ignores_subscription(terminus const& asked, terminus const& g
 {
     auto const named =
         asked.durable != terminus_durability::none || has_capability(asked, "shared");
-    return named && has_capability(asked, "topic") && !has_capability(granted, "topic")
-           && !offers_shared_subscriptions && !is_exchange(asked);
+    return named && is_topic(asked) && !is_topic(granted) && !offers_shared_subscriptions
+           && !is_exchange(asked);
 }
 
 }  // namespace sluice::client::detail

@@ -1,6 +1,7 @@
 // What the client knows about a peer's behaviour, computed from its open.
 #pragma once
 
+#include <sluice/client/detail/credit_renewal.hpp>
 #include <sluice/client/error.hpp>
 #include <sluice/client/remote.hpp>
 #include <sluice/engine/options.hpp>
@@ -26,6 +27,9 @@ struct peer_profile {
     bool fails_on_end_with_detach = false;
     bool refuses_open_while_stopped = false;
     bool refuses_second_connection = false;
+    bool names_virtual_hosts = false;
+    bool prefixes_virtual_hosts = false;
+    bool lacks_virtual_hosts = false;
 
     // ---- sources
 
@@ -35,6 +39,8 @@ struct peer_profile {
     bool expires_subscription_queues = false;
     bool unsubscribes_stolen_links = false;
     bool confirms_any_unsubscribe = false;
+    bool cuts_name_at_unsubscribe = false;
+    bool has_qualified_queues = false;
     bool keeps_dynamic_nodes = false;
     bool ignores_filters = false;
     bool needs_symbolic_direct_binding = false;
@@ -43,6 +49,9 @@ struct peer_profile {
     bool annotates_stream_offsets = false;
     bool sets_first_acquirer = false;
     bool reads_only_first_page = false;
+    bool rewinds_browsers = false;
+    bool hides_withheld_messages = false;
+    bool stores_transient_messages = false;
 
     // ---- targets
 
@@ -51,9 +60,14 @@ struct peer_profile {
     bool needs_topic_prefix = false;
     bool declares_transient_queues = false;
     bool drops_duplicates_silently = false;
+    bool routes_by_annotation = false;
     bool accepts_unroutable = false;
     bool rejects_only_if_listed = false;
     bool needs_header_on_large_message = false;
+    bool has_queue_aliases = false;
+    bool forwards_in_cluster = false;
+    bool stores_whole_messages = false;
+    bool passes_raw_amqp = false;
 
     // ---- flow control
 
@@ -69,6 +83,7 @@ struct peer_profile {
     bool overruns_credit = false;
     bool ignores_delivery_count = false;
     bool miscounts_small_renewals = false;
+    bool syncs_at_flow = false;
     bool limits_unsettled_bytes = false;
     bool needs_session_flow_to_resume = false;
     bool fails_on_mixed_settlement = false;
@@ -91,6 +106,8 @@ struct peer_profile {
     bool counts_returned_messages = false;
     bool limits_deliveries_by_default = false;
     bool hides_quorum_count = false;
+    bool times_out_unsettled = false;
+    bool redelivers_expired = false;
     bool counts_release_like_detach = false;
 
     // ---- the end of a receiver
@@ -123,6 +140,11 @@ struct peer_profile {
     bool silence_needs_new_connection = false;
     bool never_completes_links = false;
 
+    /// Whether it reads `address` as ADDRESS::QUEUE, which names one queue of an address.
+    bool is_qualified_queue(std::string_view address) const noexcept
+    {
+        return has_qualified_queues && address.find("::") != address.npos;
+    }
     /// Why a receiver that asked to browse would consume instead; empty if it would not.
     std::string why_browsing_consumes(terminus const& asked, terminus const& granted) const;
     /// Whether it answered a durable or shared subscription with a plain queue.
@@ -134,6 +156,13 @@ struct peer_profile {
 SLUICE_EXPORT peer_profile profile_of(remote_open const& peer) noexcept;
 /// The same for a connection that the application has made to Azure, whose open names no product.
 peer_profile profile_of_azure(remote_open const& peer) noexcept;
+
+inline credit_renewal renewal_for(peer_profile const& peer) noexcept
+{
+    return {.miscounts_in_flight = peer.ignores_delivery_count || peer.overruns_credit,
+            .miscounts_small_steps = peer.miscounts_small_renewals,
+            .is_costly = peer.syncs_at_flow};
+}
 
 /// Narrows the window as this peer allows and needs, unless the application has set it.
 /// For a session whose `incoming_window` is unset.
@@ -149,6 +178,8 @@ bool is_exchange(terminus const& t) noexcept;
 /// Whether an attach was refused only because this host of a cluster cannot serve the node now.
 bool is_unavailable_on_host(amqp_error const& why) noexcept;
 
+/// The end of the advice for an address of the wrong kind. The command names its option instead.
+inline constexpr std::string_view topic_calls = "topic_address() or subscribe()";
 inline constexpr char remedy_for_queue[] =
     "the address is a queue, which is what a plain address creates; for a topic, delete the "
     "address and open all its links with topic_address() or subscribe()";

@@ -112,6 +112,31 @@ inline constexpr row table[] = {
         .broker = "activemq",
         .test = "ActiveMqClassicSubscription.AConnectWaitsForTheCloseOfADroppedConnection",
     },
+    {
+        SLUICE_SWITCH(names_virtual_hosts),
+        .peers = broker_j,
+        .behaviour =
+            "The `hostname` of an open selects a virtual host, which can have several names.",
+        .remedy = "`sluice move` tests whether two names select the same one.",
+        .broker = "broker-j",
+        .test = "BrokerJ.test_move_tells_virtual_hosts_apart",
+    },
+    {
+        SLUICE_SWITCH(prefixes_virtual_hosts),
+        .peers = rabbitmq,
+        .behaviour = "Only a `hostname` with the prefix `vhost:` selects a virtual host.",
+        .remedy = "`sluice move` takes any other name for the default virtual host.",
+        .broker = "rabbitmq4",
+        .test = "RabbitMQ4.test_only_a_hostname_with_the_prefix_names_a_virtual_host",
+    },
+    {
+        SLUICE_SWITCH(lacks_virtual_hosts),
+        .peers = node | artemis | classic,
+        .behaviour = "It ignores the `hostname` of an open.",
+        .remedy = "`sluice move` refuses a source and a target that differ only in that name.",
+        .broker = "artemis",
+        .test = "StockArtemis.test_move_refuses_two_hostnames_of_one_queue",
+    },
 
     // ---- sources
 
@@ -176,6 +201,24 @@ inline constexpr row table[] = {
                   "the broker reports that it is gone.",
         .broker = "artemis",
         .test = "AnyBrokerSubscription.AnUnsubscribeFailsWhileASharedOneHasAnotherReceiver",
+    },
+    {
+        SLUICE_SWITCH(cuts_name_at_unsubscribe),
+        .peers = artemis,
+        .behaviour = "To unsubscribe, it cuts the name at the first vertical bar. For an unshared "
+                     "subscription with such a name, it thus deletes another one or none.",
+        .remedy = "Closes the receiver without an unsubscribe, and fails the call.",
+        .broker = "artemis",
+        .test = "AnyBrokerSubscription.AnUnsubscribeOfANameWithABarDeletesOnlyThatOneOrFails",
+    },
+    {
+        SLUICE_SWITCH(has_qualified_queues),
+        .peers = artemis,
+        .behaviour = "It reads `ADDRESS::QUEUE` as one queue of an address, also of a topic.",
+        .remedy = "Applies the rules for queues to such a source, and not those for "
+                  "subscriptions. On other peers, `::` has no meaning.",
+        .broker = "artemis",
+        .test = "ArtemisSubscription.AQueueThatTheAddressNamesNeedsNoFixedContainerId",
     },
     {
         SLUICE_SWITCH(keeps_dynamic_nodes),
@@ -248,10 +291,37 @@ inline constexpr row table[] = {
         .peers = classic,
         .behaviour = "A receiver that browses or has a selector sees only the first few hundred "
                      "messages of a queue.",
-        .remedy = "If messages may be hidden in this way, the `sluice` command warns, and does not "
-                  "report the queue as emptied.",
+        .remedy = "If messages may be hidden in this way, `receive_unless_empty()` fails instead "
+                  "of reporting an empty queue, and the `sluice` command warns.",
         .broker = "activemq",
         .test = "ActiveMQ.test_move_fails_if_the_broker_reads_only_the_start_of_the_source",
+    },
+    {
+        SLUICE_SWITCH(rewinds_browsers),
+        .peers = broker_j,
+        .behaviour =
+            "It restarts the browser of a priority queue when a more urgent message arrives.",
+        .remedy = "The `sluice` command stops browsing there, and does not report success.",
+        .broker = "broker-j",
+        .test = "BrokerJ.test_a_copy_stops_when_the_browser_starts_again",
+    },
+    {
+        SLUICE_SWITCH(hides_withheld_messages),
+        .peers = broker_j,
+        .behaviour = "It completes a drain although messages wait for their group's consumer.",
+        .remedy = "The `sluice` command browses before it reports a queue as emptied.",
+        .broker = "broker-j",
+        .test = "BrokerJ.test_messages_that_wait_for_the_consumer_of_their_group_fail_a_drain_and_"
+                "a_move_to_another_broker",
+    },
+    {
+        SLUICE_SWITCH(stores_transient_messages),
+        .peers = rabbitmq,
+        .behaviour =
+            "Its quorum queues and streams store a message even if its header is not durable.",
+        .remedy = "`sluice move` makes such a message durable.",
+        .broker = "rabbitmq4",
+        .test = "RabbitMQ4.test_move_makes_durable_what_a_quorum_queue_has_stored",
     },
 
     // ---- targets
@@ -300,10 +370,19 @@ inline constexpr row table[] = {
         .peers = artemis,
         .behaviour = "It accepts and silently drops a message whose `_AMQ_DUPL_ID` it has already "
                      "seen. Only in a transaction does it report the duplicate.",
-        .remedy = "`sluice move` sends messages with that property in transactions, so that it "
-                  "notices a duplicate.",
+        .remedy = "`sluice move --duplicate-ids check` sends messages with that property in "
+                  "transactions, so that it notices a duplicate.",
         .broker = "artemis",
         .test = "StockArtemis.test_move_keeps_new_duplicate_ids_and_stops_at_a_known_one",
+    },
+    {
+        SLUICE_SWITCH(routes_by_annotation),
+        .peers = artemis,
+        .behaviour = "It accepts and drops a message whose annotation `x-opt-routing-type` or "
+                     "`x-opt-jms-dest` names a topic when the target is a queue, or the reverse.",
+        .remedy = "`sluice move` and the restore of a dump remove both annotations.",
+        .broker = "artemis",
+        .test = "StockArtemis.test_messages_of_a_topic_are_moved_and_restored_to_a_queue",
     },
     {
         SLUICE_SWITCH(accepts_unroutable),
@@ -335,6 +414,38 @@ inline constexpr row table[] = {
                   "one that has at least 1 KiB or is [streamed](../guides/flow.md#large-messages).",
         .broker = "artemis",
         .test = "ArtemisQueue.ALargeMessageWithoutAHeaderIsDeadLettered",
+    },
+    {
+        SLUICE_SWITCH(has_queue_aliases),
+        .peers = rabbitmq,
+        .behaviour = "`NAME`, `/queue/NAME` and `/amq/queue/NAME` are one queue.",
+        .remedy = "`sluice move` refuses to move between them.",
+        .broker = "rabbitmq",
+        .test = "RabbitMQ3.test_move_refuses_another_spelling_of_its_source",
+    },
+    {
+        SLUICE_SWITCH(forwards_in_cluster),
+        .peers = artemis,
+        .behaviour = "A node of a cluster forwards messages to the nodes that have consumers.",
+        .remedy = "`sluice move` watches for messages that come back, or warns that it cannot.",
+        .broker = "artemis",
+        .test = "StockArtemis.test_move_warns_that_a_cluster_may_route_messages_back",
+    },
+    {
+        SLUICE_SWITCH(stores_whole_messages),
+        .peers = broker_j | artemis | classic | rabbitmq,
+        .behaviour = "It delivers a message only when all of it has arrived.",
+        .remedy = "`sluice send` joins small parts of a pipe, since no receiver waits for them.",
+        .broker = "artemis",
+        .test = "StockArtemis.test_small_parts_of_a_pipe_are_joined",
+    },
+    {
+        SLUICE_SWITCH(passes_raw_amqp),
+        .peers = classic,
+        .behaviour = "By default, its OpenWire consumers get an AMQP message as raw bytes.",
+        .remedy = "The `sluice` command warns when it sends.",
+        .broker = "activemq",
+        .test = "ActiveMQ.test_sending_warns_of_openwire_consumers",
     },
 
     // ---- flow control
@@ -467,6 +578,14 @@ inline constexpr row table[] = {
         .remedy = "A dispatcher renews less than half only if no credit is left.",
         .broker = "activemq",
         .test = "ActiveMqClassicWorkers.ATransactedListenerKeepsOnlyItsPrefetch",
+    },
+    {
+        SLUICE_SWITCH(syncs_at_flow),
+        .peers = broker_j,
+        .behaviour = "Each flow waits until the session's earlier outcomes are on disk.",
+        .remedy = "Quick handlers get no flow beyond the one for each half of the prefetch.",
+        .broker = "broker-j",
+        .test = "BrokerJSlowLine.QuickHandlersRenewTheirPrefetchOnlyByHalves",
     },
     {
         SLUICE_SWITCH(limits_unsettled_bytes),
@@ -659,10 +778,30 @@ inline constexpr row table[] = {
         .peers = rabbitmq4,
         .behaviour = "By default, a quorum queue deletes a message that has been returned 20 "
                      "times, even if it was only prefetched by receivers that closed in order.",
-        .remedy = "A prefetch that you have not set starts at 1, and grows by one with each "
+        .remedy = "A prefetch that you have not set starts at 1, and grows with each "
                   "message that the application takes.",
         .broker = "rabbitmq4",
         .test = "RabbitMq4Queue.ShortRunsLeaveTheOtherMessagesInAQuorumQueue",
+    },
+    {
+        SLUICE_SWITCH(redelivers_expired),
+        .peers = classic,
+        .behaviour = "It sends a released message again with its whole TTL, even if that has run "
+                     "out. Its dead letters keep their TTL.",
+        .remedy = "Refuses an expired message, which makes it a dead letter. That would delete it "
+                  "from a dead-letter queue, so nothing is skipped if the address contains `DLQ`.",
+        .broker = "activemq",
+        .test = "AnyBrokerLosses.AMessageThatExpiresWhileItFailsStaysSkipped",
+    },
+    {
+        SLUICE_SWITCH(times_out_unsettled),
+        .peers = rabbitmq3,
+        .behaviour = "It ends the session when a message has been unsettled for "
+                     "`consumer_timeout`, 30 minutes by default.",
+        .remedy = "Returns a failed message after 20 minutes, and retries it when it comes again. "
+                  "A consumer does so after `retry_for` if the queue cannot have a delivery limit.",
+        .broker = "rabbitmq",
+        .test = "RabbitMq3Switch.AFailingMessageDoesNotRunIntoTheConsumerTimeout",
     },
     {
         SLUICE_SWITCH(hides_quorum_count),

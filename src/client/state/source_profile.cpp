@@ -10,11 +10,9 @@
 namespace sluice::client::detail {
 namespace {
 
-bool names_topic(terminus const& t) { return std::ranges::count(t.capabilities, "topic") > 0; }
-
 bool has_one_reader(terminus const& t)
 {
-    return t.dynamic || t.distribution_mode == "copy" || is_exchange(t) || names_topic(t);
+    return t.dynamic || t.distribution_mode == "copy" || is_exchange(t) || is_topic(t);
 }
 
 /// RabbitMQ 3 declares the queue of any other address, and only a classic queue can be transient.
@@ -27,11 +25,10 @@ source_kind kind_of_source(receiver_options const& asked, peer_profile const& pe
                            stream_answer answer)
 {
     auto const& source = asked.source;
-    auto const is_event_hub =
-        boost::algorithm::icontains(source.address, "/ConsumerGroups/", std::locale::classic());
-    if (answer == stream_answer::stream || !asked.position_annotation.empty() || is_event_hub)
+    if (answer == stream_answer::stream || !asked.position_annotation.empty()
+        || is_event_hub(source.address))
         return source_kind::log;
-    if (source.distribution_mode == "copy" && !names_topic(source) && !is_exchange(source))
+    if (source.distribution_mode == "copy" && !is_topic(source) && !is_exchange(source))
         return source_kind::browsed;
     auto const may_be_stream = peer.annotates_stream_offsets && answer == stream_answer::none
                                && !source.dynamic && !is_exchange(source);
@@ -45,6 +42,13 @@ bool can_share(source_profile const& source, returned_message const& m) noexcept
 }
 
 }  // namespace
+
+bool is_topic(terminus const& t) { return std::ranges::count(t.capabilities, "topic") > 0; }
+
+bool is_event_hub(std::string_view address)
+{
+    return boost::algorithm::icontains(address, "/ConsumerGroups/", std::locale::classic());
+}
 
 source_profile profile_of(receiver_options const& asked, terminus const& granted,
                           peer_profile const& peer, stream_answer answer)

@@ -5,10 +5,20 @@
 
 #include <sluice/client/options.hpp>
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 
 namespace sluice::client::detail {
+
+/// Whether the terminus says that it is a topic. A broker may repeat what it was asked for, or not.
+bool is_topic(terminus const& t);
+inline bool is_topic(terminus const& asked, terminus const& granted)
+{
+    return is_topic(asked) || is_topic(granted);
+}
+/// Whether it is a partition of Event Hubs. Any other address on Azure belongs to Service Bus.
+SLUICE_EXPORT bool is_event_hub(std::string_view address);
 
 enum class source_kind : std::uint8_t {
     queue,            ///< also a subscription
@@ -107,6 +117,13 @@ struct failing_receiver {
     bool is_server = false;    ///< a client waits for the outcome
     bool has_locks = false;    ///< the source takes the message back after some time
 };
+
+/// How long a failed message may stay unsettled. It then goes back, before the peer ends the
+/// session.
+constexpr std::chrono::milliseconds unsettled_time_max(peer_profile const& peer) noexcept
+{
+    return peer.times_out_unsettled ? std::chrono::minutes{20} : std::chrono::milliseconds::max();
+}
 
 /// `keep` means that the receiver hands the delivery out again.
 ///

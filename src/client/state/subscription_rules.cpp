@@ -15,10 +15,10 @@ namespace {
 constexpr std::string_view topic_prefix = "topic://";
 
 /// Whether Artemis could create a queue of this name for a plain link.
-bool may_name_queue(std::string_view address)
+bool may_name_queue(std::string_view address, peer_profile const& peer)
 {
     return !address.empty() && address.find_first_of("#*") == address.npos
-           && address.find("::") == address.npos && !address.starts_with(topic_prefix)
+           && !peer.is_qualified_queue(address) && !address.starts_with(topic_prefix)
            && address != "activemq.management";
 }
 
@@ -104,15 +104,13 @@ bool is_durable_subscription(receiver_options const& asked, terminus const& gran
                              peer_profile const& peer)
 {
     auto const& source = asked.source;
-    auto const is = [&](std::string_view kind) {
-        return has_capability(source, kind) || has_capability(granted, kind);
-    };
-    if (is("queue") && !is("topic") && !source.dynamic)
+    auto const is_queue = has_capability(source, "queue") || has_capability(granted, "queue");
+    if (is_queue && !is_topic(source, granted) && !source.dynamic)
         return false;
     if (source.durable != terminus_durability::none && source.expiry_policy == "never")
         return true;
-    return asks_to_be_kept(source) && (is("topic") || peer.infers_topics) && !asked.name.empty()
-           && !source.dynamic;
+    return asks_to_be_kept(source) && (is_topic(source, granted) || peer.infers_topics)
+           && !asked.name.empty() && !source.dynamic;
 }
 
 bool is_deleted_if_stolen(terminus const& source, peer_profile const& peer)
@@ -123,29 +121,28 @@ bool is_deleted_if_stolen(terminus const& source, peer_profile const& peer)
 bool keeps_messages(receiver_options const& asked, terminus const& granted,
                     peer_profile const& peer)
 {
-    if (has_capability(granted, "topic") || has_capability(asked.source, "topic"))
+    if (is_topic(asked.source, granted))
         return is_durable_subscription(asked, granted, peer);
     return has_capability(granted, "queue");
 }
 
 bool is_plain_subscription(terminus const& asked, terminus const& granted)
 {
-    return has_capability(granted, "topic") && !has_capability(asked, "shared")
-           && !asks_to_be_kept(asked);
+    return is_topic(granted) && !has_capability(asked, "shared") && !asks_to_be_kept(asked);
 }
 
-bool redelivers_after_end(terminus const& asked, terminus const& granted, bool unsubscribes)
+bool redelivers_after_end(terminus const& asked, terminus const& granted, bool unsubscribes,
+                          peer_profile const& peer)
 {
-    if (has_capability(asked, "topic") || has_capability(granted, "topic"))
-        return has_capability(asked, "shared") || asked.address.find("::") != std::string::npos
+    if (is_topic(asked, granted))
+        return has_capability(asked, "shared") || peer.is_qualified_queue(asked.address)
                || (asks_to_be_kept(asked) && !unsubscribes);
     return asked.distribution_mode != "copy" && !asked.dynamic;
 }
 
 bool may_have_routing_keys(receiver_options const& asked)
 {
-    return !asked.name.empty() || has_capability(asked.source, "topic")
-           || is_exchange(asked.source);
+    return !asked.name.empty() || is_topic(asked.source) || is_exchange(asked.source);
 }
 
 bool may_reach(std::string_view target, std::string_view topic, bool has_routing_keys) noexcept
@@ -180,11 +177,11 @@ bool is_sole(connection_options const& options, peer_profile const& peer)
     return peer.refuses_second_connection || asks_to_be_sole(options);
 }
 
-bool has_own_durable_queue(receiver_options const& asked)
+bool has_own_durable_queue(receiver_options const& asked, peer_profile const& peer)
 {
     auto const& source = asked.source;
     return is_durable_subscription(asked, {}, {}) && source.durable != terminus_durability::none
-           && has_capability(source, "topic") && source.address.find("::") == std::string::npos;
+           && is_topic(source) && !peer.is_qualified_queue(source.address);
 }
 
 bool may_double_queue(terminus const& source, bool has_link_name, peer_profile const& peer)
@@ -203,14 +200,13 @@ bool can_stall_session(terminus const& source, peer_profile const& peer) noexcep
 bool may_become_topic(terminus const& node, peer_profile const& peer)
 {
     constexpr std::array kinds{"queue", "topic", "temporary-queue", "temporary-topic", "shared"};
-    return peer.creates_topics_by_default && may_name_queue(node.address)
+    return peer.creates_topics_by_default && may_name_queue(node.address, peer)
            && std::ranges::none_of(kinds, [&](auto kind) { return has_capability(node, kind); });
 }
 
 bool may_bypass_queue(terminus const& target, peer_profile const& peer)
 {
-    return peer.adds_topic_to_queue && has_capability(target, "topic")
-           && may_name_queue(target.address);
+    return peer.adds_topic_to_queue && is_topic(target) && may_name_queue(target.address, peer);
 }
 
 unsubscribe_proof proof_of_unsubscribe(receiver_options const& asked, terminus const& granted,
@@ -220,8 +216,24 @@ unsubscribe_proof proof_of_unsubscribe(receiver_options const& asked, terminus c
         return unsubscribe_proof::none;
     if (!peer.confirms_any_unsubscribe)
         return unsubscribe_proof::detach;
-    auto const names_queue = asked.source.address.find("::") != std::string::npos;
-    return names_queue ? unsubscribe_proof::none : unsubscribe_proof::lookup;
+    return peer.is_qualified_queue(asked.source.address) ? unsubscribe_proof::none
+                                                         : unsubscribe_proof::lookup;
+}
+
+bool would_unsubscribe_another(receiver_options const& asked, peer_profile const& peer)
+{
+    return peer.cuts_name_at_unsubscribe && asked.name.find('|') != std::string::npos
+           && !has_capability(asked.source, "shared") && is_durable_subscription(asked, {}, peer);
+}
+
+bool may_hide_messages(terminus const& asked, receiving_counters const& seen,
+                       peer_profile const& peer)
+{
+    constexpr std::uint64_t browser_page = 400;  // Classic's default maxBrowsePageSize
+    if (!peer.reads_only_first_page || is_topic(asked) || asked.address.starts_with(topic_prefix))
+        return false;
+    return map_reader{raw_value{asked.filter}}.next()
+           || (asked.distribution_mode == "copy" && seen.messages == browser_page);
 }
 
 terminus node_for(peer_profile const& peer, terminus asked)
@@ -229,8 +241,7 @@ terminus node_for(peer_profile const& peer, terminus asked)
     auto& address = asked.address;
     if (address.empty())
         return asked;
-    if (peer.needs_topic_prefix && has_capability(asked, "topic")
-        && address.find("://") == address.npos)
+    if (peer.needs_topic_prefix && is_topic(asked) && address.find("://") == address.npos)
         address.insert(0, topic_prefix);
     if (peer.declares_transient_queues && asked.durable == terminus_durability::none
         && (!address.starts_with('/') || address.starts_with("/queue/")))
@@ -253,7 +264,7 @@ terminus source_for(peer_profile const& peer, terminus asked)
 
 std::string why_no_topic(terminus const& asked, peer_profile const& peer)
 {
-    if (!has_capability(asked, "topic") || asked.address.empty())
+    if (!is_topic(asked) || asked.address.empty())
         return {};
     std::string const effect = "this broker treats the address as a queue, so each message would "
                                "reach only one receiver; ";
@@ -275,14 +286,12 @@ std::string why_unmet(receiver_options const& asked, remote_attach const* answer
                       subscriber_facts const& subscriber, peer_profile const& peer)
 {
     auto const& source = asked.source;
-    auto const grants = [&](std::string_view kind) {
-        return answer && has_capability(answer->source, kind);
-    };
+    auto const grants_topic = answer && is_topic(answer->source);
     if (auto why = peer.ignores_filters ? why_filter_is_ignored(source) : ""; !why.empty())
         return why;
     if (auto why = why_no_topic(source, peer); !why.empty())
         return why;
-    if (has_capability(source, "topic") && grants("queue") && !grants("topic"))
+    if (is_topic(source) && answer && has_capability(answer->source, "queue") && !grants_topic)
         return "the address is a queue and not a topic, so each message would reach only one "
                "receiver; subscribe to a topic, or open the queue without the capability 'topic'";
     if (peer.lacks_subscriptions && is_exchange(source) && asks_to_be_kept(source))
@@ -294,11 +303,11 @@ std::string why_unmet(receiver_options const& asked, remote_attach const* answer
     if (has_capability(source, "shared") && !peer.offers_shared_subscriptions && !may_share)
         return "this broker has no shared subscriptions, so each receiver would get every "
                "message; let the receivers share a queue";
-    auto const is_topic = has_capability(source, "topic") || grants("topic")
-                          || subscriber.has_found_topic
-                          || (peer.needs_topic_prefix && source.address.starts_with(topic_prefix));
-    auto const names_queue = source.dynamic || source.address.find("::") != std::string::npos;
-    return is_topic && !names_queue
+    auto const reads_topic =
+        is_topic(source) || grants_topic || subscriber.has_found_topic
+        || (peer.needs_topic_prefix && source.address.starts_with(topic_prefix));
+    auto const names_queue = source.dynamic || peer.is_qualified_queue(source.address);
+    return reads_topic && !names_queue
                    && is_durable_subscription(asked, {.capabilities = {"topic"}}, peer)
                ? why_not_durable(asked, subscriber, peer)
                : std::string{};

@@ -2,7 +2,9 @@
 // whatever they are asked for.
 #pragma once
 
-#include "client/state/peer_profile.hpp"
+#include "client/state/source_profile.hpp"
+
+#include <sluice/client/counters.hpp>
 
 #include <string>
 
@@ -31,7 +33,8 @@ bool is_plain_subscription(terminus const& asked, terminus const& granted);
 
 /// Whether an unsettled message can come again because its receiver has ended.
 /// @param unsubscribes the application has asked to delete the subscription
-bool redelivers_after_end(terminus const& asked, terminus const& granted, bool unsubscribes);
+bool redelivers_after_end(terminus const& asked, terminus const& granted, bool unsubscribes,
+                          peer_profile const& peer);
 
 /// Whether the source may be an exchange, for which what follows a slash is a routing key. A
 /// receiver of Broker-J that does not ask for a topic waits only if it has a link name.
@@ -53,7 +56,7 @@ bool excludes_second_connection(connection_options const& options);
 bool is_sole(connection_options const& options, peer_profile const& peer);
 
 /// Whether Artemis gives the receiver a queue that stays when its last consumer detaches.
-bool has_own_durable_queue(receiver_options const& asked);
+bool has_own_durable_queue(receiver_options const& asked, peer_profile const& peer);
 
 /// Whether the peer would create a receiver's temporary queue twice if a second attach stole its
 /// link, and never delete the unused one. Unless the source is dynamic, that needs a topic.
@@ -78,6 +81,13 @@ enum class unsubscribe_proof : std::uint8_t {
 };
 unsubscribe_proof proof_of_unsubscribe(receiver_options const& asked, terminus const& granted,
                                        peer_profile const& peer);
+
+/// Whether the peer would take the receiver's closing detach for that of another subscription.
+bool would_unsubscribe_another(receiver_options const& asked, peer_profile const& peer);
+
+/// Whether the source may have further messages for a receiver although the peer sends none.
+bool may_hide_messages(terminus const& asked, receiving_counters const& seen,
+                       peer_profile const& peer);
 
 /// A sender's target or a receiver's source in the form in which this peer creates the right node.
 terminus node_for(peer_profile const& peer, terminus asked);

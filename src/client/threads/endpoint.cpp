@@ -1,6 +1,7 @@
 // The text of a failure: what failed, and the condition if there is one.
 #include "client/threads/endpoint.hpp"
 
+#include "client/threads/diagnostics.hpp"
 #include "client/state/peer_profile.hpp"
 
 #include <sluice/client/detail/reply.hpp>
@@ -60,6 +61,12 @@ std::string what_was_thrown()
     }
 }
 
+bool set_exception_is_logged(bool is) noexcept
+{
+    constinit static thread_local bool is_logged = false;
+    return std::exchange(is_logged, is);
+}
+
 failure_ptr make_failure(std::error_code code, std::string what, amqp_error error)
 {
     constexpr std::size_t text_max = 8'192;
@@ -83,7 +90,13 @@ failure_ptr make_failure(std::error_code code, std::string what, amqp_error erro
 }  // namespace detail
 std::exception_ptr detail::exception_of(std::error_code code, failure_ptr const& why) noexcept
 try {
-    net::throw_error(code, why ? why->text : std::string{});
+    if (!why || why->error.empty())
+        net::throw_error(code, why ? why->text : std::string{});
+    try {
+        net::throw_error(code, why->text);
+    } catch (boost::system::system_error const& e) {
+        throw condition_error{e, why};
+    }
 } catch (...) {
     return std::current_exception();
 }

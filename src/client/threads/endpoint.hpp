@@ -30,6 +30,9 @@ inline bool is_unasked(failure_ptr const& why) noexcept
 
 /// "threw: ...", for the exception that is being handled.
 std::string what_was_thrown();
+/// Tells the default of container_options::on_exception whether the exception that this thread
+/// passes to it next has had its log line. @returns the previous value
+bool set_exception_is_logged(bool is) noexcept;
 
 /// Set on the strand, read anywhere.
 class endpoint {
@@ -74,6 +77,11 @@ protected:
     {
         std::lock_guard const lock{mutex_};
         return guarded;
+    }
+    void copy_text(std::string const& guarded, std::string& into) const
+    {
+        std::lock_guard const lock{mutex_};
+        into = guarded;
     }
     void set_text(std::string& guarded, std::string value)
     {

@@ -1,7 +1,7 @@
 // Requests for credit and flows, which bypass the mailbox.
 #pragma once
 
-#include "client/state/credit_plan.hpp"
+#include "client/state/credit_ledger.hpp"
 
 #include <atomic>
 #include <cstdint>

@@ -49,6 +49,12 @@ void logger::write(log_level level, std::string_view topic, std::string_view tex
     }
 }
 
+void logger::mute(std::string_view topic)
+{
+    std::lock_guard const lock{mutex_};
+    topics_[std::string{topic}].is_muted = true;
+}
+
 void logger::report_missing_thread() noexcept
 {
     if (std::lock_guard const lock{mutex_};
@@ -65,6 +71,8 @@ bool logger::admit(log_level level, std::string_view topic, rate how)
         found = topics_.try_emplace(std::string{topics_.size() < log_topics_max ? topic : "other"})
                     .first;
     auto& of = found->second;
+    if (of.is_muted)
+        return false;
     auto const has_room = pending_.size() < log_pending_max;
     if (auto const now = clock::now(); has_room && now >= of.renewal) {
         report_suppressed(found->first, of);

@@ -14,6 +14,10 @@
 
 namespace sluice::client::detail {
 
+/// Topics of warnings that the `sluice` command replaces with its own.
+inline constexpr std::string_view stalled_senders_topic = "stalled senders";
+inline constexpr std::string_view unseen_failures_topic = "unseen send failures";
+
 /// Each topic has its own rate limit, so a flood of one warning does not hide another. Thread-safe.
 class logger : public std::enable_shared_from_this<logger> {
 public:
@@ -26,6 +30,8 @@ public:
 
     /// Sets where write() calls the sink. @pre no other thread uses the logger yet
     void run_on(boost::asio::any_io_executor where) { executor_ = std::move(where); }
+    /// Drops the lines of `topic`, and does not count them.
+    void mute(std::string_view topic);
     /// Queues a line. Never waits for the sink, so I/O threads may call it.
     void write(log_level level, std::string_view topic, std::string_view text,
                rate how = rate::limited) noexcept;
@@ -45,6 +51,7 @@ private:
         unsigned used = 0;
         std::uint64_t suppressed = 0;
         log_level level = log_level::debug;  // of the last suppressed line
+        bool is_muted = false;
     };
 
     bool admit(log_level level, std::string_view topic, rate how);

@@ -340,9 +340,9 @@ void channel_hub::on(channel_port& p, protocol::stat const& r)
 
 protocol::state channel_hub::describe(channel_state const& c) const
 {
-    protocol::state s{.size = c.used,
+    protocol::state s{.size = c.size,
                       .buffered = c.ready.size() + c.delayed.size(),
-                      .unacknowledged = c.used - c.ready.size() - c.delayed.size(),
+                      .unacknowledged = c.size - c.ready.size() - c.delayed.size(),
                       .closed = c.closed,
                       .options = c.options};
     for (auto const& w : c.cases) ++(w.sends ? s.waiting_senders : s.waiting_receivers);

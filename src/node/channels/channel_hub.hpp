@@ -44,7 +44,6 @@ public:
         std::uint32_t tries = 0;
         std::string_view reason;
         bytes_view octets;
-        bool by_default = false;  // the channel names no queue
         bool permitted = true;    // a user who has opened the channel may write to the queue
     };
     /// The value was given up. @returns false if the queue has not taken it

@@ -168,7 +168,7 @@ channel_hub::readiness channel_hub::ready(wait_case const& c) const noexcept
             return readiness::closed;
         if (channel.rendezvous())
             return yes(next_receive(channel, c.of) != nullptr);
-        return yes(channel.used < channel.options.capacity);
+        return yes(channel.has_room());
     }
     if (!channel.ready.empty() || (channel.rendezvous() && next_send(channel, c.of)))
         return readiness::yes;

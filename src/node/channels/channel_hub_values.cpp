@@ -23,7 +23,7 @@ void channel_hub::accept(wait_case& c)
     auto& v = *std::exchange(c.value, nullptr);
     v.order = ++channel.last_order;
     channel.ready.push_back(v);
-    ++channel.used;
+    ++channel.size;
     ++counts_.sent;
     c.handle->refusals.on_taken(c.sequence);
     c.handle->remember(c.sequence);
@@ -88,6 +88,7 @@ void channel_hub::deliver(wait_case& r)
         suspend(*s);
     }
     withdraw(w);
+    touch(channel);  // Their slots are free.
     for (std::size_t i = 0; i != taken_.size(); ++i) {
         d.more = i + 1 != taken_.size();
         hand_over(p, d, holder, *taken_[i]);
@@ -154,7 +155,7 @@ void channel_hub::picked_up(channel_value& v)
 {
     if (!std::exchange(v.unpicked, false))
         return;
-    ++v.of->used;
+    ++v.of->size;
     ++counts_.sent;
     auto* const s = std::exchange(v.sender, nullptr);
     if (!s)
@@ -253,6 +254,7 @@ void channel_hub::acknowledged(channel_value& v)
     picked_up(v);
     take_from_holder(v);
     v.of->held.erase(v.of->held.iterator_to(v));
+    v.of->pass_failed_values();
     drop(v);
 }
 
@@ -307,8 +309,7 @@ void channel_hub::bury(channel_value& v, std::string_view reason, protocol::verd
     auto const queue = protocol::dead_letter_queue(v.of->name, o);
     auto const octets = v.view();
     outside_.release(std::exchange(v.size, 0));  // first: a full node has room for what it has
-    auto const by_default = o.dead_letter.empty();
-    auto const permitted = !by_default || v.of->may_write_default_dead_letters;
+    auto const permitted = !o.dead_letter.empty() || v.of->may_write_default_dead_letters;
     auto const taken = queue.empty()
                        || outside_.dead_letter({.queue = queue,
                                                 .channel = v.of->name,
@@ -316,14 +317,15 @@ void channel_hub::bury(channel_value& v, std::string_view reason, protocol::verd
                                                 .tries = v.tries,
                                                 .reason = reason,
                                                 .octets = octets,
-                                                .by_default = by_default,
                                                 .permitted = permitted});
+    if (taken && cause == protocol::verdict::failed && channel.passed != 0)
+        --channel.passed;
     if (taken || !outside_.reserve(octets.size()))
         return drop(v);
     v.size = octets.size();
     if (cause == protocol::verdict::failed || !refused_.keep(v))
         return put_back(v, delay);
-    --channel.used;
+    --channel.size;
     touch(channel);
 }
 
@@ -332,13 +334,13 @@ std::uint64_t channel_hub::requeue_dead_letters(channel_state& c, std::uint32_t 
 {
     std::uint64_t returned = 0;
     auto const has_room = [&] {
-        return returned < max && c.used < std::max(c.options.capacity, 1U);
+        return returned < max && c.slots_taken() < std::max(c.options.capacity, 1U);
     };
     auto const append = [&](channel_value& v) {
         v.tries = 0;
         v.order = ++c.last_order;
         c.ready.push_back(v);
-        ++c.used;
+        ++c.size;
         ++returned;
     };
     outside_.take_dead_letters(c, [&](bytes_view octets) {
@@ -355,10 +357,10 @@ std::uint64_t channel_hub::requeue_dead_letters(channel_state& c, std::uint32_t 
     return returned;
 }
 
-/// Its slot is free.
+/// It leaves its channel.
 void channel_hub::drop(channel_value& v) noexcept
 {
-    --v.of->used;
+    --v.of->size;
     touch(*v.of);
     discard(v);
 }
@@ -411,7 +413,7 @@ void channel_hub::pump(channel_state& c)
 
 bool channel_hub::step(channel_state& c)
 {
-    if (!c.rendezvous() && c.used < c.options.capacity && !c.rotation.empty()) {
+    if (c.has_room() && !c.rotation.empty()) {
         auto& h = c.rotation.front();
         c.rotation.splice(c.rotation.end(), c.rotation, c.rotation.iterator_to(h));
         accept(h.line.front());

@@ -125,8 +125,7 @@ bool channel_service::dead_letter(letter const& l)
         return false;
     }
     core_.count_dead_lettered();
-    if (l.by_default)
-        core_.on_channel_value_kept(l.channel, l.queue);
+    core_.on_channel_value_kept(l.channel, l.queue);
     return true;
 }
 

@@ -8,6 +8,7 @@
 
 #include <boost/intrusive/list.hpp>
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <optional>
@@ -165,6 +166,10 @@ private:
 
 /// A channel in one of its incarnations.
 struct channel_state {
+    /// Delayed values take no slot up to `passed` + delayed_free_min, within delayed_free_max.
+    /// So hopeless values among good ones stop no sender, but an outage does.
+    static constexpr std::size_t delayed_free_min = 16, delayed_free_max = 1'024;
+
     protocol::channel_id id = 0;
     std::string name;
     protocol::channel_options options;
@@ -175,7 +180,8 @@ struct channel_state {
     clock_time armed_for{0};
     clock_time kept_until{0};  // even if it is drained and has no handles
     std::uint64_t last_order = 0;
-    std::uint64_t used = 0;  // slots: ready, delayed, and held after the pickup
+    std::uint64_t size = 0;  // ready, delayed, and held after the pickup
+    std::size_t passed = 0;  // values that the latest acknowledgement has overtaken
     channel_list<channel_value, &channel_value::in_channel> ready;  // by order
     channel_list<channel_value, &channel_value::in_channel> held;   // by `until`
     std::multimap<clock_time, channel_value*> delayed;              // by when they are ready again
@@ -184,6 +190,25 @@ struct channel_state {
     channel_list<wait_case, &wait_case::in_line> receivers;
     channel_list<wait_case, &wait_case::of_channel> cases;
 
+    /// What counts against the capacity, which returned values can exceed.
+    std::size_t slots_taken() const noexcept
+    {
+        auto const free = std::min({delayed.size(), passed + delayed_free_min, delayed_free_max});
+        return ready.size() + delayed.size() - free;
+    }
+    /// After an acknowledgement. Requeued and held values count too, because they may fail again.
+    void pass_failed_values() noexcept
+    {
+        passed = delayed.size();
+        for (auto const& v : ready) {
+            if (v.tries == 0 || passed >= delayed_free_max)
+                break;
+            ++passed;
+        }
+        if (passed != 0)
+            passed += held.size();
+    }
+    bool has_room() const noexcept { return slots_taken() < options.capacity; }
     bool rendezvous() const noexcept { return options.capacity == 0; }
     bool drained() const noexcept { return ready.empty() && held.empty() && delayed.empty(); }
 };

@@ -13,7 +13,7 @@ end
 -- Returns nil and a status if the keys no longer hold the incarnation `id`.
 local function load(meta, values, dead, wake, server, id, handle)
     local f = call('HMGET', meta, 'version', 'id', 'closed', 'senders', 'receivers', 'returned',
-        'largest', 'h:' .. handle, 'swept')
+        'largest', 'h:' .. handle, 'swept', 'passed')
     if f[1] and f[1] ~= VERSION then
         return nil, 'version'
     elseif f[2] ~= id then
@@ -22,6 +22,7 @@ local function load(meta, values, dead, wake, server, id, handle)
     return {
         meta = meta, values = values, dead = dead, wake = wake, server = server, handle = handle,
         stored = f, closed = f[3], senders = f[4] or '', receivers = f[5] or '', returned = f[6],
+        passed = f[10],
     }, f[8]
 end
 
@@ -109,31 +110,37 @@ local function remove(c, ...)
     call('XDEL', c.values, ...)
 end
 
--- Without the option dead_letter, c.dead is the default stream.
+-- Without the option dead_letter, c.dead is the default stream. Returns true.
 local function dead_letter(c, id, tries, reason)
-    local f = call('HMGET', c.meta, 'name', 'codec', 'dead_letter')
+    local f = call('HMGET', c.meta, 'name', 'codec')
     local entry = c.dead and call('XRANGE', c.values, id, id)[1]
     if entry then
         call('XADD', c.dead, '*', 'value', entry[2][2], 'channel', f[1], 'codec', f[2],
             'tries', tries, 'reason', reason)
     end
-    if entry and f[3] == '' then
-        call('SPUBLISH', c.wake .. c.handle, 'kept')
-    end
     remove(c, id)
+    return true
 end
 
 -- Requeues an entry as XPENDING lists it. With a reason, the delivery counts as a failed try.
 -- With `delay_ms`, the entry waits with a consumer named for that delay, and its try is counted
--- when it leaves there.
+-- when it leaves there. Returns true if it has become a dead letter instead.
 local function requeue(c, pending, reason, delay_ms)
     local id, deliveries = pending[1], pending[4]
     if reason then
         local tries_max = tonumber(call('HGET', c.meta, 'tries_max'))
         -- A handle that is still opening may not know the dead-letter key.
         if c.dead and tries_max > 0 and deliveries >= tries_max then
+            if tonumber(c.passed or 0) > 0 then
+                c.passed = c.passed - 1
+                call('HSET', c.meta, 'passed', c.passed)
+            end
             return dead_letter(c, id, deliveries, reason)
         elseif delay_ms then
+            if not c.passed then
+                c.passed = 0
+                call('HSET', c.meta, 'passed', '0')
+            end
             local waiter = 'delay-' .. delay_ms
             return call('XCLAIM', c.values, GROUP, waiter, '0', id, 'RETRYCOUNT', deliveries, 'JUSTID')
         end
@@ -150,8 +157,8 @@ end
 local function reclaim(c, handle, idle_ms, reason, keep)
     local held = call('XPENDING', c.values, GROUP, 'IDLE', idle_ms, '-', '+', '4294967295', handle)
     for _, pending in ipairs(held) do
-        if not (keep and keep[pending[1]]) then
-            requeue(c, pending, reason)
+        if not (keep and keep[pending[1]]) and requeue(c, pending, reason) == true then
+            call('SPUBLISH', c.wake .. c.handle, 'kept') -- Its holder cannot log it.
         end
     end
     return #held

@@ -27,7 +27,8 @@ end
 -- Appends up to `count` dead letters to the channel, as far as it has room, also if it is closed.
 local function requeue_dead_letters(c, limit, count)
     local f = call('HMGET', c.meta, 'capacity', 'codec')
-    local room, returned = math.min(count, math.max(f[1], 1) - call('XLEN', c.values)), 0
+    local slots = free_slots(c.values, math.max(f[1], 1), c.passed, count)
+    local room, returned = math.min(count, slots), 0
     if room <= 0 then
         return 0
     end

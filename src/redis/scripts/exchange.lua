@@ -78,6 +78,11 @@ local function size(c)
     return c.size
 end
 
+local function room(c)
+    c.room = c.room or free_slots(c.values, c.capacity, c.passed, math.huge)
+    return c.room
+end
+
 local function complete(op, outcome, k)
     op.outcome, op.case = outcome, k
     for i = 1, #op do
@@ -167,7 +172,7 @@ local function take(h, op, batch)
         end
     end
     for i = 1, #got, 3 do
-        reply_budget = reply_budget - #got[i + 2]
+        reply_budget, c.room = reply_budget - #got[i + 2], nil
         if band(h.flags, AT_MOST_ONCE) ~= 0 then
             remove(c, got[i])
             c.size = nil
@@ -203,8 +208,9 @@ local function attempt(op, pass)
                     return
                 end
             end
-        elseif h.blocked ~= pass and size(c) < c.capacity then
+        elseif h.blocked ~= pass and room(c) > 0 then
             append(c, case.value)
+            c.room = c.room - 1
             return complete(op, SENT, k)
         end
     end
@@ -251,6 +257,9 @@ for i = 1, handle_count do
     end
     for a = 1, #accepted, 1000 do
         remove(c, unpack(accepted, a, min(a + 999, #accepted)))
+    end
+    if c.passed and h.acks + #accepted > 0 then
+        c.passed = pass_failed_values(c.meta, c.values, c.passed)
     end
     if band(h.flags, OFFERED) ~= 0 and not h.offer and call('HDEL', c.meta, 'o:' .. h.id) == 0 then
         local stored = call('HGET', c.meta, 's:' .. h.id)
@@ -346,7 +355,7 @@ for i = 1, handle_count do
     c.receivers = place(c.receivers, h.id, h.receives, h.received)
     if h.sends > 0 then
         local next_offer = h.sent and 1 or 0
-        out[#out + 1] = c.closed and h.sends or c.capacity == 0 and next_offer or c.capacity - size(c)
+        out[#out + 1] = c.closed and h.sends or c.capacity == 0 and next_offer or room(c)
     end
 end
 
@@ -354,7 +363,7 @@ end
 
 for _, c in pairs(channels) do
     if c.senders ~= '' and c.capacity > 0 then
-        wake(c, 'senders', min(2, c.capacity - size(c)), own)
+        wake(c, 'senders', min(2, room(c)), own)
     end
     if c.receivers ~= '' then
         local ready = 0

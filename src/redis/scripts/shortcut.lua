@@ -28,12 +28,13 @@ repeat
     -- A missing field costs a scan of the hash, and `largest` only bounds batches.
     local f = wanted > 1
         and call('HMGET', meta, 'version', 'id', 'h:' .. handle, 'senders', 'receivers', 'closed',
-            'returned', 'largest')
+            'returned', 'passed', 'largest')
         or call('HMGET', meta, 'version', 'id', 'h:' .. handle, 'senders', 'receivers', 'closed',
-            'returned')
-    if f[1] ~= VERSION or f[2] ~= ARGV[4] or f[3] ~= ARGV[6] or f[6] or f[7] or f[8] then
+            'returned', 'passed')
+    if f[1] ~= VERSION or f[2] ~= ARGV[4] or f[3] ~= ARGV[6] or f[6] or f[7] or f[9] then
         break
     end
+    local passed = f[8]
     if acks > 0 then
         local left = call('XACK', values, GROUP, unpack(ARGV, 7, first - 1))
         if acks > 8 and left == acks then
@@ -44,6 +45,7 @@ repeat
         if left > 0 then
             call('XDEL', values, unpack(ARGV, 7, first - 1))
         end
+        passed = passed and pass_failed_values(meta, values, passed)
     end
 
     local senders, receivers, out, done = f[4] or '', f[5] or '', nil, 0
@@ -57,7 +59,7 @@ repeat
         out, has_values = { WAITS, 1, 0 }, true
     elseif sends > 0 then
         local sent = ' '
-        room = capacity - call('XLEN', values)
+        room = free_slots(values, capacity, passed, sends + 1)
         for i = first, first + 2 * (listed < room and listed or room) - 1, 2 do
             if not call('XADD', values, 'NOMKSTREAM', '*', 'v', ARGV[i + 1]) then
                 return redis.error_reply(NO_STREAM)
@@ -118,7 +120,8 @@ repeat
     if receivers ~= '' and capacity > 0 and not has_values then
         has_values = call('XLEN', values) > call('XPENDING', values, GROUP)[1]
     end
-    local has_room = senders ~= '' and capacity > 0 and (room or capacity - call('XLEN', values)) > 0
+    local has_room = senders ~= '' and capacity > 0
+        and (room or free_slots(values, capacity, passed, 1)) > 0
     for side = has_values and receivers ~= '' and 1 or 2, has_room and 2 or 1 do
         for waiter in (side == 1 and receivers or senders):gmatch('(%x+):%d+ ') do
             if waiter ~= handle and call('SPUBLISH', wake .. waiter, 'ready') > 0 then

@@ -412,7 +412,37 @@ inline bool reattach_timed_out(record const& r, suspect const& s)
            && may_time_out_at_reattach(r, *c.link, c.ended);
 }
 
+/// Each drain has its link's timeout.
+inline bool question_timed_out(record const&, suspect const& s)
+{
+    auto const& c = *s.c;
+    return c.how == form::unless_empty && c.code == error::timed_out
+           && c.ended.time - c.started.time >= c.link->timeout - c.clock_error;
+}
+inline bool unsubscribe_unconfirmed(record const& r, suspect const& s)
+{
+    auto const& c = *s.c;
+    if (c.how != form::unsubscribing)
+        return false;
+    if (c.code == error::precondition_failed)
+        return c.leaves_subscription && c.peer == reply::rejects;
+    auto const is_closed = any_end(c.link, [&](call const& end) {
+        return &end != &c && !is_drop(end) && end.started < c.ended;
+    });
+    return (is_closed && c.code == error::link_not_attached)
+           || any_loss(r, c.link, [&](wire_endpoint const& e) {
+                  return e.end_read < c.ended
+                         && (c.code == *e.loss || c.code == error::link_not_attached);
+              });
+}
+
 // ---- the others
+
+inline bool unsubscribed(record const& r, suspect const& s)
+{
+    return is_unsubscribed_before(*s.link, {})
+           && std::ranges::any_of(wire_links_of(r, *s.link), &wire_link::is_closed);
+}
 
 /// A send that had credit may have been encoded, although the wire does not show it.
 inline bool link_lost(record const& r, suspect const& s)
@@ -465,9 +495,10 @@ inline bool needs_outcome_on_broker_j(record const& r, suspect const& s)
     return r.peer.kind == known_peer::broker_j
            && (s.c->transaction || s.c->link->plan->sends_durable);
 }
-inline bool subscription_ends_too(record const&, suspect const& s)
+inline bool subscription_ends_too(record const& r, suspect const& s)
 {
-    return s.link->plan->source == source_kind::plain;
+    return s.link->plan->source == source_kind::plain
+           || (s.link->plan->source == source_kind::durable && unsubscribed(r, s));
 }
 /// Only a known broker is stopped first, so that nothing crosses the end.
 inline bool crossed_end_on_unknown_peer(record const& r, suspect const& s)
@@ -664,6 +695,8 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(failure, end_undoes_accept, 200, "guides/transactions.md"),
     SLUICE_EXCUSE(failure, subscription_ended_on_broker_j, 20, "guides/broker-j.md"),
     SLUICE_EXCUSE(failure, shared_subscription_ending, 20, "guides/artemis.md, guides/broker-j.md"),
+    SLUICE_EXCUSE(failure, question_timed_out, 100, "guides/flow.md#emptying-a-queue"),
+    SLUICE_EXCUSE(failure, unsubscribe_unconfirmed, 20, "guides/requests.md"),
     SLUICE_EXCUSE(lost_outcome, delivery_lost, 10'000, "guides/recovery.md#guarantees"),
     SLUICE_EXCUSE(lost_outcome, ended_abruptly, 2'000, "guides/shutdown.md#what-closing-guarantees"),
     SLUICE_EXCUSE(lost_outcome, settled_after_close, 3'000, "guides/shutdown.md#stopping-a-service"),
@@ -687,6 +720,7 @@ inline constexpr std::array excuse_table{
     SLUICE_EXCUSE(overtaking_send, commit_passes_subscriber, 100, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(overtaking_send, subscription_keeps_messages, 300, "guides/shutdown.md#calls-after-the-end-of-a-receiver"),
     SLUICE_EXCUSE(lost_message, presettled_receiver, 5'000, "guides/recovery.md#guarantees"),
+    SLUICE_EXCUSE(lost_message, unsubscribed, 20, "guides/requests.md"),
     SLUICE_EXCUSE(locks, end_given_up, 500, "guides/transactions.md"),
     SLUICE_EXCUSE(locks, control_link_ended_by_peer, 2'000, "guides/transactions.md"),
     SLUICE_EXCUSE(ignored_answer, follows_end, 300, "guides/shutdown.md#what-closing-guarantees"),

@@ -32,6 +32,16 @@ inline bool is_aborted_stream(call const& c)
 {
     return c.how == form::stream_aborted || c.how == form::stream_dropped;
 }
+inline bool has_found_empty(call const& c)
+{
+    return c.how == form::unless_empty && c.succeeded() && c.received == 0;
+}
+inline bool is_unsubscribed_before(link_use const& link, moment at)
+{
+    return std::ranges::any_of(link.ends, [&](call const* end) {
+        return end->how == form::unsubscribing && end->started < at;
+    });
+}
 inline endpoint_use const* connection_of(call const& c) { return c.session->parent; }
 inline endpoint_use const* endpoint_of(call const& c) { return c.link ? c.link : c.session; }
 

@@ -1,7 +1,7 @@
 // Generates programs whose calls overlap.
 #pragma once
 
-#include "program.hpp"
+#include "aimed_waits.hpp"
 
 #include <algorithm>
 #include <random>
@@ -60,6 +60,22 @@ public:
         add_options(p);
         if (!p.is_hasty && std::ranges::none_of(p.tasks, has_loss) && one_in(5))
             repeat_after_a_loss(p);
+        if (one_in(16))
+            for (auto& t : p.tasks) prefer(t, operation::receive, form::unless_empty);
+        return p;
+    }
+    /// One of the aimed_waits, sometimes beside an ordinary task. @pre is_simulated
+    program next_with_wait()
+    {
+        program p{.has_long_messages = one_in(2),
+                  .has_small_windows = one_in(8),
+                  .reconnects = !one_in(3)};
+        p.tasks = aimed_waits{random_}.next(any_task(0, any_source()));
+        if (auto const connection = below(2); one_in(4))
+            add_job(p.tasks.emplace_back(any_task(connection, any_source())));
+        add_options(p);
+        if (p.reconnects && std::ranges::any_of(p.tasks, has_loss))
+            allow_time_to_reattach(p);
         return p;
     }
     /// One task, whose jobs are divided by a failover. Often it does the same jobs again.
@@ -84,6 +100,7 @@ public:
         t.steps = before;
         t.steps.push_back({operation::fail_over});
         t.steps.insert(t.steps.end(), after.begin(), after.end());
+        t.adapts = t.adapts || (t.prefetch > 0 && !t.reads_streams && one_in(6));
         return p;
     }
 

@@ -80,12 +80,16 @@ enum class form : std::uint8_t {
     keeping,    ///< a close or stop; later steps still use the handle
     finishing,  ///< a stop; the task accepts what it holds after the step's ticks
     with_error,
+    // These need a simulated peer.
+    unless_empty,   ///< a receive
+    unsubscribing,  ///< the close of a receiver
 };
 
 /// A call without a timeout of its own is cancelled instead. It times out on a hasty session.
 enum class giving_up : std::uint8_t { never, cancels, times_out, cancels_if_harmless };
 
-/// What a simulated peer says to a send or commit. It can also reject an open or a begin.
+/// What a simulated peer says to a send or commit. It can also reject an open or a begin, and
+/// Artemis can keep a subscription.
 enum class reply : std::uint8_t { accepts, rejects, releases, modifies };
 
 struct step {

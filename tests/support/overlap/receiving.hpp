@@ -60,6 +60,8 @@ public:
             calls_.complete(c, {});
             return take(c, *use_, d);
         }
+        if (s.how == form::unless_empty)
+            return receive_unless_empty(c);
         c.timeout = std::min(calls_.timeout_of(s), 20 * on_.log.peer.tick);
         if (s.how != form::batch)
             return handle_.async_receive(
@@ -120,7 +122,9 @@ public:
             s.what == operation::stop_receiver ? calls_.add(s, use_) : calls_.add_on_link(s, *use_);
         use_->ends.push_back(&c);
         amqp_error const why{.condition = s.how == form::with_error ? own_condition : ""};
-        if (s.what == operation::close_receiver) {
+        if (s.how == form::unsubscribing) {
+            unsubscribe(c);
+        } else if (s.what == operation::close_receiver) {
             handle_.async_close(why, calls_.handler<>(c));
         } else {
             handle_.async_stop(calls_.timeout_of(s), calls_.handler<>(c));
@@ -175,6 +179,25 @@ private:
         return o;
     }
 
+    /// Its timeout allows for the second that some brokers need.
+    void receive_unless_empty(call& c)
+    {
+        c.timeout = std::min(calls_.timeout_of(c), milliseconds{1'600});
+        handle_.async_receive_unless_empty(
+            *c.timeout, calls_.handler<client::delivery>(c, [this, &c, from = use_](auto const& d) {
+                if (auto const ago = on_.other_end.time_since_empty(*from))
+                    c.source_empty_at = on_.now() - *ago;
+                take(c, *from, d);
+            }));
+    }
+    void unsubscribe(call& c)
+    {
+        if (c.peer != reply::accepts)
+            on_.other_end.arrange(c, plan_.connection, {});
+        handle_.async_unsubscribe(calls_.handler<>(
+            c, [this, &c] { c.leaves_subscription = on_.other_end.has_subscription(*c.link); }));
+    }
+
     /// Only a simulated peer never uses a tag twice, so only there a retry can be recognised.
     delivery_use& note_delivery(call const& by, link_use const& from, client::delivery const& d)
     {
@@ -201,6 +224,8 @@ private:
             return;
         ++by.received;
         auto& use = note_delivery(by, from, d);
+        if (on_.log.peer.is_simulated && d.attempts() != use.retries.size())
+            on_.log.faults += "truth: attempts() is not the number of failed tries\n";
         held_delivery const held{d, &use, &from};
         auto const is_stopped =
             std::ranges::count(from.ends, operation::stop_receiver, &call::what) > 0;

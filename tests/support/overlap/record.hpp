@@ -94,6 +94,9 @@ struct call : step {
     outcome_facts outcome{};  ///< of a send, or the one that a settlement gives
     bool is_possible_duplicate = false;
     std::size_t received = 0;
+    /// When the peer had last answered a drain of its link with an empty source, as it ended.
+    std::optional<milliseconds> source_empty_at{};
+    bool leaves_subscription = false;  ///< the peer still had it when the unsubscribe ended
 
     bool succeeded() const { return ended && has_report && !code; }
 };

@@ -95,6 +95,9 @@ inline std::error_code required_error(record const& r, call const& c)
             return when(!c.delivery->read || c.delivery->read->code != error::delivery_aborted,
                         error::stale_delivery);
         return when(c.is_repetition, error::already_settled);
+    case close_receiver:
+        return when(c.how == form::unsubscribing && c.link->plan->source != source_kind::durable,
+                    error::precondition_failed);
     case commit: return when(c.is_repetition, error::invalid_state);
     default: return {};
     }
@@ -126,10 +129,12 @@ inline void check_result(trial& t, call const& c)
     if (c.what == operation::commit && !c.code)
         t.require(!must_roll_back(t.r, c), "truth", c,
                   "succeeds, although a send has failed unseen");
-    if (c.what == operation::receive && c.how != form::polled)
+    if (c.what == operation::receive && c.how != form::polled && !has_found_empty(c))
         t.require((c.received == 0) == bool{c.code}
                       && c.received <= (c.how == form::batch ? task::small_limit : 1),
                   "truth", c, "has the wrong number of messages");
+    if (c.how == form::unsubscribing && !c.code)
+        t.require(!c.leaves_subscription, "truth", c, "succeeds, but the subscription stays");
     if (c.what == operation::wait_for_room && !c.code && c.link->plan->limits_sends)
         t.require(outstanding_before(t.r, c, c.ended).first < task::small_limit, "truth", c,
                   "succeeds without room");
@@ -151,6 +156,7 @@ inline void check_duration(trial& t, call const& c)
 {
     auto const took = c.ended.time - c.started.time;
     t.require(took - t.r.stalled_between(c.started.time, c.ended.time) <= t.r.peer.slow
+                  || c.how == form::unless_empty  // See emptying_checks.
                   || t.excuses(charge::long_wait, {&c}),
               "progress", c, "waits for a timer");
     if (c.gives_up != giving_up::cancels_if_harmless)

@@ -34,6 +34,9 @@ public:
     /// Before a call with a `reply`, and for a step that needs a simulated peer.
     virtual void arrange(call const&, unsigned /*connection*/, milliseconds /*duration*/) {}
     virtual std::size_t open_transactions() const { return 0; }
+    /// The time since it last answered a drain of that receiver with an empty source.
+    virtual std::optional<milliseconds> time_since_empty(link_use const&) const { return {}; }
+    virtual bool has_subscription(link_use const&) const { return false; }
 
 protected:
     ~peer() = default;

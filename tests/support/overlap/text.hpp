@@ -75,7 +75,9 @@ inline constexpr std::array form_names{"",
                                        "accepting",
                                        "keeping the handle",
                                        "finishing",
-                                       "with an error"};
+                                       "with an error",
+                                       "unless empty",
+                                       "unsubscribing"};
 inline constexpr std::array giving_up_names{"", "cancelled", "with a short timeout",
                                             "cancelled if harmless"};
 inline constexpr std::array reply_names{"", "the peer rejects", "the peer releases",

@@ -69,10 +69,13 @@ private:
     channel_core(std::shared_ptr<backend> p, std::string name, channels::options o);
     bool refuse(raw_reply& r, std::error_code code, std::string const& text) const;
     bool refuses_undecodable(raw_reply& r);
+    /// The request that settles `value`. Logs if that makes it a dead letter.
+    channel_protocol::settle settlement(arrival const& value, channel_protocol::verdict what,
+                                        std::string why) const;
     void give_back(std::uint64_t generation, std::vector<arrival> const& values);
     void acknowledge(std::uint64_t generation, std::vector<arrival> const& values);
     bool begin_body(std::uint64_t generation, arrival const& value);
-    void dead(std::uint64_t generation, arrival const& value, std::string why);
+    void settle_unanswered(std::uint64_t generation, arrival const& value, channel_protocol::verdict what, std::string why);
 
     std::shared_ptr<backend> const port_;
     std::string const name_;

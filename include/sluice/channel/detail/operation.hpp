@@ -80,7 +80,6 @@ struct operation {
 
     // See running_bodies.
     std::thread::id caller{};
-    bool blocks = false;                          // the caller waits for it
     std::uint32_t states_awaited = 0;             // of the channels that it receives from
     operation_id asks_for = 0;                    // of a stat: the call that awaits it
     std::uint32_t asks_for_case = 0;              // and that call's case
@@ -120,7 +119,6 @@ struct handle_record {
     bool async_ack = false;
     std::chrono::milliseconds ack_delay{0};
     std::uint64_t keep_closed_ms = 0;
-    std::uint32_t retry_delay_ms = 0;
     bool renews = false;
 
     protocol::channel_id channel = 0;      // 0: not open at the node now

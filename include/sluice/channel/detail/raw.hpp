@@ -27,6 +27,7 @@ enum class came : std::uint8_t {
     values,     ///< at least one
     drained,    ///< closed, and nothing is left
     otherwise,  ///< nothing was ready
+    in_doubt,   ///< a send has failed, but the server may have taken its value
 };
 
 /// Values that were delivered here and have no answer yet. What is left of them at its end goes

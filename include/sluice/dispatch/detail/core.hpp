@@ -1,6 +1,8 @@
 // What a dispatcher decides: which message is delivered next, and what becomes of all others.
 #pragma once
 
+#include <sluice/client/detail/credit_renewal.hpp>
+#include <sluice/client/detail/prefetch_size.hpp>
 #include <sluice/dispatch/detail/current_transaction.hpp>
 #include <sluice/dispatch/detail/link_stop.hpp>
 #include <sluice/dispatch/detail/redelivery_order.hpp>
@@ -97,6 +99,10 @@ public:
     virtual void tell(item& it, answer a) = 0;  ///< unless its user has answered it
     virtual bool answered(item const& it) const = 0;
     virtual bool answered_in_transaction(item const&) const { return false; }
+    /// Whether it has an outcome that a detach of its link leaves in effect.
+    virtual bool outlasts_detach(item const& it) const { return answered(it); }
+    /// It is next for its consumer. @returns false if this call has settled it instead
+    virtual bool screen(item&) { return true; }
     virtual validity validity_of(item const& it) const = 0;
     /// The same for each delivery of one message.
     virtual std::uint64_t fingerprint(item const& it) const = 0;
@@ -129,7 +135,8 @@ struct request {
 };
 
 struct settings {
-    std::uint32_t prefetch = 100;
+    /// A ramp grows with each new message that the user gets.
+    client::detail::prefetch_size prefetch = client::detail::default_prefetch;
     std::uint32_t held = 0;  ///< messages that are here already and come without using credit
     bool listens = true;     ///< else: takes messages by itself, with peek() and take()
     bool browser = false;
@@ -137,11 +144,7 @@ struct settings {
     bool waits = false;              ///< no credit before ready(): its link is not handed back yet
     bool local = false;              ///< redelivery::local
     bool sends_after_drain = false;  ///< its peer may have messages buffered when it answers
-    /// While its peer has credit left, it miscounts a renewal of less than half of the prefetch.
-    /// Otherwise all free credit follows each commit or rollback, so that no batch waits for it.
-    bool renews_only_halves = false;
-    /// Up to this size, `prefetch` grows by one with each new message that the user gets.
-    std::uint32_t prefetch_grows_to = 0;
+    client::detail::credit_renewal renewal{};
 };
 
 /// Messages that wait for one consumer, and the credit of its link.
@@ -149,13 +152,14 @@ struct seat {
     consumer_id id = 0;
     settings how{};
     std::deque<item*> waiting{};
-    std::uint32_t on_its_way = 0;  // credit that the peer has
+    client::detail::owned_prefetch credit{};
     bool listed = false;           // in ready_
     bool paused = false;           // its listener is not called
     bool removed = false;          // it stays until its link is quiet and its messages are returned
     bool detaches = false;         // removed, and its messages wait for a detach
     bool handed_back = false;
     bool has_retired = false;  // a rollback of the transaction returns messages to the peer
+    consumer_id successor = 0;  // waits to take its link over, which makes the detach needless
     std::uint64_t last_arrival = 0;
     link_stop stop{};
     redelivery_order order{};
@@ -169,7 +173,7 @@ struct seat {
 ///  1. Each message that arrived is answered once, is still held, or was settled by its sender.
 ///  2. Messages of one consumer are delivered in their order of arrival.
 ///  3. What a rollback releases, it releases in the order of arrival over all consumers.
-///  4. Nothing is delivered while a rollback, commit or close is queued or under way.
+///  4. Nothing is delivered while a rollback, commit or close is queued or running.
 ///  5. Credit at the peer and messages that wait never exceed a consumer's prefetch.
 ///  6. A commit applies all of its sends and accepts or none, and its result says which.
 ///  7. After a rollback or a failed commit, the same messages come again first, in order.
@@ -198,8 +202,8 @@ public:
     void change(lifecycle_event e);
     /// @pre not closed, `id` is new
     void add(consumer_id id, settings how);
-    /// What waits for it is released, at once or in its place in a rollback under way. What was
-    /// delivered to it stays. @returns false if it is not known
+    /// What waits for it is returned, in its place if a rollback is under way. What was delivered
+    /// to it stays. @returns false if it is not known
     bool remove(consumer_id id);
     /// `id` takes over the link of a removed consumer, with its delivered messages, their places
     /// in the order, and the messages that await its detach.
@@ -299,7 +303,12 @@ public:
     bool in_hand() const noexcept { return hand_ != nullptr; }
     std::size_t held() const noexcept { return held_; }
     std::size_t delivered() const noexcept { return delivered_; }
+    /// The start of the chain of all held messages, in any order.
+    item const* any_held() const noexcept { return first_; }
     bool knows(consumer_id id) const;
+    /// Whether the prefetch of this consumer, if it were removed, could not return before
+    /// acknowledge() or a rollback. Its detach would also return the delivered messages.
+    bool must_acknowledge_first(consumer_id id) const;
     bool is_stopping(consumer_id id) const;
     std::size_t waiting(consumer_id id) const;
     std::uint32_t credit(consumer_id id) const;
@@ -333,6 +342,10 @@ private:
     void review_all();
     bool needs_stand_in(seat const& s) const;
     bool has_delivered(seat const& s) const;
+    bool returns_by_detach(seat const& s) const;
+    bool awaits_detach(seat const& s) const;
+    bool may_detach(seat const& s) const;
+    void retire_for_detach(seat& s);
     void review_order(seat& s);
     void give_back_waiting(seat& s);
     void line_up(item& it, seat& s);
@@ -343,8 +356,7 @@ private:
     void forget_all();
     void drop(seat& s);
     bool goes_back() const noexcept;  // what is held will be released in its order
-    std::size_t room(seat const& s) const noexcept;
-    void grant(seat& s, bool all);
+    void grant(seat& s, client::detail::renewal_step step = client::detail::renewal_step::half);
     item& pop_for_delivery(seat& s);
     void hand_over(item& it);  // delivered: who answers it?
     void finish(item& it);     // forgets it

@@ -5,6 +5,8 @@
 
 #include <boost/asio/post.hpp>
 
+#include <algorithm>
+
 namespace sluice::client::detail {
 
 login::login(connection_handle& owner, connection_options const& options,
@@ -57,6 +59,7 @@ void login::on_mechanisms()
         std::lock_guard const lock{mutex_};
         used_ = next_;
     }
+    has_seen_azure_ = std::ranges::count(engine_->sasl_mechanisms(), "MSSBCBS") != 0;
     auto const before = std::exchange(
         choice_, choose_login(options_, used_, transport_, engine_->sasl_mechanisms()));
     if (choice_.code)

@@ -10,6 +10,7 @@
 #include <sluice/net/byte_stream.hpp>
 #include <sluice/net/sasl.hpp>
 
+#include <atomic>
 #include <mutex>
 
 namespace sluice::client::detail {
@@ -22,6 +23,8 @@ public:
 
     /// Any thread. They are used from the next exchange on.
     void set_credentials(std::string user, std::string password);
+    /// Any thread. Whether the peer has offered the mechanism of Azure's messaging services.
+    bool has_seen_azure() const noexcept { return has_seen_azure_; }
 
     // ---- strand
 
@@ -66,6 +69,7 @@ private:
     std::uint64_t round_ = 0;
     net::stream_security transport_;
     bool has_sent_token_ = false;  // in this attempt
+    std::atomic<bool> has_seen_azure_{false};
 };
 
 }  // namespace sluice::client::detail

@@ -1,6 +1,8 @@
 // Copies the fields of the peer's open and attach.
 #include "client/driver/connection/peer_frames.hpp"
 
+#include "codec/each_symbol.hpp"
+
 #include <sluice/codec/reader.hpp>
 
 namespace sluice::client::detail {
@@ -48,7 +50,10 @@ std::string text_property(value_map const& properties, std::string_view name)
 std::vector<std::string> texts(symbols const& from)
 {
     std::vector<std::string> out;
-    for (std::size_t i = 0; i < from.size(); ++i) out.emplace_back(from.at(i).text);
+    sluice::detail::for_each_symbol(from, [&](symbol each) {
+        out.emplace_back(each.text);
+        return true;
+    });
     return out;
 }
 

@@ -46,17 +46,15 @@ bool receiver_place::ask_to_attach()
         link_.end_for(end_cause::close);  // Its attach would steal the link of its successor.
         return false;
     }
-    auto const is_exclusive =
-        is_deleted_if_stolen(asked_.source, on.profile())
-        && (!link_.comes_back() || has_capability(link_.remote().source, "topic"));
+    auto const is_exclusive = is_deleted_if_stolen(asked_.source, on.profile())
+                              && (!link_.comes_back() || is_topic(link_.remote().source));
     standing_ = standing::waiting;
     auto const verdict = order.ask(request(is_exclusive));
     if (verdict.waits_for != wait_reason::none)
         hold_sends(verdict.holds_sends && !link_.comes_back());
     else if (hold_ != 0)
         await_write();
-    if (verdict.may_steal && !excludes_second_connection(on.options())
-        && has_capability(asked_.source, "topic")) {
+    if (verdict.may_steal && !excludes_second_connection(on.options()) && is_topic(asked_.source)) {
         link_.on_ended(make_failure(error::precondition_failed,
                                     link_.refers_to() + ": " + remedy_for_takeover));
         return false;
@@ -150,10 +148,8 @@ void receiver_place::announce_end() noexcept
 void receiver_place::hold_source(terminus const& granted)
 {
     auto& on = link_.core();
-    auto const is_topic =
-        has_capability(asked_.source, "topic") || has_capability(granted, "topic");
-    auto key =
-        on.order().source_key(source_identity(asked_.source.address, link_.name(), is_topic));
+    auto key = on.order().source_key(
+        source_identity(asked_.source.address, link_.name(), is_topic(asked_.source, granted)));
     on.container().order().add_key(id(), std::move(key),
                                    keeps_messages(asked_, granted, on.profile()));
 }

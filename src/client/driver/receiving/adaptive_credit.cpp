@@ -1,7 +1,5 @@
-// Observes a receiver, and grants the credit that the policy asks for.
+// Turns what a receiver observes into the input of its policy.
 #include "client/driver/receiving/adaptive_credit.hpp"
-
-#include <sluice/engine/connection.hpp>
 
 #include <algorithm>
 
@@ -29,24 +27,6 @@ void adaptive_credit::on_drain() noexcept
     policy_.on_application_drain();
 }
 
-void adaptive_credit::before_fetch(engine::receiver& link, std::size_t queued)
-{
-    if (!is_on() || link.credit() != 0)
-        return;
-    auto const window = std::max<std::uint64_t>(policy_.controller().window(), 1);
-    auto const used = std::max(granted_, std::min(total_, seen_.arrived));
-    auto const credit = std::min(window - std::min<std::uint64_t>(window, queued), total_ - used);
-    granted_ = used + credit;
-    if (credit > 0)
-        link.set_credit(static_cast<std::uint32_t>(credit));
-}
-
-void adaptive_credit::on_drained() noexcept
-{
-    granted_ = std::min(total_, seen_.arrived);  // The drain gave the rest back.
-    policy_.on_drained();
-}
-
 void adaptive_credit::turn_off() noexcept
 {
     state_ = state::off;
@@ -63,7 +43,7 @@ std::optional<std::chrono::milliseconds> adaptive_credit::time_to_review() const
                       std::chrono::milliseconds{1}, prefetch_policy::review_interval_min);
 }
 
-prefetch_policy::actions adaptive_credit::update(engine::receiver* link, supply ready)
+prefetch_policy::actions adaptive_credit::update(std::optional<link_view> link, supply ready)
 {
     changed_ = false;
     more_workers_ = false;
@@ -72,37 +52,26 @@ prefetch_policy::actions adaptive_credit::update(engine::receiver* link, supply 
         state_ = state::on;
     if (!link || state_ != state::on)
         return {};
-    if (demand_) {
-        auto const credit =
-            demand_->credit(status(), {.awaited = ready.calls,
-                                       .buffered = ready.messages,
-                                       .held = link->held(),
-                                       .is_mid_delivery = link->is_mid_delivery(),
-                                       .has_waiting_frames = link->waiting_frames() > 0});
-        if (credit != link->credit())
-            link->set_credit(credit);
-        return {};
-    }
+    if (demand_)
+        return {.credit =
+                    demand_->credit(status(), {.awaited = ready.calls,
+                                               .buffered = ready.messages,
+                                               .held = link->held,
+                                               .is_mid_delivery = link->is_mid_delivery,
+                                               .has_waiting_frames = link->waiting_frames > 0})};
     seen_.now = std::chrono::floor<microseconds>(clock::now().time_since_epoch());
-    seen_.credit = link->credit();
-    seen_.queued = static_cast<std::uint32_t>(ready.messages + link->waiting_frames());
-    seen_.queued_bytes = ready.bytes + link->unread_bytes();
+    seen_.credit = link->credit;
+    seen_.queued = static_cast<std::uint32_t>(ready.messages + link->waiting_frames);
+    seen_.queued_bytes = ready.bytes + link->unread_bytes;
     seen_.waiting = seen_.queued == 0 && (ready.calls > 0 || missed_);
     seen_.waiters = std::max(static_cast<std::uint32_t>(ready.calls), free_workers_.load());
-    seen_.partial = link->is_mid_delivery();
-    auto const due = policy_.update(seen_);
+    seen_.partial = link->is_mid_delivery;
+    auto due = policy_.update(seen_);
     auto const& controller = policy_.controller();
-    // Messages can also arrive on credit that was lowered.
-    auto const used = std::max(granted_ - std::min<std::uint64_t>(granted_, seen_.credit),
-                               std::min(total_, seen_.arrived));
-    auto const wanted = due.credit.value_or(seen_.credit);
-    auto const credit = static_cast<std::uint32_t>(std::min<std::uint64_t>(wanted, total_ - used));
-    if (credit != seen_.credit) {
-        granted_ = used + credit;
-        link->reserve(std::max(controller.window(), credit + seen_.queued),
-                      controller.message_size());
-        link->set_credit(credit);
-    }
+    std::size_t const stock_max = stock_max_;
+    auto const room = stock_max - std::min<std::size_t>(stock_max, seen_.queued);
+    due.credit = static_cast<std::uint32_t>(std::min<std::size_t>(
+        due.credit.value_or(seen_.credit), std::max<std::size_t>(room, seen_.credit)));
     window_.store(controller.window(), std::memory_order_relaxed);
     round_trip_us_.store(controller.round_trip().count(), std::memory_order_relaxed);
     credit_wait_us_.store(controller.credit_wait().count(), std::memory_order_relaxed);

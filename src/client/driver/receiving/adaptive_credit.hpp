@@ -1,11 +1,10 @@
-// Applies the prefetch policy or the demand policy to a receiver's link and session.
+// The size of an adaptive prefetch, or of one on demand, from what a receiver observes.
 #pragma once
 
 #include "client/state/demand_policy.hpp"
 #include "client/state/prefetch_policy.hpp"
 
 #include <sluice/client/counters.hpp>
-#include <sluice/engine/receiver.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -15,17 +14,13 @@
 
 namespace sluice::client::detail {
 
-/// Strand only, unless stated otherwise.
+/// It returns the credit that it wants, and the credit_ledger decides. Strand only, unless stated
+/// otherwise.
 class adaptive_credit {
 public:
-    /// @param total how many messages to request in all; 0: no limit
-    adaptive_credit(engine::prefetch_limits limits, std::uint64_t total) noexcept
-        : policy_{limits}, total_{total == 0 ? UINT64_MAX : total}
-    {
-    }
-
+    explicit adaptive_credit(engine::prefetch_limits limits) noexcept : policy_{limits} {}
     explicit adaptive_credit(demand_policy on_demand) noexcept
-        : policy_{engine::prefetch_limits{}}, demand_{on_demand}, total_{UINT64_MAX}, missed_{false}
+        : policy_{engine::prefetch_limits{}}, demand_{on_demand}, missed_{false}
     {
     }
 
@@ -57,6 +52,13 @@ public:
     }
     /// Any thread. @returns true if the strand must be told
     bool keep_messages(bool keeps) noexcept { return keeps_.exchange(keeps) != keeps; }
+    /// Any thread. It applies to the credit and the queued messages together, from the next grant.
+    void limit_stock(std::size_t count) noexcept { stock_max_ = count; }
+    /// Any thread.
+    std::chrono::milliseconds round_trip() const noexcept
+    {
+        return std::chrono::milliseconds{round_trip_us_.load(std::memory_order_relaxed) / 1'000};
+    }
     /// Any thread.
     void read(receiver_counters& into) const noexcept;
 
@@ -75,22 +77,8 @@ public:
     void on_drain() noexcept;
     /// The library drains the link to learn whether its source is empty.
     void on_check() noexcept { policy_.on_application_drain(); }
-    /// Gives a drain of the application something to fetch, if `link` has no credit left.
-    /// @param queued messages that the application has not taken
-    void before_fetch(engine::receiver& link, std::size_t queued);
     /// The peer has completed a drain, whoever began it.
-    void on_drained() noexcept;
-    /// Messages that go back unseen do not count towards the total.
-    void on_returned(std::uint64_t count) noexcept
-    {
-        total_ += std::min(count, UINT64_MAX - total_);
-    }
-    /// The credit of the `count` unseen messages is granted again with the next attach.
-    void on_lost(std::uint64_t count) noexcept
-    {
-        on_returned(count);
-        granted_ += count;
-    }
+    void on_drained() noexcept { policy_.on_drained(); }
     /// The application manages credit from now on.
     void turn_off() noexcept;
     bool is_on() const noexcept { return state_ != state::off; }
@@ -104,9 +92,15 @@ public:
             0;  ///< that wait; a batch counts once for each message that it requests
         bool has_handler = false;
     };
-    /// @param link null while no credit may be granted
-    /// @returns what remains to be done; the credit is set already
-    prefetch_policy::actions update(engine::receiver* link, supply ready);
+    struct link_view {
+        std::uint32_t credit = 0;
+        std::uint32_t held = 0;
+        std::size_t waiting_frames = 0;
+        std::size_t unread_bytes = 0;
+        bool is_mid_delivery = false;
+    };
+    /// @param link unset while no credit may be granted
+    prefetch_policy::actions update(std::optional<link_view> link, supply ready);
     /// When update() is due without traffic.
     std::optional<std::chrono::milliseconds> time_to_review() const noexcept;
     prefetch_policy const& policy() const noexcept { return policy_; }
@@ -117,8 +111,6 @@ private:
 
     prefetch_policy policy_;
     std::optional<demand_policy> const demand_{};
-    std::uint64_t total_;
-    std::uint64_t granted_ = 0;  // in all; at most total_
     engine::prefetch_observation seen_;
     clock::time_point attach_sent_;
     state state_ = state::on;
@@ -128,6 +120,7 @@ private:
     std::atomic<bool> keeps_window_{false};
     std::atomic<bool> more_workers_{false};  // since update()
     std::atomic<std::uint32_t> free_workers_{0};
+    std::atomic<std::size_t> stock_max_{SIZE_MAX};
     std::atomic<std::uint32_t> window_{0};
     std::atomic<std::int64_t> round_trip_us_{0};
     std::atomic<std::int64_t> credit_wait_us_{0};

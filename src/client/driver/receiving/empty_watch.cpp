@@ -2,6 +2,7 @@
 #include "client/driver/receiving/empty_watch.hpp"
 
 #include "client/driver/receiver_core.hpp"
+#include "client/state/subscription_rules.hpp"
 
 namespace sluice::client::detail {
 
@@ -19,18 +20,25 @@ empty_check::rules empty_watch::rules() const
             .reconnects = link_.core().options().reconnect.has_value()};
 }
 
-void empty_watch::on_call()
+void empty_watch::on_attach_sent() noexcept { asked_at_ = now(); }
+
+void empty_watch::on_attached() noexcept
+{
+    round_trip_ = std::chrono::floor<milliseconds>(now() - asked_at_);
+}
+
+void empty_watch::on_call(milliseconds timeout)
 {
     if (check_)
-        check_->on_traffic(now());
+        check_->on_traffic();
     link_.credit().supply_call();
     if (echo_)
         return;
-    // Before the first message, there is no flow of messages that a drain could interrupt.
-    auto const seen = link_.counters();
-    auto const round_trips = seen.messages == 0 ? 0 : 3;
-    link_.core().arm(review_,
-                     silence + round_trips * std::chrono::floor<milliseconds>(seen.round_trip));
+    // A drain would interrupt the renewals of a flow of messages, which take a round trip each.
+    auto const is_flowing = link_.counters().messages != messages_before_;
+    link_.core().arm(
+        review_,
+        silence + std::min({(is_flowing ? 2 : 0) * round_trip_, renewal_max, timeout / 4}));
 }
 
 void empty_watch::review()
@@ -43,14 +51,15 @@ void empty_watch::review()
     if (!link_.credit().can_check())
         return link_.core().arm(review_, pause);
     if (!check_)
-        check_.emplace(rules(), now());
+        check_.emplace(rules());
     if (was_lost_ && !check_->was_lost())
         check_->on_lost();
-    if (!check_->begin(now()))
+    if (!check_->begin())
         return;
+    asked_at_ = now();
     if (!link_.core().profile().fails_on_drain)
         return link_.credit().begin_check();
-    echo_ = echo_request{.flows = flows_received(), .sent_at = now()};
+    echo_ = flows_received();
     link_.engine()->request_flow(true);
     link_.core().arm(review_, pause);
 }
@@ -58,8 +67,8 @@ void empty_watch::review()
 /// The engine counts a flow that changes nothing, but has no event for it.
 void empty_watch::review_echo()
 {
-    auto const answered = flows_received() > echo_->flows;
-    if (!answered && std::chrono::floor<milliseconds>(now() - echo_->sent_at) < link_.timeout())
+    auto const answered = flows_received() > *echo_;
+    if (!answered && std::chrono::floor<milliseconds>(now() - asked_at_) < link_.timeout())
         return link_.core().arm(review_, pause);
     echo_.reset();
     on_answer(answered, !link_.credit().is_held_up());
@@ -75,20 +84,32 @@ void empty_watch::on_answer(bool answered, bool is_quiet)
 {
     if (!check_ || link_.ended())
         return;
+    round_trip_ = std::min(round_trip_, std::chrono::floor<milliseconds>(now() - asked_at_));
     if (!is_quiet || link_.unsettled().has_failed())
-        check_->on_traffic(now());
+        check_->on_traffic();
     check_->on_drained(answered, now());
     if (!check_->is_empty() && !check_->is_unanswered())
         return link_.core().arm(review_, pause);
     link_.core().disarm(review_);
     was_lost_ = false;
-    link_.complete_empty(
-        std::exchange(check_, std::nullopt)->is_empty()
-            ? nullptr
-            : make_failure(error::timed_out,
-                           link_.refers_to()
-                               + ": the peer did not confirm that the queue is empty, because it "
-                                 "did not answer the drain"));
+    messages_before_ = link_.counters().messages;
+    link_.complete_empty(doubt(std::exchange(check_, std::nullopt)->is_empty()));
+}
+
+failure_ptr empty_watch::doubt(bool is_confirmed) const
+{
+    if (!is_confirmed)
+        return make_failure(error::timed_out,
+                            link_.refers_to()
+                                + ": the peer did not confirm that the queue is empty, because it "
+                                  "did not answer the drain");
+    if (may_hide_messages(link_.end().asked().source, link_.counters(), link_.core().profile()))
+        return make_failure(error::precondition_failed,
+                            link_.refers_to()
+                                + ": the queue may have further messages, because this broker "
+                                  "shows a selector or a browser only the first few hundred; "
+                                  "to empty it, receive without them");
+    return nullptr;
 }
 
 void empty_watch::on_lost()

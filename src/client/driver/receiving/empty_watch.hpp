@@ -17,7 +17,9 @@ public:
     explicit empty_watch(receiver_core& link) : link_{link} {}
 
     /// A call has found no message, and waits.
-    void on_call();
+    void on_call(milliseconds timeout);
+    void on_attach_sent() noexcept;
+    void on_attached() noexcept;
     /// The drain that it started is over.
     /// @param is_quiet nothing arrived meanwhile, and nothing kept the peer from sending
     void on_answer(bool answered, bool is_quiet);
@@ -27,16 +29,15 @@ public:
 private:
     /// Messages that come within this time cost no drain, which would interrupt the prefetch.
     static constexpr milliseconds silence{10};
+    /// The longest wait for a renewal. An attach that creates a queue overstates the round trip.
+    static constexpr milliseconds renewal_max{500};
     /// Between two drains, and between two looks at a link that cannot be drained.
     static constexpr milliseconds pause{50};
 
-    struct echo_request {
-        std::uint64_t flows = 0;  ///< that the session had received
-        empty_check::time_point sent_at{};
-    };
-
     void review();
     void review_echo();
+    /// Why the source must not be called empty; null if it may.
+    failure_ptr doubt(bool is_confirmed) const;
     std::uint64_t flows_received() const noexcept;
     empty_check::rules rules() const;
     empty_check::time_point now() const;
@@ -46,8 +47,14 @@ private:
     std::optional<empty_check> check_;
     /// Set by a loss of the link, until the source has been found empty.
     bool was_lost_ = false;
-    /// Set while it waits for an echo, which replaces the drain for a peer that fails on one.
-    std::optional<echo_request> echo_;
+    /// While it waits for an echo, the flows that the session had received before. An echo replaces
+    /// the drain for a peer that fails on one.
+    std::optional<std::uint64_t> echo_;
+    /// The shortest time that the peer has taken to answer the attach or a drain.
+    milliseconds round_trip_{0};
+    empty_check::time_point asked_at_;
+    /// The link's count of messages at the latest result.
+    std::uint64_t messages_before_ = 0;
     timer review_{[this] { review(); }};
 };
 

@@ -13,16 +13,25 @@ receiver_credit::receiver_credit(receiver_core& link, receiver_options const& op
                 std::bind_front(&receiver_credit::give_up_drain, this)},
       prefetch_review_{[this] { link_.on_traffic(); }}
 {
-    if (options_.adaptive_prefetch)
-        adaptive_ = std::make_unique<adaptive_credit>(
-            engine::prefetch_limits{
-                .messages_max = options_.prefetch_max,
-                .bytes_max = std::min(options_.prefetch_bytes_max, process_memory_limit() / 8)},
-            options_.prefetch_total);
+    if (!options_.adaptive_prefetch)
+        return;
+    adaptive_ = std::make_unique<adaptive_credit>(engine::prefetch_limits{
+        .messages_max = options_.prefetch_max,
+        .bytes_max = std::min(options_.prefetch_bytes_max, process_memory_limit() / 8)});
+    ledger_.steer_within(options_.prefetch_total);
 }
 
 engine::receiver* receiver_credit::engine() const noexcept { return link_.engine(); }
 connection_core& receiver_credit::core() const noexcept { return link_.core(); }
+
+/// The engine reports a streamed delivery at its first frame.
+credit_ledger::link_counts receiver_credit::counts() const noexcept
+{
+    if (!engine() || link_.away())
+        return {};
+    return {.credit = engine()->credit(),
+            .partial = !options_.streamed && engine()->is_mid_delivery() ? 1U : 0U};
+}
 
 bool receiver_credit::starts_small_on(peer_profile const& peer) const noexcept
 {
@@ -32,11 +41,13 @@ bool receiver_credit::starts_small_on(peer_profile const& peer) const noexcept
 void receiver_credit::on_attached(std::uint32_t resumed, std::size_t unread)
 {
     if (starts_small_on(core().profile()))
-        plan_.start_small();
-    is_ramping_.store(plan_.is_ramping(), std::memory_order_relaxed);
-    grant(plan_.on_attached(resumed, unread));
+        ledger_.start_small();
+    is_ramping_.store(ledger_.is_ramping(), std::memory_order_relaxed);
+    grant(ledger_.on_attached(resumed, unread));
     if (adaptive_)
-        start_adapting();
+        adaptive_->on_attached(
+            prefetch_facts(options_.release_surplus, link_.source().profile(),
+                           core().is_server() ? peer_profile{} : core().profile()));
     if (!draining_.empty())
         write_drain();
 }
@@ -79,7 +90,7 @@ void receiver_credit::apply(std::uint64_t what)
         engine()->stop_drain();
     if (adaptive_ && order.what != credit_order::kind::none)
         adaptive_->turn_off();
-    auto const now = plan_.on_request(order);
+    auto const now = ledger_.on_request(order);
     if (withdraws)
         complete_drains(
             make_failure(error::operation_aborted,
@@ -93,12 +104,19 @@ void receiver_credit::apply(std::uint64_t what)
 {
     if (order.what == credit_order::kind::none)
         return;
-    window_.store(order.what == credit_order::kind::window ? order.value : 0,
-                  std::memory_order_relaxed);
+    auto const size = order.what == credit_order::kind::window ? order.value : 0;
+    window_.store(size, std::memory_order_relaxed);
+    handlers_per_write_.store(renewal_for(core().profile()).handlers_per_write(size),
+                              std::memory_order_relaxed);
     // No later attach or send overtakes a link's first credit.
     auto const first = engine()->remote_attach().initial_delivery_count.value_or(sequence_number{});
     if (engine()->delivery_count() == first && !engine()->may_receive())
         core().order().on_leading_frame_queued();
+    write(order);
+}
+
+void receiver_credit::write(credit_order order)
+{
     switch (order.what) {
     case credit_order::kind::none: return;
     case credit_order::kind::add: return engine()->add_credit(order.value);
@@ -113,52 +131,68 @@ void receiver_credit::apply(std::uint64_t what)
         if (link_.ended() || link_.abandoned())
             return;
         link_.mark_active();
-        grant(plan_.on_handed_out());
-        is_ramping_.store(plan_.is_ramping(), std::memory_order_relaxed);
+        grant(ledger_.on_handed_out());
+        is_ramping_.store(ledger_.is_ramping(), std::memory_order_relaxed);
     });
 }
 
-[[gnu::noinline]] void receiver_credit::refund()
+[[gnu::noinline]] void receiver_credit::on_discarded(std::size_t count)
 {
     if (check_)
         check_->has_discarded = true;
-    if (!link_.ended() && (engine()->over() ? plan_.restores() : plan_.refunds()))
-        engine()->add_credit(1);
+    if (!link_.ended())
+        write(
+            ledger_.on_discarded(static_cast<std::uint32_t>(count), engine() && engine()->over()));
 }
 
-/// The engine renews a window when half of it is free, so a fast consumer and its peer would take
-/// turns. A write that settles an eighth of it carries the flow at once.
+[[gnu::noinline]] void receiver_credit::exempt(delivery_core& d, exemption reason)
+{
+    if (ledger_.exempt(d.exempt, reason) && reason != exemption::none && d.incoming)
+        d.incoming->link().exclude_from_window(*d.incoming);
+}
+
 void receiver_credit::renew_early()
 {
     if (batched_outcomes_ == 0)
         return;
-    auto const window = plan_.window();
-    auto const& peer = core().profile();
-    if (std::exchange(batched_outcomes_, 0) < std::max(early_credit_min, window / 8)
-        || peer.ignores_delivery_count || peer.overruns_credit)
-        return;
-    if (plan_.state() == credit_state::flowing && link_.phase() == detail::phase::open && engine()
+    auto const window = ledger_.window();
+    if (renewal_for(core().profile()).is_early_due(std::exchange(batched_outcomes_, 0), window)
+        && ledger_.is_flowing() && link_.phase() == detail::phase::open && engine()
         && engine()->attached() && std::uint64_t{engine()->held()} + engine()->credit() < window)
         engine()->request_flow();
 }
 
 // ---- adaptive prefetch
 
-void receiver_credit::start_adapting()
+void receiver_credit::steer(std::uint64_t wanted)
 {
-    auto const peer = core().is_server() ? peer_profile{} : core().profile();
-    adaptive_->on_attached(
-        prefetch_facts(options_.release_surplus, link_.source().profile(), peer));
+    auto const order = ledger_.steer(wanted, engine()->credit());
+    if (order.what != credit_order::kind::none && !adaptive_->demand()) {
+        auto const& sizes = adaptive_->policy().controller();
+        auto const stock = order.value + link_.queued() + engine()->waiting_frames();
+        engine()->reserve(std::max(sizes.window(), static_cast<std::uint32_t>(stock)),
+                          sizes.message_size());
+    }
+    write(order);
 }
 
 bool receiver_credit::adapt(adaptive_credit::supply ready, bool has_reader)
 {
-    auto const flowing = plan_.state() == credit_state::flowing
-                         && link_.phase() == detail::phase::open && engine() && !engine()->over()
-                         && has_reader && !link_.unsettled().kept().is_at_limit();
-    auto const due = adaptive_->update(flowing ? engine() : nullptr, ready);
+    auto const flowing = ledger_.is_flowing() && link_.phase() == detail::phase::open && engine()
+                         && !engine()->over() && has_reader
+                         && !link_.unsettled().kept().is_at_limit();
+    std::optional<adaptive_credit::link_view> link;
+    if (flowing)
+        link = {.credit = engine()->credit(),
+                .held = engine()->held(),
+                .waiting_frames = engine()->waiting_frames(),
+                .unread_bytes = engine()->unread_bytes(),
+                .is_mid_delivery = engine()->is_mid_delivery()};
+    auto const due = adaptive_->update(link, ready);
+    if (due.credit)
+        steer(*due.credit);
     if (due.drain && draining_.add({}, link_.timeout(), core().now())
-        && plan_.on_drain(drain_purpose::withdraw))
+        && ledger_.on_drain(drain_purpose::withdraw, counts()))
         write_drain();
     if (flowing && !prefetch_review_.armed())
         if (auto const time = adaptive_->time_to_review())
@@ -168,7 +202,7 @@ bool receiver_credit::adapt(adaptive_credit::supply ready, bool has_reader)
 
 std::uint32_t receiver_credit::unsettled_max() const noexcept
 {
-    return adaptive_ && adaptive_->is_on() ? adaptive_->unsettled_max() : plan_.window();
+    return adaptive_ && adaptive_->is_on() ? adaptive_->unsettled_max() : ledger_.window();
 }
 
 // ---- drains
@@ -203,19 +237,19 @@ void receiver_credit::begin_drain(drain_call c)
     if (adaptive_ && adaptive_->unsettled_max() != 0)  // The caller wants all that the peer has.
         apply(window | adaptive_->unsettled_max());
     if (c.purpose == drain_purpose::fetch && !link_.source().profile().refuses_drain) {
-        grant(plan_.before_fetch());
-        if (adaptive_ && plan_.state() == credit_state::flowing && !link_.away()
-            && !link_.unsettled().kept().is_at_limit())
-            adaptive_->before_fetch(*engine(), link_.queued());
+        grant(ledger_.before_fetch());
+        if (adaptive_ && adaptive_->is_on() && ledger_.is_flowing() && !link_.away()
+            && engine()->credit() == 0 && !link_.unsettled().kept().is_at_limit()) {
+            std::size_t const size = std::max(adaptive_->policy().controller().window(), 1U);
+            steer(size - std::min(size, link_.queued()));
+        }
     }
     if (adaptive_)
         adaptive_->on_drain();
-    if (check_)  // The application's drain takes the credit for good.
-        check_->manual_credit = 0;
     c.credit = link_.away() ? std::numeric_limits<std::uint32_t>::max() : engine()->credit();
     auto const purpose = c.purpose;
-    if (draining_.add(std::move(c), link_.timeout(), core().now()) && plan_.on_drain(purpose)
-        && !link_.away())
+    if (draining_.add(std::move(c), link_.timeout(), core().now())
+        && ledger_.on_drain(purpose, counts()) && !link_.away())
         write_drain();
 }
 
@@ -228,7 +262,7 @@ void receiver_credit::write_drain()
 /// Artemis ignores a drain that closely follows its answer to the previous one.
 void receiver_credit::on_drain_silence()
 {
-    if (plan_.state() != credit_state::draining || !engine())
+    if (!ledger_.is_draining() || !engine())
         return;
     engine()->repeat_drain();
     core().arm(drain_silence_, drain_silence_max);
@@ -253,7 +287,7 @@ void receiver_credit::give_up_drain(drain_call c, std::error_code why)
     if (!draining_.empty())
         return;
     core().disarm(drain_silence_);
-    if (plan_.state() == credit_state::draining)
+    if (ledger_.is_draining())
         engine()->stop_drain();
     end_drain(false);
 }
@@ -261,19 +295,15 @@ void receiver_credit::give_up_drain(drain_call c, std::error_code why)
 void receiver_credit::end_drain(bool answered)
 {
     auto const check = std::exchange(check_, std::nullopt);
-    auto const arrived = check ? link_.counters().messages - check->received : 0;
-    std::uint64_t unused = 0;
-    if (check && engine())
-        unused = check->manual_credit
-                 - std::min<std::uint64_t>(check->manual_credit, arrived + engine()->credit());
     if (!link_.ended())
-        grant(plan_.on_drain_end(static_cast<std::uint32_t>(unused)));
+        grant(ledger_.on_drain_end(counts(), answered));
     link_.on_traffic();
     if (!check)
         return;
     // A large message delays the answer for as long as its frames come.
     auto const is_busy = is_held_up() && (answered || frames_received() != check->frames);
-    link_.emptiness().on_answer(answered, arrived == 0 && !check->has_discarded && !is_busy);
+    auto const has_traffic = link_.counters().messages != check->received || check->has_discarded;
+    link_.emptiness().on_answer(answered, !has_traffic && !is_busy);
 }
 
 std::uint64_t receiver_credit::frames_received() const noexcept
@@ -295,7 +325,7 @@ std::uint64_t receiver_credit::frames_received() const noexcept
 void receiver_credit::on_drained()
 {
     publish();
-    if (plan_.state() == credit_state::draining && engine()->credit() != 0)
+    if (ledger_.is_draining() && engine()->credit() != 0)
         return;  // That drain was given up, and the next one has begun in the same turn.
     if (adaptive_)
         adaptive_->on_drained();
@@ -306,22 +336,18 @@ void receiver_credit::on_drained()
 
 void receiver_credit::supply_call()
 {
-    if (plan_.state() != credit_state::flowing || link_.away() || !engine()
-        || (adaptive_ && adaptive_->is_on()))
+    if (!ledger_.is_flowing() || link_.away() || !engine() || (adaptive_ && adaptive_->is_on()))
         return;
-    grant(plan_.resume());
-    if (plan_.window() != 0 || engine()->credit() != 0 || is_held_up()
-        || link_.unsettled().kept().is_at_limit())
-        return;
-    supplied_at_ = engine()->delivery_count();
-    grant({credit_order::kind::add, 1});
+    grant(ledger_.resume());
+    if (ledger_.window() == 0 && engine()->credit() == 0 && !is_held_up()
+        && !link_.unsettled().kept().is_at_limit())
+        grant(ledger_.lend());
 }
 
 bool receiver_credit::can_check() const
 {
-    return plan_.state() == credit_state::flowing && link_.phase() == detail::phase::open
-           && engine() && engine()->attached()
-           && (engine()->credit() > 0 || engine()->is_mid_delivery());
+    return ledger_.is_flowing() && link_.phase() == detail::phase::open && engine()
+           && engine()->attached() && (engine()->credit() > 0 || engine()->is_mid_delivery());
 }
 
 bool receiver_credit::is_held_up() const
@@ -332,19 +358,14 @@ bool receiver_credit::is_held_up() const
 
 void receiver_credit::begin_check()
 {
-    auto const is_adaptive = adaptive_ && adaptive_->is_on();
-    auto const supplied = supplied_at_ == engine()->delivery_count() ? 1U : 0U;
-    check_ = running_check{
-        .manual_credit = is_adaptive || plan_.window() > 0 ? 0 : engine()->credit() - supplied,
-        .received = link_.counters().messages,
-        .frames = frames_received()};
-    if (is_adaptive)
+    check_ = running_check{.received = link_.counters().messages, .frames = frames_received()};
+    if (adaptive_ && adaptive_->is_on())
         adaptive_->on_check();
     drain_call c;
     c.purpose = drain_purpose::check;
     c.credit = engine()->credit();
     draining_.add(std::move(c), link_.timeout(), core().now());
-    plan_.on_drain(drain_purpose::check);
+    ledger_.on_drain(drain_purpose::check, counts());
     link_.mark_active();
     write_drain();
 }
@@ -359,18 +380,11 @@ void receiver_credit::on_lost()
         draining_.pop_first([](drain_call const& c) { return c.purpose == drain_purpose::check; });
         if (draining_.empty()) {
             core().disarm(drain_silence_);
-            left = left.then(plan_.on_drain_end());
+            left = left.then(ledger_.on_drain_end({.credit = left.value}, false));
         }
     }
-    plan_.on_lost(left.value, 0);
+    ledger_.on_lost(left.value);
     link_.emptiness().on_lost();
-}
-
-void receiver_credit::on_returned(std::size_t count)
-{
-    plan_.on_lost(0, static_cast<std::uint32_t>(count));
-    if (adaptive_)
-        adaptive_->on_lost(count);
 }
 
 /// It leaves the credit with which the peer resumes the deliveries from before a loss. Their

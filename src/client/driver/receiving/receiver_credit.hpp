@@ -1,9 +1,9 @@
-// Decides how much credit a receiver writes, and runs its drains. [2.6.7]
+// Writes a receiver's credit, and runs its drains. [2.6.7]
 #pragma once
 
 #include "client/driver/call.hpp"
 #include "client/driver/receiving/adaptive_credit.hpp"
-#include "client/state/credit_plan.hpp"
+#include "client/state/credit_ledger.hpp"
 #include "client/threads/flow_request.hpp"
 #include "client/threads/prefetch.hpp"
 
@@ -11,9 +11,9 @@
 
 namespace sluice::client::detail {
 
-/// Only this class and its adaptive_credit set the engine's credit. credit_plan gives the amount
-/// for manual credit and for a fixed prefetch, whose window the engine renews. adaptive_credit
-/// computes it for the other kinds, when adapt() lets it.
+class delivery_core;
+
+/// Only this class sets the engine's credit, as its credit_ledger says.
 ///
 /// Promise: a drain that succeeds has the peer's answer for all of its credit. It ends within a
 /// bounded time, also beside a producer. A poll or batch leaves no message that has arrived; see
@@ -22,9 +22,6 @@ namespace sluice::client::detail {
 /// Strand only, unless stated otherwise.
 class receiver_credit final : private flow_request {
 public:
-    /// The fewest outcomes in one write that take new credit with them.
-    static constexpr std::uint32_t early_credit_min = 32;
-
     receiver_credit(receiver_core& link, receiver_options const& options);
 
     // ---- any thread
@@ -38,6 +35,11 @@ public:
     std::uint32_t published() const noexcept { return published_.load(std::memory_order_relaxed); }
     /// The engine's credit window; 0 without a fixed prefetch.
     std::uint32_t engine_window() const noexcept { return window_.load(std::memory_order_relaxed); }
+    /// See credit_renewal::handlers_per_write().
+    std::uint32_t handlers_per_write() const noexcept
+    {
+        return handlers_per_write_.load(std::memory_order_relaxed);
+    }
     /// Whether a default prefetch of this link starts at 1.
     bool starts_small_on(peer_profile const& peer) const noexcept;
     /// The application has taken a message.
@@ -55,15 +57,19 @@ public:
     void request_on_demand(demand_policy policy)
     {
         adaptive_ = std::make_unique<adaptive_credit>(policy);
+        ledger_.steer_within(0);
     }
-    /// See credit_plan::on_attached().
+    /// See credit_ledger::on_attached().
     void on_attached(std::uint32_t resumed, std::size_t unread);
-    /// Whether credit waits for the application to take messages, which on_taken() reports.
-    bool is_backlogged() const noexcept { return plan_.state() == credit_state::backlogged; }
-    void on_taken(std::size_t unread) { grant(plan_.on_taken(unread)); }
-    /// A delivery that the application never sees costs none of its manual credit.
-    void refund();
-    bool is_drained() const noexcept { return plan_.is_drained(); }
+    credit_ledger const& ledger() const noexcept { return ledger_; }
+    void on_arrival() noexcept { ledger_.on_arrival(); }
+    void on_taken(std::size_t unread) { grant(ledger_.on_taken(unread)); }
+    /// See credit_ledger::on_discarded().
+    void on_discarded(std::size_t count = 1);
+    void on_surplus_released() noexcept { ledger_.on_released(1); }
+    void allow_unseen(std::size_t count) noexcept { ledger_.allow_unseen(count); }
+    /// Takes `d` out of a fixed prefetch, if the limit for that reason allows it.
+    void exempt(delivery_core& d, exemption reason);
     /// This turn writes an outcome from a batch of quick handlers. @returns true for the first
     bool count_batched_outcome() noexcept { return batched_outcomes_++ == 0; }
     /// Call after the events of a turn.
@@ -74,8 +80,6 @@ public:
     bool adapt(adaptive_credit::supply ready, bool has_reader);
     /// How many unsettled deliveries use up the prefetch; 0: no limit.
     std::uint32_t unsettled_max() const noexcept;
-    /// 0 with manual or adaptive credit. A drain does not change it.
-    std::uint32_t fixed_prefetch() const noexcept { return plan_.prefetch(); }
     /// The peer has answered a drain, and all that it sent before is in the inbox.
     void on_drained();
     void publish() noexcept;
@@ -95,10 +99,8 @@ public:
 
     /// The link is lost, or is about to be renewed. The next attach grants what is left.
     void on_lost();
-    /// After on_lost(): the peer will send `count` unseen messages again.
-    void on_returned(std::size_t count);
     /// Grants no more.
-    void stop() noexcept { plan_.stop(); }
+    void stop() noexcept { ledger_.stop(); }
     /// Also takes back what the peer has.
     void withdraw();
     /// Also asks the peer to confirm that, with an echo or the answer to a drain.
@@ -114,10 +116,9 @@ private:
         std::uint32_t credit = 0;  ///< when its timer started
     };
     struct running_check {
-        std::uint32_t manual_credit = 0;  ///< of the application, when it began
-        std::uint64_t received = 0;       ///< the link's count of messages then
-        std::uint64_t frames = 0;         ///< the session's count of incoming transfers then
-        bool has_discarded = false;       ///< a delivery has come that is not in that count
+        std::uint64_t received = 0;  ///< the link's count of messages when it began
+        std::uint64_t frames = 0;    ///< the session's count of incoming transfers then
+        bool has_discarded = false;  ///< a delivery has come that is not in that count
     };
     static constexpr milliseconds drain_silence_max{500};
 
@@ -125,7 +126,9 @@ private:
     connection_core& core() const noexcept;
     void apply(std::uint64_t what) override;
     void grant(credit_order order);
-    void start_adapting();
+    void write(credit_order order);
+    void steer(std::uint64_t wanted);
+    credit_ledger::link_counts counts() const noexcept;
     void begin_drain(drain_call c);
     void request_growth();
     void write_drain();
@@ -139,15 +142,14 @@ private:
     std::unique_ptr<adaptive_credit> adaptive_;
     std::atomic<std::uint32_t> published_{0};
     std::atomic<std::uint32_t> window_{0};
+    std::atomic<std::uint32_t> handlers_per_write_{0};
     std::atomic<std::uint32_t> in_order_{0};  // drains, and requests queued behind them
     std::atomic<bool> is_ramping_{false};
 
     // strand
     [[maybe_unused]] cache_gap after_shared_;
-    credit_plan plan_{options_.adaptive_prefetch ? std::optional{0U} : options_.credit_window};
+    credit_ledger ledger_{options_.adaptive_prefetch ? std::optional{0U} : options_.credit_window};
     std::optional<running_check> check_;
-    /// The link's delivery-count when supply_call() last added a credit to the manual ones.
-    std::optional<sequence_number> supplied_at_;
     std::uint32_t batched_outcomes_ = 0;  // in this turn
     call_list<drain_call> draining_;
     timer drain_silence_{[this] { on_drain_silence(); }};

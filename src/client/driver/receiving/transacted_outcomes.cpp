@@ -35,7 +35,8 @@ bool redelivers(receiver_core& link, bool is_ended_by_peer)
     auto const unsubscribes =
         !is_ended_by_peer && !link.session()->closing() && link.unsubscribes();
     return !(link.engine() && link.engine()->error().condition == condition::resource_deleted)
-           && redelivers_after_end(link.end().asked().source, link.remote().source, unsubscribes);
+           && redelivers_after_end(link.end().asked().source, link.remote().source, unsubscribes,
+                                   link.core().profile());
 }
 
 end_progress end_progress_of(delivery_core const& d)
@@ -137,7 +138,7 @@ void transacted_outcomes::write_or_defer(delivery_ref const& d)
     if (action != outcome_action::defer)
         return write_as(d, action);
     deferred_.push_back(d);
-    d->incoming->link().exclude_from_window(*d->incoming);
+    link_.credit().exempt(*d, exemption::committing);
     if (link_.streamed())
         link_.unsettled().discard_body(d);
     if (link_.abandoned())

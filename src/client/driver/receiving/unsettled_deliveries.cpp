@@ -4,7 +4,6 @@
 #include "client/driver/receiver_core.hpp"
 #include "client/driver/transaction_posts.hpp"
 #include "client/state/transacted_end.hpp"
-#include "io/memory_limit.hpp"
 
 #include <sluice/codec/codec.hpp>
 #include <sluice/codec/writer.hpp>
@@ -85,8 +84,7 @@ unsettled_deliveries::unsettled_deliveries(receiver_core& link, receiver_options
                                                      "outcome remains in effect"
                                                          + link_.core().why_late(why)));
                 }},
-      failure_delays_{.first = milliseconds{10}, .max = options.failure_backoff_max},
-      kept_{std::min(options.prefetch_bytes_max, process_memory_limit() / 8)}
+      failed_{link, options}
 {
 }
 
@@ -123,8 +121,10 @@ void unsettled_deliveries::apply(delivery_ref const& d, delivery_event event)
     }
     if (is_away(status))
         return;
-    if (std::exchange(d->kept, false))
-        kept_.on_gone(d->key);
+    if (d->exempt != exemption::none)
+        link_.credit().exempt(*d, exemption::none);
+    if (kept().is_watching())
+        failed_.on_gone(d, status == delivery_status::stale);
     if (status == delivery_status::stale && d->awaited)
         complete_settle(d, stale_failure());
     count_.store(ledger_.size(), std::memory_order_relaxed);
@@ -151,7 +151,8 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
     auto* const incoming = d.incoming;
     auto const presettled = d.settled.load(std::memory_order_relaxed);
     if (!incoming || (d.outcome != outcome_kind::accepted && !presettled) || d.counted || d.awaited
-        || d.kept || d.transaction || d.position || d.is_in_parts || link_.abandoned())
+        || kept().is_watching() || d.transaction || d.position || d.is_in_parts
+        || d.exempt != exemption::none || link_.abandoned())
         return false;
     auto& link = incoming->link();
     if (link.over() || engine::receiver::outlasts_settle(*incoming))
@@ -171,38 +172,12 @@ bool unsettled_deliveries::try_settle_plainly(delivery_core& d)
 void unsettled_deliveries::on_outcome(delivery_ref const& d)
 {
     link_.on_traffic();
-    auto const is_delayed = (d->dropped || d->paced) && backs_off(*d);
-    if (d->incoming && d->is_body_unused() && !d->failed)
+    if (d->dropped || d->paced) [[unlikely]]
+        return failed_.on_outcome(d, ledger_.end_key());
+    if (d->incoming && d->is_body_unused())
         d->incoming->link().recycle_body(*d->incoming, std::move(d->body));
-    if (is_delayed) [[unlikely]]
-        hold_failed(d);
-    else if (d->dropped) [[unlikely]]
-        give_back(d, way_for_dropped(*d));
-    else if (!try_settle_plainly(*d))
+    if (!try_settle_plainly(*d))
         settle(d);
-}
-
-bool unsettled_deliveries::is_ending() const
-{
-    return ending_ || link_.ended() || link_.handlers()->is_closed();
-}
-
-[[gnu::noinline]] way_back unsettled_deliveries::way_for_dropped(delivery_core const& d) const
-{
-    if (d.failed)
-        return way_for_failed(d.stale);
-    return plan_return(is_ending() ? return_cause::link_end : return_cause::unwanted,
-                       link_.source().profile(), {});
-}
-
-way_back unsettled_deliveries::way_for_failed(bool is_stale) const
-{
-    auto const stops = link_.closes() || link_.end().stop().state() != stop_state::running;
-    return plan_retry({.is_ending = is_ending() || stops || is_stale,
-                       .is_streamed = link_.streamed(),
-                       .is_server = link_.core().is_server(),
-                       .has_locks = link_.core().profile().keeps_locks_of_ended_links},
-                      link_.source().profile());
 }
 
 [[gnu::noinline]] void unsettled_deliveries::give_back(delivery_ref const& d, way_back how)
@@ -213,106 +188,12 @@ way_back unsettled_deliveries::way_for_failed(bool is_stale) const
     settle(d);
 }
 
-[[gnu::noinline]] bool unsettled_deliveries::backs_off(delivery_core const& d)
-{
-    auto const source = link_.source().profile();
-    if (!d.dropped)
-        return d.outcome == outcome_kind::rejected && source.redelivers_rejected;
-    if (d.failed || d.on_drop == delivery_core::backoff::always)
-        return true;
-    if (d.on_drop == delivery_core::backoff::never
-        || !source.redelivers(read_returned(d.visible_body(), false)))
-        return false;
-    if (!dropped_)
-        dropped_ = std::make_unique<dropped_messages>();
-    return dropped_->is_repeated({.encoded_message = d.visible_body(),
-                                  .number = d.key,
-                                  .next_number = ledger_.end_key(),
-                                  .now = link_.core().now()});
-}
-
-[[gnu::noinline]] void unsettled_deliveries::hold_failed(delivery_ref const& d)
-{
-    constexpr milliseconds healthy_after{5'000};
-    constexpr std::size_t beyond_prefetch_max = 1'024;
-    failed_.push_back(d);
-    if (is_ending())
-        return flush_failed();
-    if (d->failed && way_for_dropped(*d) == way_back::keep)
-        keep(*d);
-    if (d->paced && d->incoming && failed_.size() <= beyond_prefetch_max)
-        d->exclude_from_window();  // A prefetch full of bad requests would hold up the good ones.
-    auto const* const who =
-        d->on_drop == delivery_core::backoff::always ? "the handler of the " : "a caller of the ";
-    if (d->dropped && !d->failed)
-        link_.core().container().log()->write(log_level::warning, "unsettled deliveries",
-                                              who + link_.refers_to()
-                                                  + " dropped a delivery without settling it, so "
-                                                    "it is released and comes again; call "
-                                                    "accept(), reject(), modify() or release()");
-    if (failure_backoff_.armed())
-        return;
-    if (link_.core().now() - flushed_at_ >= healthy_after)
-        failure_delays_.reset();
-    link_.core().arm(failure_backoff_, failure_delays_.next());
-}
-
-void unsettled_deliveries::flush_failed()
-{
-    if (failed_.empty())
-        return;
-    link_.core().disarm(failure_backoff_);
-    flushed_at_ = link_.core().now();
-    for (auto const& d : std::exchange(failed_, {})) end_backoff(d);
-}
-
-/// After a loss, only the next attach tells whether a kept delivery can still be settled. If it
-/// cannot, the peer sends the message again, which takes credit. A drained link gets none.
-void unsettled_deliveries::end_backoff(delivery_ref const& d)
-{
-    if (!d->dropped)
-        return settle(d);
-    if (d->failed && way_for_failed(false) == way_back::keep) {
-        if (d->away || link_.away() || !link_.engine() || link_.engine()->over())
-            return hold_failed(d);
-        if (d->stale && !link_.credit().is_drained())
-            link_.credit().refund();
-    }
-    give_back(d, way_for_dropped(*d));
-}
-
-void unsettled_deliveries::keep(delivery_core& d)
-{
-    if (!d.kept && ledger_.find(d.key)) {
-        kept_.on_kept(d.key, d.body.size());
-        d.kept = true;
-    }
-    if (!kept_review_.armed())
-        link_.core().arm(kept_review_, kept_messages::review_delay);
-}
-
-void unsettled_deliveries::review_kept()
-{
-    if (is_ending())
-        return;
-    link_.mark_active();
-    auto const due = kept_.review({.prefetch = link_.credit().fixed_prefetch(),
-                                   .finished = ledger_.end_key() - ledger_.size()});
-    for (auto const key : due.exclude) ledger_.find(key)->exclude_from_window();
-    if (due.reports_stall)
-        link_.warn("stalled receivers",
-                   " is stalled: it keeps " + std::to_string(kept_.count()) + " failed messages of "
-                       + std::to_string(kept_.bytes())
-                       + " bytes, and requests no more until one is settled; call reject() for a "
-                         "message that can never succeed");
-}
-
 void unsettled_deliveries::flush_for_end()
 {
     ending_ = true;
     if (awaiting_last_frame_)
         write_awaiting_outcome();
-    flush_failed();
+    failed_.flush();
 }
 
 /// The engine keeps the delivery, without its body, until the link goes.
@@ -333,8 +214,8 @@ void unsettled_deliveries::leave(delivery_ref const& d)
     suspend_if_unheard(d);
     auto* const incoming = d->incoming;
     if (!d->settled && !std::exchange(d->counted, true))
-        link_.counted().add(tally::answered_as(
-            d->outcome == outcome_kind::none ? engine::kind_of({d->outcome_state}) : d->outcome));
+        link_.counted().add(
+            tally::answered_as(d->stated == outcome_kind::none ? d->outcome : d->stated.load()));
     auto const returned =
         d->outcome == outcome_kind::released || d->outcome == outcome_kind::modified;
     if (!returned || incoming)  // One that is given back during an outage is replayed.
@@ -473,7 +354,7 @@ void unsettled_deliveries::start_settle(delivery_ref d, bytes state, reply_ptr<>
     }
     if (d->settled || refused)
         return link_.complete(std::move(r), refused, link_.failure());
-    d->outcome_state = std::move(state);
+    d->set_outcome_state(std::move(state));
     link_.core().submit(
         settle_call{link_.core().make_call(std::move(r)), std::move(d)},
         [this](connection_core&, settle_call c) { begin_settle(std::move(c)); },
@@ -547,8 +428,7 @@ void unsettled_deliveries::forget_all()
 {
     ledger_.for_each([&](delivery_ref const& d) { forget(d); });
     transacted_.on_link_gone();
-    link_.core().disarm(kept_review_);
-    flush_failed();
+    failed_.flush();
 }
 
 void unsettled_deliveries::forget_rolled_back()
@@ -638,7 +518,7 @@ void unsettled_deliveries::on_resumed(engine::incoming_delivery& incoming)
     d->incoming = &incoming;
     incoming.context = to_context(d->key);
     incoming.link().consume(incoming, SIZE_MAX);
-    if (d->excluded)
+    if (d->exempt != exemption::none)
         incoming.link().exclude_from_window(incoming);
     apply(d, delivery_event::resumed);
     link_.tell_watcher(link_news::resumed);

@@ -3,12 +3,10 @@
 
 #include "client/driver/call.hpp"
 #include "client/driver/delivery_core.hpp"
+#include "client/driver/receiving/failed_deliveries.hpp"
 #include "client/driver/receiving/transacted_outcomes.hpp"
 #include "client/state/delivery_ledger.hpp"
-#include "client/state/kept_messages.hpp"
-#include "client/state/returned_messages.hpp"
 #include "client/state/unsettled_reader.hpp"
-#include "io/backoff.hpp"
 
 namespace sluice::client::detail {
 
@@ -46,8 +44,8 @@ public:
     void on_withdrawn(delivery_ref const& d);
     bool all_have_outcomes() { return ledger_.all_have_outcomes(); }
     /// Whether a delivery waits for the end of its backoff, and may come again.
-    bool has_failed() const noexcept { return !failed_.empty(); }
-    kept_messages const& kept() const noexcept { return kept_; }
+    bool has_failed() const noexcept { return failed_.holds_any(); }
+    kept_messages const& kept() const noexcept { return failed_.kept(); }
     /// Makes the deliveries stale that are marked as unseen. The caller returns them.
     std::vector<delivery_ref> claim_unseen();
     /// The deliveries that wait for the application's outcome, oldest first.
@@ -56,6 +54,7 @@ public:
     void take_back(delivery_ref const& d);
     /// The link is about to end. Writes the outcomes that are held back, and holds back no more.
     void flush_for_end();
+    bool is_flushed() const noexcept { return ending_; }
     /// No more parts come for the streamed deliveries.
     void end_reads();
 
@@ -84,15 +83,6 @@ private:
     };
 
     bool try_settle_plainly(delivery_core& d);
-    bool backs_off(delivery_core const& d);
-    void hold_failed(delivery_ref const& d);
-    void flush_failed();
-    void keep(delivery_core& d);
-    void review_kept();
-    void end_backoff(delivery_ref const& d);
-    bool is_ending() const;
-    way_back way_for_dropped(delivery_core const& d) const;
-    way_back way_for_failed(bool is_stale) const;
     void write_or_defer(delivery_ref const& d);
     void await_last_frame(delivery_ref const& d);
     void write_awaiting_outcome();
@@ -112,15 +102,7 @@ private:
     transacted_outcomes transacted_{link_};
     delivery_ref awaiting_last_frame_;  // with its outcome
     bool ending_ = false;
-
-    // Failed deliveries are held back, so that a poison message does not spin.
-    std::vector<delivery_ref> failed_;
-    std::unique_ptr<dropped_messages> dropped_;  // null until the first drop
-    timer failure_backoff_{[this] { flush_failed(); }};
-    io::backoff failure_delays_;
-    clock_time flushed_at_{0};
-    kept_messages kept_;
-    timer kept_review_{[this] { review_kept(); }};
+    failed_deliveries failed_;
 };
 
 }  // namespace sluice::client::detail

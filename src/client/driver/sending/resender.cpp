@@ -35,14 +35,14 @@ send_recovery::peer_knows knowledge_in(std::optional<raw_value> const& state)
 
 [[gnu::noinline]] bool resender::waits_for_replies() const
 {
-    auto const from = link_.options().replies.lock();
+    auto const from = link_.replies();
     return from && from->away();
 }
 
 /// A dynamic node ends with its link, so a request must name the current one.
 [[gnu::noinline]] void resender::renew_reply_address(send_call& call) const
 {
-    auto const from = link_.options().replies.lock();
+    auto const from = link_.replies();
     if (!from || !from->reattached() || !from->remote().source.dynamic)
         return;
     if (call.has_tail())

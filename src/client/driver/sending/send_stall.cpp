@@ -39,10 +39,9 @@ void send_stall::stop() noexcept
     link_.core().disarm(timer_);
 }
 
-/// `sluice send` and `sluice move` recognise this line by "sends have waited".
 void send_stall::warn() const
 {
-    link_.warn("stalled senders",
+    link_.warn(stalled_senders_topic,
                ": sends have waited " + std::to_string(send_stall_reported_after.count())
                    + " s for "
                    + (seen_.waits_for == obstacle::credit ? "credit" : "the peer's session window")

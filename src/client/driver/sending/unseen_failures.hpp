@@ -27,7 +27,7 @@ public:
     {
         std::lock_guard const lock{mutex_};
         if (auto const count = std::exchange(count_, 0))
-            log.write(log_level::warning, "unseen send failures",
+            log.write(log_level::warning, unseen_failures_topic,
                       sender + ": " + std::to_string(count) + (count == 1 ? " send" : " sends")
                           + " failed, perhaps unseen; check and await all outcomes before "
                             "closing; the first: "
