@@ -1,14 +1,19 @@
-// The shortest program for each way of sending and of receiving. None of them sets an option.
+// The shortest program for each way of sending, receiving and forwarding. Their only options are
+// `concurrency` and `reconnect`.
 #include "../queues/agent.hpp"
 
+#include <sluice/channel/channel.hpp>
 #include <sluice/client/client.hpp>
+#include <sluice/client/responder.hpp>
 #include <sluice/client/send_pipeline.hpp>
 #include <sluice/dispatch/transacted_session.hpp>
 
+#include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/use_future.hpp>
 
 #include <functional>
 #include <latch>
+#include <optional>
 #include <stdexcept>
 #include <thread>
 #include <vector>
@@ -27,19 +32,54 @@ class job : public interop::agent_job {
 public:
     using agent_job::agent_job;
 
-    /// The application's work. It fails `failures` times for message 1, and does not finish
-    /// message `holds`. After `takes` messages, the program ends.
-    void process(sluice::message const& m)
+    /// The application's work, which ends with `forward`. Returns false for a message to reject.
+    bool process(std::string_view body, std::function<void()> const& forward = {})
     {
-        auto const n = m.body_text().value().substr(1, 4);
+        std::string const n{body.substr(1, 4)};
         report("seen " + n + " 0");
-        if (has("holds") && std::stoi(n) == number("holds"))
-            wait_for_stop();
-        if (stopped() || (has("failures") && std::stoi(n) == 1 && failed_++ < number("failures")))
-            throw handler_failure{};
+        if (!has("backend"))
+            follow_settings(std::stoi(n));
+        else if (!ask_backend(n))
+            return false;
+        try {
+            if (forward)
+                forward();
+        } catch (boost::system::system_error const& e) {
+            report("log unconfirmed " + n + ' ' + e.what());
+            throw;
+        }
         report("done " + n);
         if (has("takes") && ++taken_ == number("takes"))
             stop();
+        return true;
+    }
+
+    /// Processes a delivery, and forwards it if `to` is open. Returns false if it has rejected it.
+    bool process(client::delivery const& d, client::sender const& to,
+                 std::function<client::send_options()> const& options = {})
+    {
+        auto const is_good = process(d.message().body_text().value(), [&] {
+            if (to)
+                to.send(d.for_next_hop(), options ? options() : client::send_options{});
+        });
+        if (!is_good)
+            d.reject();
+        return is_good;
+    }
+
+    /// An empty sender unless the program forwards.
+    client::sender open_target(client::session const& on) const
+    {
+        if (has("to_queue"))
+            return on.open_sender(client::queue_address(text("to_queue")));
+        if (has("to_topic"))
+            return on.open_sender(client::topic_address(text("to_topic")));
+        return has("to") ? on.open_sender(text("to")) : client::sender{};
+    }
+
+    std::size_t concurrency() const
+    {
+        return has("concurrency") ? static_cast<std::size_t>(number("concurrency")) : 1;
     }
 
     /// Messages are numbered from `first`.
@@ -88,6 +128,27 @@ public:
     }
 
 private:
+    /// Fails `failures` times for message 1, and does not finish message `holds`.
+    void follow_settings(int n)
+    {
+        if (has("holds") && n == number("holds"))
+            wait_for_stop();
+        if (stopped() || (has("failures") && n == 1 && failed_++ < number("failures")))
+            throw handler_failure{};
+    }
+
+    /// The test plays the application's database. A process has only one job with a backend.
+    bool ask_backend(std::string const& n) const
+    {
+        thread_local boost::asio::ip::tcp::iostream backend{"127.0.0.1", text("backend")};
+        std::string answer;
+        backend << n + '\n';  // One write, so that Nagle's algorithm delays nothing.
+        backend >> answer;
+        if (answer != "accept" && answer != "reject")
+            throw handler_failure{};
+        return answer == "accept";
+    }
+
     std::atomic<int> failed_{0};
     std::atomic<int> taken_{0};
     std::latch closed_{1};
@@ -154,23 +215,33 @@ void pipeline(job& j, client::session const&, client::sender const& to)
 
 // ---- receiving
 
+using handler = std::function<void(client::delivery const&, client::sender const&)>;
+
 /// @param take returns the deliveries of one call
+/// @param handle replaces processing and accepting
 void receive_with(job& j, client::connection const& c,
                   std::function<std::vector<client::delivery>(client::receiver const&)> const& take,
-                  std::function<void(client::delivery const&)> const& accept = {})
+                  handler const& handle = {})
 {
+    auto const to = j.open_target(c.default_session());
     auto const from = c.open_receiver(j.text("address"));
     while (!j.stopped()) {
         try {
-            for (auto const& d : take(from)) {
+            auto const taken = take(from);
+            if (taken.empty())
+                std::this_thread::sleep_for(20ms);
+            for (auto const& d : taken) {
                 std::shared_ptr<void> const holds{nullptr, [&](void*) { j.outlast_close(); }};
-                j.process(d.message());
-                accept ? accept(d) : d.accept();
+                if (handle)
+                    handle(d, to);
+                else if (j.process(d, to))
+                    d.accept();
             }
         } catch (handler_failure const& e) {
             j.report(std::string{"log "} + e.what());
         } catch (boost::system::system_error const& e) {
-            if (std::error_code{e.code()} != sluice::error::timed_out)
+            auto const recovers = j.has("reconnect") && !from.error();
+            if (std::error_code{e.code()} != sluice::error::timed_out && !recovers)
                 throw;
         }
     }
@@ -214,33 +285,55 @@ void drain(job& j, client::connection const& c)
 
 void transaction(job& j, client::connection const& c)
 {
-    receive_with(j, c, take_one, [&](client::delivery const& d) {
-        auto const work = c.default_session().begin_transaction();
-        work.accept(d);
-        work.commit();
+    receive_with(j, c, take_one, [&](client::delivery const& d, client::sender const& to) {
+        std::optional<client::transaction> work;
+        auto const begin = [&] { return work.emplace(c.default_session().begin_transaction()); };
+        if (!j.process(d, to, [&] { return begin().posting(); }))
+            return;
+        if (!work)
+            begin();
+        work->accept(d);
+        work->commit();
     });
 }
 
 void on_message(job& j, client::connection const& c)
 {
+    auto const to = j.open_target(c.default_session());
     auto const from = c.open_receiver(j.text("address"));
-    from.on_message([&j](client::delivery const& d) {
-        j.process(d.message());
-        d.accept();
+    from.on_message([&j, to](client::delivery const& d) {
+        if (j.process(d, to))
+            d.accept();
     });
     j.wait_for_end();
 }
 
 void consume(job& j, client::connection const& c)
 {
+    auto const to = j.open_target(c.default_session());
     auto const consumer =
-        c.consume(j.text("address"), [&j](client::delivery const& d) { j.process(d.message()); });
+        c.consume(j.text("address"), [&j, to](client::delivery const& d) { j.process(d, to); },
+                  {.concurrency = j.concurrency()});
     j.wait_for_end();
 }
 
-void listen(job& j, dispatch::dispatcher& on, dispatch::listener listener)
+void respond(job& j, client::connection const& c)
 {
-    on.register_consumer(on.session().open_receiver(j.text("address")), {}, std::move(listener));
+    client::responder::function const serve = [&j](sluice::message const& m) {
+        if (!j.process(m.body_text().value()))
+            throw handler_failure{};  // That rejects it.
+        return sluice::message{"reply"};
+    };
+    auto const serving = client::responder::open(c.default_session(), j.text("address"), serve);
+    j.wait_for_end();
+    serving.stop();
+}
+
+void listen(job& j, dispatch::dispatcher& on, handler const& handle)
+{
+    auto const to = j.open_target(on.session());
+    on.register_consumer(on.session().open_receiver(j.text("address")), {},
+                         [&](client::delivery const& d) { handle(d, to); });
     on.start();
     j.wait_for_end();
     on.close();
@@ -249,15 +342,58 @@ void listen(job& j, dispatch::dispatcher& on, dispatch::listener listener)
 void dispatcher(job& j, client::connection const& c)
 {
     dispatch::dispatcher on{c.begin()};
-    listen(j, on, [&j](client::delivery const& d) { j.process(d.message()); });
+    listen(j, on, [&j](client::delivery const& d, client::sender const& to) { j.process(d, to); });
 }
 
 void transacted(job& j, client::connection const& c)
 {
     dispatch::transacted_session work{c.begin()};
-    listen(j, work.incoming(), [&](client::delivery const& d) {
-        j.process(d.message());
-        work.commit();
+    listen(j, work.incoming(), [&](client::delivery const& d, client::sender const& to) {
+        if (j.process(d, to, [&] { return work.posting(); }))
+            work.commit();
+    });
+}
+
+// ---- channels
+
+using text_channel = sluice::channel<std::string>;
+
+/// Each worker repeats `work`, which a failure of its handler or the connection ends.
+void work_on_channel(job& j, client::connection const& c,
+                     std::function<void(text_channel const&)> const& work)
+{
+    auto const capacity = static_cast<std::uint32_t>(j.number("capacity"));
+    auto const jobs = text_channel::open(c, j.text("address"), {.capacity = capacity});
+    std::vector<std::jthread> workers(j.concurrency());
+    for (auto& each : workers)
+        each = std::jthread{[&] {
+            while (!j.stopped()) {
+                try {
+                    work(jobs);
+                } catch (handler_failure const&) {
+                    continue;
+                } catch (std::exception const& e) {
+                    j.report(std::string{"log "} + e.what());
+                    std::this_thread::sleep_for(50ms);
+                }
+            }
+        }};
+    j.wait_for_end();
+    jobs.stop();
+}
+
+void channel_loop(job& j, client::connection const& c)
+{
+    work_on_channel(j, c, [&j](text_channel const& jobs) {
+        for (auto const& value : jobs) j.process(value);
+    });
+}
+
+void channel_ack(job& j, client::connection const& c)
+{
+    work_on_channel(j, c, [&j](text_channel const& jobs) {
+        auto value = jobs.recv_ack().value();
+        j.process(*value) ? value.ack() : value.reject("it is invalid");
     });
 }
 
@@ -267,14 +403,18 @@ void run(std::shared_ptr<job> const& j, std::string const& way)
         {"send", send},     {"relay", relay},           {"stream", stream},
         {"commit", commit}, {"async_send", async_send}, {"pipeline", pipeline}};
     std::map<std::string, decltype(&receive)> const receivers{
-        {"receive", receive},           {"batch", batch},     {"async_receive", async_receive},
-        {"unless_empty", unless_empty}, {"drain", drain},     {"transaction", transaction},
-        {"on_message", on_message},     {"consume", consume}, {"dispatcher", dispatcher},
-        {"transacted", transacted}};
+        {"receive", receive},           {"batch", batch},       {"async_receive", async_receive},
+        {"unless_empty", unless_empty}, {"drain", drain},       {"transaction", transaction},
+        {"on_message", on_message},     {"consume", consume},   {"dispatcher", dispatcher},
+        {"transacted", transacted},     {"responder", respond}, {"channel_loop", channel_loop},
+        {"channel_ack", channel_ack}};
     client::container container{{.log = [j](client::log_level, std::string_view text) {
         j->report("log " + std::string{text});
     }}};
-    auto const connection = container.connect("amqp://127.0.0.1:" + j->text("port"));
+    client::connection_options options;
+    if (j->has("reconnect"))
+        options.reconnect = client::reconnect_options{};
+    auto const connection = container.connect("amqp://127.0.0.1:" + j->text("port"), options);
     auto const session = connection.default_session();
     client::sender to;
     if (senders.contains(way))
@@ -292,6 +432,8 @@ void run(std::shared_ptr<job> const& j, std::string const& way)
             connection.close();
     }
     program.get();
+    if (j->has("backend"))
+        connection.close();
 }
 
 }  // namespace
