@@ -13,11 +13,11 @@ from pathlib import Path
 from unittest import mock
 from xml.etree import ElementTree
 
-from driver import broker_j, cases, chart, costs, features, headlines, links, micro, prefetch, tcp
+from driver import beside_cpp, broker_j, cases, chart, costs, features, headlines, links, micro, prefetch, tcp
 from driver.comparisons import CONTROL, earlier_name
 from driver.main import main
 from driver.parts import PARTS, Part, markdown
-from driver.peers import CLIENT, ENGINE, PROTON_37, PROTON_40, PROTON_CPP, SIDES, Timed, combine, transfer
+from driver.peers import CLIENT, ENGINE, PIPELINE, PROTON_37, PROTON_40, PROTON_CPP, SIDES, Timed, combine, transfer
 from driver.process import BenchError, Process, output_of
 from driver.publish import HEADLINES_CHART, Record, publish
 from driver.rounds import ROOT, Context, Release, interleave, number, ratio_cell
@@ -32,7 +32,11 @@ def context(**settings):
 
 def with_system_proton(case):
     def system(peers):
-        return tuple(replace(p, program=PROTON_37.program) if p.program == PROTON_40.program else p for p in peers)
+        return tuple(map(on_system, peers))
+
+    def on_system(peer):
+        program = PROTON_37.program if peer.program == PROTON_40.program else peer.program
+        return replace(peer, program=program, sender=peer.sender and on_system(peer.sender))
 
     choices = tuple(lambda peer, choice=choice: system(choice(peer)) for choice in case.choices)
     return replace(case, peers=system(case.peers), choices=choices, references=system(case.references))
@@ -107,7 +111,9 @@ class Measuring(unittest.TestCase):
 
     def test_every_tcp_case_delivers_its_messages(self):
         settings = context(rounds=1, smoke=True)
-        results = tcp.measure(list(map(with_system_proton, cases.ALL)), settings)
+        results = tcp.measure([with_system_proton(case) for case in cases.ALL if case not in cases.BESIDE_CPP], settings)
+        with mock.patch.object(cases, "BESIDE_CPP", list(map(with_system_proton, cases.BESIDE_CPP))):
+            results |= beside_cpp.measure(settings)
         self.assertEqual(settings.failures, [])
         self.assertNotIn("failed", tcp.render(results))
 
@@ -241,74 +247,86 @@ class Publishing(unittest.TestCase):
     def test_the_clearest_loss_is_shown_with_its_opponent(self):
         self.save("rates", "a minor case", [200], [400])
         self.save("api", "a smaller loss", [300], [400])
-        row = "| a minor case | 200/s | 400/s | **slower** |"
+        row = "| a minor case | 200/s |  |  | 400/s | 0.50, **slower** |"
         self.assertIn(row, self.published())
         self.assertNotIn("a smaller loss", self.published())
 
-    def test_the_readme_compares_message_objects_with_proton_c_only(self):
+    def test_the_readme_has_a_column_for_each_proton(self):
         alone = self.rounds([1], [], **{PROTON_CPP.name: [100]})
         del alone[PROTON_40.name]
         results = {cases.SMALL_OBJECTS.name: self.rounds([400], [200], **{PROTON_CPP.name: [800]}), cases.PROPERTIES.name: alone}
         self.record(results).save(self.root / "api.json")
-        self.assertEqual(self.readme_rows(), ["| 64 B messages, encoded and decoded | 400/s | 200/s | faster |"])
+        rows = [
+            "| 64 B, prefetch 100 | 400/s | 800/s | 0.50, **slower** | 200/s | 2.00, faster |",
+            "| 64 B with ten properties | 1.00/s | 100/s | 0.010, **slower** |  |  |",
+        ]
+        self.assertEqual(self.readme_rows(), rows)
 
-    def test_a_row_says_if_proton_cpp_took_the_place_of_proton_c(self):
-        rounds = self.rounds([400], [100])
-        rounds[PROTON_CPP.name] = rounds.pop(PROTON_40.name)
-        self.record({broker_j.DURABLE.name: rounds}).save(self.root / "broker-j.json")
-        self.assertIn("| 400/s | 100/s (Proton C++) |", self.published())
+    def test_the_manual_has_the_faster_proton_through_broker_j_and_the_readme_both(self):
+        self.save("broker-j", broker_j.DURABLE.name, [400], [100], **{PROTON_CPP.name: [200]})
+        self.assertIn("| 400/s | 200/s | 2.00, faster | 100/s | 4.00, faster |", self.published())
+        self.assertIn(f"| 400/s | 200/s ({PROTON_CPP.name}) |", self.published(self.MANUAL))
+
+    def test_websocket_is_compared_with_tcp_and_is_no_loss_against_proton(self):
+        case = cases.BESIDE_CPP[-1]
+        rounds = dict(zip((peer.name for peer in case.peers), self.rounds([100], [400]).values(), strict=True))
+        self.record({case.name: rounds}).save(self.root / "proton-cpp.json")
+        self.assertIn(f"| 100/s | 400/s ({case.peers[-1].name}) | 0.25", self.published("bench/proton-cpp.md"))
+        self.assertEqual(self.readme_rows(), [])
 
     def test_the_worst_latency_is_shown_even_if_it_is_a_tail(self):
         rounds = self.rounds([100], [100])
         rounds[CLIENT.name][0]["p99_us"] = 4700
         self.record({cases.ROUND_TRIP.name: rounds}).save(self.root / "latency.json")
-        self.assertIn("| One at a time, p99 | 4,700 µs | 100 µs | **slower** |", self.published())
+        self.assertIn("| One at a time, p99 | 4,700 µs |  |  | 100 µs | 0.021, **slower** |", self.published())
 
     def test_streamed_bodies_are_compared_by_their_bytes(self):
         rounds = self.rounds([100], [100])
         rounds[CLIENT.name][0]["streamed_mib"] = 60
         self.record({cases.STREAMED.name: rounds}).save(self.root / "rates.json")
-        self.assertIn("Streaming 100 MiB bodies | 60.0 MiB/s | 100 MiB/s", self.published())
+        self.assertIn("Streaming 100 MiB bodies | 60.0 MiB/s |  |  | 100 MiB/s", self.published())
 
     def test_the_readme_has_every_main_row_and_the_worst_rate_and_latency(self):
-        parts = {"broker-j": broker_j.CASES, "rates": cases.RATES, "api": cases.API, "latency": cases.LATENCY}
+        parts = {"broker-j": broker_j.CASES, "api": cases.API, "proton-cpp": cases.BESIDE_CPP, "latency": cases.LATENCY}
+        in_memory = {micro.SLUICE: [{"rate": 20, "ns": 1}], micro.OLD: [{"rate": 4, "ns": 5}], micro.NEW: [{"rate": 5, "ns": 4}]}
+        self.record({"64 B": in_memory}).save(self.root / "engine.json")
         for part, selection in parts.items():
             results = {case.name: self.rounds([1 if case is broker_j.CASES[-1] else 9], [5]) for case in selection}
-            if part == "rates":
-                results[cases.DEFAULT_OPTIONS.name] = self.rounds([9], [5], **{ENGINE.name: [20]})
+            if part == "api":
+                results[cases.LARGE_OBJECTS.name] = self.rounds([9], [5], **{PIPELINE.name: [20]})
             self.record(results).save(self.root / f"{part}.json")
         labels = [row.split("|")[1].strip() for row in self.readme_rows()]
         *rates, latency = headlines.MAIN_ROWS.values()
         self.assertEqual(labels, [*rates, "Broker-J: `receive()` and `accept()` loop", latency, "One at a time, p50"])
-        self.assertEqual(self.readme_rows()[0], "| Engine alone: 64 B messages | 20.0/s | 5.00/s | faster |")
+        self.assertEqual(self.readme_rows()[0], "| Engine in memory, 64 B | 20.0/s |  |  | 5.00/s | 4.00, faster |")
+        self.assertLessEqual(len(labels), 12)
 
     def test_a_default_run_measures_every_row_of_the_readme(self):
         self.assertTrue(all(PARTS[part].default for part in headlines.PARTS))
-        self.assertIn(ENGINE.name, [peer.name for peer in cases.DEFAULT_OPTIONS.peers])
 
     def test_the_start_of_a_consumer_can_be_the_worst_rate(self):
         rounds = self.rounds([90], [100])
         rounds[CLIENT.name][0]["whole_rate"] = 50
         self.record({broker_j.QUICK_JOBS.name: rounds}).save(self.root / "broker-j.json")
-        self.assertIn("with its start-up | 50.0/s | 100/s | **slower** |", self.published())
+        self.assertIn("with its start-up | 50.0/s |  |  | 100/s | 0.50, **slower** |", self.published())
 
     def test_more_is_better_in_every_bar_and_a_failed_row_has_none(self):
-        self.save("rates", cases.DEFAULT_OPTIONS.name, [200, 300, 400], [100] * 3)
+        self.save("rates", "64 B messages", [200, 300, 400], [100] * 3)
         self.save("api", cases.SMALL_OBJECTS.name, [], [100])
         self.save("latency", cases.ROUND_TRIP.name, [200, 400, 800], [100] * 3)
         bars = {
-            "64 B messages": {"speed": 3, "low": 2, "high": 4, "label": "3.00", "verdict": "faster"},
-            "One at a time, p50": {"speed": 0.25, "low": 0.125, "high": 0.5, "label": "0.25", "verdict": "slower"},
+            "64 B messages (Proton-C)": {"speed": 3, "low": 2, "high": 4, "label": "3.00", "verdict": "faster"},
+            "One at a time, p50 (Proton-C)": {"speed": 0.25, "low": 0.125, "high": 0.5, "label": "0.25", "verdict": "slower"},
         }
         self.assertEqual(json.loads(self.published(HEADLINES_CHART)), bars)
-        self.assertIn("decoded | failed | 100/s | not comparable |", self.published())
+        self.assertIn("prefetch 100 | failed |  |  | 100/s | not comparable |", self.published())
 
     def test_the_same_results_give_the_same_picture(self):
         self.save("rates", cases.DEFAULT_OPTIONS.name, [200, 300, 400], [100] * 3)
         with mock.patch.object(chart, "draw", self.real_draw):
             first, second = (self.published(HEADLINES_CHART) for _ in range(2))
         self.assertEqual(first, second)
-        self.assertLessEqual({"64 B messages", "3.00", "faster"}, set(texts(first)))
+        self.assertLessEqual({"64 B, default options (Proton-C)", "3.00", "faster"}, set(texts(first)))
 
     def test_the_prefetch_chart_labels_a_share_and_a_failure(self):
         rounds = {"proton": [], "default": [{"rate": 10}], "adaptive": [{"rate": 9}]}
@@ -332,7 +350,7 @@ class Publishing(unittest.TestCase):
             (120, [110, 112, 108], "0.92 (0.92–0.92), **slower**"),
         ):
             self.save("rates", cases.DEFAULT_OPTIONS.name, [110] * 3, [theirs] * 3, **{CONTROL: control})
-            self.assertIn(f"| {verdict.partition(', ')[2]} |", self.published())
+            self.assertIn(f", {verdict.partition(', ')[2]} |", self.published())
             self.assertIn(f"| {verdict} | 1.00 (0.9", self.published(self.MANUAL))
 
     def test_the_costs_are_published_outside_the_manual(self):
@@ -361,7 +379,7 @@ class Publishing(unittest.TestCase):
 
     def test_a_figure_is_the_same_median_on_every_page(self):
         self.save("rates", cases.DEFAULT_OPTIONS.name, (200, 300, 900), (100, 400, 310))
-        self.assertIn("| 300/s | 310/s |", self.published())
+        self.assertIn("| 300/s |  |  | 310/s |", self.published())
         self.assertIn(f"| 300/s | 310/s ({PROTON_40.name}) | 2.00 ", self.published(self.MANUAL))
 
     def test_another_broker_shows_its_worst_and_its_best_backlog(self):

@@ -2,11 +2,13 @@
 // proton40.mk builds it against the core of Proton-C 0.40.
 #include "support/peer_main.hpp"
 #include "support/proton_poll.hpp"
+#include "support/socket_proton_transactions.hpp"
 #ifndef SLUICE_PROTON_CORE_ONLY
 #include "support/proton_proactor.hpp"
 #endif
 #ifdef SLUICE_HAVE_PROTON_CPP
 #include "support/socket_proton_cpp.hpp"
+#include "support/socket_proton_cpp_features.hpp"
 #endif
 
 #include <proton/version.h>
@@ -36,6 +38,7 @@ int main(int argc, char** argv)
         {"poll receive", play<proton_poll_loop, proton_receiving>},
         {"poll send", play<proton_poll_loop, proton_sending>},
         {"poll both", play<proton_poll_loop, proton_sending_and_receiving>},
+        {"transactions send", play<proton_poll_loop, proton_transacting>},
 #ifndef SLUICE_PROTON_CORE_ONLY
         {"proactor receive", play<proton_proactor_loop, proton_receiving>},
         {"proactor send", play<proton_proactor_loop, proton_sending>},
@@ -43,6 +46,9 @@ int main(int argc, char** argv)
 #ifdef SLUICE_HAVE_PROTON_CPP
         {"cpp receive", proton_cpp_receive},
         {"cpp send", proton_cpp_send},
+        {"cpp-many receive", [](socket_work const& w) { proton_cpp_serving{w}.run(); }},
+        {"cpp-many send", proton_cpp_send_on_many},
+        {"cpp-reconnect send", [](socket_work const& w) { proton_cpp_reconnecting{w}.run(); }},
 #endif
     };
     return peer_main(argc, argv, roles);

@@ -5,9 +5,11 @@
 #include "support/socket_bare.hpp"
 #include "support/socket_consumer.hpp"
 #include "support/socket_engine.hpp"
+#include "support/socket_features.hpp"
 #include "support/socket_loops.hpp"
 #include "support/socket_node.hpp"
 #include "support/socket_sluice.hpp"
+#include "support/socket_visitors.hpp"
 
 int main(int argc, char** argv)
 {
@@ -37,6 +39,10 @@ int main(int argc, char** argv)
         {"shared-pipeline send", with_sender<shared_push>},
         {"coroutine-pipeline receive", sluice_receive},
         {"coroutine-pipeline send", with_sender<coroutine_push>},
+        {"listener receive", sluice_serve},
+        {"visitors send", visit_listener},
+        {"reconnect send", sluice_reconnect},
+        {"transactions send", sluice_transact},
         {"node embed", node_embed},
         {"node select", node_select},
         {"node fan-out", node_fan_out},

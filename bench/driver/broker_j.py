@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from . import brokers, comparisons, servers
-from .comparisons import CONTROL, Comparison
+from .comparisons import CONTROL, LIBRARIES, Comparison
 from .peers import BLOCKING, CLIENT, CONSUMER, PROTON_40, PROTON_40_EAGER, PROTON_CPP, Options, Peer, Timed, transfer
 from .process import BenchError, Process, Sample
 from .rounds import Context, Results, Rounds, interleave
@@ -108,7 +108,7 @@ def backlog_after_light_traffic(broker: Broker, peer: Peer, count: int) -> Sampl
 
 @dataclass(frozen=True)
 class Case:
-    """Each side is compared at the fastest of its settings."""
+    """Each library is compared at the fastest of its settings."""
 
     name: str
     run: Callable[[Broker, Peer, int], Sample]
@@ -138,13 +138,16 @@ QUICK_JOBS = Case(
     "`consume()`, durable, slow syncs, jobs of 0.1 ms",
     partial(durable_backlog, 100),
     (CONSUMER,),
-    tuple(with_prefetch(PROTON_40_EAGER, prefetch) for prefetch in (300, 1000)),
+    tuple(with_prefetch(peer, prefetch) for peer in (PROTON_40_EAGER, PROTON_CPP) for prefetch in (300, 1000)),
     backlog=6000,
 )
 FROM_THE_START = "The same, from the start"
 """A second row for QUICK_JOBS, which also counts the login and the warm-up."""
 AFTER_LIGHT_TRAFFIC = replace(
-    QUICK_JOBS, name="`consume()`, the same jobs after light traffic", run=backlog_after_light_traffic
+    QUICK_JOBS,
+    name="`consume()`, the same jobs after light traffic",
+    run=backlog_after_light_traffic,
+    opponents=QUICK_JOBS.opponents[:2],
 )
 CASES = (
     NOT_DURABLE,
@@ -175,7 +178,8 @@ def fastest(broker: Broker, case: Case, peers: tuple[Peer, ...]) -> Peer:
 
 def measure_case(broker: Broker, case: Case) -> Rounds:
     ours = fastest(broker, case, case.ours)
-    peers = ours, fastest(broker, case, case.opponents), replace(ours, name=CONTROL)
+    libraries = (tuple(peer for peer in case.opponents if peer.name.startswith(name)) for name in LIBRARIES)
+    peers = ours, *(fastest(broker, case, settings) for settings in libraries if settings), replace(ours, name=CONTROL)
     return interleave(broker.context, case.name, {peer.name: sized(broker.context, broker, case, peer) for peer in peers})
 
 

@@ -17,18 +17,24 @@ from .peers import (
     COROUTINE_PIPELINE,
     DIRECT,
     ENGINE,
+    LISTENER,
     NO_REP_MOVSB,
     PIPELINE,
+    PLAIN_TCP,
     PROACTOR,
     PROTON_37,
     PROTON_40,
     PROTON_40_EAGER,
     PROTON_CPP,
+    PROTON_CPP_MANY,
     READ_LOOP,
     RECEIVE_LOOP,
     SHARED_PIPELINE,
     VIEW,
+    VISITORS,
+    WEBSOCKET,
     Peer,
+    sending,
 )
 from .rounds import Context
 from .tuning import Choice, programs, setting
@@ -56,6 +62,7 @@ class Case:
     tls: bool = False
     cpp_choices: tuple[Choice, ...] = ()
     """With these, Proton C++ is a second opponent."""
+    cpp: Peer = PROTON_CPP
     references: tuple[Peer, ...] = ()
     """These run in the same rounds and have their figures shown, but no ratio refers to them."""
 
@@ -134,11 +141,64 @@ CPP_SMALL = (setting("credit", 100, 300, 1000, 4000),)
 CPP_LARGE = setting("credit", 4, 10, 32, 100), setting("buffer", 256 * KIB, MIB)
 PROPERTIES = Case("64 B with ten properties", OBJECTS | {"properties": True}, (CLIENT, PROTON_CPP), CPP_SMALL)
 SMALL_OBJECTS = replace(small("64 B objects", OBJECTS, CLIENT), cpp_choices=CPP_SMALL)
+DEEP_PREFETCH = replace(small("64 B objects, prefetch 1,000", OBJECTS | {"credit": 1000}, CLIENT), cpp_choices=CPP_SMALL)
+LARGE_OBJECTS = replace(large("64 KiB objects", OBJECTS | {"size": 64 * KIB}, (1, 2, 4, 8), CLIENT, PIPELINE), cpp_choices=CPP_LARGE)
 API = (
     SMALL_OBJECTS,
+    DEEP_PREFETCH,
     replace(small("1 KiB objects", OBJECTS | MEDIUM.options, CLIENT), cpp_choices=CPP_SMALL),
-    replace(large("64 KiB objects", OBJECTS | {"size": 64 * KIB}, (1, 2, 4, 8), CLIENT), cpp_choices=CPP_LARGE),
+    LARGE_OBJECTS,
     PROPERTIES,
+)
+
+THREADS = setting("threads", 1, 2)
+CPP_MANY = THREADS, setting("credit", 50, 100, 200)
+
+
+def transactions(sends: int) -> Case:
+    """Proton C++ 0.37 has no transactions, so Proton-C is the opponent."""
+    ours, *opponents = (sending(peer, "transactions", CLIENT) for peer in (CLIENT, PROTON_40, PROTON_37))
+    options = {"message": True, "per_commit": sends}
+    return Case(f"Transactions of {sends} sends", options, (ours, opponents[0]), (programs(*opponents),))
+
+
+def listener(at_once: int) -> Case:
+    """More clients would overflow the backlog of Proton C++'s socket, and wait for TCP to try again."""
+    peers = tuple(replace(peer, sender=VISITORS) for peer in (LISTENER, PROTON_CPP_MANY))
+    return Case(f"A listener, clients {at_once} at a time", OBJECTS | {"connections": at_once}, peers, (THREADS,), count_min=500)
+
+
+def reconnects(links: int) -> Case:
+    peers = sending(CLIENT, "reconnect", LISTENER), sending(PROTON_CPP, "cpp-reconnect", LISTENER)
+    return Case(f"Reconnecting {links:,} links", OBJECTS | {"links": links}, peers, count_min=10 * links)
+
+
+def bodies(label: str, size: int) -> Case:
+    choices = setting("credit", 2, 4, 10, 32), setting("buffer", 64 * KIB, 256 * KIB, 2 * MIB), COPYING
+    options = OBJECTS | {"size": size, "buffer": 256 * KIB}
+    return Case(f"Bodies of {label}", options, (PIPELINE, PROTON_CPP), choices, count_min=200 * MIB // size)
+
+
+def websocket(kib: int) -> Case:
+    return Case(f"WebSocket, {kib} KiB", OBJECTS | {"size": kib * KIB}, (WEBSOCKET, PLAIN_TCP))
+
+
+MANY_OBJECTS = replace(
+    MANY_CONNECTIONS,
+    name="256 connections",
+    options=MANY_CONNECTIONS.options | {"message": True},
+    cpp=PROTON_CPP_MANY,
+    cpp_choices=CPP_MANY,
+)
+BESIDE_CPP = (
+    *map(transactions, (10, 100)),
+    Case("26 connections", MANY_OBJECTS.options | {"connections": 26}, (CLIENT, PROTON_CPP_MANY), CPP_MANY, count_min=50_000),
+    MANY_OBJECTS,
+    *map(listener, (1, 10)),
+    *map(reconnects, (100, 1000)),
+    bodies("100 KiB", 100 * KIB),
+    bodies("1 MiB", MIB),
+    *map(websocket, (1, 10)),
 )
 
 ROUND_TRIP = Case("One at a time", {"serial": True}, (CLIENT, PROTON_40), (LOOPS,), PERCENTILES, count_min=1000)
@@ -199,7 +259,7 @@ VARIANTS = (
     Case("10,000 a second", {"rate": 10_000}, (CLIENT, ENGINE, PROTON_40), keys=PERCENTILES, count_min=1000),
 )
 
-ALL = (*RATES, *API, *LATENCY, UNSENT_LIMITS, *VARIANTS)
+ALL = (*RATES, *API, *BESIDE_CPP, *LATENCY, UNSENT_LIMITS, *VARIANTS)
 
 PROTON_BATCHES = PROTON_40.tuned(batch=500)
 COSTS = (

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from . import prefetch
+from . import headlines, prefetch
 from .comparisons import Comparison
 from .process import BenchError
 from .rounds import Results, median, number, spread
@@ -32,17 +32,17 @@ def draw(kind: str, title: str, rows: Mapping[str, object]) -> str:
 
 
 def speed_bar(line: Comparison) -> dict[str, float | str]:
-    """The ratio of a latency is inverted, so that more is better in every row."""
-    speeds = [ratio if line.is_rate() else 1 / ratio for ratio in line.ratios()]
+    speeds = line.speeds()
     speed, (low, high) = statistics.median(speeds), spread(speeds)
     return {"speed": speed, "low": low, "high": high, "label": number(speed), "verdict": line.verdict().strip("*")}
 
 
-def headlines_svg(lines: Mapping[str, Comparison]) -> str:
-    """`lines` is by label. A line without a ratio has no bar, and a logarithmic axis has no place for 0."""
+def headlines_svg(table: Mapping[str, headlines.Row]) -> str:
+    """`table` is by label. A line without a ratio has no bar, and a logarithmic axis has no place for 0."""
+    lines = {f"{label} ({library})": line for label, row in table.items() for library, line in row.items()}
     drawn = {label: line for label, line in lines.items() if line.is_conclusive() and all(line.ratios())}
     rows = {label.replace("`", ""): speed_bar(line) for label, line in drawn.items()}
-    return draw("speeds", "Sluice's speed, with Proton-C = 1", rows)
+    return draw("speeds", "Sluice's speed, with Proton = 1", rows)
 
 
 def prefetch_svg(results: Results) -> str:

@@ -10,6 +10,8 @@ from .rounds import RATE_KEYS, Rounds, best, medians, ratio_cell, ratios, spread
 
 CONTROL = "Control"
 """The name under which a case's first contender runs a second time."""
+LIBRARIES = "Proton-C", "Proton C++"
+"""How the names of the opponents begin."""
 UNITS = {"rate": "/s", "whole_rate": "/s", "p50_us": " µs", "p99_us": " µs", "streamed_mib": " MiB/s"}
 
 
@@ -60,6 +62,10 @@ class Comparison:
     def advantage(self) -> float:
         """Orders rates among themselves, and latencies among themselves."""
         return statistics.median(self.ratios()) * (1 if self.is_rate() else -1)
+
+    def speeds(self) -> list[float]:
+        """The ratios, inverted for a latency, so that more is always better."""
+        return [ratio if self.is_rate() else 1 / ratio for ratio in self.ratios()]
 
     def noise(self) -> float:
         """The largest factor within the control's range."""

@@ -63,7 +63,7 @@ def measure_audit(context: Context) -> str:
 
 
 def render(results: Results) -> str:
-    ours, *others = next(iter(results.values()))
+    ours, *others = next(iter(results.values()), [SLUICE])
     rows = [
         [
             case,

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from . import broker_j, brokers, cases, costs, features, links, micro, prefetch, tcp, transactions
+from . import beside_cpp, broker_j, brokers, cases, costs, features, links, micro, prefetch, requests, tcp, transactions
 from .rounds import Context, Results
 
 
@@ -25,7 +25,7 @@ class Part:
 PEERS = ("socket_bench", "proton_peer", "proton-0.40/proton_peer")
 ENGINES = ("engine_bench", "proton_peer", "proton-0.40/engine_bench")
 CODECS = ("codec_bench", "proton_peer", "proton-0.40/codec_bench")
-WITH_CASES = ("rates", "api", "latency", "variants", "costs", "broker-j", "features")
+WITH_CASES = ("rates", "api", "latency", "variants", "costs", "broker-j", "proton-cpp", "features", "requests")
 MANUAL, COMPONENTS = "docs/reference/performance.md", "bench/README.md"
 
 PARTS = {
@@ -38,6 +38,13 @@ PARTS = {
         details=tcp.render_costs,
     ),
     "api": Part("message objects", PEERS, partial(tcp.measure, cases.API), tcp.render, page="bench/messages.md"),
+    "proton-cpp": Part(
+        "features beside Proton C++, and WebSocket beside TCP",
+        (*PEERS, "sluice"),
+        beside_cpp.measure,
+        tcp.render,
+        page="bench/proton-cpp.md",
+    ),
     "latency": Part("round trips", PEERS, partial(tcp.measure, cases.LATENCY), tcp.render, page="bench/latency.md"),
     "broker-j": Part(
         "the client beside Proton, through Broker-J", (*PEERS, "slow_sync.so"), broker_j.measure, broker_j.render, page=MANUAL
@@ -49,6 +56,7 @@ PARTS = {
         features.render,
         page=MANUAL,
     ),
+    "engine": Part("the engine in memory", ENGINES, partial(micro.measure, "engine_bench", micro.ENGINE_CASES), page=COMPONENTS),
     "node": Part("selectors, fan-out, idle connections", ("socket_bench", "sluice"), brokers.measure_node, page=COMPONENTS),
     "audit": Part(
         "the auditor beside the engine, and on a frame log", ("audit_bench", "sluice"), micro.measure_audit, page=COMPONENTS
@@ -84,7 +92,6 @@ PARTS = {
         default=False,
         page="bench/brokers.md",
     ),
-    "engine": Part("the engine in memory", ENGINES, partial(micro.measure, "engine_bench", micro.ENGINE_CASES), default=False),
     "codec": Part("encoding and decoding", CODECS, partial(micro.measure, "codec_bench", micro.CODEC_CASES), default=False),
     "transactions": Part("transactions beside Qpid JMS", ("transaction_bench",), transactions.measure, default=False),
     "prefetch": Part(
@@ -111,6 +118,14 @@ PARTS = {
     ),
     "links": Part(
         "instructions at 1,000 and 10,000 links; needs no quiet machine", ("link_bench",), links.measure, default=False
+    ),
+    "requests": Part(
+        "instructions and system calls of request-reply, beside Proton C++; needs no quiet machine",
+        ("request_bench", "sluice"),
+        requests.measure,
+        requests.render,
+        default=False,
+        page="bench/requests.md",
     ),
     "hostile": Part(
         "node memory under misbehaving peers; needs no quiet machine",

@@ -68,6 +68,17 @@ PROTON_40 = Peer("Proton-C 0.40, poll loop", "proton-0.40/proton_peer", "poll")
 PROTON_40_EAGER = replace(PROTON_40, name="Proton-C 0.40, eager poll loop").tuned(eager=True)
 """Queues a batch beyond its credit, and writes new credit at once. That pays with small messages on one connection."""
 PROTON_CPP = Peer("Proton C++ 0.37", "proton_peer", "cpp")
+PROTON_CPP_MANY = replace(PROTON_CPP, kind="cpp-many")
+"""For several connections, on one thread or more."""
+WEBSOCKET = PIPELINE.tuned(websocket=True)
+PLAIN_TCP = replace(PIPELINE, name="TCP on Sluice client")
+LISTENER = Peer("Sluice client, listener", "socket_bench", "listener")
+VISITORS = Peer("Bare clients", "socket_bench", "visitors")
+
+
+def sending(sender: Peer, kind: str, receiver: Peer) -> Peer:
+    """A contender that only sends, to a receiver that is the same for all."""
+    return replace(receiver, name=sender.name, sender=replace(sender, kind=kind))
 
 
 def combine(sent: Sample, received: Sample) -> Sample:

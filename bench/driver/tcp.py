@@ -7,7 +7,7 @@ from functools import partial
 
 from . import cases, comparisons
 from .cases import KIB, Case
-from .comparisons import CONTROL, Comparison, earlier_name, is_ours
+from .comparisons import CONTROL, LIBRARIES, Comparison, earlier_name
 from .peers import BARE, BARE_LOOP, CLIENT, ENGINE, NO_REP_MOVSB, PROTON_37, PROTON_CPP, SHARED_PIPELINE, SIDES, Options, Peer, Timed, transfer
 from .process import BenchError, Sample, output_of
 from .rounds import MEASUREMENT_ERRORS, Context, Results, Rounds, interleave, medians, table
@@ -35,7 +35,7 @@ def effective_settings(context: Context, case: Case, peer: Peer) -> Sample:
     with CLIENT.start(context, "settings", {}) as client:
         defaults = client.sample()
     given = case.settings(peer)
-    if peer.name.startswith("Sluice client"):
+    if "Sluice client" in peer.name:
         credit = 0 if given.get("adaptive") else given["credit"]
         pending = 0 if "pipeline" in peer.kind or given.get("serial") else given.get("in_flight", 2 * credit)
         return defaults | {"credit": credit, "batch": pending}
@@ -44,7 +44,7 @@ def effective_settings(context: Context, case: Case, peer: Peer) -> Sample:
         "window": defaults["window"] if peer.name.startswith("Sluice") else given["window"],
         "credit": given["credit"],
         "batch": 0 if peer.name == PROTON_CPP.name else given["batch"],
-        **{name: given.get(name, 0) for name in ("unsent_max", NO_REP_MOVSB)},
+        **{name: given.get(name, 0) for name in ("unsent_max", "threads", NO_REP_MOVSB)},
     }
 
 
@@ -79,7 +79,7 @@ def contenders(context: Context, case: Case, opponents: Sequence[Peer]) -> Itera
 
 def measure_case(context: Context, case: Case, options: Options) -> Rounds:
     count = max(min(case.count_min, 5000) // 4, COUNT_MIN) if context.smoke else case.count_min
-    with_cpp = [replace(case, peers=(PROTON_CPP,), choices=case.cpp_choices)] if case.cpp_choices else []
+    with_cpp = [replace(case, peers=(case.cpp,), choices=case.cpp_choices)] if case.cpp_choices else []
     opponents = [tuned_opponent(context, each, options, 5 * count if context.smoke else count) for each in (case, *with_cpp)]
     copying = {NO_REP_MOVSB: dict(opponents[0].tuning).get(NO_REP_MOVSB, False)}  # the same for all
     timing = case.timing(context)
@@ -113,7 +113,7 @@ def compared(results: Results) -> list[Comparison]:
         best = case.peers[-1].name.split()[0].removesuffix("-C")
         references = {peer.name for peer in case.references}
         competing = {contender: samples for contender, samples in rounds.items() if contender not in references}
-        for against in ("Proton-C", "Proton C++") if case.cpp_choices else (best,):
+        for against in LIBRARIES if case.cpp_choices else (best,):
             lines += comparisons.comparisons(name, competing, case.keys, against)
     return lines
 
@@ -130,10 +130,12 @@ def settings_cell(name: str, samples: Sequence[Sample]) -> str:
     words = [credit + (f"/{s['batch']:g}" if s["batch"] else "")]
     if s["frame"] != cases.DEFAULTS["buffer"]:
         words.append(buffers)
-    if s["window"] and not is_ours(name):
+    if s["window"] and name.startswith("Proton"):
         words.append(f"window {s['window']:g}")
     if s.get("unsent_max"):
         words.append(f"{s['unsent_max'] / KIB:g} KiB unsent")
+    if s.get("threads", 1) > 1:
+        words.append(f"{s['threads']:g} threads")
     if s.get(NO_REP_MOVSB):
         words.append("no `rep movsb`")
     return ", ".join(words)

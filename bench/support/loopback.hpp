@@ -70,25 +70,36 @@ inline int connect_loopback(std::string const& port)
     return prepare_socket(socket);
 }
 
-/// Paces this process's connections to `w.port` at `w.line_rate`. It looks them up among the open
-/// files, because the client does not expose its sockets.
-inline void pace_connections(socket_work const& w)
+/// This process's connections to `w.port`. It looks them up among the open files, because the
+/// libraries do not expose their sockets.
+inline std::vector<int> own_connections(socket_work const& w)
 {
-    if (w.line_rate == 0)
-        return;
-    unsigned paced = 0;
+    std::vector<int> sockets;
     for (auto const& file : std::filesystem::directory_iterator{"/proc/self/fd"}) {
         auto const socket = std::stoi(file.path().filename());
         sockaddr_in peer{};
         socklen_t size = sizeof peer;
         if (::getpeername(socket, reinterpret_cast<sockaddr*>(&peer), &size) == 0
-            && peer.sin_family == AF_INET && std::to_string(ntohs(peer.sin_port)) == w.port) {
-            set_socket_option(socket, SOL_SOCKET, SO_MAX_PACING_RATE, w.line_rate);
-            ++paced;
-        }
+            && peer.sin_family == AF_INET && std::to_string(ntohs(peer.sin_port)) == w.port)
+            sockets.push_back(socket);
     }
-    if (paced == 0)
-        throw std::runtime_error{"--line_rate found no connection to --port"};
+    if (sockets.empty())
+        throw std::runtime_error{"found no connection to --port"};
+    return sockets;
+}
+
+inline void pace_connections(socket_work const& w)
+{
+    if (w.line_rate == 0)
+        return;
+    for (auto const socket : own_connections(w))
+        set_socket_option(socket, SOL_SOCKET, SO_MAX_PACING_RATE, w.line_rate);
+}
+
+/// Both ends see the loss at once.
+inline void cut_connections(socket_work const& w)
+{
+    for (auto const socket : own_connections(w)) checked(::shutdown(socket, SHUT_RDWR), "shutdown");
 }
 
 }  // namespace sluice::bench

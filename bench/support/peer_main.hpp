@@ -59,6 +59,9 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
                                                      {"--port", &w.port},
                                                      {"--through", &w.through},
                                                      {"--tls", &w.tls},
+                                                     {"--websocket", &w.websocket},
+                                                     {"--per_commit", &w.per_commit},
+                                                     {"--threads", &w.threads},
                                                      {"--count", &w.count},
                                                      {"--size", &w.size},
                                                      {"--links", &w.links},
@@ -93,6 +96,8 @@ inline int peer_main(int argc, char** argv, peer_roles const& roles)
         if (w.links == 0 || w.connections == 0 || w.credit == 0 || w.batch == 0 || w.buffer == 0)
             throw std::runtime_error{
                 "--links, --connections, --credit, --batch and --buffer must be positive"};
+        if (w.per_commit == 0 || w.threads == 0)
+            throw std::runtime_error{"--per_commit and --threads must be positive"};
         if (w.durable && (!w.message || w.properties))
             throw std::runtime_error{"--durable needs --message, without --properties"};
         auto const found = roles.find(peer + " " + role);

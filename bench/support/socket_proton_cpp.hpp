@@ -52,6 +52,13 @@ inline std::string proton_cpp_url(socket_work const& w)
     return (w.tls.empty() ? "amqp://" : "amqps://") + broker.host_port + "/" + broker.address;
 }
 
+struct proton_cpp_port_teller final : proton::listen_handler {
+    explicit proton_cpp_port_teller(socket_work const& w) : options{proton_cpp_options(w)} {}
+    void on_open(proton::listener& l) override { say_port(std::to_string(l.port())); }
+    proton::connection_options on_accept(proton::listener&) override { return options; }
+    proton::connection_options options;
+};
+
 class proton_cpp_receiving final : public proton::messaging_handler {
 public:
     explicit proton_cpp_receiving(socket_work const& w) : work_{w}, meter_{w} {}
@@ -69,13 +76,6 @@ public:
     }
 
 private:
-    struct port_teller final : proton::listen_handler {
-        explicit port_teller(socket_work const& w) : options{proton_cpp_options(w)} {}
-        void on_open(proton::listener& l) override { say_port(std::to_string(l.port())); }
-        proton::connection_options on_accept(proton::listener&) override { return options; }
-        proton::connection_options options;
-    };
-
     void on_container_start(proton::container& c) override
     {
         if (work_.through.empty()) {
@@ -102,6 +102,7 @@ private:
             if (body_.size() < work_.size)
                 throw std::runtime_error{"a message arrived truncated"};
         }
+        run_job(work_);
         if (meter_.count())
             all_.set_value();
     }
@@ -113,7 +114,7 @@ private:
     socket_work const& work_;
     socket_meter meter_;
     proton::binary body_;
-    port_teller ports_{work_};
+    proton_cpp_port_teller ports_{work_};
     std::promise<void> all_;
 };
 

@@ -45,6 +45,7 @@ inline client::listener sluice_listen(client::container& container, socket_work 
                                       client::server_handlers const& handlers)
 {
     client::listener_options options;
+    options.websocket = w.websocket;
     if (!w.tls.empty())
         options.tls = {.cert_file = w.tls + "/cert.pem", .key_file = w.tls + "/key.pem"};
     auto listener = container.listen("127.0.0.1", 0, options, handlers);
@@ -61,10 +62,11 @@ inline client::connection sluice_connect(client::container& container, socket_wo
     options.always_limit_unsent = w.always_limit;
     if (!w.through.empty())
         return container.connect(socket_broker{w.through}.url(), options);
+    std::string const scheme = w.websocket ? "ws" : "amqp";
     if (w.tls.empty())
-        return container.connect("amqp://127.0.0.1:" + w.port, options);
+        return container.connect(scheme + "://127.0.0.1:" + w.port, options);
     options.tls.ca_file = w.tls + "/cert.pem";
-    return container.connect("amqps://127.0.0.1:" + w.port, options);
+    return container.connect(scheme + "s://127.0.0.1:" + w.port, options);
 }
 
 /// A durable run has the default options.

@@ -44,9 +44,12 @@ struct socket_work {
     unsigned idle_sessions = 0;
     std::string tls;              // folder with cert.pem and key.pem; empty: plain TCP
     std::uint32_t line_rate = 0;  // bytes a second that the sender's socket transmits; 0: no limit
+    bool websocket = false;       // between our client and our listener
+    unsigned per_commit = 1;      // sends in each transaction
+    unsigned threads = 1;         // of Proton C++'s container, with several connections
     std::uint32_t credit = 1'000;
     std::uint64_t in_flight = 0;   // pending sends; 0: twice the credit, or for Proton no limit
-    std::uint32_t job_us = 0;      // for how long consume() or Proton-C computes on each message
+    std::uint32_t job_us = 0;      // for how long consume() or Proton computes on each message
     std::uint32_t unsent_max = 0;  // TCP_NOTSENT_LOWAT; 0: the client's default, none for others
     bool always_limit = false;     // our client has always_limit_unsent
     bool copies_body = false;      // the engine's sender copies large bodies, as the others must
