@@ -22,8 +22,11 @@ struct OverlappingTransactions : testing::Test {
     {
         boost::asio::cancellation_signal signal;
         auto const done = std::make_shared<std::promise<void>>();
-        start(boost::asio::bind_cancellation_slot(signal.slot(),
-                                                  [done](auto&&...) { done->set_value(); }));
+        // A call that succeeds before the signal is given up by dropping its result.
+        start(boost::asio::bind_cancellation_slot(signal.slot(), [done](auto... results) {
+            std::ignore = std::tuple{std::move(results)...};
+            done->set_value();
+        }));
         std::this_thread::sleep_for(delay);
         signal.emit(boost::asio::cancellation_type::terminal);
         done->get_future().wait();
