@@ -74,7 +74,8 @@ public:
     ///     while (auto const d = from.receive_unless_empty()) d.accept();
     ///
     /// The confirmation takes up to three round trips, or a second on some brokers. Without
-    /// it, as in an outage, the call fails with error::timed_out after `timeout`. Other errors and
+    /// it, as in an outage, the call fails with error::timed_out after `timeout`, or once a
+    /// connected peer has left a drain unanswered for the link's timeout. Other errors and
     /// cancellation: as async_receive(). It turns on a prefetch that drain() has turned off. With
     /// manual credit, it requests one message if no credit is left.
     template <detail::token Token = default_token>
