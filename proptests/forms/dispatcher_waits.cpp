@@ -155,14 +155,8 @@ private:
             due = {};
         else if (event_ == "its deadline")
             due = s_.reconnects ? error::transaction_in_doubt : error::timed_out;
-        // The session can end between the failure of the send and the answer to the rollback.
-        auto const is_overtaken =
-            commit_->code == error::transaction_in_doubt
-            && (event_ == "the session's end" || (event_ == "a cut" && !s_.reconnects));
-        met("excused: an unsent commit is in doubt when its session ends", is_overtaken);
-        require(commit_->code == due || is_overtaken,
-                "A commit that waits for a send has the documented result", commit_->code,
-                " instead of ", due);
+        require(commit_->code == due, "A commit that waits for a send has the documented result",
+                commit_->code, " instead of ", due);
         auto const is_short = event_ == "its deadline" || event_ == "the send's timeout";
         auto const timeout = is_short ? short_timeout : session_timeout;
         require(commit_->idle <= timeout + look_interval + 2 * s_.w.rest_time(),

@@ -148,10 +148,13 @@ void core::begin_commit()
     auto const is_possible = transaction_.is_open() && !transaction_.is_doomed() && can_commit();
     // The rollback after a refused send would count each accept as a failed delivery.
     awaits_sends_ = is_possible && has_work && world_.await_sends();
-    if (!is_possible || (!awaits_sends_ && !retire_all()))
+    auto const is_doomed = !is_possible || (!awaits_sends_ && !retire_all());
+    if (is_doomed)
         world_.doom();
     if (!transaction_.begin_discharge(current_transaction::ending::commit))
         return after_commit();
+    if (is_doomed)
+        transaction_.on_commit_doomed();
     if (!awaits_sends_)
         world_.discharge(current_transaction::ending::commit);
 }
@@ -161,8 +164,10 @@ void core::sends_ended()
     if (!std::exchange(awaits_sends_, false) || closed())
         return;
     for (auto* it = oldest(); it; it = it->after) note_if_retired(*it);
-    if (!retire_all())
+    if (!retire_all()) {
         world_.doom();
+        transaction_.on_commit_doomed();
+    }
     world_.discharge(current_transaction::ending::commit);
 }
 

@@ -74,6 +74,12 @@ bool current_transaction::begin_discharge(ending how) noexcept
     return true;
 }
 
+void current_transaction::on_commit_doomed() noexcept
+{
+    if (state_ == state::discharging)
+        result_ = make_error_code(error::transaction_rolled_back);
+}
+
 void current_transaction::on_discharged(std::error_code why) noexcept
 {
     if (state_ != state::discharging)

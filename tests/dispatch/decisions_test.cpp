@@ -530,6 +530,21 @@ TEST(DispatcherCommit, IsNotInDoubtIfItsSessionEndsWhileItWaitsForItsSends)
     EXPECT_EQ(c.said(), "");
 }
 
+TEST(DispatcherCommit, IsNotInDoubtIfItsSessionEndsAfterASendHasFailed)
+{
+    for (auto const waits : {false, true}) {
+        recorded_core c;
+        prepare(c, receives, "a", 1);
+        c.has_pending_send = waits;
+        c.has_failed_send = !waits;
+        auto const& r = c.begin(commit);
+        c.has_failed_send = true;
+        c->sends_ended();
+        c->session_lost(make_error_code(error::session_ended_by_peer));
+        EXPECT_EQ(r.result, error::transaction_rolled_back) << waits;
+    }
+}
+
 TEST(DispatcherCommit, FailsAfterALossOnlyIfTheLostTransactionHadWork)
 {
     for (std::string_view const work : {"none", "prefetch", "send", "in hand", "delivered"}) {

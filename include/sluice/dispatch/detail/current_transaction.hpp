@@ -37,6 +37,8 @@ public:
     /// Unless it closes, the next declare goes with the discharge.
     /// @returns false if the peer has no transaction to discharge
     bool begin_discharge(ending how) noexcept;
+    /// The commit that has begun will reach the peer as a rollback.
+    void on_commit_doomed() noexcept;
     void on_discharged(std::error_code why) noexcept;
 
     state at() const noexcept { return state_; }
