@@ -15,7 +15,7 @@ from .rounds import MEASUREMENT_ERRORS, Context, Results, best, interleave, medi
 from .servers import Server
 
 NODE = "Sluice node"
-OTHERS = {"ActiveMQ Artemis 2.55": "artemis", "RabbitMQ 4.2": "rabbitmq4"}
+OTHERS = {"ActiveMQ Artemis 2.58": "artemis", "RabbitMQ 4.2": "rabbitmq4"}
 WARM_UP_SECONDS = {"artemis": 15, "rabbitmq4": 1}
 WORK = DEFAULTS | {"size": 100}
 WORKLOADS = Peer(NODE, "socket_bench", "node")

@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'go_current', 'protonj2', 'java', 'rust', 'pyamqp', 'pika', 'native_jms')
+LANGUAGES = ('c', 'cpp', 'python', 'javascript', 'go', 'protonj2', 'java', 'rust', 'pyamqp', 'pika', 'native_jms')
 
 
 def run(*command, cwd=None, **environment):
@@ -60,7 +60,7 @@ def build_alone(language, folder):
         for name in ('client', 'agent', 'listener'):
             source, made = os.path.join(HERE, 'cpp', name + '.cpp'), os.path.join(folder, name)
             if not newer(made, source):
-                run('c++', '-O1', '-std=c++17', '-Wall', '-Wextra', '-o', made, source, '-lqpid-proton-cpp')
+                run('c++', '-O1', '-std=c++23', '-Wall', '-Wextra', '-o', made, source, '-lqpid-proton-cpp')
         return [program]
     if language in ('python', 'pyamqp', 'pika'):
         requirements = os.path.join(HERE, '../azure' if language == 'pyamqp' else language, 'requirements.txt')
@@ -78,7 +78,7 @@ def build_alone(language, folder):
         if not newer(os.path.join(folder, main + '.class'), *(os.path.join(HERE, language, name) for name in names)):
             copy(language, folder)
             shutil.rmtree(os.path.join(folder, 'lib'), ignore_errors=True)
-            run('mvn', '-B', '-q', 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies',
+            run('mvn', '-B', '-q', 'org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies',
                 '-DoutputDirectory=lib', cwd=folder)
             run('javac', '-cp', 'lib/*', *(name for name in names if name.endswith('.java')), cwd=folder)
         return ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dslf4j.internal.verbosity=ERROR',
@@ -87,15 +87,14 @@ def build_alone(language, folder):
         copy(language, folder)
         run('npm', 'ci', '--no-audit', '--no-fund', '--no-update-notifier', cwd=folder)
         return ['node', os.path.join(folder, 'client.js')]
-    if language in ('go', 'go_current'):
+    if language == 'go':
         copy('go', folder)
-        modules = 'go.mod' if language == 'go' else 'current.mod'
-        run('go', 'build', '-modfile', modules, '-o', 'client', '.', cwd=folder, GOFLAGS='-mod=readonly')
+        run('go', 'build', '-o', 'client', '.', cwd=folder, GOFLAGS='-mod=readonly')
         return [program]
     if language == 'rust':
         program = os.path.join(folder, 'target', 'debug', 'client')
         if not shutil.which('cargo'):
-            sys.exit('build.py: the Rust client needs cargo; install a current Rust toolchain')
+            sys.exit('build.py: the Rust client needs cargo; install Rust 1.100 or later')
         run('cargo', 'build', '--locked', '--target-dir', os.path.join(folder, 'target'), cwd=os.path.join(HERE, 'rust'))
         return [program]
     sys.exit('build.py: no client in %s; there are %s' % (language, ', '.join(LANGUAGES)))

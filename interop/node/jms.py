@@ -88,7 +88,7 @@ def build(folder: Path) -> str:
         shutil.rmtree(folder / 'lib', ignore_errors=True)
         folder.mkdir(parents=True, exist_ok=True)
         shutil.copy(SOURCES / 'pom.xml', folder)
-        subprocess.run(['mvn', '-B', '-q', 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies',
+        subprocess.run(['mvn', '-B', '-q', 'org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies',
                         '-DoutputDirectory=lib'], cwd=folder, check=True)
     if any(source.stat().st_mtime > built for source in SOURCES.iterdir()):
         subprocess.run(['javac', *(f'-J{flag}' for flag in QUICK_JVM), '-cp', class_path, '-d', str(folder),

@@ -68,8 +68,7 @@ def probe_client(sluice: str, name: str, folder: pathlib.Path) -> list[Record]:
     if name == 'sluice-client':
         client, version = [str(pathlib.Path(sluice).parents[1] / 'interop' / 'probe_client')], ''
     else:
-        build = CATALOGUE['clients'][name].get('build', name)
-        client = subprocess.check_output([sys.executable, INTEROP / 'clients' / 'build.py', build, folder / name],
+        client = subprocess.check_output([sys.executable, INTEROP / 'clients' / 'build.py', name, folder / name],
                                          text=True).splitlines()
         file, package = CATALOGUE['clients'][name]['pin']
         version = re.findall(package + r'\D+(\d+\.\d+\.\d+)', (INTEROP / file).read_text())[-1]

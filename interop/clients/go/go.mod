@@ -1,5 +1,5 @@
 module sluice.invalid/interop/client
 
-go 1.18
+go 1.27
 
-require github.com/Azure/go-amqp v1.6.0
+require github.com/Azure/go-amqp v1.7.0

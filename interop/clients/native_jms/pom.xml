@@ -9,12 +9,12 @@
     <dependency>
       <groupId>org.apache.activemq</groupId>
       <artifactId>activemq-client</artifactId>
-      <version>6.3.3</version>
+      <version>6.4.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.artemis</groupId>
       <artifactId>artemis-jakarta-client</artifactId>
-      <version>2.55.0</version>
+      <version>2.58.0</version>
     </dependency>
   </dependencies>
 </project>

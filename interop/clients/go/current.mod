@@ -1,5 +1,0 @@
-module sluice.invalid/interop/client
-
-go 1.25
-
-require github.com/Azure/go-amqp v1.7.0
