@@ -35,7 +35,8 @@ std::optional<opened_links> try_open(request_peer& peer, std::string const& name
     opened_links seen;
     std::optional<client::link_request> held;
     peer.on_link = [&](client::link_request const& asked) {
-        (asked.peer_sends() ? seen.sender : seen.receiver) = {asked.source(), asked.target()};
+        (asked.peer_sends() ? seen.sender : seen.receiver) =
+            termini{asked.source(), asked.target()};
         if (event == "accepted" || --links_left > 0)
             peer.accept(asked);
         else if (event == "refused")

@@ -62,8 +62,9 @@ error own(std::optional<std::string>& to, raw_value address)
 
 void own(std::optional<symbol_string>& to, symbol from)
 {
-    to.reset();
-    if (!from.text.empty())
+    if (from.text.empty())
+        to.reset();
+    else
         to.emplace().text = from.text;
 }
 
