@@ -1,5 +1,5 @@
 # Sluice: one library target per layer, and their tests when this is the top-level project.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 # Before project(), which gives it a value: somebody who asks for no build type wants a fast library.
 if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR
    AND NOT DEFINED CMAKE_BUILD_TYPE AND NOT DEFINED ENV{CMAKE_BUILD_TYPE})

@@ -8,7 +8,7 @@ SHA256 := 7680d607cf6e9684f97bf5b2ba16cda7d8512aab9e4ff78f98d44a4644fc819a
 SOURCE := python_qpid_proton-$(VERSION)
 # Callgrind cannot run AVX-512.
 OPTIMISE := -O3 -flto=auto -march=native $(if $(filter x86_64,$(shell uname -m)),-mno-avx512f)
-COMPILE = g++ -std=c++20 -DNDEBUG -MMD -MP -isystem $(SOURCE)/include -o $@ $< $(filter %.o,$^)
+COMPILE = g++ -std=c++23 -DNDEBUG -MMD -MP -isystem $(SOURCE)/include -o $@ $< $(filter %.o,$^)
 
 .DELETE_ON_ERROR:
 

@@ -1,7 +1,7 @@
 # The benchmark driver, and a tiny run of each TCP case. Proton-C 0.40 is left to ./dev bench.
 if(TARGET bench_socket_bench)
     add_library(bench_slow_sync MODULE EXCLUDE_FROM_ALL ${CMAKE_CURRENT_LIST_DIR}/support/slow_sync.cpp)
-    target_compile_features(bench_slow_sync PRIVATE cxx_std_20)
+    target_compile_features(bench_slow_sync PRIVATE cxx_std_23)
     set_target_properties(bench_slow_sync PROPERTIES
         PREFIX "" OUTPUT_NAME slow_sync LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bench)
     add_dependencies(benchmarks bench_slow_sync)

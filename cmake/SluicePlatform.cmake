@@ -21,8 +21,10 @@ if(MINGW)
     endif()
 endif()
 
-# Warnings and other flags for our own code. They are PRIVATE, so they do not reach a user's targets.
+# The language standard, warnings and other flags for our own code. They are PRIVATE, so they do not reach a user's
+# targets: the public headers need only C++20.
 function(sluice_set_warnings target)
+    target_compile_features(${target} PRIVATE cxx_std_23)
     if(MSVC)
         # C5030 and C4848: unknown attributes, such as [[gnu::cold]].
         target_compile_options(${target} PRIVATE /W3 /wd5030 /wd4848 /bigobj /utf-8 /permissive-)
@@ -33,6 +35,10 @@ function(sluice_set_warnings target)
     # g++ 12 mistakes an optimised `"text" + std::string` for an overlapping copy (GCC bug 105651).
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
         target_compile_options(${target} PRIVATE -Wno-restrict)
+    endif()
+    # g++ 16 inlines only one of the operators new and delete of Asio's coroutine frames, and then reports a mismatch.
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND target MATCHES "^sluice_(rabbitmq|azure|tools)$|^bench_")
+        target_compile_options(${target} PRIVATE -Wno-mismatched-new-delete)
     endif()
     if(WIN32)
         target_compile_definitions(${target} PRIVATE NOMINMAX WIN32_LEAN_AND_MEAN _WIN32_WINNT=0x0A00

@@ -28,7 +28,6 @@ function(sluice_add_precompiled target)
     file(CONFIGURE OUTPUT precompiled.cpp CONTENT "")
     add_library(${target} OBJECT EXCLUDE_FROM_ALL ${PROJECT_BINARY_DIR}/precompiled.cpp)
     set_target_properties(${target} PROPERTIES CXX_EXTENSIONS OFF)
-    target_compile_features(${target} PRIVATE cxx_std_20)
     target_compile_options(${target} PRIVATE -O0)
     target_link_libraries(${target} PRIVATE Boost::headers)
     sluice_set_warnings(${target})
@@ -56,7 +55,7 @@ function(sluice_add_harder_defaults target)
 endfunction()
 sluice_add_harder_defaults(sluice_harder_defaults)
 
-# A program of our own: warnings, C++20, and the folder of its kind as the place of the file.
+# A program of our own: warnings, C++23, and the folder of its kind as the place of the file.
 function(sluice_add_program target)
     cmake_parse_arguments(PARSE_ARGV 1 program "" "NAME;FOLDER" "SOURCES;LIBRARIES")
     add_executable(${target} ${program_SOURCES})
@@ -64,7 +63,6 @@ function(sluice_add_program target)
         CXX_EXTENSIONS OFF
         OUTPUT_NAME ${program_NAME}
         RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/${program_FOLDER})
-    target_compile_features(${target} PRIVATE cxx_std_20)
     target_link_libraries(${target} PRIVATE ${program_LIBRARIES})
     if(TARGET sluice_relay AND NOT target MATCHES "^(example|fuzz|sluice_(codec|engine|audit))_")
         target_link_libraries(${target} PRIVATE sluice_relay)
@@ -435,7 +433,7 @@ if(SLUICE_BENCH AND layers)
         set_target_properties(bench_${name} PROPERTIES EXCLUDE_FROM_ALL ON)
         add_dependencies(benchmarks bench_${name})
         add_test(NAME bench.syntax.${name} COMMAND_EXPAND_LISTS
-            COMMAND ${cached_compiler} -std=c++20 -fsyntax-only ${source}
+            COMMAND ${cached_compiler} -std=c++23 -fsyntax-only ${source}
                 "$<TARGET_PROPERTY:bench_${name},COMPILE_OPTIONS>"
                 "-I$<JOIN:$<TARGET_PROPERTY:bench_${name},INCLUDE_DIRECTORIES>,;-I>"
                 "-D$<JOIN:NDEBUG;$<TARGET_PROPERTY:bench_${name},COMPILE_DEFINITIONS>,;-D>")

@@ -3,8 +3,11 @@
 #
 # A requirement has the name of its Debian package. In a name, CLANG stands for the version of clang.
 # The names boost and jdk stand for any version that is recent enough.
+#
+# Debian 12's g++, CMake and Python build everything and run the quick tier. The brokers, the clients of other libraries
+# and the other tests need current toolchains.
 
-boost_minor_min=81 gcc_min=12 clang_min=16 jdk_min=17
+boost_minor_min=81 gcc_min=12 clang_min=16 jdk_min=25 maven_min=3.10 go_min=1.27 node_min=26 python_current=3.15
 
 has() { command -v "$1" >/dev/null; }
 has_apt() { has apt-get && has dpkg-query; }
@@ -69,6 +72,7 @@ is_usable() {
         g++)                      is_at_least $gcc_min g++ -dumpversion ;;
         cmake)                    is_at_least 3.25 cmake --version ;;
         python3)                  is_at_least 3.11 python3 --version ;;
+        current-python)           is_at_least $python_current python3 --version ;;
         clang-CLANG | libclang-*) installed_clang ;;
         clang-*-CLANG)            is_at_least $clang_min "$(clang_tool "${1%-CLANG}")" --version ;;
         llvm-CLANG)               clang_tool llvm-symbolizer ;;
@@ -98,10 +102,10 @@ is_usable() {
         amqp-specs)               [ -d /usr/share/amqp ] ;;
         googletest)               [ -d /usr/src/googletest ] ;;
         dpkg-dev)                 has dpkg-shlibdeps ;;
-        golang-go)                has go ;;
-        maven)                    has "${MVN:-mvn}" ;;
+        golang-go)                is_at_least $go_min go version ;;
+        maven)                    is_at_least $maven_min "${MVN:-mvn}" -B --version ;;
         ninja-build)              has ninja ;;
-        nodejs)                   has node ;;
+        nodejs)                   is_at_least $node_min node --version ;;
         procps)                   has ps ;;
         tinyproxy-bin)            has tinyproxy ;;
         *)                        has "$1" ;;
@@ -109,7 +113,7 @@ is_usable() {
 }
 
 # Toolchains are often installed without apt, and their versions matter.
-is_toolchain() { [[ $1 =~ ^(boost|jdk|g\+\+|cmake|python3|maven|nodejs|npm|golang-go)$ ]]; }
+is_toolchain() { [[ $1 =~ ^(boost|jdk|g\+\+|cmake|python3|current-python|maven|nodejs|npm|golang-go)$ ]]; }
 
 is_present() {
     if is_toolchain "$1" || ! has_apt; then
@@ -121,18 +125,27 @@ is_present() {
     fi
 }
 
+# offers_at_least PACKAGE VERSION: prints the package's name if apt would install that version or a later one.
+offers_at_least() {
+    [[ $(LC_ALL=C apt-cache policy "$1" 2>/dev/null) =~ Candidate:\ ([0-9]+:)?([0-9.]+) ]] &&
+        is_at_least "$2" echo "${BASH_REMATCH[2]}" && echo "$1"
+}
+
 # package_for REQUIREMENT: fails if apt offers none that would meet it.
 package_for() {
     local version
     case $1 in
-        boost)   version=$(offered_version libboost-dev libboost1. -dev $boost_minor_min) &&
-                     echo "libboost1.$version-dev" ;;
-        jdk)     version=$(offered_version default-jdk-headless openjdk- -jdk-headless $jdk_min) &&
-                     [[ -z ${JAVA_HOME:-} || $JAVA_HOME = /usr/lib/jvm/* ]] && echo "openjdk-$version-jdk-headless" ;;
-        g++)     [[ ! $(LC_ALL=C apt-cache depends g++) =~ Depends:\ g\+\+-([0-9]+) || ${BASH_REMATCH[1]} -ge $gcc_min ]] &&
-                     is_offered g++ && echo g++ ;;
-        *CLANG*) version=$(chosen_clang) && package_for "${1/CLANG/$version}" ;;
-        *)       is_offered "$1" && echo "$1" ;;
+        boost)     version=$(offered_version libboost-dev libboost1. -dev $boost_minor_min) &&
+                       echo "libboost1.$version-dev" ;;
+        jdk)       version=$(offered_version default-jdk-headless openjdk- -jdk-headless $jdk_min) &&
+                       [[ -z ${JAVA_HOME:-} || $JAVA_HOME = /usr/lib/jvm/* ]] && echo "openjdk-$version-jdk-headless" ;;
+        g++)       [[ ! $(LC_ALL=C apt-cache depends g++) =~ Depends:\ g\+\+-([0-9]+) || ${BASH_REMATCH[1]} -ge $gcc_min ]] &&
+                       is_offered g++ && echo g++ ;;
+        maven)     offers_at_least maven $maven_min ;;
+        golang-go) offers_at_least golang-go $go_min ;;
+        nodejs)    offers_at_least nodejs $node_min ;;
+        *CLANG*)   version=$(chosen_clang) && package_for "${1/CLANG/$version}" ;;
+        *)         is_offered "$1" && echo "$1" ;;
     esac
 }
 
@@ -140,13 +153,17 @@ describe() {
     local name
     for name; do
         case $name in
-            boost)      name="the headers of Boost 1.$boost_minor_min or later" ;;
-            jdk)        name="a JDK, $jdk_min or later (in JAVA_HOME, if that is set)" ;;
-            g++)        name="g++ $gcc_min or later, as the command g++" ;;
-            cmake)      name='CMake 3.25 or later' ;;
-            python3)    name='Python 3.11 or later' ;;
-            libssl-dev) name='libssl-dev (OpenSSL 3 or later)' ;;
-            *CLANG*)    name="${name/-CLANG/} $clang_min or later" ;;
+            boost)          name="the headers of Boost 1.$boost_minor_min or later" ;;
+            jdk)            name="a JDK, $jdk_min or later (in JAVA_HOME, if that is set)" ;;
+            maven)          name="Maven $maven_min or later" ;;
+            golang-go)      name="Go $go_min or later" ;;
+            nodejs)         name="Node.js $node_min or later" ;;
+            g++)            name="g++ $gcc_min or later, as the command g++" ;;
+            cmake)          name='CMake 3.25 or later' ;;
+            python3)        name='Python 3.11 or later' ;;
+            current-python) name="Python $python_current or later, as the command python3" ;;
+            libssl-dev)     name='libssl-dev (OpenSSL 3 or later)' ;;
+            *CLANG*)        name="${name/-CLANG/} $clang_min or later" ;;
         esac
         printf '\n  %s' "$name"
     done

@@ -33,15 +33,15 @@ def chosen(offered, defaults, **programs):
 
 class Packages(unittest.TestCase):
     OFFERED = ('libboost1.74-dev libboost1.88-dev libboost1.81-dev clang-9 clang-14 clang-19 clang-16 clang-tools-15 '
-               'openjdk-11-jdk-headless openjdk-21-jdk-headless openjdk-17-jdk-headless')
+               'openjdk-17-jdk-headless openjdk-27-jdk-headless openjdk-25-jdk-headless')
 
     def test_recent_defaults_are_used(self):
-        defaults = 'libboost1.88-dev clang-19 openjdk-21-jdk-headless'
+        defaults = 'libboost1.88-dev clang-19 openjdk-27-jdk-headless'
         self.assertEqual(chosen(self.OFFERED, defaults), defaults.split())
 
     def test_old_defaults_give_way_to_the_lowest_suitable_version(self):
-        self.assertEqual(chosen(self.OFFERED, 'libboost1.74-dev clang-14 openjdk-11-jdk-headless'),
-                         ['libboost1.81-dev', 'clang-16', 'openjdk-17-jdk-headless'])
+        self.assertEqual(chosen(self.OFFERED, 'libboost1.74-dev clang-14 openjdk-17-jdk-headless'),
+                         ['libboost1.81-dev', 'clang-16', 'openjdk-25-jdk-headless'])
 
     def test_an_installed_clang_is_kept(self):
         self.assertIn('clang-19', chosen(self.OFFERED, 'clang-16', **{'clang++-19': ''}))
@@ -83,6 +83,16 @@ class Packages(unittest.TestCase):
         self.assertEqual(done.returncode, 1)
         self.assertIn('g++ 12 or later', done.stdout)
 
+    def test_an_old_toolchain_is_named_and_not_installed_again(self):
+        for name, program, old, new, text in (('maven', 'mvn', 'Apache Maven 3.8.7', 'Apache Maven 3.10.3', 'Maven 3.10'),
+                                              ('golang-go', 'go', 'go version go1.19.8', 'go version go1.27.5', 'Go 1.27'),
+                                              ('nodejs', 'node', 'v18.20.4', 'v26.1.0', 'Node.js 26')):
+            done = run(f'need {name}', {**APT, program: f'echo {old}'}, OFFERED=name)
+            self.assertEqual(done.returncode, 1)
+            self.assertIn(f'{text} or later', done.stdout)
+            self.assertNotIn('apt-get install', done.stdout)
+            self.assertEqual(run(f'need {name}', {**APT, program: f'echo {new}'}).returncode, 0)
+
     def test_nothing_is_installed_if_java_home_would_hide_it(self):
         done = run('need make jdk', APT, OFFERED=f'make {self.OFFERED}', JAVA_HOME='/missing')
         self.assertEqual(done.returncode, 1)
@@ -99,7 +109,7 @@ class Packages(unittest.TestCase):
     def test_without_apt_everything_missing_is_named_before_the_build(self):
         done = run('./dev test all', {'cmake': 'echo cmake version 3.22.1', 'ninja': '', 'javac': 'echo javac 11.0.2'})
         self.assertEqual(done.returncode, 1)
-        for name in ('CMake 3.25', 'g++ 12', 'Boost 1.81', 'JDK, 17', 'librapidcheck-dev', 'golang-go'):
+        for name in ('CMake 3.25', 'g++ 12', 'Boost 1.81', 'JDK, 25', 'librapidcheck-dev', 'Go 1.27', 'Python 3.15'):
             self.assertIn(name, done.stdout)
         self.assertNotRegex(done.stdout, 'ninja|build release')
 

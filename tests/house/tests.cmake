@@ -22,9 +22,11 @@ add_test(NAME house.system_packages
     COMMAND Python3::Interpreter -B -m unittest packages_test WORKING_DIRECTORY ${house})
 set_tests_properties(house.system_packages PROPERTIES LABELS house TIMEOUT 60)
 if(TARGET sluice_redis)
-    add_test(NAME house.another_compiler
-        COMMAND Python3::Interpreter -B ${PROJECT_SOURCE_DIR}/tests/matrix/parse.py ${PROJECT_BINARY_DIR})
-    set_tests_properties(house.another_compiler PROPERTIES LABELS install TIMEOUT 1200 SKIP_RETURN_CODE 77)
+    foreach(version IN ITEMS 12 14)
+        add_test(NAME house.another_compiler.${version} COMMAND Python3::Interpreter -B
+            ${PROJECT_SOURCE_DIR}/tests/matrix/parse.py ${PROJECT_BINARY_DIR} --version ${version})
+        set_tests_properties(house.another_compiler.${version} PROPERTIES LABELS install TIMEOUT 1200 SKIP_RETURN_CODE 77)
+    endforeach()
 endif()
 
 # The specification of the state machines is what the engine's tables say.
@@ -90,7 +92,7 @@ find_library(SLUICE_PROTON_CPP_LIBRARY qpid-proton-cpp)
 mark_as_advanced(SLUICE_PROTON_CPP_INCLUDE_DIR SLUICE_PROTON_CPP_LIBRARY)
 if(TARGET example_from_proton AND SLUICE_PROTON_CPP_INCLUDE_DIR AND SLUICE_PROTON_CPP_LIBRARY)
     add_executable(example_proton_idioms ${PROJECT_SOURCE_DIR}/examples/proton/idioms.cpp)
-    target_compile_features(example_proton_idioms PRIVATE cxx_std_20)
+    target_compile_features(example_proton_idioms PRIVATE cxx_std_23)
     target_include_directories(example_proton_idioms SYSTEM PRIVATE ${SLUICE_PROTON_CPP_INCLUDE_DIR})
     target_link_libraries(example_proton_idioms PRIVATE ${SLUICE_PROTON_CPP_LIBRARY})
     if(TARGET sluice_command)

@@ -88,7 +88,7 @@ class ClangTidy:
         with tempfile.NamedTemporaryFile('w', dir=self.build, suffix='.cpp') as unit:
             unit.write(self.unit(files))
             unit.flush()
-            done = subprocess.run([*command, unit.name, '--', '-std=c++20', '-w', *self.flags],
+            done = subprocess.run([*command, unit.name, '--', '-std=c++2b', '-w', *self.flags],
                                   capture_output=True, text=True)
         found = [(os.path.normpath(name), check) for name, check in FINDING.findall(done.stdout)]
         broken = {name for name, check in found if check == 'clang-diagnostic-error'}

@@ -1,4 +1,4 @@
-"""Parses the library with a g++ between the oldest and the newest supported one. Warnings are errors.
+"""Parses the library with the g++ of Debian 12 or that of Debian 13. Warnings are errors.
 
 All sources form one translation unit, which starts with every standard header. That is quick, and exposes unqualified
 calls that argument-dependent lookup would give to the standard library.
@@ -16,22 +16,29 @@ ROOT = Path(__file__).resolve().parents[2]
 JSON_SOURCES = ('json.cpp', 'json_tree.cpp')
 
 
+def compiler(version: int) -> list[str]:
+    if version == 12:
+        return ['g++-12']
+    prefix = toolchains.conda(f'gcc{version}')
+    return [f'{prefix}/bin/{toolchains.CONDA_GCC}', f'-isystem{prefix}/include',
+            f'-isystem{toolchains.conda("linux-64")}/include']
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('build', type=Path, help='a configured build folder, for its generated headers')
-    parser.add_argument('--version', type=int, default=14, choices=toolchains.BOOST_OF_GCC)
+    parser.add_argument('--version', type=int, default=14, choices=(12, *toolchains.BOOST_OF_GCC))
     options = parser.parse_args()
-    if not shutil.which('micromamba'):
-        print(f'skipped: requires micromamba, to install g++ {options.version}')
+    needed = 'g++-12' if options.version == 12 else 'micromamba'
+    if not shutil.which(needed):
+        print(f'skipped: requires {needed}')
         return 77
-    prefix = toolchains.conda(f'gcc{options.version}')
     sources = [path for path in sorted(ROOT.glob('src/**/*.cpp')) if path.name not in JSON_SOURCES]
     unit = '#include <bits/stdc++.h>\n' + ''.join(f'#include "{path}"\n' for path in sources)
-    command = [f'{prefix}/bin/{toolchains.CONDA_GCC}', '-std=c++20', '-fsyntax-only', '-Wall', '-Wextra', '-Wpedantic',
+    command = [*compiler(options.version), '-std=c++23', '-fsyntax-only', '-Wall', '-Wextra', '-Wpedantic',
                '-Wconversion', '-Werror', '-Wno-subobject-linkage', f'-I{ROOT}/include', f'-I{ROOT}/src',
-               f'-I{options.build}/generated', f'-isystem{prefix}/include',
-               f'-isystem{toolchains.conda("linux-64")}/include']
-    file = options.build / 'whole_library.cpp'
+               f'-I{options.build}/generated']
+    file = options.build / f'whole_library_{options.version}.cpp'
     file.write_text(unit)
     launcher = ['ccache'] if shutil.which('ccache') else []
     return subprocess.run([*launcher, *command, file], check=False).returncode

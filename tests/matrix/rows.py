@@ -143,14 +143,14 @@ def on_bare_debian(suite: str, script: str, compiler: str = 'g++') -> str:
 
 
 def debian_12(_: Path) -> Outcome:
-    toolchain = on_bare_debian('bookworm', """./dev demo; ./dev setup
-        for client in go javascript python; do python3 interop/clients/build.py $client build/clients/$client; done""")
-    return toolchain, 'Tested: `./dev demo` and `./dev setup`; the clients in Go, JavaScript and Python build'
+    toolchain = on_bare_debian('bookworm', './dev demo')
+    return toolchain, 'Tested: `./dev demo`'
 
 
 def debian_13(_: Path) -> Outcome:
-    toolchain = on_bare_debian('trixie', 'export SLUICE_WERROR=ON; ./dev demo; ./dev test all')
-    return toolchain, 'Tested: `./dev demo` and `./dev test all`, which skips RabbitMQ and what needs micromamba'
+    toolchain = on_bare_debian('trixie', 'export SLUICE_WERROR=ON; ./dev demo; ./dev build release; '
+                               'ctest --preset release -L "unit|property" -j "$(nproc)"')
+    return toolchain, 'Built: everything. Tested: `./dev demo`, and the unit and property tests'
 
 
 def debian_13_clang(_: Path) -> Outcome:

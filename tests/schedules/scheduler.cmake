@@ -19,7 +19,7 @@ endif()
 add_library(sluice_scheduler OBJECT ${CMAKE_CURRENT_LIST_DIR}/scheduler.cpp
     ${CMAKE_CURRENT_LIST_DIR}/replaced_sockets.cpp ${CMAKE_CURRENT_LIST_DIR}/replaced_threads.cpp)
 set_target_properties(sluice_scheduler PROPERTIES CXX_EXTENSIONS OFF)
-target_compile_features(sluice_scheduler PRIVATE cxx_std_20)
+target_compile_features(sluice_scheduler PRIVATE cxx_std_23)
 target_compile_options(sluice_scheduler PRIVATE -O1)
 target_include_directories(sluice_scheduler PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(sluice_scheduler PUBLIC ${CMAKE_DL_LIBS})
