@@ -81,7 +81,9 @@ def build_alone(language, folder):
             run('mvn', '-B', '-q', 'org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies',
                 '-DoutputDirectory=lib', cwd=folder)
             run('javac', '-cp', 'lib/*', *(name for name in names if name.endswith('.java')), cwd=folder)
+        # Without the two permissions, the JVM writes warnings about Netty into the client's output.
         return ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dslf4j.internal.verbosity=ERROR',
+                '--sun-misc-unsafe-memory-access=allow', '--enable-native-access=ALL-UNNAMED',
                 '-cp', '%s:%s/lib/*' % (folder, folder), main]
     if language == 'javascript':
         copy(language, folder)
