@@ -9,6 +9,8 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #else
+#include <coroutine>  // g++ checks a template's co_await even if nothing instantiates it.
+
 namespace boost::asio {
 #ifdef BOOST_ASIO_VERSION_NAMESPACE
 inline namespace BOOST_ASIO_VERSION_NAMESPACE {
@@ -17,7 +19,7 @@ inline namespace BOOST_ASIO_VERSION_NAMESPACE {
 template <class T, class Executor = any_io_executor>
 class awaitable;
 template <class Executor = any_io_executor>
-struct use_awaitable_t;
+struct use_awaitable_t {};  // complete, because overloads have it as their default
 
 #ifdef BOOST_ASIO_VERSION_NAMESPACE
 }
