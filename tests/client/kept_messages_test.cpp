@@ -171,6 +171,34 @@ TEST(KeptMessages, AHandlerThatGivesUpRejectsOnePrefetchAndFewMoreInAnOutage)
     }
 }
 
+TEST(KeptMessages, InvalidMessagesInAnOutageDoNotSpeedUpTheRejectionOfGoodOnes)
+{
+    std::mt19937 random{test::test_seed()};
+    for (int run = 0; run < 30; ++run) {
+        auto const one_in = 2 + random() % 100;
+        auto const tries = 1 + random() % 20;
+        std::size_t good_rejected = 0;
+        receiver_model r{.handler = [&](key id, std::size_t failures, clock_time) {
+            if (id % one_in == 0)
+                return result::rejects;
+            good_rejected += failures == tries ? 1 : 0;
+            return failures == tries ? result::rejects : result::fails;
+        }};
+        r.run_for(90s);
+        EXPECT_LE(good_rejected, r.prefetch + 30) << one_in << ' ' << tries;
+    }
+}
+
+TEST(KeptMessages, InvalidMessagesBehindAFullPrefetchOfFailingOnesAreNotDelayed)
+{
+    receiver_model r{
+        .handler = [](key id, std::size_t,
+                      clock_time) { return id < 100 ? result::fails : result::rejects; },
+        .backlog = 5'000};
+    r.run_for(1s);
+    EXPECT_EQ(r.rejected, 4'900U);
+}
+
 TEST(KeptMessages, MessagesFlowUntilAStallIsReportedWithinTheLimits)
 {
     std::mt19937 random{test::test_seed()};

@@ -37,8 +37,8 @@ void kept_messages::on_failure(key id, std::size_t bytes, clock_time started, cl
 bool kept_messages::on_end(key id, ending how, clock_time now)
 {
     auto const kept = messages_.extract(id);
-    // A message that is refused at its first try shows that the handler works.
-    auto const is_success = how == ending::succeeded || (how == ending::given_up && !kept);
+    // A message that is refused at its first try is invalid, and says nothing about the backend.
+    auto const is_success = how == ending::succeeded;
     if (is_success) {
         outage_.on_success(outage_.next_event());
         share_.on_success(now);
