@@ -139,5 +139,22 @@ TEST_F(BrokerJResponder, BacksOffWhenItsHandlerRejects)
     }});
 }
 
+struct BrokerJRejections : rig, testing::Test {};
+
+TEST_F(BrokerJRejections, DoNotStarveAReceiverOfAQueueWithoutADeliveryLimit)
+{
+    auto const to = connection.open_sender(queue);
+    for (int i = 0; i < 8; ++i) to.send("bad").or_throw();
+    to.send("good").or_throw();
+    auto const from = connection.open_receiver(queue, {.credit_window = 4});
+    for (int calls = 0; calls < 5'000; ++calls) {
+        auto const d = from.receive(30s);
+        if (d.message().body_text() == "good")
+            return d.accept();
+        d.reject();
+    }
+    FAIL() << "only the rejected messages came";
+}
+
 }  // namespace
 }  // namespace sluice::test::requests

@@ -9,9 +9,6 @@ namespace {
 
 using client::detail::delivery_core;
 
-/// Beyond this delivery count, the queue probably has no delivery limit.
-constexpr std::uint32_t prompt_rejections_max = 128;
-
 std::uint32_t count_by_peer(message const& m)
 {
     return m.what.attempts() - delivery_core::of(m.what).local_failures.load();
@@ -178,14 +175,12 @@ bool runner::screen(item& it)
     auto const past = returns_.recall(key_of(m), count, clock::now());
     if (!past)
         return true;
-    auto& held = delivery_core::of(m.what);
     if (past->is_rejected) {
-        held.paced = count >= prompt_rejections_max;
         std::ignore = m.what.try_reject();
         return false;
     }
     m.failures = past->failures;
-    held.local_failures = past->attempts - std::min(past->attempts, count);
+    delivery_core::of(m.what).local_failures = past->attempts - std::min(past->attempts, count);
     return true;
 }
 

@@ -146,6 +146,11 @@ std::error_code delivery_core::answer(outcome_kind kind, bytes encoded_state,
         return make_error_code(error::invalid_state);
     if (auto const refused = claim())
         return refused;
+    // Beyond this delivery count, the queue probably has no delivery limit.
+    constexpr std::uint32_t prompt_rejections_max = 128;
+    if (kind == outcome_kind::rejected && link->source().profile().redelivers_rejected
+        && attempts() - local_failures.load(std::memory_order_relaxed) >= prompt_rejections_max)
+        paced = true;
     outcome = kind;
     transaction = std::move(in);
     has_transaction.store(transaction != nullptr, std::memory_order_release);
