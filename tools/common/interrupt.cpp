@@ -32,9 +32,13 @@ void interrupt::wait()
         if (ec)
             return;
         if (number == SIGINT || number == SIGTERM) {
+            // GNU timeout signals its child and then its process group, which is one request.
+            repeat_timer_.expires_after(std::chrono::milliseconds{100});
+            repeat_timer_.async_wait([this](boost::system::error_code) {
+                signals_.remove(SIGINT);
+                signals_.remove(SIGTERM);
+            });
             raise();
-            signals_.remove(SIGINT);
-            signals_.remove(SIGTERM);
             return;
         }
         if (!hangup_.exchange(true))

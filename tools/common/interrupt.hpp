@@ -3,6 +3,7 @@
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/signal_set.hpp>
+#include <boost/asio/steady_timer.hpp>
 
 #include <array>
 #include <atomic>
@@ -17,8 +18,8 @@ namespace sluice::tools {
 /// How often somebody who waits looks around.
 inline constexpr std::chrono::milliseconds glance{100};
 
-/// Watches SIGINT and SIGTERM on a thread of its own. The first one is taken note of; from then on
-/// they do what they do without this, so that a second Ctrl-C ends the program at once.
+/// Watches SIGINT and SIGTERM on a thread of its own. The first one requests a stop. After 0.1 s
+/// they have their default action again, so that a second Ctrl-C ends the program at once.
 /// Thread-safe.
 class interrupt {
 public:
@@ -52,6 +53,7 @@ private:
     std::function<void()> action_;  // guarded by it
     boost::asio::io_context io_{1};
     boost::asio::signal_set signals_{io_, SIGINT, SIGTERM};
+    boost::asio::steady_timer repeat_timer_{io_};
     std::thread thread_;
 };
 
