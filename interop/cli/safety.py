@@ -712,6 +712,24 @@ class Embedded(Shell):
         self.finish(receiver)
         self.assertEqual([int(job) for job in done + self.values()], list(range(100, 200)))
 
+    def test_a_signal_that_comes_twice_as_from_gnu_timeout_is_one_request(self) -> None:
+        judged = 0
+        while judged < 3:
+            self.sh("sluice send $Q -b 12")
+            receiver = self.start("exec sluice recv $Q")
+            receiver.stdout.read(1)
+            began = time.monotonic()
+            receiver.terminate()
+            time.sleep(0.01)
+            receiver.terminate()
+            is_prompt = time.monotonic() - began < 0.1
+            receiver.stdout.read()
+            receiver.wait(PATIENCE)
+            left = self.values()
+            if is_prompt:
+                self.assertEqual((receiver.returncode, left), (0, []))
+                judged += 1
+
     def test_a_reader_that_waits_for_the_exit_does_not_hang(self) -> None:
         runs = []
         for size in 10, 200_000:  # The larger one blocks the write.
@@ -1601,6 +1619,22 @@ class BrokerJ(Shell):
             time.sleep(0.2)
             peaks.append(int(Path(f"/proc/{process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) // 1024)
         return peaks[-1]
+
+    def test_a_late_reader_loses_nothing_of_a_queue_that_ends_with_its_consumer(self) -> None:
+        self.declare(lifetimePolicy="DELETE_ON_NO_OUTBOUND_LINKS")
+        self.declare(".large", lifetimePolicy="DELETE_ON_NO_OUTBOUND_LINKS")
+        self.sh("seq 100 | sluice send $Q -; printf '%0200000d\\n' 0 | sluice send $Q.large -")
+        late = [self.start(f"sluice recv {source} -t 2 | (sleep 8; wc {unit})")
+                for source, unit in (("$Q -c 100", "-l"), ("$Q.large -c 1", "-c"))]
+        self.assertEqual([self.finish(receiver) for receiver in late], [b"100\n", b"200001\n"])
+
+    def test_a_reader_that_waits_for_the_exit_does_not_hang_once_all_is_written(self) -> None:
+        self.declare()
+        self.sh("seq 2 | sluice send $Q -")
+        receiver = self.start("exec sluice recv $Q -c 1 -t 2")
+        receiver.wait(PATIENCE)
+        self.finish(receiver, 1, "read it before you wait")
+        self.assertEqual(self.values(), ["1", "2"])
 
     def test_a_drain_whose_output_stalls_buffers_only_a_window(self) -> None:
         self.declare()

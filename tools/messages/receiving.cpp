@@ -98,7 +98,7 @@ public:
         if (!lines_file.empty())
             out_.note("writing to the file " + lines_file);
         stop_.emplace();
-        output_->limit_waits(stop_->token(), s_.timeout, [this] { return source_redelivers(); });
+        output_->limit_waits(stop_->token(), s_.timeout, [this] { return can_end_unread(); });
         began_ = last_ = clock::now();
         inspector_.emplace(inspected_source());
         if (streamed())
@@ -140,14 +140,15 @@ private:
                || granted.distribution_mode == "copy";
     }
 
-    /// Whether the source outlasts this command, and has the unaccepted messages for the next.
-    bool source_redelivers() const
+    /// Whether giving up on the reader loses nothing. A queue may end with its consumer, and only
+    /// RabbitMQ 4 and the embedded broker tell. Elsewhere, the pipe must have all that was wanted.
+    bool can_end_unread() const
     {
         if (has_presettled_ || reads_topic() || client::detail::is_exchange({.address = address_})
             || (s_.peer.capabilities.empty() && is_unnamed_topic(connection_, address_)))
             return false;
         if (!rabbitmq::is_supported(broker_))
-            return true;
+            return has_written_all_ || is_sluice_node(broker_);
         auto const queue = find_rabbitmq_queue(connection_, address_);
         return queue && !queue->exclusive && !queue->auto_delete && queue->type != "stream";
     }
@@ -587,8 +588,11 @@ private:
     void complete_output()
     {
         try {
-            if (!has_failed_)
+            if (!has_failed_) {
+                output_->flush();
+                has_written_all_ = true;
                 confirm_down_to(0);
+            }
         } catch (std::exception const& e) {
             fail_output(e);
         }
@@ -722,6 +726,7 @@ private:
     /// A note in the same pipe would wait unread too, and look like the output of another writer.
     bool told_of_reader_ = platform::errors_share_output_pipe();
     bool has_presettled_ = false;
+    bool has_written_all_ = false;
     std::unique_ptr<client::container> container_;
     client::connection connection_;
     client::remote_open broker_;
