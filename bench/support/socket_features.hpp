@@ -42,7 +42,9 @@ inline void sluice_reconnect(socket_work const& w)
     auto const m = build_plain(w);
     client::container container{{.log_threshold = client::log_level::error}};
     client::connection_options options;
-    options.reconnect.emplace().initial_delay = {};  // Proton's first attempt has no delay either.
+    // Proton reconnects at once. Sluice would back off, because each connection lasts so briefly.
+    options.reconnect.emplace().max_delay = {};
+    options.reconnect->initial_delay = {};
     auto const session = container.connect("amqp://127.0.0.1:" + w.port, options).begin();
     std::vector<client::sender> links;
     links.reserve(w.links);
