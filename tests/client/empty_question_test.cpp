@@ -150,6 +150,23 @@ TEST(EmptyQuestion, AMessageThatBeganBeforeItUsesOneManualCredit)
     EXPECT_EQ(rig.read_flow(), 2U);
 }
 
+TEST(EmptyQuestion, AMessageThatArrivesTogetherWithItBringsNoFurtherCredit)
+{
+    source_rig rig{with_credit(0)};
+    for (int i = 0; i < 200; ++i) {
+        rig.from.add_credit(1);
+        while (rig.limit == rig.count)
+            if (rig.read_flow(); rig.drains)
+                rig.answer_drain();
+        ASSERT_EQ(rig.limit - rig.count, 1U) << "after " << i << " messages";
+        rig.begin_message();
+        rig.end_message(false);
+        rig.from.request_flow();  // With work in its queue, the I/O thread gets the call too.
+        get(rig.ask()).accept();
+    }
+    EXPECT_EQ(rig.final_credit(), 0U);
+}
+
 TEST(EmptyQuestion, CreditThatIsSetAfterAnUnfinishedOneStaysWhole)
 {
     source_rig rig{with_credit(0)};

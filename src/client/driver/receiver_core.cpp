@@ -399,6 +399,7 @@ void receiver_core::on_events_done()
         fill_inbox();
     if (adaptive()) [[unlikely]]
         adapt_credit();
+    emptiness_.on_events_done();
     credit_.renew_early();
     if (abandoned()) [[unlikely]] {
         ending_.close_if_done();

@@ -31,7 +31,8 @@ void empty_watch::on_call(milliseconds timeout)
 {
     if (check_)
         check_->on_traffic();
-    link_.credit().supply_call();
+    has_new_call_ = true;
+    link_.core().schedule_flush(link_.shared_from_this());
     if (echo_)
         return;
     // A drain would interrupt the renewals of a flow of messages, which take a round trip each.
@@ -39,6 +40,13 @@ void empty_watch::on_call(milliseconds timeout)
     link_.core().arm(
         review_,
         silence + std::min({(is_flowing ? 2 : 0) * round_trip_, renewal_max, timeout / 4}));
+}
+
+void empty_watch::supply_new_call()
+{
+    has_new_call_ = false;
+    if (link_.awaits_empty())
+        link_.credit().supply_call();
 }
 
 void empty_watch::review()

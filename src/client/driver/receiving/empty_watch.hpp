@@ -18,6 +18,12 @@ public:
 
     /// A call has found no message, and waits.
     void on_call(milliseconds timeout);
+    /// A new call gets its credit only now, because a message that was read with it may serve it.
+    void on_events_done()
+    {
+        if (has_new_call_) [[unlikely]]
+            supply_new_call();
+    }
     void on_attach_sent() noexcept;
     void on_attached() noexcept;
     /// The drain that it started is over.
@@ -34,6 +40,7 @@ private:
     /// Between two drains, and between two looks at a link that cannot be drained.
     static constexpr milliseconds pause{50};
 
+    void supply_new_call();
     void review();
     void review_echo();
     /// Why the source must not be called empty; null if it may.
@@ -47,6 +54,7 @@ private:
     std::optional<empty_check> check_;
     /// Set by a loss of the link, until the source has been found empty.
     bool was_lost_ = false;
+    bool has_new_call_ = false;
     /// While it waits for an echo, the flows that the session had received before. An echo replaces
     /// the drain for a peer that fails on one.
     std::optional<std::uint64_t> echo_;

@@ -339,8 +339,9 @@ void receiver_credit::supply_call()
     if (!ledger_.is_flowing() || link_.away() || !engine() || (adaptive_ && adaptive_->is_on()))
         return;
     grant(ledger_.resume());
-    if (ledger_.window() == 0 && engine()->credit() == 0 && !is_held_up()
-        && !link_.unsettled().kept().is_at_limit())
+    // The message that has used the last credit may still be among the engine's events.
+    if (ledger_.window() == 0 && engine()->credit() == 0 && !core().engine().has_events()
+        && !is_held_up() && !link_.unsettled().kept().is_at_limit())
         grant(ledger_.lend());
 }
 
