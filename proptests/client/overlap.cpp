@@ -53,7 +53,8 @@ TEST(OverlappingCalls, KeepTheirPromisesWhateverHappensDuringAWait)
                                               });
         ASSERT_TRUE(failure.empty()) << failure << "SLUICE_SEED=" << seed << " replays this.";
     }
-    hits.expect_each(0.1);
+    if (seeds.count >= 10'000)  // A shorter run is likely to miss a situation that is this rare.
+        hits.expect_each(0.1);
 }
 
 TEST(OverlappingCalls, BehaveAfterAFailoverAsOnNewLinks)
