@@ -164,7 +164,8 @@ TEST(EmptyQuestion, AMessageThatArrivesTogetherWithItBringsNoFurtherCredit)
         rig.from.request_flow();  // With work in its queue, the I/O thread gets the call too.
         get(rig.ask()).accept();
     }
-    EXPECT_EQ(rig.final_credit(), 0U);
+    rig.from.add_credit(3);
+    EXPECT_EQ(rig.final_credit(), 3U);
 }
 
 TEST(EmptyQuestion, CreditThatIsSetAfterAnUnfinishedOneStaysWhole)
@@ -192,6 +193,28 @@ TEST(EmptyQuestion, AnEarlierOneCostsNoManualCreditAfterAReconnect)
     rig.answer_until_ready(second);
     EXPECT_FALSE(get(second));
     EXPECT_EQ(rig.final_credit(), 3U);
+}
+
+TEST(EmptyQuestion, AMessageThatIsStillArrivingIsNoEmptyQueue)
+{
+    source_rig rig{with_credit(1)};
+    rig.read_flow();
+    rig.begin_message();
+    ASSERT_TRUE(eventually([&] { return rig.from.credit() == 0; }));
+    auto asked = rig.ask();
+    for (auto const until = std::chrono::steady_clock::now() + 300ms;
+         std::chrono::steady_clock::now() < until;) {
+        ASSERT_EQ(asked.wait_for(1ms), std::future_status::timeout);
+        rig.answer_next_flow();
+    }
+    rig.end_message(false);
+    EXPECT_TRUE(get(asked));
+}
+
+TEST(EmptyQuestion, ADrainThatWouldEndTheSessionIsRefused)
+{
+    source_rig const rig{with_credit(5), broker{"RabbitMQ", "3.10.8"}};
+    EXPECT_EQ(get(in_background([&] { rig.from.drain(); })).code, error::invalid_state);
 }
 
 TEST(EmptyQuestion, IsNotAnsweredByADrainThatBeganBeforeIt)

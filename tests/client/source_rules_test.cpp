@@ -1,0 +1,193 @@
+// The rules for a broker's sources that decide whether a message is deleted, or a call succeeds.
+#include "client/state/consumer_policy.hpp"
+#include "client/state/expired_message.hpp"
+#include "client/state/subscription_rules.hpp"
+#include "client/state/unseen_messages.hpp"
+
+#include <sluice/client/source_filters.hpp>
+
+#include <gmock/gmock.h>
+
+namespace sluice::client::detail::source_rules_test {
+namespace {
+
+using namespace std::chrono_literals;
+using testing::HasSubstr;
+
+peer_profile broker(std::string product, std::string version = {})
+{
+    remote_open said;
+    said.product = std::move(product);
+    said.version = std::move(version);
+    return profile_of(said);
+}
+peer_profile artemis() { return broker("apache-activemq-artemis"); }
+peer_profile classic() { return broker("ActiveMQ"); }
+peer_profile rabbitmq() { return broker("RabbitMQ", "4.2.0"); }
+
+receiver_options subscribed(subscription const& s, std::string address = "news")
+{
+    auto options = subscribe(s);
+    options.source.address = std::move(address);
+    return options;
+}
+
+TEST(SourceRules, AnExpiredMessageIsRefusedOnlyWhereThatDeletesNoDeadLetter)
+{
+    EXPECT_EQ(plan_expiry(classic(), {}, "orders"), expiry_action::refuse);
+    for (auto const* const address : {"ActiveMQ.DLQ", "DLQ.orders"})
+        EXPECT_EQ(plan_expiry(classic(), {}, address), expiry_action::handle) << address;
+    EXPECT_EQ(plan_expiry(classic(), {.kind = source_kind::browsed}, "orders"),
+              expiry_action::release);
+    for (auto const& peer : {artemis(), rabbitmq(), broker("qpid"), broker("other")})
+        EXPECT_EQ(plan_expiry(peer, {}, "orders"), expiry_action::release);
+}
+
+TEST(SourceRules, OnlyASourceThatOutlastsItsReceiverDeliversAgain)
+{
+    auto const durable = subscribed({.name = "a", .durable = true}).source;
+    auto const named_queue = subscribed({}, "news::a").source;
+    EXPECT_TRUE(redelivers_after_end({.address = "orders"}, {}, false, artemis()));
+    EXPECT_TRUE(redelivers_after_end(durable, {}, false, artemis()));
+    EXPECT_TRUE(redelivers_after_end(named_queue, {}, false, artemis()));
+    EXPECT_TRUE(redelivers_after_end(subscribed({.name = "a", .shared = true}).source, {}, false,
+                                     artemis()));
+    EXPECT_FALSE(redelivers_after_end(durable, {}, true, artemis()));
+    EXPECT_FALSE(redelivers_after_end(named_queue, {}, false, classic()));
+    EXPECT_FALSE(redelivers_after_end({.dynamic = true}, {}, false, artemis()));
+    EXPECT_FALSE(redelivers_after_end({.address = "orders", .distribution_mode = "copy"}, {}, false,
+                                      artemis()));
+}
+
+TEST(SourceRules, ArtemisHasToProveAnUnsubscribe)
+{
+    subscription const durable{.name = "a", .durable = true};
+    EXPECT_EQ(proof_of_unsubscribe(subscribed(durable), {}, artemis()), unsubscribe_proof::lookup);
+    EXPECT_EQ(proof_of_unsubscribe(subscribed(durable, "news::a"), {}, artemis()),
+              unsubscribe_proof::none);
+    EXPECT_EQ(proof_of_unsubscribe(subscribed(durable), {}, classic()), unsubscribe_proof::detach);
+    EXPECT_EQ(proof_of_unsubscribe(subscribed({}), {}, classic()), unsubscribe_proof::none);
+}
+
+TEST(SourceRules, OnArtemisABarInAnUnsharedDurableNameWouldDeleteAnotherSubscription)
+{
+    auto const with_bar = subscribed({.name = "a|b", .durable = true});
+    EXPECT_TRUE(would_unsubscribe_another(with_bar, artemis()));
+    EXPECT_FALSE(would_unsubscribe_another(with_bar, classic()));
+    for (auto const& harmless : {subscription{.name = "a", .durable = true},
+                                 subscription{.name = "a|b", .durable = true, .shared = true},
+                                 subscription{.name = "a|b"}})
+        EXPECT_FALSE(would_unsubscribe_another(subscribed(harmless), artemis()));
+}
+
+TEST(SourceRules, ASubscriptionThatOneBrokerWouldKeepIsNotClosedThere)
+{
+    receiver_options half;
+    half.name = "a";
+    half.source = {.address = "news", .durable = terminus_durability::configuration};
+    EXPECT_TRUE(is_durable_subscription(half, {.capabilities = {"topic"}}, broker("other")));
+    EXPECT_FALSE(is_durable_subscription(half, {.capabilities = {"queue"}}, artemis()));
+    EXPECT_FALSE(is_durable_subscription(half, {}, broker("other")));
+    half.name.clear();
+    EXPECT_FALSE(is_durable_subscription(half, {.capabilities = {"topic"}}, broker("other")));
+}
+
+TEST(SourceRules, AFullPageOfClassicIsNoProofOfAnEmptyQueue)
+{
+    terminus const browser{.address = "orders", .distribution_mode = "copy"};
+    EXPECT_TRUE(may_hide_messages(browser, {.messages = 400}, classic()));
+    EXPECT_FALSE(may_hide_messages(browser, {.messages = 399}, classic()));
+    EXPECT_FALSE(may_hide_messages(browser, {.messages = 400}, artemis()));
+    auto const filter = source_filters{.selector = "a = 1"}.encoded();
+    EXPECT_TRUE(may_hide_messages({.address = "orders", .filter = filter}, {}, classic()));
+    EXPECT_FALSE(may_hide_messages({.address = "topic://news", .filter = filter}, {}, classic()));
+}
+
+TEST(SourceRules, BrowsingIsRefusedWhereItWouldDelete)
+{
+    terminus const queue{.address = "/queues/orders", .distribution_mode = "copy"};
+    EXPECT_THAT(rabbitmq().why_browsing_consumes(queue, queue), HasSubstr("would delete"));
+    EXPECT_THAT(artemis().why_browsing_consumes(queue, {}), HasSubstr("would delete"));
+    EXPECT_EQ(artemis().why_browsing_consumes(queue, queue), "");
+    EXPECT_EQ(artemis().why_browsing_consumes(queue, {.capabilities = {"topic"}}), "");
+    EXPECT_EQ(rabbitmq().why_browsing_consumes({.address = "/queues/orders"}, {}), "");
+}
+
+TEST(SourceRules, AReceiverThatWouldGetOtherMessagesThanItAsksForIsRefused)
+{
+    receiver_options filtered;
+    filtered.source = {.address = "orders", .filter = source_filters{.selector = "a"}.encoded()};
+    EXPECT_THAT(why_unmet(filtered, nullptr, {}, broker("RabbitMQ", "3.13.7")),
+                HasSubstr("does not apply the filter"));
+    EXPECT_EQ(why_unmet(filtered, nullptr, {}, artemis()), "");
+
+    remote_attach answer;
+    answer.source.capabilities = {"queue"};
+    EXPECT_THAT(why_unmet(subscribed({}), &answer, {}, artemis()), HasSubstr("not a topic"));
+    answer.source.capabilities.emplace_back("topic");
+    EXPECT_EQ(why_unmet(subscribed({}), &answer, {}, artemis()), "");
+}
+
+TEST(SourceRules, OnServiceBusOnlyAReceiverOfLockedMessagesStopsByADrain)
+{
+    auto const service_bus = profile_of_azure({});
+    auto const stops = [&](std::string address, sender_settle_mode mode) {
+        receiver_options o;
+        o.source.address = std::move(address);
+        o.snd_settle_mode = mode;
+        return stops_by_drain(o, service_bus);
+    };
+    EXPECT_TRUE(stops("orders", sender_settle_mode::unsettled));
+    EXPECT_FALSE(stops("orders", sender_settle_mode::settled));
+    for (auto const* const address : {"$cbs", "orders/$management", "h/ConsumerGroups/g"})
+        EXPECT_FALSE(stops(address, sender_settle_mode::unsettled)) << address;
+}
+
+TEST(SourceRules, DeletedMessagesThatNobodySawAreReportedOnServiceBus)
+{
+    auto const service_bus = profile_of_azure({});
+    EXPECT_THAT(warning_for({.count = 1, .is_presettled = true}, service_bus),
+                HasSubstr("1 unseen message that"));
+    EXPECT_THAT(warning_for({.count = 2, .is_presettled = true, .is_on_demand = true}, {}),
+                HasSubstr("2 unseen messages"));
+    EXPECT_EQ(warning_for({.count = 2}, service_bus), "");
+    EXPECT_EQ(warning_for({.count = 2, .is_presettled = true}, artemis()), "");
+}
+
+/// When a consumer returns a message that always fails; nothing if it keeps it for an hour.
+std::optional<clock_time> time_of_return(clock_time hold_max, std::optional<std::string_view> group)
+{
+    using action = consumer_policy::action;
+    consumer_policy policy{{.hold_max = hold_max}};
+    message_identity const identity{.fingerprint = 1, .has_id = true};
+    auto has_arrived = false;
+    for (clock_time now{}; now < 1h;) {
+        auto step = policy.next(now);
+        if (step.what == action::take && !std::exchange(has_arrived, true))
+            step = policy.on_arrival({.size = 10, .group = group, .identity = identity}, now);
+        if (step.what == action::give_back)
+            return now;
+        if (step.what == action::run)
+            policy.on_failure(step.message, identity, consumer_policy::custody::here, now);
+        else
+            now += 100ms;
+    }
+    return std::nullopt;
+}
+
+TEST(SourceRules, AConsumerReturnsAFailingMessageBeforeTheBrokersTimeoutUnlessItHasAGroup)
+{
+    EXPECT_THAT(time_of_return(20min, {}),
+                testing::Optional(testing::AllOf(testing::Ge(20min), testing::Le(21min))));
+    EXPECT_EQ(time_of_return(20min, "group"), std::nullopt);
+    EXPECT_EQ(time_of_return(clock_time::max(), {}), std::nullopt);
+}
+
+TEST(SourceRules, WhereAStopCountsADeliveryANewConsumerAsksForOneMessage)
+{
+    EXPECT_EQ(consumer_policy({.concurrency = 8, .ramps = true}).wanted(), 1U);
+    EXPECT_EQ(consumer_policy({.concurrency = 8}).wanted(), 8U);
+}
+
+}  // namespace
+}  // namespace sluice::client::detail::source_rules_test
