@@ -1,6 +1,11 @@
 // A handler for Boost.JSON's event parser.
 #include "client/api/json_tree.hpp"
 
+// At -O1, g++ 16 reports a false use of an uninitialised member in Boost.JSON's string.
+#if defined(__GNUC__) && !defined(__clang__)
+#pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
+#endif
+
 // The channel layer and the user's program may each link Boost.JSON, so this copy is renamed.
 #define json sluice_json  // NOLINT(readability-identifier-naming)
 #include <boost/json/src.hpp>
