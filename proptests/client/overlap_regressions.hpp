@@ -1033,6 +1033,27 @@ task 0: from a plain name with a link name, to its source, prefetch 0
     settle, thrown
     receive, unless empty
 )steps", 140},
+regression{"AFailureAfterTheReconnectGetsItsManualCreditToo", R"steps(
+reconnects
+task 0: from a plain subscription, to its source, prefetch 0
+    open the receiver
+    (another client publishes)
+    add credit
+    receive
+    (the peer closes the connection)
+    pause, 7
+    begin
+    settle, thrown
+)steps", 1797045873},
+regression{"TheEndOfAStreamedMessageIsNoEmptySource", R"steps(
+long messages
+task 0: own session, from a plain subscription, without an address, reads streams
+    open the receiver
+    (another client publishes)
+    receive
+    receive, unless empty, not awaited
+    (the line stalls)
+)steps", 2031280305},
 };
 // clang-format on
 

@@ -56,7 +56,11 @@ public:
     }
 
     bool is_exact() const { return world_.cuts() == 0 && !has_lost_outcomes; }
-    bool is_empty() const { return world_.broker().read("q")->length == 0; }
+    bool is_empty() const
+    {
+        auto const queue = world_.broker().read("q");
+        return !queue || queue->length == 0;
+    }
 
     /// Requires that each message is where its handlers have put it. @returns those in the queue
     std::map<unsigned, message> check_places() const

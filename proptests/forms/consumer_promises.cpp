@@ -129,7 +129,9 @@ void consumer_promises::check_backoff(job const& j, failed_job const& past) cons
     auto const intake_pause = past.was_returned && may_be_slowed() ? options_.probe_interval : 0ms;
     met("excused: a returned message may wait one intake pause", intake_pause > 0ms);
     auto const most = std::max(options_.backoff_max, intake_pause);
-    require(world_.calm(past.latest) <= most + world_.patience()
+    // The last tries of different messages are spaced out too.
+    auto const follows_last_try = given_up_ && world_.calm(*given_up_) <= most + world_.patience();
+    require(world_.calm(past.latest) <= most + world_.patience() || follows_last_try
                 || has_free_worker_.idle()
                        <= intake_pause + world_.patience() + options_.backoff_max / 10,
             "A retry waits at most backoff_max", "message ", j.id, ": ", past.latest.idle());
@@ -192,6 +194,9 @@ void consumer_promises::on_result(job& j, client::delivery const& d, std::string
                        && std::max(d.message().header.prior_deliveries() + 1, j.tries)
                               >= options_.attempts_max;
     }
+    if (j.is_rejected || j.is_doomed)
+        given_up_.emplace();
+    has_settled_and_thrown_ |= !is_retried && result.ends_with("throws");
     may_have_set_aside_ |=
         (j.is_rejected || j.is_doomed || result.ends_with("throws")) && ++given_up_in_a_row_ >= 5;
     if (queue_.is_exact())
@@ -237,6 +242,8 @@ void consumer_promises::review()
                            && failed_elsewhere_max() > 0;
     auto is_held_up = failed_elsewhere_max() > 0;
     met("excused: a slowed consumer may hold a redelivered message", is_held_up);
+    // If a cut has lost that outcome, the only worker waits for the message's retry.
+    is_held_up |= has_settled_and_thrown_ && !queue_.is_exact() && options_.concurrency == 1;
     for (auto const& [id, past] : failed_) {
         may_have_set_aside_ |= may_be_past_retry_for(queue_.jobs[id]);
         // If a cut has lost its outcome, it comes back as a new message.

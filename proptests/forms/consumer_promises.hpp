@@ -82,11 +82,13 @@ private:
     stopwatch has_free_worker_;
     std::optional<stopwatch> halted_;
     std::optional<stopwatch> lost_;
+    std::optional<stopwatch> given_up_;
     std::optional<stopwatch> first_return_;  // or rollback
     unsigned starts_after_halt_ = 0;
     bool is_stopped_ = false;
     bool may_have_set_aside_ = false;
     bool has_returned_ = false;
+    bool has_settled_and_thrown_ = false;
     bool has_failed_slowly_ = false;
 };
 

@@ -191,7 +191,11 @@ void forward_queue()
         }
     }
     producer.join();
-    for (stopwatch const waited; j.w.broker().read("in")->length > 0;) {
+    auto const has_input = [&] {  // The broker deletes an empty queue when a cut ends its links.
+        auto const input = j.w.broker().read("in");
+        return input && input->length > 0;
+    };
+    for (stopwatch const waited; has_input();) {
         require(waited.idle() < 30s, "Delivery resumes until the queue is empty");
         sleep(300ms);
         if (j.options.rollback_on_exception)  // It may have an unfinished batch.

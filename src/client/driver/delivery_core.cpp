@@ -100,11 +100,14 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
     if (d->handles_.fetch_sub(1, std::memory_order_acq_rel) != 1)
         return;
     delivery_ref const last{d, false};
-    if (d->answered.load(std::memory_order_acquire) || (d->settled && !d->is_streamed)
-        || d->claim())
+    if (d->answered.load(std::memory_order_acquire) || (d->settled && !d->is_streamed))
+        return;
+    auto const fails = !d->settled && std::uncaught_exceptions() > 0;
+    // A failure after a loss ends like one before it, so the redelivery gets manual credit.
+    if (d->claim() && (!fails || d->link->ended() || d->on_drop == backoff::never))
         return;
     d->outcome = outcome_kind::released;
-    d->failed = !d->settled && std::uncaught_exceptions() > 0;
+    d->failed = fails;
     d->dropped = !d->settled;
     if (d->failed)
         failure_log::on_failure(*d);

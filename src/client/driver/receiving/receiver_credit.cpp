@@ -303,7 +303,9 @@ void receiver_credit::end_drain(bool answered)
     // A large message delays the answer for as long as its frames come.
     auto const is_busy = is_held_up() && (answered || frames_received() != check->frames);
     auto const has_traffic = link_.counters().messages != check->received || check->has_discarded;
-    link_.emptiness().on_answer(answered, !has_traffic && !is_busy);
+    // A drain without credit ends with the message that is arriving, whatever else the peer has.
+    auto const is_blind = answered && !check->has_credit;
+    link_.emptiness().on_answer(answered, !has_traffic && !is_busy && !is_blind);
 }
 
 std::uint64_t receiver_credit::frames_received() const noexcept
@@ -359,7 +361,9 @@ bool receiver_credit::is_held_up() const
 
 void receiver_credit::begin_check()
 {
-    check_ = running_check{.received = link_.counters().messages, .frames = frames_received()};
+    check_ = running_check{.received = link_.counters().messages,
+                           .frames = frames_received(),
+                           .has_credit = engine()->credit() > 0};
     if (adaptive_ && adaptive_->is_on())
         adaptive_->on_check();
     drain_call c;

@@ -118,6 +118,7 @@ private:
     struct running_check {
         std::uint64_t received = 0;  ///< the link's count of messages when it began
         std::uint64_t frames = 0;    ///< the session's count of incoming transfers then
+        bool has_credit = false;
         bool has_discarded = false;  ///< a delivery has come that is not in that count
     };
     static constexpr milliseconds drain_silence_max{500};
