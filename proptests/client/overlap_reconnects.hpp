@@ -100,14 +100,15 @@ private:
                && s.what != drop_receiver && s.what != drop_sender && s.what != abort_delivery;
     }
     /// An adaptive prefetch follows times, which differ between the two runs. So does the number of
-    /// messages that a drain or a handler gets, and add() lets a receive take just one. A stall
-    /// decides whether that one has been fetched in time.
+    /// messages that a drain or a handler gets, and add() lets a receive take just one. A restored
+    /// link fetches that one only when it is asked for, which a stall or an end would show.
     static bool fits_prefetch(step const& s, task const& t)
     {
         using enum operation;
         return !t.adapts
                || (s.what != drain && s.what != set_handler && s.what != add_credit
-                   && s.what != set_prefetch && s.what != stall);
+                   && s.what != set_prefetch && s.what != stall
+                   && (s.what < stop_receiver || s.what > close_connection));
     }
     /// The backoff after the application's failures rightly goes on. A handler that accepts would
     /// start its work at different times in the two runs.
