@@ -104,7 +104,9 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
         return;
     auto const fails = !d->settled && std::uncaught_exceptions() > 0;
     // A failure after a loss ends like one before it, so the redelivery gets manual credit.
-    if (d->claim() && (!fails || d->link->ended() || d->on_drop == backoff::never))
+    if (auto const refused = d->claim(); refused
+                                         && (refused != error::stale_delivery || !fails
+                                             || d->link->ended() || d->on_drop == backoff::never))
         return;
     d->outcome = outcome_kind::released;
     d->failed = fails;
