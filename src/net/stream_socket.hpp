@@ -1,13 +1,14 @@
 // A byte stream in the form that Beast wants: asynchronous reads and writes with handlers.
 #pragma once
 
-#include <sluice/net/byte_stream.hpp>
+#include "net/plain_stream.hpp"
 
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/beast/core/role.hpp>
 #include <boost/beast/core/stream_traits.hpp>
 
+#include <array>
 #include <vector>
 
 namespace sluice::net {
@@ -20,113 +21,157 @@ public:
     explicit stream_socket(std::unique_ptr<byte_stream> stream)
         : stream_{std::move(stream)}, executor_{stream_->get_executor()}
     {
+        if (auto* const shareable = shareable_stream::of(stream_.get()))
+            plain_ = shareable->as_plain();
     }
 
     executor_type get_executor() const noexcept { return executor_; }
     byte_stream& stream() noexcept { return *stream_; }
     byte_stream const& stream() const noexcept { return *stream_; }
 
+    /// Calls `begin`, and then the handlers of the operations that need no wait. That saves a round
+    /// of the executor for each. Beyond a bound they are posted, so a flood of pings holds up no
+    /// other connection.
+    template <class Begin>
+    void run_here(Begin begin)
+    {
+        constexpr int handlers_max = 16;
+        std::shared_ptr<operation> finished;
+        struct slot_guard {
+            std::shared_ptr<operation>*& slot;
+            ~slot_guard() { slot = nullptr; }
+        } const guard{finished_ = &finished};
+        begin();
+        for (int i = 0; finished && i != handlers_max; ++i)
+            std::exchange(finished, nullptr)->complete();
+        if (finished)
+            post(std::move(finished));
+    }
+    bool is_running_here() const noexcept { return finished_ != nullptr; }
+
     template <class Buffers, class Token>
     auto async_read_some(Buffers const& into, Token&& token)
     {
-        return start<readiness::read>(first<boost::asio::mutable_buffer>(into),
-                                      std::forward<Token>(token));
+        return start(readiness::read, first_two<boost::asio::mutable_buffer>(into).front(),
+                     std::forward<Token>(token));
     }
-    /// Joins several buffers, so that a frame's header costs no system call, packet or TLS record.
     template <class Buffers, class Token>
     auto async_write_some(Buffers const& from, Token&& token)
     {
-        auto buffer = first<boost::asio::const_buffer>(from);
-        std::vector<char> joined;
-        if (auto const size = boost::asio::buffer_size(from); size != buffer.size()) {
-            joined.resize(size);
-            boost::asio::buffer_copy(boost::asio::buffer(joined), from);
-            buffer = boost::asio::buffer(joined);
-        }
-        return start<readiness::write>(buffer, std::forward<Token>(token), std::move(joined));
+        return start(readiness::write, output{first_two<boost::asio::const_buffer>(from), {}},
+                     std::forward<Token>(token));
     }
 
 private:
-    template <class Buffer, class Buffers>
-    static Buffer first(Buffers const& all)
-    {
-        auto const end = boost::asio::buffer_sequence_end(all);
-        for (auto at = boost::asio::buffer_sequence_begin(all); at != end; ++at)
-            if (Buffer const one = *at; one.size() > 0)
-                return one;
-        return {};
-    }
-
-    template <readiness Which, class Buffer, class Handler>
-    class operation final : public stream_waiter,
-                            public std::enable_shared_from_this<operation<Which, Buffer, Handler>> {
-    public:
-        operation(byte_stream& stream, Buffer buffer, std::vector<char> storage, Handler handler)
-            : stream_{stream},
-              buffer_{buffer},
-              storage_{std::move(storage)},
-              handler_{std::move(handler)}
-        {
-        }
-
-        /// @returns true if it is over
-        bool attempt(error_code& ec, std::size_t& n)
-        {
-            if (buffer_.size() == 0)
-                return true;
-            if constexpr (Which == readiness::read)
-                n = stream_.read_some(buffer_, ec);
-            else
-                n = stream_.write_some(buffer_, ec);
-            if (n > 0)
-                ec = {};
-            auto const blocked =
-                !ec ? n == 0
-                    : ec == boost::asio::error::would_block || ec == boost::asio::error::try_again;
-            if (blocked)
-                ec = {};
-            return !blocked;
-        }
-
-        void on_ready(readiness, error_code ec) override
-        {
-            std::size_t n = 0;
-            if (!ec && !attempt(ec, n))
-                return stream_.async_wait(Which, this->shared_from_this());
-            handler_(ec, n);
-        }
-
-        void begin()
-        {
-            error_code ec;
-            std::size_t n = 0;
-            if (!attempt(ec, n))
-                return stream_.async_wait(Which, this->shared_from_this());
-            boost::asio::post(stream_.get_executor(),
-                              [self = this->shared_from_this(), ec, n] { self->handler_(ec, n); });
-        }
-
-    private:
-        byte_stream& stream_;
-        Buffer buffer_;
-        std::vector<char> storage_;  // of buffer_, unless the caller has it
-        Handler handler_;
+    /// A frame's header and its payload.
+    struct output {
+        std::array<boost::asio::const_buffer, 2> parts;
+        std::vector<char> joined;
     };
 
-    template <readiness Which, class Buffer, class Token>
-    auto start(Buffer buffer, Token&& token, std::vector<char> storage = {})
+    template <class Buffer, class Buffers>
+    static std::array<Buffer, 2> first_two(Buffers const& all)
+    {
+        std::array<Buffer, 2> found{};
+        std::size_t count = 0;
+        auto const end = boost::asio::buffer_sequence_end(all);
+        for (auto at = boost::asio::buffer_sequence_begin(all); at != end && count != 2; ++at)
+            if (Buffer const one = *at; one.size() > 0)
+                found[count++] = one;
+        return found;
+    }
+
+    std::size_t transfer(boost::asio::mutable_buffer into, error_code& ec)
+    {
+        return stream_->read_some(into, ec);
+    }
+    /// The header costs no system call, packet or TLS record of its own.
+    std::size_t transfer(output& from, error_code& ec)
+    {
+        if (from.parts[1].size() == 0)
+            return stream_->write_some(from.parts[0], ec);
+        if (plain_)
+            return plain_->gather_write(from.parts, ec);
+        from.joined.reserve(boost::asio::buffer_size(from.parts));
+        for (auto const& part : from.parts) {
+            auto const* const data = static_cast<char const*>(part.data());
+            from.joined.insert(from.joined.end(), data, data + part.size());
+        }
+        from.parts = {boost::asio::buffer(from.joined), {}};
+        return stream_->write_some(from.parts[0], ec);
+    }
+    static bool is_empty(boost::asio::mutable_buffer into) noexcept { return into.size() == 0; }
+    static bool is_empty(output const& from) noexcept { return from.parts[0].size() == 0; }
+
+    class operation : public stream_waiter, public std::enable_shared_from_this<operation> {
+    public:
+        virtual void complete() = 0;
+    };
+
+    template <class Data, class Handler>
+    class operation_for final : public operation {
+    public:
+        operation_for(stream_socket& socket, Data data, Handler handler)
+            : socket_{socket}, data_{std::move(data)}, handler_{std::move(handler)}
+        {
+        }
+
+        /// @returns false if it waits
+        bool attempt(readiness which)
+        {
+            if (is_empty(data_))
+                return true;
+            size_ = socket_.transfer(data_, ec_);
+            auto const blocked = size_ == 0
+                                 && (!ec_ || ec_ == boost::asio::error::would_block
+                                     || ec_ == boost::asio::error::try_again);
+            if (size_ > 0 || blocked)
+                ec_ = {};
+            if (blocked)
+                socket_.stream_->async_wait(which, shared_from_this());
+            return !blocked;
+        }
+        void on_ready(readiness which, error_code ec) override
+        {
+            ec_ = ec;
+            if (ec || attempt(which))
+                complete();
+        }
+        void complete() override { handler_(ec_, size_); }
+
+    private:
+        stream_socket& socket_;
+        Data data_;
+        Handler handler_;
+        error_code ec_;
+        std::size_t size_ = 0;
+    };
+
+    template <class Data, class Token>
+    auto start(readiness which, Data data, Token&& token)
     {
         return boost::asio::async_initiate<Token, void(error_code, std::size_t)>(
-            [this, buffer](auto handler, std::vector<char> owned) {
-                using op = operation<Which, Buffer, decltype(handler)>;
-                std::make_shared<op>(*stream_, buffer, std::move(owned), std::move(handler))
-                    ->begin();
+            [this, which](auto handler, Data given) {
+                auto made = std::make_shared<operation_for<Data, decltype(handler)>>(
+                    *this, std::move(given), std::move(handler));
+                if (!made->attempt(which))
+                    return;
+                if (finished_ && !*finished_)
+                    *finished_ = std::move(made);
+                else
+                    post(std::move(made));
             },
-            token, std::move(storage));
+            token, std::move(data));
+    }
+    void post(std::shared_ptr<operation> finished)
+    {
+        boost::asio::post(executor_, [finished = std::move(finished)] { finished->complete(); });
     }
 
     std::unique_ptr<byte_stream> stream_;
+    plain_stream* plain_ = nullptr;  // the stream, if it is one
     executor_type executor_;
+    std::shared_ptr<operation>* finished_ = nullptr;  // during run_here()
 };
 
 inline void beast_close_socket(stream_socket& s) { s.stream().close(); }

@@ -8,8 +8,6 @@
 #include <boost/beast/core/error.hpp>
 #include <boost/beast/websocket/error.hpp>
 
-#include <cstring>
-
 namespace sluice::net {
 namespace {
 
@@ -51,15 +49,24 @@ websocket_core::websocket_core(std::unique_ptr<byte_stream> inner)
     ws_.read_message_max(0);  // none is held whole
 }
 
+std::size_t websocket_core::take_input(asio::mutable_buffer into) noexcept
+{
+    auto const n = asio::buffer_copy(into, asio::buffer(input_.get() + taken_, filled_ - taken_));
+    taken_ += n;
+    return n;
+}
+
 std::size_t websocket_core::read_some(asio::mutable_buffer into, error_code& ec)
 {
+    constexpr int reads_max = 64;
     ec = {};
-    auto const n = std::min(into.size(), filled_ - taken_);
-    if (n > 0) {
-        std::memcpy(into.data(), input_.data() + taken_, n);
-        taken_ += n;
-        return n;
+    auto n = take_input(into);
+    for (int i = 0; i != reads_max && n < into.size() && !reading_ && !read_end_ && !closed_; ++i) {
+        ws_.next_layer().run_here([this] { start_read(); });
+        n += take_input(into + n);
     }
+    if (n > 0)
+        return n;
     if (closed_)
         ec = asio::error::operation_aborted;
     else if (read_end_)
@@ -111,22 +118,31 @@ std::size_t websocket_core::write_some(asio::const_buffer from, error_code& ec)
         ec = asio::error::would_block;
     if (ec || from.size() == 0)
         return 0;
-    auto const* const data = static_cast<char const*>(from.data());
-    auto const n = next_message_size({data, from.size()});
-    output_.assign(data, data + n);
+    std::string_view left{static_cast<char const*>(from.data()), from.size()};
+    while (!left.empty() && !writing_ && !write_end_) {
+        auto const message = left.substr(0, next_message_size(left));
+        ws_.next_layer().run_here([&] { start_write(message); });
+        left.remove_prefix(message.size());
+    }
+    return from.size() - left.size();
+}
+
+void websocket_core::start_write(std::string_view message)
+{
+    output_.assign(message.begin(), message.end());
     writing_ = true;
     ws_.async_write(
         asio::buffer(output_),
         [self = shared_from_this()](error_code code, std::size_t) { self->on_written(code); });
-    return n;
 }
 
 void websocket_core::on_written(error_code ec)
 {
     writing_ = false;
     output_ = std::vector<char>{};  // an idle connection holds no buffer
+    // Beast aborts writes once a read has met the end. As after a reset, input may be left.
     if (ec && !write_end_)
-        write_end_ = ec;
+        write_end_ = ec == asio::error::operation_aborted ? asio::error::broken_pipe : ec;
     if (ending_ && !closed_ && !ec)
         start_close();
     wake(readiness::write);
@@ -137,10 +153,12 @@ void websocket_core::start_read()
     if (std::exchange(reading_, true))
         return;
     taken_ = filled_ = 0;
-    if (input_.size() != next_read_)
-        input_ = std::vector<char>(next_read_);  // resize() would hold on to the large one
+    if (input_size_ != next_read_) {
+        input_ = std::make_unique_for_overwrite<char[]>(next_read_);
+        input_size_ = next_read_;
+    }
     ws_.async_read_some(
-        asio::buffer(input_),
+        asio::buffer(input_.get(), input_size_),
         [self = shared_from_this()](error_code ec, std::size_t n) { self->on_read(ec, n); });
 }
 
@@ -186,8 +204,11 @@ void websocket_core::post_ready(readiness which)
     asio::post(inner().get_executor(), [self = shared_from_this(), which] { self->wake(which); });
 }
 
+/// A waiter is never called inside read_some() or write_some().
 void websocket_core::wake(readiness which)
 {
+    if (waiters_[index(which)] && ws_.next_layer().is_running_here())
+        return post_ready(which);
     if (auto const w = std::exchange(waiters_[index(which)], nullptr))
         w->on_ready(which, closed_ ? error_code{asio::error::operation_aborted} : error_code{});
 }

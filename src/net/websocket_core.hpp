@@ -11,8 +11,8 @@
 
 namespace sluice::net {
 
-/// Reads when somebody waits, into a buffer of its own; writes one message at a time. Kept alive by
-/// operations under way.
+/// One read or write handles as many messages as need no wait. Each passes through a buffer of this
+/// class, because Beast keeps the buffer of an operation that waits. Such operations keep it alive.
 class websocket_core final : public std::enable_shared_from_this<websocket_core> {
 public:
     using socket = boost::beast::websocket::stream<stream_socket, false>;
@@ -33,8 +33,10 @@ public:
 
 private:
     std::size_t next_message_size(std::string_view data) noexcept;
+    std::size_t take_input(boost::asio::mutable_buffer into) noexcept;
     void start_read();
     void on_read(error_code ec, std::size_t n);
+    void start_write(std::string_view message);
     void on_written(error_code ec);
     void start_close();
     void post_ready(readiness which);
@@ -42,7 +44,8 @@ private:
 
     socket ws_;
     std::array<std::shared_ptr<stream_waiter>, 2> waiters_;  // by readiness
-    std::vector<char> input_;
+    std::unique_ptr<char[]> input_;
+    std::size_t input_size_ = 0;
     std::size_t taken_ = 0;   // of input_, by whom it is for
     std::size_t filled_ = 0;  // of input_
     std::size_t next_read_;

@@ -1,10 +1,13 @@
 // AMQP over WebSocket as a byte stream: octets, the upgrade and its refusals, the end.
 #include "support/memory_stream.hpp"
+#include "support/seed.hpp"
 
 #include <sluice/net/websocket.hpp>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+
+#include <random>
 
 namespace sluice::net::websocket_test {
 namespace {
@@ -113,6 +116,75 @@ TEST(WebSocket, AMessageAndItsHeaderTakeOneWrite)
         EXPECT_TRUE(r.client_reader.all() == data);
         EXPECT_EQ(r.to_server->writes, 1u);
         EXPECT_EQ(r.to_client->writes, 1u);
+    }
+}
+
+TEST(WebSocket, OneCallWritesOrReadsManyMessages)
+{
+    auto const data = pattern(400'000);
+    for (auto const up : {true, false}) {
+        ready_rig r;
+        error_code ec;
+        std::string got(500'000, '\0');
+        EXPECT_EQ((up ? r.c() : r.s()).write_some(boost::asio::buffer(data), ec), data.size());
+        got.resize((up ? r.s() : r.c()).read_some(boost::asio::buffer(got), ec));
+        EXPECT_FALSE(ec);
+        EXPECT_TRUE(got == data) << got.size();
+    }
+}
+
+TEST(WebSocket, AWriteAfterThePeersCloseFrameFailsAsAfterAReset)
+{
+    ready_rig r;
+    auto const data = pattern(3'000);
+    EXPECT_FALSE(write_all(r, r.s(), data, [] {}));
+    r.to_client->inject(r.io, "\x88\x07\x03\xf0quota");
+    r.to_client->end(r.io);
+    EXPECT_TRUE(r.client_reader.all(10'000) == data);
+    EXPECT_EQ(r.client_reader.end, boost::asio::error::eof);
+    EXPECT_FALSE(write_all(r, r.c(), "accepted for writing", [] {}));
+    r.run();
+    EXPECT_EQ(write_all(r, r.c(), "refused", [] {}), boost::asio::error::broken_pipe);
+    EXPECT_THAT(r.c().close_reason(), HasSubstr("quota"));
+}
+
+TEST(WebSocket, AReadReturnsDuringAFloodOfPings)
+{
+    ready_rig r;
+    r.to_client->octets = "\x82\x01!";
+    for (int i = 0; i < 10'000; ++i) r.to_client->octets += "\x89\x04ping";
+    r.to_client->octets += "\x82\x01?";
+    error_code ec;
+    std::string got(10, '\0');
+    got.resize(r.c().read_some(boost::asio::buffer(got), ec));
+    EXPECT_EQ(got, "!");
+    EXPECT_GT(r.to_client->octets.size(), 50'000u) << "the rest is left to the executor";
+    EXPECT_EQ(r.client_reader.all(), "?");
+}
+
+TEST(WebSocket, AnySizesOfWritesReadsAndRoomKeepTheBytes)
+{
+    std::mt19937 random{static_cast<std::uint32_t>(test_seed())};
+    auto const size = [&](unsigned bits) {
+        return std::size_t{1} + random() % (std::size_t{2} << random() % bits);
+    };
+    for (int run = 0; run < 40; ++run) {
+        ready_rig r;
+        auto const up = run % 2 == 0;
+        auto& pipe = up ? *r.to_server : *r.to_client;
+        auto& reader = up ? r.server_reader : r.client_reader;
+        pipe.room = 100 + size(18);
+        pipe.piece = 100 + size(18);
+        std::string sent;
+        std::string got;
+        for (int i = 0; i < 6; ++i) {
+            auto const data = std::to_string(i) + pattern(size(18));
+            sent += data;
+            ASSERT_FALSE(write_all(r, up ? r.c() : r.s(), data,
+                                   [&] { got += reader.all(100 + size(18)); }));
+        }
+        got += reader.all();
+        ASSERT_TRUE(got == sent) << "run " << run << ": " << got.size() << " of " << sent.size();
     }
 }
 

@@ -463,10 +463,10 @@ void connection_core::on_stream_error(error_code ec, net::readiness during)
     auto const at_end = ec == boost::asio::error::eof;
     auto const was_silent =
         dialer_ && !dialer_->url().tls && engine().counters().bytes_received == 0;
-    if (during == net::readiness::write && !was_silent)
-        lose(net::why_lost(ec), lost + " while writing: " + ec.message());
-    else if (auto const reason = pump_->stream()->close_reason(); !reason.empty())
+    if (auto const reason = pump_->stream()->close_reason(); !reason.empty())
         lose(net::why_lost(ec), lost + ": " + reason);
+    else if (during == net::readiness::write && !was_silent)
+        lose(net::why_lost(ec), lost + " while writing: " + ec.message());
     else if (auto const mechanism = login_.mechanism(); !mechanism.empty())
         lose(make_error_code(error::connection_lost),  // Some brokers refuse a user in this way.
              "the peer at " + where() + " hung up during SASL " + mechanism
