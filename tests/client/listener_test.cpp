@@ -1,6 +1,7 @@
 // A server made with the library, asked by a client made with it. [2.4.1, 2.5.1, 2.6.3]
 #include "support/client_rig.hpp"
 #include "support/held_thread.hpp"
+#include "support/hooked_stream.hpp"
 
 #include <sluice/net/sasl_users.hpp>
 
@@ -86,6 +87,7 @@ struct Listener : testing::Test {
     kept<client::failure_ptr> ends;
     kept<sender> senders;  // here, so that they outlive the handlers that fill them
     kept<receiver> receivers;
+    std::atomic<int> writes{0};
     client::container server{"server"};
     client::container user{"user"};
     client::listener listening;
@@ -104,6 +106,69 @@ TEST_F(Listener, TakesMessagesFromALinkThatItAccepts)
     auto const outcome = get(sending).value.value();
     EXPECT_TRUE(outcome.rejected());
     EXPECT_EQ(outcome.error().to_string(), "app:no: not today");
+}
+
+/// Counts the writes of the connections that it accepts.
+struct counting_acceptor final : net::tcp_listener {
+    counting_acceptor(std::shared_ptr<net::tcp_listener> s, std::atomic<int>& count)
+        : socket{std::move(s)}, writes{count}
+    {
+    }
+    void start(std::function<void(std::unique_ptr<net::byte_stream>)> taken) override
+    {
+        socket->start([taken, &count = writes](std::unique_ptr<net::byte_stream> stream) {
+            taken(std::make_unique<hooked_stream>(std::move(stream), [&count](net::readiness at) {
+                count += at == net::readiness::write ? 1 : 0;
+            }));
+        });
+    }
+    void pause() override { socket->pause(); }
+    void resume() override { socket->resume(); }
+    void close() noexcept override { socket->close(); }
+    std::uint16_t port() const noexcept override { return socket->port(); }
+    std::string address() const override { return socket->address(); }
+
+    std::shared_ptr<net::tcp_listener> socket;
+    std::atomic<int>& writes;
+};
+
+TEST_F(Listener, WritesTheAttachOfAReceiverTogetherWithItsCredit)
+{
+    client::listener_options options;
+    options.acceptor = [this](auto const& on, auto const& host, auto port, auto* fault) {
+        return result<std::shared_ptr<net::tcp_listener>>{std::make_shared<counting_acceptor>(
+            net::tcp_listener::open(on, host, port, fault).value(), writes)};
+    };
+    listen({.on_link = [&](link_request r) { receivers.add(r.accept_receiver()); }}, options);
+    auto const on = connect().begin();
+    writes = 0;
+    auto const out = on.open_sender("orders");
+    EXPECT_TRUE(eventually([&] { return out.credit() > 0; }));
+    EXPECT_EQ(writes, 1);
+}
+
+TEST_F(Listener, ExchangesMessagesThatFillTheSocketOverWebSocket)
+{
+    listen({.on_link =
+                [&](link_request r) {
+                    r.peer_sends() ? receivers.add(r.accept_receiver())
+                                   : senders.add(r.accept_sender());
+                }},
+           {.websocket = true});
+    auto const c = user.connect("ws://" + listening.address());
+    std::string body(12'000'000, '\0');
+    for (std::size_t i = 0; i < body.size(); ++i) body[i] = static_cast<char>('a' + i % 23);
+    auto const pass = [&](sender const& out, receiver const& in) {
+        auto sending = in_background([&] { return out.send(body); });
+        auto const d = in.receive(60s);
+        EXPECT_TRUE(d.message().body_text() == body);
+        d.accept();
+        EXPECT_TRUE(get(sending).value.value().accepted());
+    };
+    auto const up = c.open_sender("up");
+    pass(up, receivers.next());
+    auto const down = c.open_receiver("down");
+    pass(senders.next(), down);
 }
 
 TEST_F(Listener, SendsByTheCreditOfItsPeer)

@@ -182,7 +182,6 @@ bool connection_core::start_pump(std::unique_ptr<net::byte_stream> stream,
                                  // A listener checks its limits on input once a turn.
                                  .reads_between_frames = !is_server()},
                   std::move(stream), std::move(options));
-    pump_->share_input(weak_from_this());
     if (audited)
         audit_ = std::make_unique<audit_watch>(options_, is_server(), where(), completions(),
                                                reports_.audit(), container().log());
@@ -226,6 +225,7 @@ void connection_core::on_dialed(net::connect_result r)
 
 void connection_core::note_remote_open()
 {
+    pump_->share_input(weak_from_this());  // No guest could have handled the earlier frames.
     set_shared(remote_open_, encoded_remote_open(engine()));
     profile_ = is_azure_ ? profile_of_azure(remote()) : profile_of(remote());
     order_.on_opened(std::string{engine().remote_open().container_id} + '\0'
@@ -309,6 +309,11 @@ bool connection_core::move_bytes()
     auto const limits = ((long_sends_.any() && has_several_links_) || options_.always_limit_unsent)
                         && phase() == detail::phase::open;
     pump_->limit_unsent(limits ? options_.unsent_max : 0, now());
+    if (has_accepted_receiver_) [[unlikely]] {
+        has_accepted_receiver_ = false;
+        if (phase() == detail::phase::open && !engine().closed_by_peer())
+            pump_->encode_with_reactions(now());
+    }
     auto const wrote = pump_->write_paced(now());
     order_.on_write();
     act_on_audit();

@@ -155,6 +155,8 @@ public:
     bool aborting() const noexcept { return close_.is_aborting(); }
     /// A delivery was settled, so closing abruptly could cause a redelivery.
     void note_settlement() noexcept { has_settled_ = true; }
+    /// Its credit follows from writing its attach. Both then share one write.
+    void on_receiver_accepted() noexcept { has_accepted_receiver_ = true; }
 
     engine::connection_options engine_options() const;
     /// @returns false if the connection has ended, because the transport does not suit the options
@@ -312,6 +314,7 @@ private:
     std::optional<std::uint64_t> accepted_at_blame_;
     close_sequence close_;
     bool has_settled_ = false;
+    bool has_accepted_receiver_ = false;  // since the last write
     bool is_azure_ = false;
     bool finish_was_interrupted_ = false;
     std::uint32_t asked_while_blocked_ = 0;

@@ -490,6 +490,8 @@ void link_core::adopt(engine::link& l)
         std::ignore = l.refuse({.condition = std::string{condition::frame_size_too_small}});
     if (failed)
         fail(make_failure(failed, "no " + refers_to()));
+    else if (is_receiver())
+        core().on_receiver_accepted();
 }
 
 void link_core::end_for(end_cause cause, failure_ptr why, amqp_error error)
