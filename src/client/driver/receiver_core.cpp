@@ -22,6 +22,15 @@ bool is_taken_back(engine::incoming_delivery const& d) noexcept
     return kind == outcome_kind::released || kind == outcome_kind::modified;
 }
 
+receiver_options within_memory_limit(receiver_options options)
+{
+    auto const limit = process_memory_limit();
+    if (options.max_message_size == 0 && !options.streamed)
+        options.max_message_size = std::min(std::size_t{1} << 30, limit / 4);
+    options.prefetch_bytes_max = std::min(options.prefetch_bytes_max, limit / 8);
+    return options;
+}
+
 }  // namespace
 
 receiver_core::receiver_core(std::shared_ptr<session_core> session,
@@ -30,10 +39,8 @@ receiver_core::receiver_core(std::shared_ptr<session_core> session,
                              receiver_options options)
     : link_core{std::move(session), std::move(user), std::move(connection_user), options,
                 role::receiver},
-      options_{std::move(options)}
+      options_{within_memory_limit(std::move(options))}
 {
-    if (options_.max_message_size == 0 && !options_.streamed)
-        options_.max_message_size = std::min(std::size_t{1} << 30, process_memory_limit() / 4);
 }
 
 receiver_core::~receiver_core()

@@ -2,14 +2,12 @@
 #include "client/driver/receiving/failed_deliveries.hpp"
 
 #include "client/driver/receiver_core.hpp"
-#include "io/memory_limit.hpp"
 
 namespace sluice::client::detail {
 
 failed_deliveries::failed_deliveries(receiver_core& link, receiver_options const& options)
     : link_{link},
-      kept_{std::min(options.prefetch_bytes_max, process_memory_limit() / 8),
-            options.failure_backoff_max},
+      kept_{options.prefetch_bytes_max, options.failure_backoff_max},
       return_delays_{.first = retry_pause{}.first, .max = options.failure_backoff_max}
 {
 }

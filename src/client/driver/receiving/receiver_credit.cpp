@@ -2,7 +2,6 @@
 #include "client/driver/receiving/receiver_credit.hpp"
 
 #include "client/driver/receiver_core.hpp"
-#include "io/memory_limit.hpp"
 
 namespace sluice::client::detail {
 
@@ -16,8 +15,7 @@ receiver_credit::receiver_credit(receiver_core& link, receiver_options const& op
     if (!options_.adaptive_prefetch)
         return;
     adaptive_ = std::make_unique<adaptive_credit>(engine::prefetch_limits{
-        .messages_max = options_.prefetch_max,
-        .bytes_max = std::min(options_.prefetch_bytes_max, process_memory_limit() / 8)});
+        .messages_max = options_.prefetch_max, .bytes_max = options_.prefetch_bytes_max});
     ledger_.steer_within(options_.prefetch_total);
 }
 
