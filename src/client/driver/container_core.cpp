@@ -207,7 +207,10 @@ bool container_core::add_to(std::vector<std::weak_ptr<T>>& list, std::shared_ptr
     std::lock_guard const lock{mutex_};
     if (stopping_)
         return false;
-    std::erase_if(list, [](auto const& held) { return held.expired(); });
+    if (list.size() == list.capacity()) {  // A sweep at each call would take quadratic time.
+        std::erase_if(list, [](auto const& held) { return held.expired(); });
+        list.reserve(2 * list.size());
+    }
     list.push_back(item);
     return true;
 }
