@@ -104,9 +104,9 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
         return;
     auto const fails = !d->settled && std::uncaught_exceptions() > 0;
     // A failure after a loss ends like one before it, so the redelivery gets manual credit.
-    if (auto const refused = d->claim(); refused
-                                         && (refused != error::stale_delivery || !fails
-                                             || d->link->ended() || d->on_drop == backoff::never))
+    auto const counts_if_stale = fails && d->on_drop != backoff::never;
+    if (d->link->ended() || (!counts_if_stale && d->stale.load(std::memory_order_acquire))
+        || d->answered.exchange(true, std::memory_order_acq_rel))
         return;
     d->outcome = outcome_kind::released;
     d->failed = fails;
