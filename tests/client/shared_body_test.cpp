@@ -244,6 +244,16 @@ TEST_F(Forwarding, RemovesOnlyWhatAppliedToTheLastQueue)
         }
 }
 
+TEST_F(Forwarding, KeepsAHeaderThatHasOnlyOneField)
+{
+    for (auto const& only : {header{.ttl = 60'000u}, header{.first_acquirer = true}}) {
+        message m{"job"};
+        m.header = only;
+        auto const next = received(encoded(m)).for_next_hop();
+        EXPECT_TRUE(decoded(next.octets, next.shared) == m);
+    }
+}
+
 TEST_F(Forwarding, RefersToTheReceivedBody)
 {
     for (auto const* const property : {"table", "_AMQ_DUPL_ID"}) {
