@@ -72,6 +72,12 @@ failure_ptr overruled(raw_value our_state, raw_value their_state)
                         said.error());
 }
 
+/// The same for an outcome that the sender has stated already. Settling `d` discards that state.
+failure_ptr overruled_in_advance(delivery_core const& d)
+{
+    return d.incoming ? overruled(d.encoded_outcome(), d.incoming->remote_state()) : nullptr;
+}
+
 }  // namespace
 
 unsettled_deliveries::unsettled_deliveries(receiver_core& link, receiver_options const& options)
@@ -303,11 +309,12 @@ void unsettled_deliveries::write_awaiting_outcome()
     if (d->incoming->link().over())
         return forget(d);
     awaiting_last_frame_ = nullptr;
+    auto const why = overruled_in_advance(*d);
     write_or_defer(d);
     if (d->transaction)
         d->transaction->end({}, nullptr);
     if (!d->incoming)
-        complete_settle(d, nullptr);
+        complete_settle(d, why);
 }
 
 void unsettled_deliveries::write_outcome(delivery_ref const& d, raw_value state)
@@ -372,8 +379,7 @@ void unsettled_deliveries::begin_settle(settle_call c)
         return link_.complete(std::move(c.reply), {}, nullptr);
     if (d->incoming ? d->incoming->link().over() : !d->away)
         return link_.complete(std::move(c.reply), make_error_code(error::stale_delivery), nullptr);
-    auto const late = d->incoming && d->incoming->settled();  // The sender was quicker.
-    auto const why = late ? overruled(d->encoded_outcome(), d->incoming->remote_state()) : nullptr;
+    auto const why = overruled_in_advance(*d);
     d->awaited = true;
     settling_.add(std::move(c), link_.timeout(), link_.core().now());
     settle(d);
@@ -508,11 +514,13 @@ void unsettled_deliveries::forget_away(bytes_view tag)
 void unsettled_deliveries::on_resumed(engine::incoming_delivery& incoming)
 {
     auto const d = find_away(incoming.tag());
-    if (!d || incoming.settled()) {  // If it is settled, the peer has our outcome or wants none.
+    if (!d || incoming.settled()) {  // The sender's outcome is the one that counts. [3.4.6]
+        if (d && has_outcome(ledger_.status(d->key)))
+            on_settled_by_peer(d, incoming.remote_state());
+        else if (d)
+            forget(d);
         std::ignore =
             incoming.link().settle(incoming, d ? raw_value{} : raw_value{encoded_released});
-        if (d)
-            has_outcome(ledger_.status(d->key)) ? on_settled_by_peer(d, {}) : forget(d);
         return;
     }
     d->incoming = &incoming;
@@ -524,9 +532,10 @@ void unsettled_deliveries::on_resumed(engine::incoming_delivery& incoming)
     link_.tell_watcher(link_news::resumed);
     if (!has_outcome(ledger_.status(d->key)))
         return;
+    auto const why = overruled_in_advance(*d);
     settle(d);
     if (!d->incoming)
-        complete_settle(d, nullptr);
+        complete_settle(d, why);
 }
 
 }  // namespace sluice::client::detail
