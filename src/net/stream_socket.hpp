@@ -2,6 +2,7 @@
 #pragma once
 
 #include "net/plain_stream.hpp"
+#include "net/reset.hpp"
 
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/post.hpp>
@@ -48,6 +49,9 @@ public:
             post(std::move(finished));
     }
     bool is_running_here() const noexcept { return finished_ != nullptr; }
+    /// The reset that a write has met. That write succeeds, because Beast reads nothing after a
+    /// failed one.
+    error_code hidden_reset() const noexcept { return hidden_reset_; }
 
     template <class Buffers, class Token>
     auto async_read_some(Buffers const& into, Token&& token)
@@ -85,8 +89,15 @@ private:
     {
         return stream_->read_some(into, ec);
     }
-    /// The header costs no system call, packet or TLS record of its own.
     std::size_t transfer(output& from, error_code& ec)
+    {
+        auto const size = hidden_reset_ ? 0 : write(from, ec);
+        if (is_reset(ec))
+            hidden_reset_ = ec;
+        return hidden_reset_ ? boost::asio::buffer_size(from.parts) : size;
+    }
+    /// The header costs no system call, packet or TLS record of its own.
+    std::size_t write(output& from, error_code& ec)
     {
         if (from.parts[1].size() == 0)
             return stream_->write_some(from.parts[0], ec);
@@ -171,6 +182,7 @@ private:
     std::unique_ptr<byte_stream> stream_;
     plain_stream* plain_ = nullptr;  // the stream, if it is one
     executor_type executor_;
+    error_code hidden_reset_;
     std::shared_ptr<operation>* finished_ = nullptr;  // during run_here()
 };
 

@@ -18,6 +18,8 @@ constexpr std::size_t idle_read = 4096;  // held while nothing comes
 constexpr std::size_t busy_read = std::size_t{64} * 1024;
 /// Of what we send. With its header, it is the most that Asio passes to one write.
 constexpr std::size_t message_max = std::size_t{64} * 1024 - 8;
+/// Of the input that is kept after a reset. It exceeds a socket's usual buffer.
+constexpr std::size_t rest_max = std::size_t{32} << 20;
 
 enum class fault { truncated = 1, text = 2 };
 
@@ -136,8 +138,16 @@ void websocket_core::start_write(std::string_view message)
         [self = shared_from_this()](error_code code, std::size_t) { self->on_written(code); });
 }
 
+/// After a reset, the write ends only when the remaining input is in the buffer. The owner then
+/// reads it without a wait.
 void websocket_core::on_written(error_code ec)
 {
+    if (auto const reset = ws_.next_layer().hidden_reset()) {
+        awaits_rest_ = !read_end_ && !closed_ && filled_ - taken_ < rest_max;
+        if (awaits_rest_)
+            return start_read();
+        ec = reset;
+    }
     writing_ = false;
     output_ = std::vector<char>{};  // an idle connection holds no buffer
     // Beast aborts writes once a read has met the end. As after a reset, input may be left.
@@ -148,30 +158,41 @@ void websocket_core::on_written(error_code ec)
     wake(readiness::write);
 }
 
+/// Only after a reset does a read begin before the earlier input has been taken.
+void websocket_core::make_room()
+{
+    auto const kept = filled_ - taken_;
+    if (kept > 0 ? filled_ == input_size_ : input_size_ != next_read_) {
+        auto made = std::make_unique_for_overwrite<char[]>(2 * kept + next_read_);
+        std::copy_n(input_.get() + taken_, kept, made.get());
+        input_ = std::move(made);
+        input_size_ = 2 * kept + next_read_;
+    } else if (kept > 0) {
+        return;
+    }
+    taken_ = 0;
+    filled_ = kept;
+}
+
 void websocket_core::start_read()
 {
     if (std::exchange(reading_, true))
         return;
-    taken_ = filled_ = 0;
-    if (input_size_ != next_read_) {
-        input_ = std::make_unique_for_overwrite<char[]>(next_read_);
-        input_size_ = next_read_;
-    }
+    make_room();
     ws_.async_read_some(
-        asio::buffer(input_.get(), input_size_),
+        asio::buffer(input_.get() + filled_, input_size_ - filled_),
         [self = shared_from_this()](error_code ec, std::size_t n) { self->on_read(ec, n); });
 }
 
 void websocket_core::on_read(error_code ec, std::size_t n)
 {
     reading_ = false;
-    filled_ = n;
     next_read_ = ws_.is_message_done() ? idle_read : busy_read;
     auto const text = n > 0 && ws_.got_text();
-    if (text) {
-        filled_ = 0;
+    if (text)
         ec = make(fault::text);
-    }
+    else
+        filled_ += n;
     if (ec) {
         auto const ended =
             ec == websocket::error::closed || (ending_ && ec == asio::error::operation_aborted);
@@ -183,6 +204,8 @@ void websocket_core::on_read(error_code ec, std::size_t n)
         if (!std::exchange(ending_, true) && !writing_)
             start_close();
     }
+    if (awaits_rest_)
+        on_written({});
     wake(readiness::read);
 }
 

@@ -34,6 +34,7 @@ public:
 private:
     std::size_t next_message_size(std::string_view data) noexcept;
     std::size_t take_input(boost::asio::mutable_buffer into) noexcept;
+    void make_room();
     void start_read();
     void on_read(error_code ec, std::size_t n);
     void start_write(std::string_view message);
@@ -56,6 +57,7 @@ private:
     error_code write_end_;
     bool reading_ = false;
     bool writing_ = false;
+    bool awaits_rest_ = false;  // a write has met a reset, and input may be left
     bool ending_ = false;
     bool closed_ = false;
 };

@@ -148,6 +148,29 @@ TEST(WebSocket, AWriteAfterThePeersCloseFrameFailsAsAfterAReset)
     EXPECT_THAT(r.c().close_reason(), HasSubstr("quota"));
 }
 
+TEST(WebSocket, InputThatArrivedBeforeAResetIsReadWithoutAWaitOnceAWriteFails)
+{
+    for (auto const is_waiting : {false, true}) {
+        ready_rig r;
+        auto sent = is_waiting ? r.client_reader.all() : std::string{};
+        auto const reader = std::exchange(r.to_client->reader, nullptr);
+        for (std::size_t const size : {5u, 7u, 200'000u, 9u, 3u}) {
+            sent += pattern(size);
+            EXPECT_FALSE(write_all(r, r.s(), pattern(size), [] {}));
+        }
+        r.to_client->octets += "\x89\x04ping\x82\x01!";
+        sent += '!';
+        r.to_client->reader = reader;
+        r.to_server->ended = true;
+        r.to_client->end(r.io);
+        EXPECT_EQ(write_all(r, r.c(), pattern(100'000), [] {}), boost::asio::error::broken_pipe);
+        error_code ec;
+        std::string got(300'000, '\0');
+        got.resize(r.c().read_some(boost::asio::buffer(got), ec));
+        EXPECT_TRUE(got == sent) << got.size() << " of " << sent.size();
+    }
+}
+
 TEST(WebSocket, AReadReturnsDuringAFloodOfPings)
 {
     ready_rig r;
