@@ -100,7 +100,12 @@ struct source_rig : client_rig {
         peer.reset();
         peer.open_connection(kind.greeting());
         peer.begin_session();
-        peer.attach_link();
+        auto const theirs = peer.skip_to<attach>();
+        auto answer = theirs.value;
+        answer.role = role::sender;
+        answer.initial_delivery_count = sequence_number{0};
+        answer.unsettled = {};
+        peer.send(answer);
         count = limit = frames = deliveries = 0;
     }
     auto ask_in_background() const
@@ -193,6 +198,39 @@ TEST(EmptyQuestion, AnEarlierOneCostsNoManualCreditAfterAReconnect)
     rig.answer_until_ready(second);
     EXPECT_FALSE(get(second));
     EXPECT_EQ(rig.final_credit(), 3U);
+}
+
+TEST(EmptyQuestion, AnAbortedMessageThatItHasAskedForLeavesNoCredit)
+{
+    source_rig rig{with_credit(0)};
+    auto asked = rig.ask();
+    rig.read_flow();
+    rig.begin_message();
+    rig.end_message(true);
+    rig.answer_until_ready(asked);
+    EXPECT_FALSE(get(asked));
+    EXPECT_EQ(rig.final_credit(), 0U);
+}
+
+TEST(EmptyQuestion, AMessageThatItHasAskedForLeavesNoCreditIfItFailsAfterAReconnect)
+{
+    source_rig rig{with_credit(0)};
+    EXPECT_THROW(
+        {
+            auto first = rig.ask();
+            rig.read_flow();
+            rig.begin_message();
+            rig.end_message(false);
+            auto const d = get(first);
+            rig.reconnect();
+            EXPECT_TRUE(eventually([&] { return d.stale(); }));
+            throw std::runtime_error{"the database is down"};
+        },
+        std::runtime_error);
+    auto second = rig.ask();
+    rig.answer_until_ready(second);
+    EXPECT_FALSE(get(second));
+    EXPECT_EQ(rig.final_credit(), 0U);
 }
 
 TEST(EmptyQuestion, AMessageThatIsStillArrivingIsNoEmptyQueue)

@@ -157,6 +157,7 @@ public:
     bool counted = false;   ///< its outcome
     exemption exempt = exemption::none;
     bool awaited = false;   ///< by a settle() call
+    std::uint8_t own_credit = 1;  ///< as in `arrival`
 
 private:
     void return_body();

@@ -341,14 +341,14 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     }
     if (d.resumed() && !ended())
         return unsettled_.on_resumed(d);
-    credit_.on_arrival();
+    std::uint8_t const own_credit = credit_.on_arrival() ? 0 : 1;
     if (ending_.stop().state() != stop_state::running) [[unlikely]]
         ending_.on(stop_event::arrival);
     if (abandoned() || ended() || (ending_.stop().is_stopping() && !d.settled()))
         return ending_.turn_away(d);
     if (backlog_.empty())
         flush_after_events();
-    backlog_.push_back({&d, core().now()});
+    backlog_.push_back({&d, core().now(), own_credit});
 }
 
 /// @param unreported the engine never reported the delivery, and has dropped it
@@ -358,14 +358,13 @@ void receiver_core::on_delivery(engine::incoming_delivery& d)
     ending_.on(stop_event::arrival);
     if (unreported && d.resumed())
         return unsettled_.forget_away(d.tag());
-    if (unreported) {
-        credit_.on_arrival();
-        return credit_.on_discarded();
-    }
+    if (unreported)
+        return credit_.on_discarded(credit_.on_arrival() ? 0 : 1);
+    auto const waiting = std::ranges::find(backlog_, &d, &arrival::delivery);
     if (auto const known = unsettled_.find(d))
         unsettled_.on_aborted(known);
     else
-        credit_.on_discarded();
+        credit_.on_discarded(waiting == backlog_.end() ? 1 : waiting->own_credit);
     std::erase_if(backlog_, [&](arrival const& a) { return a.delivery == &d; });
     std::ignore = engine()->settle(d, {});
 }
@@ -385,8 +384,8 @@ void receiver_core::on_withdrawn(engine::incoming_delivery& d)
 {
     auto in_use = std::exchange(withdrawn_, 0);
     auto unread = inbox_.extract_if([](delivery_core const& d) { return d.stale.load(); });
-    for (; !unread.empty(); unread.pop(), in_use -= std::min<std::size_t>(in_use, 1))
-        credit_.on_discarded();
+    for (; !unread.empty(); in_use -= std::min<std::size_t>(in_use, 1))
+        credit_.on_discarded(unread.pop()->own_credit);
     warn("withdrawn deliveries", ": the peer took back unsettled deliveries, "
                                      + std::to_string(in_use)
                                      + " of them in use and now stale; check its consumer timeout");
@@ -415,16 +414,18 @@ void receiver_core::on_events_done()
 }
 
 /// @returns nothing for a message that the peer has taken back, or a replayed one that was settled
-delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
-                                  engine::incoming_delivery& d)
+delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link, arrival const& next)
 {
+    auto& d = *next.delivery;
     std::optional<std::int64_t> position;
     if (auto const withdrawn = is_taken_back(d); withdrawn || !source_.admit(d, position)) {
-        credit_.on_discarded();
+        credit_.on_discarded(next.own_credit);
         std::ignore = engine()->settle(d, {withdrawn ? encoded_released : encoded_accepted});
         return nullptr;
     }
     delivery_ref made{new delivery_core{link, d}};
+    made->arrived = next.at;
+    made->own_credit = next.own_credit;
     if (position)
         made->position = *position;
     unsettled_.add(made);
@@ -443,15 +444,14 @@ delivery_ref receiver_core::admit(std::shared_ptr<receiver_core> const& link,
     std::size_t presettled = 0;
     handover_list<delivery_ref> moved;
     while (!backlog_.empty()) {
-        auto const [next, arrived] = backlog_.front();
+        auto const next = backlog_.front();
         auto const held = before.bytes + added.bytes;
         if (before.count + added.count >= wanted
             && (before.count + added.count >= options_.inbox_max
-                || (held > 0 && held + next->body().size() > options_.inbox_bytes_max)))
+                || (held > 0 && held + next.delivery->body().size() > options_.inbox_bytes_max)))
             break;
         backlog_.pop_front();
-        if (auto d = admit(link, *next)) {
-            d->arrived = arrived;
+        if (auto d = admit(link, next)) {
             ++added.count;
             presettled += d->settled ? 1 : 0;
             added.bytes += d->body.size();

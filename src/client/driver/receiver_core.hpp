@@ -194,7 +194,7 @@ private:
     void on_aborted(engine::incoming_delivery& d, bool unreported);
     void on_withdrawn(engine::incoming_delivery& d);
     void discard_withdrawn();
-    delivery_ref admit(std::shared_ptr<receiver_core> const& link, engine::incoming_delivery& d);
+    delivery_ref admit(std::shared_ptr<receiver_core> const& link, arrival const& next);
     bool move_to_inbox(std::size_t wanted);
     void fetch_arrived(std::size_t wanted);
     bool try_fetch_here(std::size_t wanted);

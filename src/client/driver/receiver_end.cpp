@@ -169,8 +169,11 @@ void receiver_end::close_if_done()
 /// The peer sends the untaken deliveries again, unless it sent them settled.
 void receiver_end::suspend_deliveries()
 {
-    auto returned = std::erase_if(backlog_, [](arrival const& a) {
-        return !a.delivery->complete() || !a.delivery->settled();
+    std::size_t refund = 0;
+    std::erase_if(backlog_, [&](arrival const& a) {
+        auto const returns = !a.delivery->complete() || !a.delivery->settled();
+        refund += returns ? a.own_credit : 0U;
+        return returns;
     });
     credit_.on_lost();
     link_.fill_inbox(true);
@@ -179,8 +182,12 @@ void receiver_end::suspend_deliveries()
             d.settled = d.incoming->settled() && d.incoming->complete();
         return !d.settled;
     });
-    for (; !untaken.empty(); ++returned) unsettled_.forget(untaken.pop());
-    credit_.on_discarded(returned);
+    while (!untaken.empty()) {
+        auto const d = untaken.pop();
+        refund += d->own_credit;
+        unsettled_.forget(d);
+    }
+    credit_.on_discarded(refund);
     inbox_.forget_backlog();
     unsettled_.on_lost();
     link_.link_state().set({});

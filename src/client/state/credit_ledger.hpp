@@ -111,7 +111,8 @@ public:
     credit_order resume() noexcept;
     /// The same for a drain that fetches, which also gets the whole of a prefetch that ramps.
     credit_order before_fetch() noexcept;
-    /// One credit for a call that waits. No check or attach restores it. @pre it has none
+    /// One credit for a call that waits. No check, attach or discard restores it.
+    /// @pre it has none
     credit_order lend() noexcept;
     /// @returns whether the link is attached
     bool on_drain(drain_purpose purpose, link_counts link) noexcept;
@@ -121,7 +122,8 @@ public:
 
     // ---- deliveries
 
-    void on_arrival() noexcept { ++arrived_; }
+    /// @returns whether it has used lent credit; if so, leave it out of on_discarded()
+    bool on_arrival() noexcept { return lent_at_ == arrived_++; }
     /// The application has taken a message.
     credit_order on_handed_out() noexcept;
     /// The application will not get these messages, which had arrived, so they cost it no credit.

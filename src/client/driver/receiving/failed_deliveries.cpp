@@ -120,7 +120,7 @@ void failed_deliveries::end_pause(delivery_ref const& d)
         if (d->away || link_.away() || !link_.engine() || link_.engine()->over())
             return return_later(d);
         if (d->stale && !link_.credit().ledger().is_drained())
-            link_.credit().on_discarded();
+            link_.credit().on_discarded(d->own_credit);
         if (!d->stale
             && link_.core().now() - d->arrived >= unsettled_time_max(link_.core().profile()))
             return link_.unsettled().give_back(d, way_back::release);

@@ -17,6 +17,7 @@ struct handler_lane;
 struct arrival {
     engine::incoming_delivery* delivery;
     clock_time at;
+    std::uint8_t own_credit;  ///< what it has used of the application's: 1, or 0 if it was lent
 };
 using arrivals = std::deque<arrival>;
 

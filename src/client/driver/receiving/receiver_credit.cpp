@@ -138,7 +138,7 @@ void receiver_credit::write(credit_order order)
 {
     if (check_)
         check_->has_discarded = true;
-    if (!link_.ended())
+    if (count > 0 && !link_.ended())
         write(
             ledger_.on_discarded(static_cast<std::uint32_t>(count), engine() && engine()->over()));
 }

@@ -62,10 +62,11 @@ public:
     /// See credit_ledger::on_attached().
     void on_attached(std::uint32_t resumed, std::size_t unread);
     credit_ledger const& ledger() const noexcept { return ledger_; }
-    void on_arrival() noexcept { ledger_.on_arrival(); }
+    /// @returns whether the message has used lent credit
+    bool on_arrival() noexcept { return ledger_.on_arrival(); }
     void on_taken(std::size_t unread) { grant(ledger_.on_taken(unread)); }
-    /// See credit_ledger::on_discarded().
-    void on_discarded(std::size_t count = 1);
+    /// See credit_ledger::on_discarded(). @param count without those that have used lent credit
+    void on_discarded(std::size_t count);
     void on_surplus_released() noexcept { ledger_.on_released(1); }
     void allow_unseen(std::size_t count) noexcept { ledger_.allow_unseen(count); }
     /// Takes `d` out of a fixed prefetch, if the limit for that reason allows it.
