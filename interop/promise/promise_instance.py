@@ -61,6 +61,7 @@ class Instance:
     def __init__(self, case: Case, setup: Setup, observer: Observer) -> None:
         self.case, self.setup, self.observer = case, setup, observer
         self.held: set[int] = set()
+        self.forwarded: set[int] = set()  # A copy has passed the relay.
         self.is_interrupted, self.error = False, ''
         self.cleanup = contextlib.ExitStack()
         self.tap = self.cleanup.enter_context(contextlib.closing(Tap(setup.port, self.on_number)))
@@ -111,6 +112,8 @@ class Instance:
             self.observer.on_delivery(self, n)
         elif self.case.way in MOVERS:
             self.process_here(n)
+        else:
+            self.forwarded.add(n)
 
     def process_here(self, n: int) -> None:
         """A command has no handler. The reader of its output, or the line to its target, takes that part."""

@@ -71,9 +71,11 @@ def produce_with_jms(case: Case, port: int, address: str, jms: Agent) -> None:
 class Reader(MessagingHandler):
     def __init__(self, into: list[int], outcome: Any) -> None:
         super().__init__(prefetch=0, auto_accept=False)
-        self.into, self.outcome = into, outcome
+        self.into, self.outcome, self.is_closing = into, outcome, False
 
     def on_message(self, event: Any) -> None:
+        if self.is_closing:  # Its outcome would not be sent, so the next reader would count it again.
+            return
         content = event.message.body
         self.into.append(int((content if isinstance(content, str) else bytes(content).decode())[1:5]))
         self.settle(event.delivery, self.outcome)
@@ -83,10 +85,13 @@ def empty(port: int, queues: dict[str, list[int]], complete: Callable[[], bool],
           outcome: Any = Delivery.ACCEPTED) -> None:
     """Reads until the queues are silent: briefly if `complete`, and otherwise for PATIENCE."""
     with connect(port) as connection:
-        links = [connection.create_receiver(address, credit=20_000, handler=Reader(into, outcome))
-                 for address, into in queues.items()]
+        readers = {address: Reader(into, outcome) for address, into in queues.items()}
+        links = [connection.create_receiver(address, credit=20_000, handler=reader)
+                 for address, reader in readers.items()]
         idle = 0.0
         while idle < (0.4 if complete() else PATIENCE):
             before = [link.credit for link in links]
             run_for(connection, 0.2)
             idle = idle + 0.2 if before == [link.credit for link in links] else 0
+        for reader in readers.values():
+            reader.is_closing = True

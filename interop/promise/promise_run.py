@@ -134,6 +134,9 @@ class Run:
     def cut(self, instance: Instance) -> None:
         instance.is_interrupted = True
         instance.tap.cut()
+        if self.case.reconnect:  # A send in flight is repeated, and its message is also redelivered.
+            with self.changed:
+                self.history.doubts.update(instance.held & instance.forwarded)
         self.raise_doubt(instance)
 
     def interrupt(self) -> None:
