@@ -361,6 +361,28 @@ TEST(OutcomeBehindAClose, AllowsTheCommitIfItsMessageCannotComeAgain)
     EXPECT_EQ(commit(broker, tx), "commit");
 }
 
+TEST(OutcomeBehindAnUnsubscribe, AllowsTheCommitBecauseTheSubscriptionIsDeleted)
+{
+    auto options = subscribing();
+    options.name = "audit";
+    options.source.durable = terminus_durability::unsettled_state;
+    options.source.expiry_policy = "never";
+    auto connecting = strict();
+    connecting.container_id = "auditor";
+    scripted_broker broker{classic, options, connecting};
+    auto const tx = broker.begin_transaction();
+    auto const d = broker.receive();
+    broker.synchronise();
+    std::future<void> unsubscribing;
+    all_at_once(broker.container, [&] {
+        unsubscribing = broker.from.async_unsubscribe(use_future);
+        d.answer(accepted_in(tx));
+    });
+    broker.seen_until("detach");
+    get(unsubscribing);
+    EXPECT_EQ(commit(broker, tx), "commit");
+}
+
 TEST(CommitAfterADetachByTheBroker, SucceedsIfTheQueueIsDeleted)
 {
     scripted_broker broker{standard};
