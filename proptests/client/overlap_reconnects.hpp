@@ -127,6 +127,8 @@ private:
         s.awaits = true;
         if (to.adapts && s.what == operation::receive)
             s.how = form::plain;
+        if (to.adapts && s.how == form::thrown)  // A prefetched message would overtake the retry.
+            s.how = form::released;
         s.gives_up = giving_up::never;
         // The other client stays with the first broker, whose limits can slow it down.
         auto const ticks = s.what == operation::publish ? 24U : 6U;

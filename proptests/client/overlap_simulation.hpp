@@ -70,11 +70,20 @@ private:
                    || ((manners_.overruns_window || role_ == twin::restored)
                        && has("session-window")));
     }
+    /// Stalls that follow each other must not add up to the broker's idle timeout.
+    unsigned stall_count() const
+    {
+        unsigned count = 0;
+        for (auto const& t : program_.tasks)
+            count += static_cast<unsigned>(
+                std::ranges::count(t.steps, overlap::operation::stall, &overlap::step::what));
+        return count;
+    }
     broker_manners draw_manners(engine::known_peer kind)
     {
         auto m = stock_broker(kind);
         m.frame_size = program_.has_larger_frames ? 1'024 : 512;
-        m.idle_timeout_ms = program_.has_heartbeats ? 300 : 0;
+        m.idle_timeout_ms = program_.has_heartbeats ? 300 * std::max(stall_count(), 1U) : 0;
         m.credit = 0;
         m.session_window = program_.has_small_windows ? 3 : 100;
         m.max_message_size = message_size_max;
