@@ -5,11 +5,9 @@ from dataclasses import replace
 from . import cases, servers, tcp
 from .rounds import Context, Results
 
-ROUNDS_MAX = 5
-
 
 def measure(context: Context) -> Results:
-    context = replace(context, rounds=min(context.rounds, ROUNDS_MAX), earlier=None)
+    context = replace(context, earlier=None)
     results = {}
     with servers.node(context.sluice) as node:
         for number, case in enumerate(cases.BESIDE_CPP):

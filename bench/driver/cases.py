@@ -164,7 +164,8 @@ def transactions(sends: int) -> Case:
 
 def listener(at_once: int) -> Case:
     """More clients would overflow the backlog of Proton C++'s socket, and wait for TCP to try again."""
-    peers = tuple(replace(peer, sender=VISITORS) for peer in (LISTENER, PROTON_CPP_MANY))
+    direct = replace(LISTENER, name=DIRECT.name).tuned(direct=True)
+    peers = tuple(replace(peer, sender=VISITORS) for peer in (LISTENER, direct, PROTON_CPP_MANY))
     return Case(f"A listener, clients {at_once} at a time", OBJECTS | {"connections": at_once}, peers, (THREADS,), count_min=500)
 
 

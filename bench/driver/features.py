@@ -16,7 +16,6 @@ from .peers import PIPELINE, SHARED_PIPELINE
 from .process import Command, Process, Sample, output_of
 from .rounds import Context, Results, Rounds, interleave, median, number, ratio_cell, table
 
-ROUNDS_MAX = 5
 TIMEOUT = 120
 SLUICE = "Sluice"
 BUNDLE_CERTIFICATES = 140
@@ -186,7 +185,6 @@ def measure_large_bodies(context: Context, case: cases.Case) -> Iterator[tuple[s
 
 
 def measure(context: Context) -> Results:
-    context = replace(context, rounds=min(context.rounds, ROUNDS_MAX))
     with ExitStack() as cleanup:
         rig = Rig(context, cleanup)
         results = {row.name: row.measure(rig) for row in ROWS if context.selects(row.name)}

@@ -35,7 +35,7 @@ class Context:
     build: Path
     sluice: Path
     baseline: Path | None = None
-    rounds: int = 9
+    rounds: int = 5
     seconds: float = 0.5
     smoke: bool = False
     only: Sequence[str] = ()

@@ -28,7 +28,9 @@ inline void sluice_serve(socket_work const& w)
                 all.set_value();
         });
     };
-    client::container container{{.log_threshold = client::log_level::error}};
+    auto options = sluice_options(w);
+    options.log_threshold = client::log_level::error;
+    client::container container{options};
     auto const listener = sluice_listen(container, w, handlers);
     all.get_future().wait();
     meter.report();
