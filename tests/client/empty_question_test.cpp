@@ -209,7 +209,8 @@ TEST(EmptyQuestion, AnAbortedMessageThatItHasAskedForLeavesNoCredit)
     rig.end_message(true);
     rig.answer_until_ready(asked);
     EXPECT_FALSE(get(asked));
-    EXPECT_EQ(rig.final_credit(), 0U);
+    rig.from.request_flow();
+    EXPECT_EQ(rig.read_flow(), 0U);
 }
 
 TEST(EmptyQuestion, AMessageThatItHasAskedForLeavesNoCreditIfItFailsAfterAReconnect)
@@ -230,7 +231,8 @@ TEST(EmptyQuestion, AMessageThatItHasAskedForLeavesNoCreditIfItFailsAfterAReconn
     auto second = rig.ask();
     rig.answer_until_ready(second);
     EXPECT_FALSE(get(second));
-    EXPECT_EQ(rig.final_credit(), 0U);
+    rig.from.request_flow();
+    EXPECT_EQ(rig.read_flow(), 0U);
 }
 
 TEST(EmptyQuestion, AMessageThatIsStillArrivingIsNoEmptyQueue)
