@@ -1,4 +1,4 @@
-# The interruptions and the transaction tests on Broker-J with BDB, its stock store. The other suites use Derby.
+# The interruptions and the transaction tests on Broker-J with BDB, its stock store. Most other suites use Derby.
 if(NOT TARGET sluice_command)
     return()
 endif()
