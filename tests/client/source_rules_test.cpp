@@ -1,6 +1,7 @@
 // The rules for a broker's sources that decide whether a message is deleted, or a call succeeds.
 #include "client/state/consumer_policy.hpp"
 #include "client/state/expired_message.hpp"
+#include "client/state/returned_messages.hpp"
 #include "client/state/subscription_rules.hpp"
 #include "client/state/unseen_messages.hpp"
 
@@ -126,6 +127,89 @@ TEST(SourceRules, AReceiverThatWouldGetOtherMessagesThanItAsksForIsRefused)
     EXPECT_THAT(why_unmet(subscribed({}), &answer, {}, artemis()), HasSubstr("not a topic"));
     answer.source.capabilities.emplace_back("topic");
     EXPECT_EQ(why_unmet(subscribed({}), &answer, {}, artemis()), "");
+}
+
+TEST(SourceRules, ASubscriptionThatTheNextRunWouldNotFindIsRefused)
+{
+    auto asked = subscribed({.name = "a", .durable = true});
+    subscriber_facts const generated{.has_generated_id = true};
+    EXPECT_EQ(why_unmet(asked, nullptr, {}, artemis()), "");
+    EXPECT_THAT(why_unmet(asked, nullptr, generated, artemis()), HasSubstr("container id"));
+
+    asked.source.address = "news::a";  // The address names the queue.
+    EXPECT_EQ(why_unmet(asked, nullptr, generated, artemis()), "");
+
+    asked.source.capabilities.clear();
+    asked.source.address = "topic://news";
+    EXPECT_THAT(why_unmet(asked, nullptr, generated, classic()), HasSubstr("container id"));
+    asked.source.address = "orders";
+    EXPECT_EQ(why_unmet(asked, nullptr, generated, classic()), "");
+}
+
+TEST(SourceRules, OnBrokerJADurableSubscriptionThatCanExpireIsRefused)
+{
+    auto asked = subscribed({.name = "a", .durable = true});
+    auto const broker_j = broker("Apache Qpid Broker-J Core", "10.1.0");
+    EXPECT_EQ(why_unmet(asked, nullptr, {.is_sole = true}, broker_j), "");
+    asked.source.expiry_policy = "session-end";
+    EXPECT_THAT(why_unmet(asked, nullptr, {.is_sole = true}, broker_j), HasSubstr("'never'"));
+}
+
+TEST(SourceRules, OnRabbitMqOnlyAnExchangeCanBeATopic)
+{
+    EXPECT_THAT(why_no_topic(subscribed({}, "/queues/news").source, rabbitmq()),
+                HasSubstr("only one receiver"));
+    EXPECT_EQ(why_no_topic(subscribed({}, "/exchanges/news/key").source, rabbitmq()), "");
+}
+
+TEST(SourceRules, ASubscriptionIsDurableAlthoughThePeerAlsoCallsItAQueue)
+{
+    auto const durable = subscribed({.name = "a", .durable = true});
+    EXPECT_TRUE(is_durable_subscription(durable, {.capabilities = {"queue", "topic"}}, artemis()));
+    EXPECT_TRUE(has_own_durable_queue(durable, artemis()));
+    EXPECT_FALSE(has_own_durable_queue(subscribed({.name = "a"}), artemis()));
+    EXPECT_FALSE(
+        has_own_durable_queue(subscribed({.name = "a", .durable = true}, "news::a"), artemis()));
+}
+
+TEST(SourceRules, APeerThatGrantsNoTopicHasIgnoredANamedSubscription)
+{
+    auto const asked = subscribed({.name = "a", .durable = true}).source;
+    EXPECT_TRUE(broker("other").ignores_subscription(asked, {}));
+    EXPECT_FALSE(broker("other").ignores_subscription(asked, asked));
+    EXPECT_FALSE(broker("other").ignores_subscription({.address = "orders"}, {}));
+}
+
+TEST(SourceRules, ATemporaryQueueOfBrokerJGoesWithItsLinkUnlessItIsToBeKept)
+{
+    auto const broker_j = broker("Apache Qpid Broker-J Core", "10.1.0");
+    auto const has_policy = [&](terminus const& asked) {
+        auto const properties = source_for(broker_j, asked).dynamic_node_properties;
+        return !is_null(map_reader{raw_value{properties}}.find("lifetime-policy"));
+    };
+    EXPECT_TRUE(has_policy({.dynamic = true}));
+    EXPECT_FALSE(has_policy({.dynamic = true, .expiry_policy = "never"}));
+}
+
+/// What a receiver on RabbitMQ 4.2 makes of a message with this annotation that it has had before.
+message_identity returned_with(std::string_view annotation)
+{
+    message m;
+    m.header.first_acquirer = false;
+    m.message_annotations[symbol{annotation}] = std::int64_t{1};
+    auto const wire = encoded(m);
+    message_view sections;
+    bytes_view in{wire};
+    EXPECT_FALSE(decode(in, sections));
+    return identity_of(wire, sections, rabbitmq(), false);
+}
+
+TEST(SourceRules, OnRabbitMqOnlyAQuorumQueueCountsAReturnAndAStreamShowsNone)
+{
+    EXPECT_TRUE(returned_with("x-delivery-count").return_was_counted);
+    EXPECT_FALSE(returned_with("x-routing-key").return_was_counted);
+    EXPECT_EQ(returned_with("x-routing-key").redelivered, true);
+    EXPECT_EQ(returned_with("x-stream-offset").redelivered, std::nullopt);
 }
 
 TEST(SourceRules, OnServiceBusOnlyAReceiverOfLockedMessagesStopsByADrain)
