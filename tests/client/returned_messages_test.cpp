@@ -91,6 +91,39 @@ TEST(GroupOfAReturnedMessage, GoesOnAfterTenMinutesWithoutASuccessIfTheConsumerI
     EXPECT_TRUE(policy.next_try(2min));
 }
 
+// ---- one worker's order after rejections
+
+/// Whether a new message is taken within `retry_for`, while one fails again and again. Before that,
+/// the handler has rejected this many messages in a row, each at its third try.
+bool is_passed_after(int rejections)
+{
+    timed_policy policy{{}};
+    auto const fail_once = [&](message_slot message) {
+        policy.on_failure(message, first, custody::here, policy.now);
+    };
+    for (int i = 0; i < rejections; ++i) {
+        fail_once(policy.arrive(first));
+        fail_once(policy.next_try().value());
+        policy.on_declined(policy.next_try().value(), policy.now);
+    }
+    fail_once(policy.arrive(first));
+    for (auto const end = policy.now + 29s; policy.now < end; policy.now += 50ms) {
+        auto const due = policy.next(policy.now);
+        if (due.what == action::take)
+            return true;
+        if (due.what == action::run)
+            fail_once(due.message);
+    }
+    return false;
+}
+
+TEST(OrderOfOneWorker, HoldsUntilFiveMessagesInARowAreGivenUp)
+{
+    for (int rejections = 0; rejections < 5; ++rejections)
+        EXPECT_FALSE(is_passed_after(rejections)) << rejections;
+    EXPECT_TRUE(is_passed_after(5));
+}
+
 // ---- a message with the same content arrives before the handler has returned
 
 /// Whether the group goes on with `twin`. Otherwise it has to wait for the real redelivery.

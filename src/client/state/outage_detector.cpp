@@ -46,6 +46,7 @@ void outage_detector::on_give_up(std::uint32_t failures, clock_time now)
 {
     if (!is_last_try(failures))
         on_last_try(now);
+    ++run_.given_up;
     run_.gives_up_after = std::min(run_.gives_up_after, failures);
 }
 

@@ -86,8 +86,8 @@ public:
     {
         return failures >= run_.gives_up_after;
     }
-    /// Whether last tries are delayed by more than a moment.
-    bool is_giving_up() const noexcept { return run_.last_tries > 5; }
+    /// Whether so many messages in a row were given up that last tries wait more than a moment.
+    bool is_giving_up() const noexcept { return run_.given_up >= 5; }
     clock_time next_last_try() const noexcept { return run_.next_last_try; }
 
     // These describe the time since the latest success.
@@ -107,6 +107,8 @@ private:
         clock_time next_take{};
         /// The fewest failures after which a try has given a message up.
         std::uint32_t gives_up_after = UINT32_MAX;
+        /// How many messages have been given up.
+        std::uint64_t given_up = 0;
         /// How many last tries there have been, and the earliest time of the next.
         std::uint64_t last_tries = 0;
         clock_time next_last_try{};
