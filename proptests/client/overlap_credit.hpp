@@ -143,7 +143,8 @@ private:
         }
         return sum;
     }
-    /// Those lost_failures() whose pause is over, if nothing but add_credit() has set the credit.
+    /// Those lost_failures() that came before the loss and whose pause is over, if nothing but
+    /// add_credit() has set the credit. A stale delivery cannot fail.
     int refunded_failures(wire_link const& wire) const
     {
         auto const at = r_.checkpoint;
@@ -152,9 +153,12 @@ private:
             || has(operation::drain, at) || link_.plan->reads_streams || failures > 3)
             return 0;
         return static_cast<int>(std::ranges::count_if(all_, [&](arrivals::entry const& e) {
-            return e.use && e.use->settlement->how == form::thrown && e.wire->on != &wire
-                   && !e.wire->is_presettled
-                   && e.use->settlement->started.time + 20 * r_.peer.tick < at.time;
+            if (!e.use || e.use->settlement->how != form::thrown)
+                return false;
+            auto const& failure = *e.use->settlement;
+            return e.wire->on != &wire && !e.wire->is_presettled
+                   && steady_link(r_, link_, failure.started, failure.ended) == e.wire->on
+                   && failure.started.time + 20 * r_.peer.tick < at.time;
         }));
     }
 

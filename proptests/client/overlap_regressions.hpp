@@ -1033,7 +1033,7 @@ task 0: from a plain name with a link name, to its source, prefetch 0
     settle, thrown
     receive, unless empty
 )steps", 140},
-regression{"AFailureAfterTheReconnectGetsItsManualCreditToo", R"steps(
+regression{"AFailureAfterTheReconnectLeavesManualCreditAsItIs", R"steps(
 reconnects
 task 0: from a plain subscription, to its source, prefetch 0
     open the receiver

@@ -213,7 +213,7 @@ TEST(EmptyQuestion, AnAbortedMessageThatItHasAskedForLeavesNoCredit)
     EXPECT_EQ(rig.read_flow(), 0U);
 }
 
-TEST(EmptyQuestion, AMessageThatItHasAskedForLeavesNoCreditIfItFailsAfterAReconnect)
+TEST(EmptyQuestion, AMessageThatItHasAskedForLeavesNoCreditIfItFailsBeforeAReconnect)
 {
     source_rig rig{with_credit(0)};
     EXPECT_THROW(
@@ -223,11 +223,10 @@ TEST(EmptyQuestion, AMessageThatItHasAskedForLeavesNoCreditIfItFailsAfterAReconn
             rig.begin_message();
             rig.end_message(false);
             auto const d = get(first);
-            rig.reconnect();
-            EXPECT_TRUE(eventually([&] { return d.stale(); }));
             throw std::runtime_error{"the database is down"};
         },
         std::runtime_error);
+    rig.reconnect();
     auto second = rig.ask();
     rig.answer_until_ready(second);
     EXPECT_FALSE(get(second));

@@ -141,6 +141,30 @@ TEST_F(FailedWork, IsNotHandedOutWhileItsLinkIsLost)
     }
 }
 
+TEST_F(FailedWork, AnAcceptThatThrowsAfterALossAddsNoManualCredit)
+{
+    auto forgetful = quick_retries(0);
+    forgetful.source.expiry_policy = "link-detach";
+    relay line{{.port = broker.listen("127.0.0.1", 0).value()}};
+    auto const distant = container->connect(
+        "amqp://127.0.0.1:" + std::to_string(line.port()),
+        {.reconnect = client::reconnect_options{.initial_delay = 5ms, .keep_links = 0s}});
+    fill("q", 10);
+    auto const from = distant.open_receiver("q", forgetful);
+    auto const handle_batch_across_a_loss = [&] {
+        from.add_credit(3);
+        std::vector const batch{from.receive(10s), from.receive(10s), from.receive(10s)};
+        line.reset_all();
+        ASSERT_TRUE(eventually([&] { return batch.back().stale(); }));
+        for (auto const& each : batch) each.accept();
+    };
+    EXPECT_THROW(handle_batch_across_a_loss(), boost::system::system_error);
+    from.add_credit(1);
+    from.receive(10s).accept();
+    EXPECT_THROW(from.receive(500ms), boost::system::system_error);
+    EXPECT_EQ(from.counters().messages, 4U);
+}
+
 /// Like Broker-J, this broker counts an attempt for each message that a link leaves unsettled.
 struct InterruptedWork : testing::Test {
     static node::node_options counting()

@@ -100,16 +100,11 @@ void delivery_core::drop_handle(delivery_core* d) noexcept
     if (d->handles_.fetch_sub(1, std::memory_order_acq_rel) != 1)
         return;
     delivery_ref const last{d, false};
-    if (d->answered.load(std::memory_order_acquire) || (d->settled && !d->is_streamed))
-        return;
-    auto const fails = !d->settled && std::uncaught_exceptions() > 0;
-    // A failure after a loss ends like one before it, so the redelivery gets manual credit.
-    auto const counts_if_stale = fails && d->on_drop != backoff::never;
-    if (d->link->ended() || (!counts_if_stale && d->stale.load(std::memory_order_acquire))
-        || d->answered.exchange(true, std::memory_order_acq_rel))
+    if (d->answered.load(std::memory_order_acquire) || (d->settled && !d->is_streamed)
+        || d->claim())
         return;
     d->outcome = outcome_kind::released;
-    d->failed = fails;
+    d->failed = !d->settled && std::uncaught_exceptions() > 0;
     d->dropped = !d->settled;
     if (d->failed)
         failure_log::on_failure(*d);
